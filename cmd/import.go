@@ -274,11 +274,8 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 
 // writeReport writes the open tasks and the totals.
 func writeReport(to io.Writer, r *importing.Result) {
-	for _, part := range r.Parts() {
-		fmt.Fprintf(to, "%s:\n", part.Title)
-		for _, line := range part.Lines {
-			fmt.Fprintln(to, "  "+output.Clean(line))
-		}
+	for _, line := range r.Report() {
+		fmt.Fprintln(to, output.Clean(line))
 	}
 	t := r.Totals()
 	fmt.Fprintf(to, "%s (%s): %d carried, %d of them with notes and %d disabled; %d not carried\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)

@@ -85,6 +85,11 @@ func (m *move) run(file string) {
 	if err != nil {
 		m.t.Fatal(err)
 	}
+	for name, why := range refused {
+		if id, isClient := strings.CutPrefix(name, "client/"+m.tenant+"/"); isClient && wants[id] == nil {
+			m.t.Errorf("%s says nothing of %s (refused: %q)", file, id, why)
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(wants)) {
 		why := refused["client/"+m.tenant+"/"+id]
 		if part, isRefused := wants[id]["refused"].(string); isRefused || why != "" {

@@ -96,11 +96,12 @@ func writeLine(w io.Writer, width, indent int, text string) {
 	fmt.Fprintln(w, output.Indented(text, width, indent+2))
 }
 
-// writeHint writes the lines of a hint. A line that is a command stays one, so that it can be copied.
+// writeHint writes the lines of a hint. A command stays one line, so that it can be copied: one of cpctl, or an
+// indented one.
 func writeHint(w io.Writer, width int, hint string) {
 	for line := range strings.Lines(hint) {
 		most := width
-		if strings.HasPrefix(line, "cpctl ") {
+		if strings.HasPrefix(line, "cpctl ") || strings.HasPrefix(line, "  ") {
 			most = 0
 		}
 		writeLine(w, most, 2, strings.TrimRight(line, "\n"))

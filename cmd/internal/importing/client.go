@@ -29,7 +29,7 @@ func (o *Object) list(member string) []string {
 
 // add adds items to a list, without those that it has.
 func (o *Object) add(member string, items ...string) {
-	all := append([]string{}, o.list(member)...)
+	all := append([]string{}, o.list(member)...) // an empty list is written, too
 	for _, item := range items {
 		if !slices.Contains(all, item) {
 			all = append(all, item)
@@ -38,9 +38,11 @@ func (o *Object) add(member string, items ...string) {
 	o.members[member] = all
 }
 
-// drop takes items out of a list.
-func (o *Object) drop(member string, items ...string) {
-	o.members[member] = slices.DeleteFunc(slices.Clone(o.list(member)), func(s string) bool { return slices.Contains(items, s) })
+// drop takes the items that match patterns out of a list.
+func (o *Object) drop(member string, patterns ...string) {
+	if list := o.list(member); list != nil {
+		o.members[member] = slices.DeleteFunc(list, func(item string) bool { return matches(patterns, item) })
+	}
 }
 
 func (o *Object) has(grant string) bool { return slices.Contains(o.list("grant_types"), grant) }
@@ -50,8 +52,8 @@ func (o *Object) method() string { return textOf(o.members["token_endpoint_auth_
 // takeItem adds what an item of a list becomes. It returns why if that is nothing.
 func (o *Object) takeItem(member, item string) (why string) {
 	switch {
-	case item == "uaa.none", member == "post_logout_redirect_uris" && item == "-": // stand for none
-		return ""
+	case template().MatchString(item) && member != "redirect_uris": // which finishRedirects looks at
+		return item + " is a placeholder"
 	case member == "grant_types": // whose last word counts
 		p, _ := fields.Lookup("client", member)
 		known := append(slices.Clone(p.Values), sortedKeys(ruledOut)...)
@@ -80,16 +82,15 @@ func (o *Object) takeItem(member, item string) (why string) {
 	if member == "allowed_cors_origins" {
 		items = originsOf(items)
 	}
-	for _, found := range items {
-		switch {
-		case item == "+" && strings.Contains(found, "*"):
-			why = "these are the redirect URIs: name those that you make exact in " + member + ", too"
-		case item != "+" || o.format.name != "authelia" || !strings.Contains(found, "://localhost"): // which it leaves out
-			o.add(member, found)
-		}
-	}
 	if len(items) == 0 && item != "+" {
 		return item + " is no origin"
+	}
+	for _, found := range items {
+		if item == "+" && strings.Contains(found, "*") {
+			why = "these are the redirect URIs: name those that you make exact in " + member + ", too"
+		} else {
+			o.add(member, found)
+		}
 	}
 	return why
 }
@@ -107,12 +108,6 @@ func originsOf(uris []string) (all []string) {
 
 // finish settles what follows from several fields of a client.
 func (o *Object) finish() {
-	if o.format.end != nil {
-		o.format.end(o)
-	}
-	for _, f := range o.around.every {
-		o.follow(&row{fields: []string{f.path}, codes: []string{f.path}}, f)
-	}
 	maps.DeleteFunc(o.members, func(member string, value any) bool { // as the tenant has it
 		return strings.HasSuffix(member, "_token_ttl") && value == o.around.members["token_policy."+member]
 	})
@@ -120,7 +115,11 @@ func (o *Object) finish() {
 	o.finishGrants()
 	o.finishMethod()
 	o.finishRedirects()
-	o.finishScopes()
+
+	o.add("scopes", o.list("default_scopes")...)
+	if len(o.list("scopes")) == 0 && o.logsIn() {
+		o.note("scopes", Changed, "the export names none, and so the client may ask for none: list those that it needs")
+	}
 }
 
 // finishName names the client. One without an id gets one that is made of its name.
@@ -144,12 +143,10 @@ func (o *Object) finishGrants() {
 		o.drop("grant_types", store.GrantClientCredentials)
 		o.note("client_credentials", LeftOut, "a public client cannot have it (RFC 6749 section 4.4)")
 	}
-	others := slices.ContainsFunc(o.list("grant_types"), func(name string) bool { return name != store.GrantAuthorizationCode && name != store.GrantRefreshToken })
-	if len(o.list("redirect_uris")) == 0 && others {
-		if o.has(store.GrantAuthorizationCode) {
-			o.note("authorization_code", LeftOut, "no login is possible without a redirect URI")
-		}
+	others := o.has(store.GrantClientCredentials) || strings.Contains(textOf(o.list("grant_types")), "urn:")
+	if len(o.list("redirect_uris")) == 0 && others && o.has(store.GrantAuthorizationCode) {
 		o.drop("grant_types", store.GrantAuthorizationCode)
+		o.note("authorization_code", LeftOut, "no login is possible without a redirect URI")
 	}
 	if !o.logsIn() {
 		o.drop("grant_types", store.GrantRefreshToken)
@@ -175,28 +172,25 @@ func (o *Object) logsIn() bool {
 
 // finishMethod settles how the client authenticates, and drops a secret that it does not use.
 func (o *Object) finishMethod() {
-	if o.method() == "" {
-		o.members["token_endpoint_auth_method"] = store.AuthSecretBasic
-	}
+	o.members["token_endpoint_auth_method"] = cmp.Or(o.method(), store.AuthSecretBasic)
 	if p, _ := fields.Lookup("client", "token_endpoint_auth_method"); !slices.Contains(p.Values, o.method()) {
 		o.refuse("authenticates with %s, which is unknown here; use private_key_jwt (RFC 7523)", o.method())
 	}
 	if o.method() == store.AuthNone {
 		if o.members["require_pkce"] == false && o.has(store.GrantAuthorizationCode) {
-			o.note("require_pkce", Changed, "%s did not ask this public client for PKCE, which is a must here (RFC 9700 section 2.1.1)", o.format.title)
+			o.note("require_pkce", Changed, "public clients need PKCE here (RFC 9700 section 2.1.1), which was optional")
 		}
 		o.members["require_pkce"] = true
 	}
 
-	if !strings.HasPrefix(o.method(), "client_secret_") {
+	hasSecret := strings.HasPrefix(o.method(), "client_secret_")
+	o.NeedsSecret = hasSecret && o.Secret == "" && o.SecretEnv == ""
+	if !hasSecret {
 		o.Secret, o.SecretEnv = "", ""
-		return
 	}
-	o.NeedsSecret = o.Secret == "" && o.SecretEnv == ""
 }
 
-// finishRedirects keeps the redirect URIs that are exact addresses. A client that has none
-// comes in disabled, with an address that leads nowhere, until it gets its own.
+// finishRedirects keeps the exact redirect URIs. A client without one comes in disabled, with a guess in their place.
 func (o *Object) finishRedirects() {
 	if !o.has(store.GrantAuthorizationCode) {
 		delete(o.members, "redirect_uris")
@@ -217,7 +211,10 @@ func (o *Object) finishRedirects() {
 	}
 
 	if len(exact) == 0 {
-		exact = append(guessed, "https://"+strings.ToLower(hostLabel(o.Ref.Name))+".invalid/")[:max(len(guessed), 1)]
+		exact = guessed
+		if guessed == nil {
+			exact = []string{"https://" + strings.ToLower(hostLabel(o.Ref.Name)) + ".invalid/"}
+		}
 		o.Disabled = o.members["enabled"] != false // else the old server had it disabled
 		o.members["enabled"] = false
 		// By this annotation "cpctl lint" knows the client.
@@ -235,13 +232,4 @@ var noLabel = lazy.Regexp("[^0-9A-Za-z]")
 func hostLabel(id string) string {
 	label := noLabel().ReplaceAllString(id, "-")
 	return cmp.Or(strings.Trim(label[:min(len(label), 50)], "-"), "client")
-}
-
-// finishScopes settles what the client may ask for, and what it gets without asking.
-func (o *Object) finishScopes() {
-	given := o.list("default_scopes")
-	o.add("scopes", given...)
-	if len(o.list("scopes")) == 0 && o.logsIn() {
-		o.note("scopes", Changed, "the export names none, and so the client may ask for none: list those that it needs")
-	}
 }

@@ -2,11 +2,15 @@ package importing
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 var now = time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -27,6 +31,9 @@ func TestFormatsAreRecognized(t *testing.T) {
 		`{"client_id":"web","public":true,"authorization_policy":"one_factor","redirect_uris":["https://a.example/"]}`: "authelia",
 		`{"issuer":"https://a.example","staticClients":[{"id":"web","redirectURIs":["https://a.example/cb"]}]}`:        "dex",
 		`{"client_id":"web","name":"Web","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"RS256"}}`:    "auth0",
+		`{"id":"web","name":"Web","redirectURIs":["https://a.example/cb"]}`:                                            "dex",
+		`{"client_id":"web","redirect_uris":["https://a.example/cb"]}`:                                                 "hydra",
+		`{"clients":[{"client_id":"web","scope":"openid","grant_types":["client_credentials"]}]}`:                      "hydra",
 		`{"id":"web","name":"Web","secret":"a secret","redirectURIs":["https://a.example/cb"]}`:                        "dex",
 		`{"ClientId":"web","AllowedGrantTypes":["authorization_code"],"RedirectUris":["https://a.example/cb"]}`:        "other",
 	} {
@@ -83,7 +90,10 @@ func TestWhatCannotBeConverted(t *testing.T) {
 		documents   []string
 	}{
 		{"no clients of a known server", "", []string{`{"some": "thing"}`}},
-		{"no clients of a known server", "dex", []string{`{"clientId":"web"}`}},
+		{"no clients of dex are in it: the fields are those of Keycloak", "dex", []string{`{"clientId":"web"}`}},
+		{"those of Keycloak", "auth0", []string{`{"realm":"a","clients":[{"clientId":"web","name":"Web"}]}`}},
+		{"those of Keycloak", "hydra", []string{`{"clientId":"web","publicClient":true,"redirectUris":["https://a.example/cb"]}`}},
+		{"no clients of a known server", "", []string{`{"description":"web"}`}},
 		{"a list of objects", "", []string{`7`}},
 		{"no clients in it", "keycloak", []string{`{"realm":"acme","clients":[]}`}},
 		{"two configurations with other settings cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"realm":"b","clients":[{"clientId":"web"}]}`}},
@@ -91,7 +101,11 @@ func TestWhatCannotBeConverted(t *testing.T) {
 		{"cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"issuer":"https://a.example","staticClients":[{"id":"x"}]}`}},
 		{"one page of several", "", []string{`{"items":[{"client_id":"web"}],"next_page_token":"x"}`}},
 		{"one page of several", "", []string{`{"items":[{"client_id":"web"}],"is_last_page":false}`}},
+		{"one page of several", "", []string{`{"items":[{"client_id":"a"}],"next_page_token":"x"}`, `{"client_id":"b","scope":"x"}`}},
 		{"one page of several", "auth0", hundred},
+		{"one page of several", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"start":0,"limit":1,"total":2}`}},
+		{"one page of several", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"next":"x"}`}},
+		{"one page of several", "", []string{`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`}},
 	} {
 		if _, err := convert(c.format, c.documents...); err == nil || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("%.80s: %v, want %q", c.documents, err, c.why)
@@ -99,6 +113,9 @@ func TestWhatCannotBeConverted(t *testing.T) {
 	}
 	if _, err := convert("", `{"items":[{"client_id":"a"}],"next_page_token":"x"}`, `{"items":[{"client_id":"b"}],"next_page_token":""}`); err != nil {
 		t.Errorf("all pages together: %v", err)
+	}
+	if _, err := convert("", `{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`, `{"clients":[{"client_id":"b"}],"total":2}`); err != nil {
+		t.Errorf("as many clients as the pages say: %v", err)
 	}
 	if r, err := convert("auth0", append(hundred, `{"clients":[]}`)...); err != nil || r.Totals().Clients != 100 {
 		t.Errorf("a page and the empty one after it: %v", err)
@@ -112,6 +129,7 @@ func TestSecrets(t *testing.T) {
 		"${WEB}": "env WEB", "${env.WEB}": "env WEB", "${WEB:usual}": "env WEB", "$(env:WEB)": "env WEB", "$WEB": "env WEB", "##WEB##": "env WEB", "@@WEB@@": "env WEB",
 		`{{ env "WEB" }}`: "env WEB", `$plaintext${{ mustEnv "WEB" }}`: "env WEB",
 		"__WEB__": "env WEB", "((web))": "", "WEB_SECRET_PLACEHOLDER": "", `{"path":"/run/web"}`: "", "kQ$(9xPz71": "kQ$(9xPz71", "x{{8Zqq11": "x{{8Zqq11", "$base64$YWJj": "",
+		"#{WebSecret}#": "", "$web_secret": "", "<your secret>": "", "web-##STAGE##": "", "$aB3xYz91kq": "$aB3xYz91kq",
 		`{{ secret "/run/web" }}`: "", "${vault.web}": "", "$(file:web)": "", "*****": "", "REDACTED": "", "<redacted>": "", "$scrypt$ln=14$c2FsdA$aGFzaA": "",
 	} {
 		r, err := convert("hydra", `{"client_id":"web","redirect_uris":["https://a.example/cb"],"client_secret":`+string(encoded(text))+`}`)
@@ -138,12 +156,16 @@ func TestClients(t *testing.T) {
 		dex + `,"grantTypes":["client_credentials"],"requirePkce":true}]}`:                                                                                                                                          {"authorization_code", "refresh_token", `"require_pkce":false`, "grantTypes: is not known of Dex", `"name":"groups","claims":["groups"]`, "absoluteLifetime: such tokens had no end"},
 		realm + `,"publicClient":true,"standardFlowEnabled":false,"attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                                                               {"has no grant type"},
 		realm + `,"standardFlowEnabled":false,"serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"2592000"}}]}`:                                                                                    {`"access_token_ttl":"10h"`},
-		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"decide these first a: m: the authorization server has to make the same subjects"},
-		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "decide these first tenant: issuer: must be https"},
+		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"before you go on a: m: the authorization server has to make the same subjects"},
+		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "before you go on tenant: issuer: must be https"},
 		realm + `,"clientAuthenticatorType":"client-jwt","attributes":{"jwt.credential.public.key":"MCowBQYDK2VuAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZmI="}}]}`:                                              {"no public key that can be read"},
 		realm + `,"enabled":false,"redirectUris":["https://a.example/*"]}]}`:                                                                                                                                        {`"enabled":false`, "!take out"},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"decide these first a: ClientSecrets: the secret was to end 2031"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"before you go on a: Expiration: the secret was to end on 2031-01-01"},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"one"},{"Value":"two","Expiration":"2031-01-01T00:00:00"}]}`:                                                          {"!was to end", "this further secret was good, too"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Type":"Thumbprint","Value":"00112233"}]}`:                                                                                    {"its Thumbprint is no secret"},
+		realm + `,"attributes":{"oauth2.device.authorization.grant.enabled":"TRUE"}}]}`:                                                                                                                             {"grant-type:device_code"},
+		`{"realm":"r","clients":[{"clientId":"${ID}"}]}`:                                                                                                                                                            {`client_id "${ID}" must be`},
+		`{"client_id":"a","scope":"openid ${MORE}","redirect_uris":["https://a.example/cb"],"default_max_age":3.6e3}`:                                                                                               {`"scopes":["openid"]`, "${MORE} is a placeholder", `"default_max_age":3600`},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":["a text"],"AllowedScopes":["jobs"]}`:                                                                                           {"!without a secret"},
 		`{"client_id":"a","authorized-grant-types":"authorization_code,refresh_token","scope":"menu.read","secret":"s","redirect-uri":"https://a.example/cb"}`:                                                      {`"audience":["a"]`, "offline_access", "before the last dot"},
 		`{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb"]}`:                                                                                                           {`"access_token_format":"opaque"`},
@@ -163,10 +185,12 @@ func TestClients(t *testing.T) {
 		for _, o := range r.Objects {
 			fmt.Fprintf(&got, "%s\n", o.Manifest)
 		}
-		for _, part := range r.Parts() {
-			for _, line := range part.Lines {
-				fmt.Fprintln(&got, part.Title, line)
+		title := ""
+		for _, line := range r.Report() {
+			if !strings.HasPrefix(line, " ") {
+				title = strings.TrimSuffix(line, ":")
 			}
+			fmt.Fprintln(&got, title, strings.TrimSpace(line))
 		}
 		for _, want := range wants {
 			part, isAbsent := strings.CutPrefix(want, "!")
@@ -179,17 +203,102 @@ func TestClients(t *testing.T) {
 
 func TestLifetimes(t *testing.T) {
 	for text, want := range map[string]string{
-		`2.592e+06`: "720h", `"600"`: "10m", `600`: "10m", `"1h0m0s"`: "1h", `"2 days"`: "48h", `"1 day and 12 hours"`: "36h", `"1M"`: "720h", `"1m"`: "1m", `"90 minutes"`: "1h30m",
-		`"PT8H"`: "8h", `"P2D"`: "48h", `"500ms"`: "500ms", `"1w"`: "168h", `"2 months"`: "1440h",
+		`1.2096e+06`: "336h", `"1.2096e+06"`: "336h", `600.0`: "10m", `"600"`: "10m", `600`: "10m", `"1h0m0s"`: "1h",
+		`"2 days"`: "48h", `"1 day and 12 hours"`: "36h", `"1M"`: "720h", `"1m"`: "1m", `"90 minutes"`: "1h30m",
+		`"PT8H"`: "8h", `"P2D"`: "48h", `"1w"`: "168h", `"2 months"`: "1440h",
 		`"soon"`: "", `"5 parsecs"`: "", `"1h later"`: "", `1e300`: "", `"NaN"`: "",
 	} {
-		var value any
-		if err := json.Unmarshal([]byte(text), &value); err != nil {
+		r, err := convert("auth0", `{"client_id":"a","app_type":"spa","jwt_configuration":{"lifetime_in_seconds":`+text+`}}`)
+		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := lifetime("", value)
-		if (err != nil) != (want == "") || got.String() != want {
-			t.Errorf("%s is %q, %v, want %q", text, got, err, want)
+		o := r.named["client/acme/a"]
+		got, _ := o.members["id_token_ttl"].(store.Duration)
+		isAtTheTop := slices.ContainsFunc(o.Notes, func(n Note) bool { return n.Decide && n.member == "id_token_ttl" })
+		if got.String() != want || isAtTheTop != (want == "") {
+			t.Errorf("%s is %q, want %q; notes: %v", text, got, want, o.Notes)
+		}
+	}
+}
+
+// Whatever makes logins weaker or longer begins the report, also if it cannot be read or apply would refuse it.
+func TestWeightyLossesComeFirst(t *testing.T) {
+	const client = `{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb","https://b.example/cb"],`
+	for document, want := range map[string]string{
+		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                  "tenant: issuer: is a placeholder",
+		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`: `tenant: oauth2.pkce.enforce: "$PKCE" is neither true nor false`,
+		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:       "a: allowedConnectors: ${LDAP} is a placeholder",
+		client + `"default_max_age":"soon"}`:                                   "a: default_max_age: ",
+		client + `"backchannel_logout_uri":"/logout"}`:                         "a: backchannel_logout_uri: ",
+		client + `"client_secret_expires_at":2e9}`:                             "a: client_secret_expires_at: the secret was to end on 2033-05-18",
+	} {
+		r, err := convert("", document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines := r.Report()
+		end := 1 + slices.IndexFunc(append(lines[1:], ""), func(line string) bool { return !strings.HasPrefix(line, " ") })
+		if lines[0] != "decide these before you go on:" || !strings.Contains(strings.Join(lines[:end], "\n"), want) {
+			t.Errorf("%q is not in the first part of\n%s", want, strings.Join(lines, "\n"))
+		}
+	}
+}
+
+func TestTheReportCountsAndNamesEveryClientOfATask(t *testing.T) {
+	var clients, names []string
+	for i := range 40 {
+		names = append(names, fmt.Sprintf("app%02d", i))
+		clients = append(clients, `{"clientId":"`+names[i]+`","redirectUris":["https://a.example/*"]}`)
+	}
+	r, err := convert("keycloak", clients...)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	report := strings.Join(r.Report(), "\n")
+	for _, want := range []string{"\n40 to enable once their redirect URI is exact", "\n40 without a secret", "\n  " + strings.Join(names, ", ") + "\n"} {
+		if !strings.Contains(report, want) {
+			t.Errorf("%q is not in\n%s", want, report)
+		}
+	}
+}
+
+// The refusal of one page has the command that gets all, and so have the docs.
+func TestOnePageIsRefusedWithTheCommandThatGetsAll(t *testing.T) {
+	docs, err := os.ReadFile("../../../docs/moving-in.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for document, begins := range map[string]string{
+		`{"items":[{"client_id":"a"}],"next_page_token":"x"}`:                           "hydra list oauth2-clients",
+		`{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`:                    "a0deploy export",
+		`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`: "/oauth/clients?count=",
+	} {
+		var refusal *store.Error
+		if _, err := convert("", document); !errors.As(err, &refusal) {
+			t.Fatalf("%s: %v", document, err)
+		}
+		_, command, _ := strings.Cut(refusal.Hint, "\n  ")
+		if !strings.Contains(command, begins) || !strings.Contains(string(docs), command) {
+			t.Errorf("the hint is %q, want a command with %q that the docs have", refusal.Hint, begins)
+		}
+	}
+}
+
+func TestASecretThatHasEndedDoesNotComeAlong(t *testing.T) {
+	for _, document := range []string{
+		`{"client_id":"a","scope":"x","grant_types":["client_credentials"],"client_secret":"s","client_secret_expires_at":1.5e9}`,
+		`{"client_id":"a","scope":"x","grant_types":["client_credentials"],"client_secret":"${S}","client_secret_expires_at":1500000000}`,
+		`{"clientId":"a","serviceAccountsEnabled":true,"secret":"s","attributes":{"client.secret.expiration.time":"1500000000"}}`,
+		`{"registration":{"client-id":"a","authorization-grant-types":["client_credentials"],"client-secret":"{noop}s",
+			"client-secret-expires-at":"2020-01-01T00:00:00Z"}}`,
+	} {
+		r, err := convert("", document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o := r.named["client/acme/a"]; o.Secret+o.SecretEnv != "" || !o.NeedsSecret {
+			t.Errorf("%s has the secret %q; %s", document, o.Secret+o.SecretEnv, o.Refused)
 		}
 	}
 }
@@ -210,13 +319,10 @@ func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
 	if uris := fmt.Sprint(good.members["post_logout_redirect_uris"]); uris != "[http://a.example/bye]" {
 		t.Errorf("after a logout: %s", uris)
 	}
-	var report strings.Builder
-	for _, part := range r.Parts() {
-		report.WriteString(part.Title + "\n" + strings.Join(part.Lines, "\n") + "\n")
-	}
+	report := strings.Join(r.Report(), "\n")
 	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must be`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt needs jwks or jwks_uri (RFC 7591 section 2); jwks "} {
-		if !strings.Contains(report.String(), line) {
-			t.Errorf("%q is not in\n%s", line, &report)
+		if !strings.Contains(report, line) {
+			t.Errorf("%q is not in\n%s", line, report)
 		}
 	}
 }
@@ -226,6 +332,8 @@ func TestSecretsOfIdentityServer(t *testing.T) {
 	for secret, want := range map[string]string{
 		`{"Value":"a"}`: "a", `{"value":"a","expiration":"2031-01-01T00:00:00"}`: "a", `{"Value":"a","Expiration":"2031-01-01T00:00:00+02:00"}`: "a",
 		`{"Value":"a","Expiration":"2020-01-01T00:00:00Z"}`: "", `{"Value":"a","Expiration":"2020-01-01T00:00:00.12"}`: "", `{"Value":"a","Expiration":"soon"}`: "",
+		`{"Value":"a","Expiration":"2020-01-01T00:00:00Z"},{"Value":"b","Type":"SharedSecret"}`: "b",
+		`{"Value":"a"},{"Value":"b","Expiration":"2020-01-01T00:00:00Z"}`:                       "a",
 	} {
 		r, err := convert("", `{"ClientId":"a","AllowedGrantTypes":["hybrid"],"AllowedScopes":["openid"],"RedirectUris":["https://a.example/cb"],"ClientSecrets":[`+secret+`]}`)
 		if err != nil {
@@ -243,7 +351,7 @@ func TestLossesAreSaid(t *testing.T) {
 		`{"client_id":"a","authorized-grant-types":"authorization_code,client_credentials","scope":"openid","authorities":"openid,admin","redirect-uri":"https://a.example/cb"}`:           "its users would get these scopes, too",
 		`{"clientId":"a","redirectUris":["https://a.example/*","https://a.example/cb"]}`:                                                                                                   "name those that you make exact in post_logout_redirect_uris",
 		`{"metadata":{"name":"a"},"grantMethod":"auto","redirectURIs":["https://a.example/cb"]}`:                                                                                           "list those that it needs",
-		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   "enabled: cannot be read, and counts as off (maybe)",
+		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   `enabled is "maybe": write true or false`,
 		`{"client_id":"a","name":"A","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"HS256"}}`:                                                                            "has to accept its algorithm",
 		`{"clientId":"a","secret":"s","redirectUris":["https://a.example/cb"],"attributes":{"id.token.signed.response.alg":"HS256"}}`:                                                      "this is signed with the key of the tenant",
 		`{"clientId":"a","redirectUris":["https://a.example/cb"],"attributes":{"minimum.acr.value":"1"}}`:                                                                                  "logins below this level",
@@ -255,7 +363,7 @@ func TestLossesAreSaid(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if report := fmt.Sprint(r.Parts()); !strings.Contains(report, want) {
+		if report := fmt.Sprint(r.Report()); !strings.Contains(report, want) {
 			t.Errorf("%q is not in %s", want, report)
 		}
 	}

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -44,62 +46,82 @@ func (o *Object) addFields(t *table, prefix string, value any) {
 // of returns the value of a field: if it is not given, what the server makes of that.
 func (o *Object) of(path string) any { return o.fields[plainName(path)].value }
 
+// lookUp returns the value of a field of the object, or else of one around it.
+func (o *Object) lookUp(path string) any { return cmp.Or(o.of(path), o.around.of(path)) }
+
 // put gives a field another value than the export has.
 func (o *Object) put(path string, value any) {
 	o.fields[plainName(path)] = field{path: path, value: value}
 }
 
-// take fills an object from its export. Each field goes to its row, and a missing one counts as the server
-// reads that.
-func (o *Object) take(f *format, t *table, export any) {
-	o.format = f
+// take fills an object from its export. Each field goes to its row, a missing one with the default of its server.
+func (o *Object) take(t *table, export any) {
 	o.addFields(t, "", export)
-	if f.begin != nil && o.Ref.Kind == "client" {
-		f.begin(o)
+	o.addNamedLifetimes(t)
+	for _, r := range t.rows {
+		if given := o.fields[plainName(r.fields[0])]; r.isSwitch && !isEmpty(given.value) {
+			o.readSwitch(given)
+		}
 	}
+
 	missing := map[string]field{}
-	for i := range t.rows {
-		o.assume(&t.rows[i], missing)
+	for _, r := range t.rows {
+		o.assume(&r, missing)
 	}
 	maps.Copy(o.fields, missing)
 
-	for i := range t.rows {
-		names := t.rows[i].fields // the first one that is given counts
-		at := slices.IndexFunc(names, func(name string) bool { return !o.isMissing(o.of(name)) })
-		o.follow(&t.rows[i], o.fields[plainName(names[max(at, 0)])])
+	for _, r := range t.rows { // of several names the first one that is given counts
+		at := slices.IndexFunc(r.fields, func(name string) bool { return !o.isMissing(o.of(name)) })
+		o.follow(&r, o.fields[plainName(r.fields[max(at, 0)])])
 	}
 	for _, name := range sortedKeys(o.fields) {
-		given := o.fields[name]
-		switch family, known := t.rowOf(name); {
-		case strings.Contains(name, "#") && !isEmpty(given.value): // client_name#ja
-			o.members["localized"].(map[string]any)[given.path] = textOf(given.value)
-		case known || t.within[name] || isEmpty(given.value) || len(t.rows) == 0:
-		case family != nil:
-			o.follow(family, given)
-		case f.strict && o.Ref.Kind == "client":
-			o.refuse("has the field %s, which is not known of %s; take it out of the file if the application can do without it", given.path, f.title)
-		default:
-			o.note(given.path, LeftOut, "is not known of %s", f.title)
+		if given := o.fields[name]; !isEmpty(given.value) && (strings.Contains(name, "#") || !t.knows(name) && t.rows != nil) {
+			o.takeOther(t, given)
 		}
 	}
+}
+
+// takeOther takes a field without a row of its own. It may be one of a family, such as otpPolicy*.
+func (o *Object) takeOther(t *table, f field) {
+	at := slices.IndexFunc(t.rows, func(r row) bool { return matches([]string{plainName(r.fields[0])}, plainName(f.path)) })
+	switch {
+	case strings.Contains(f.path, "#"): // client_name#ja
+		o.members["localized"].(map[string]any)[f.path] = textOf(f.value)
+	case at >= 0:
+		o.follow(&t.rows[at], f)
+	case o.format.name == "other":
+		o.refuse("%s is not known of %s; take it out of the file if the application does not need it", f.path, o.format.title)
+	default:
+		o.note(f.path, LeftOut, "is not known of %s", o.format.title)
+	}
+}
+
+// readSwitch makes a switch true or false. Either would be a guess for one that cannot be read: its client is refused.
+func (o *Object) readSwitch(f field) {
+	text := strings.ToLower(textOf(f.value))
+	on := slices.Contains(o.format.on, text)
+	switch {
+	case on || slices.Contains(off, text):
+	case strings.HasPrefix(f.path, "attributes.") && !template().MatchString(text): // Keycloak reads any other text as false
+	case o.Ref.Kind == "client":
+		o.refuse("%s is %.40q: write true or false into the file", f.path, textOf(f.value))
+	default:
+		o.note(f.path, LeftOut, decide+"%.40q is neither true nor false, and counts as false", textOf(f.value))
+	}
+	o.put(f.path, on)
 }
 
 // assume adds a missing field with the value that the server takes.
 func (o *Object) assume(r *row, missing map[string]field) {
 	for _, name := range r.fields {
-		value := o.of(name)
-		isZero := !r.star && len(r.codes) > 0 && strings.HasSuffix(r.codes[0], "_ttl") && !isOn(value) // is as if it were not there
-		if !o.isMissing(value) && !isZero {
+		isZero := !r.star && len(r.codes) > 0 && strings.HasSuffix(r.codes[0], "_ttl") && !isOn(o.of(name)) // is as none
+		if !o.isMissing(o.of(name)) && !isZero {
 			return
 		}
 	}
-	for _, s := range r.missing {
-		if !o.meets(s.when) {
-			continue
-		}
-		value := cmp.Or(o.of(s.field), o.around.of(s.field), any(s.value))
+	if at := slices.IndexFunc(r.missing, func(s source) bool { return o.meets(s.when) }); at >= 0 {
+		value := cmp.Or(o.lookUp(r.missing[at].field), any(r.missing[at].value))
 		missing[plainName(r.fields[0])] = field{r.fields[0], value, true}
-		return
 	}
 }
 
@@ -110,11 +132,11 @@ func (o *Object) isMissing(value any) bool {
 // meets reports whether other fields say what a row asks for.
 func (o *Object) meets(all []condition) bool {
 	return !slices.ContainsFunc(all, func(c condition) bool {
-		value := o.of(c.field)
+		value := o.lookUp(c.field)
 		if len(c.values) == 0 {
 			return isOn(value) == c.not
 		}
-		return slices.ContainsFunc(words(value), func(word string) bool { return slices.Contains(c.values, word) }) == c.not
+		return slices.ContainsFunc(words(value), func(word string) bool { return matches(c.values, word) }) == c.not
 	})
 }
 
@@ -130,17 +152,15 @@ func (o *Object) follow(r *row, f field) {
 	case r.star && rule == nil: // code looks at it elsewhere
 	case r.star:
 		rule(o, &n, f.value)
-	case (r.verb == "nothing" || r.verb == "refused") && r.changesNothing(f.value):
+	case r.verb != "" && r.changesNothing(f.value), value == nil:
 	case r.verb == "refused":
 		o.refuse("%s", r.text)
 	case r.verb == "nothing":
 		n.become(LeftOut, "%s", r.text)
-	case value == nil:
-	case r.verb == "every":
-		o.every = append(o.every, field{path: r.codes[0], value: value})
 	default:
 		for _, member := range r.codes {
 			o.set(member, &n, value)
+			o.drop(member, r.without...)
 		}
 		if r.decide && isOn(f.value) {
 			n.become(Changed, "%s", r.text)
@@ -148,17 +168,21 @@ func (o *Object) follow(r *row, f field) {
 	}
 
 	n.Minor = n.Minor || r.minor && n.Outcome != Carried
-	n.Decide = n.Decide || r.decide && n.Outcome != Carried
-	switch {
+	n.Decide = n.Decide || r.decide && n.Outcome != Carried || n.Outcome == LeftOut && weighty().MatchString(n.member)
+	switch text := textOf(f.value); {
 	case f.unsaid && (n.Outcome == Carried || n.Minor): // nothing is lost
 		return
+	case text == "on" || text == "true" || len(text) > 40 || strings.ContainsAny(text, "[,"):
 	case f.unsaid:
-		n.Detail += " (" + textOf(f.value) + " by default)"
-	case n.Decide && len(textOf(f.value)) < 40 && !strings.ContainsAny(textOf(f.value), "[,"):
-		n.Detail += " (" + textOf(f.value) + ")"
+		n.Detail += " (" + text + " by default)"
+	case n.Decide && !strings.Contains(n.Detail, strconv.Quote(text)):
+		n.Detail += " (" + text + ")"
 	}
 	o.Notes = append(o.Notes, n)
 }
+
+// weighty matches the members without which logins are weaker or longer, or users are others.
+var weighty = lazy.Regexp(`issuer|_ttl|max_age|require_|acr_|_providers|_encrypt|channel_logout|subject_type|sector_`)
 
 // set gives a member a value, by its type.
 func (o *Object) set(member string, n *Note, value any) {
@@ -168,7 +192,7 @@ func (o *Object) set(member string, n *Note, value any) {
 		value = append(list, "")[0]
 	}
 	text := textOf(value)
-	switch {
+	switch number := numberOf(value); {
 	case member == "client_secret":
 		o.takeSecret(n, text)
 	case member == "jwks":
@@ -184,21 +208,18 @@ func (o *Object) set(member string, n *Note, value any) {
 			n.become(LeftOut, "%s", strings.Join(out, "; "))
 		}
 	case p.Type == store.TypeBoolean:
-		on, ok := flag(value)
-		if !ok {
-			n.become(LeftOut, decide+"cannot be read, and counts as off")
-		}
-		o.members[member] = on || o.members[member] == true // of several fields one is enough
+		o.members[member] = isOn(value) || o.members[member] == true // of several fields one is enough
 	case p.Type == store.TypeDuration:
 		o.setLifetime(member, n, value)
-	case p.Type == store.TypeInteger && json.Valid([]byte(text)):
-		o.members[member] = json.RawMessage(text)
+	case p.Type == store.TypeInteger && json.Valid([]byte(number)):
+		o.members[member] = json.Number(number)
 	case p.Type != store.TypeString:
 		o.members[member] = value
-	case member == "id_token_signed_response_alg" && text == "none", strings.HasSuffix(member, "_signed_response_alg") && strings.HasPrefix(text, "HS"):
+	case member == "id_token_signed_response_alg" && text == "none",
+		strings.HasSuffix(member, "_signed_response_alg") && strings.HasPrefix(text, "HS"):
 		n.become(Changed, "this is signed with the key of the tenant: the application has to accept its algorithm")
 	case strings.HasSuffix(member, "_alg") && text == "none", text == "any", text == "": // any is of Keycloak
-	case strings.Contains(text, "${"):
+	case template().MatchString(text) && member != "client_id": // which is refused
 		n.become(LeftOut, "is a placeholder")
 	case member == "default_language":
 		o.members[member] = strings.ReplaceAll(text, "_", "-")
@@ -213,7 +234,7 @@ func (o *Object) setLifetime(member string, n *Note, value any) {
 	before, _ := o.members[member].(store.Duration)
 	switch {
 	case err != nil:
-		n.become(LeftOut, decide+"%v", err)
+		n.become(LeftOut, "%v", err)
 	case ttl < 0:
 		n.become(Changed, "such tokens had no end of their own, and here they have one")
 	case ttl == 0 || ttl == before: // 0 is as without it

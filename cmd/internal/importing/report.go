@@ -57,8 +57,7 @@ type Object struct {
 	format  *format
 	fields  map[string]field // of the export, by plainName
 	members map[string]any   // of the manifest, by path
-	every   []field          // of a tenant: members that all its clients have
-	around  *Object          // of a client: its tenant
+	around  *Object          // its tenant
 	now     time.Time
 }
 
@@ -91,7 +90,8 @@ type Result struct {
 	Format  string
 	Objects []*Object // tenants, then scopes, then clients
 
-	now time.Time
+	named map[string]*Object
+	now   time.Time
 }
 
 // Totals counts what became of clients and of their fields.
@@ -132,67 +132,63 @@ func (r *Result) Totals() (t Totals) {
 	return t
 }
 
-// Part is a part of the report: one kind of task, with a line for each thing.
-type Part struct {
-	Title string
-	Lines []string
-}
-
-// titles are those of the parts, the most important first.
+// titles are those of the parts of the report, the most important first. N is the number of objects.
 var titles = []string{
-	"decide these first",
-	"not carried",
-	"disabled until their redirect URIs are exact addresses; put them right, also in allowed_cors_origins, and take out \"enabled: false\"",
-	"without a secret, which the export does not have: name a file with it or its hash (client_secret: {file: PATH}), or have new ones made by apply --secrets-out DIR",
-	"secrets that apply reads from variables of the environment",
+	"decide these before you go on",
+	"N not carried",
+	`N to enable once their redirect URI is exact (name its origin in allowed_cors_origins, and take out "enabled: false")`,
+	"N without a secret, which the export does not have: name a file with it or its hash (client_secret: {file: PATH}), " +
+		"or have new ones made by apply --secrets-out DIR",
+	"N with a secret that apply reads from a variable of the environment",
 	"changed",
 	"left out",
 }
 
-// tasks returns what there is to read about an object, each for one of the titles.
-func (o *Object) tasks() [][]string {
-	all := make([][]string, len(titles))
-	task := func(at int, is bool, text string) {
+// tasks returns what there is to read about an object, for each of the titles.
+func (o *Object) tasks() (all [7][]string) {
+	add := func(at int, is bool, text string) {
 		if is {
 			all[at] = append(all[at], text)
 		}
 	}
-	task(1, o.Refused != "", o.Refused)
-	task(2, o.Disabled, "in the place of "+strings.Join(o.list("redirect_uris"), ", "))
-	task(3, o.NeedsSecret, "")
-	task(4, o.SecretEnv != "", o.SecretEnv)
+	add(1, o.Refused != "", o.Refused)
+	add(2, o.Disabled, "its manifest has "+strings.Join(o.list("redirect_uris"), ", ")+" for now")
+	add(3, o.NeedsSecret, "")
+	add(4, o.SecretEnv != "", o.SecretEnv)
 	for _, n := range o.Notes {
 		at := map[Outcome]int{Changed: 5, LeftOut: 6}[n.Outcome]
 		if n.Decide {
 			at = 0
 		}
-		task(at, n.counts() && o.Refused == "", n.Field+": "+n.Detail)
+		add(at, n.counts() && o.Refused == "", n.Field+": "+n.Detail)
 	}
 	return all
 }
 
-// Parts returns the report by tasks. Equal lines about several objects are one.
-func (r *Result) Parts() (parts []Part) {
+// Report returns the lines of the report, by tasks. Equal lines about several objects are one, with all their names.
+func (r *Result) Report() (lines []string) {
 	for at, title := range titles {
 		var texts []string
 		names := map[string][]string{}
+		count := 0
 		for _, o := range r.Objects {
 			for _, text := range o.tasks()[at] {
 				if names[text] == nil {
 					texts = append(texts, text)
 				}
 				names[text] = append(names[text], r.shortName(o))
+				count++
 			}
 		}
-		part := Part{Title: title}
-		for _, text := range texts {
-			part.Lines = append(part.Lines, strings.Trim(someOf(names[text])+": "+text, ": "))
+
+		if count > 0 {
+			lines = append(lines, strings.Replace(title, "N ", fmt.Sprint(count, " "), 1)+":")
 		}
-		if len(texts) > 0 {
-			parts = append(parts, part)
+		for _, text := range texts {
+			lines = append(lines, strings.TrimRight("  "+strings.Join(names[text], ", ")+": "+text, ": "))
 		}
 	}
-	return parts
+	return lines
 }
 
 // shortName is the name of an object without its tenant, if there is one tenant.
@@ -205,13 +201,4 @@ func (r *Result) shortName(o *Object) string {
 		name += " (" + title + ")"
 	}
 	return name
-}
-
-// someOf joins names, the first ones of many.
-func someOf(names []string) string {
-	const most = 10
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
 }

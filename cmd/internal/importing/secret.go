@@ -8,7 +8,9 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"maps"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -16,25 +18,27 @@ import (
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// placeholders are the forms in which exports and configurations name a variable in the place of a
-// secret: those of shells, Keycloak, keycloak-config-cli, Dex, Authelia and Auth0's deploy tool.
-var placeholders = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*)?\}|\$\(env:NAME(?::[^)]*)?\)|\$([A-Z_][A-Z0-9_]*)`+
-	`|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_][A-Za-z0-9_]*)`))
+// variable matches the names of variables: of shells, Keycloak, keycloak-config-cli, Dex, Authelia and deploy tools.
+var variable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*)?\}|\$\(env:NAME(?::[^)]*)?\)`+
+	`|\$([A-Z_][A-Z0-9_]*)|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_]\w*)`))
 
-// hidden is what stands in the place of a secret: stars, templates, references to other resources, and encodings.
-var hidden = lazy.Regexp(`(?is)^(?:\*+|[<\[(]?redacted[>\])]?|.*placeholder.*|.*(?:\{\{.*\}\}|\$\{.*\}|\$\(.*\)).*|\(\(.*\)\)|\{".*|\$base64\$.*)$`)
+// template matches a text with a part that a program fills in.
+var template = lazy.Regexp(`\{\{.*\}\}|[$#]\{.*\}|\$\(.*\)|\(\(\S+\)\)|##\w+##|@@\w+@@`)
+
+// hidden matches what else stands in the place of a secret: stars, hints for people, references and encodings.
+var hidden = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<[\w .-]+>|\$[a-z_]+|\{".*|\$base64\$.*)$`)
 
 // takeSecret takes the secret of a client, or its hash. What stands for a secret never is one.
 func (o *Object) takeSecret(n *Note, secret string) {
 	secret = strings.TrimPrefix(strings.TrimPrefix(secret, "$plaintext$"), "{noop}") // of Authelia and Spring
-	variable := strings.Join(append(placeholders().FindStringSubmatch(secret), "", "")[1:], "")
+	names := variable().FindStringSubmatch(secret)
 	_, _, err := secrethash.Read(secret)
 	switch {
-	case o.Secret != "":
+	case o.Secret != "" || o.SecretEnv != "":
 		n.become(LeftOut, "this further secret was good, too; applications that use it need the first one")
-	case variable != "":
-		o.SecretEnv = variable
-	case hidden().MatchString(secret):
+	case names != nil:
+		o.SecretEnv = strings.Join(names[1:], "") // all but one are empty
+	case template().MatchString(secret) || hidden().MatchString(secret):
 		n.become(LeftOut, "the export has something else in its place")
 	case err != nil:
 		n.become(LeftOut, "the hash of the secret %v", err)
@@ -43,18 +47,31 @@ func (o *Object) takeSecret(n *Note, secret string) {
 	}
 }
 
+// takeEndOfSecret takes the time at which a secret ends: seconds since 1970, or a time of RFC 3339, which .NET writes
+// without the zone of UTC. A secret does not come along if it has ended, or if that cannot be told.
+func takeEndOfSecret(o *Object, n *Note, value any) {
+	seconds, _ := strconv.ParseInt(numberOf(value), 10, 64)
+	zoned, _ := time.Parse(time.RFC3339, textOf(value))
+	utc, _ := time.Parse(time.RFC3339, textOf(value)+"Z")
+	switch end := time.Unix(max(seconds, zoned.Unix(), utc.Unix()), 0).UTC(); {
+	case !isOn(value):
+	case end.After(o.now):
+		n.become(Changed, decide+"the secret was to end on %s; here it is good until it is replaced", end.Format(time.DateOnly))
+	default:
+		n.become(LeftOut, "a secret is no longer good: it ended %s", textOf(value))
+		o.Secret, o.SecretEnv = "", ""
+	}
+}
+
 // takeKeys takes public keys. Exports have a set as it is, also as text or as a list of its keys; or keys and
 // certificates in PEM, or the base64 of that.
 func (o *Object) takeKeys(n *Note, value any) {
 	if text, isText := value.(string); isText && json.Unmarshal([]byte(text), &value) != nil {
-		value = map[string]any{"key": text}
-	}
-	if _, isObject := value.(map[string]any); isObject {
-		value = []any{value}
+		value = map[string]any{"key": text, "kid": o.of("attributes.jwt.credential.kid")} // of Keycloak
 	}
 
 	keys := []any{}
-	for _, key := range objects(value) {
+	for _, key := range append(objects(value), objects([]any{value})...) {
 		set, isSet := key["keys"].([]any)
 		switch {
 		case isSet:
@@ -78,14 +95,10 @@ func (o *Object) takeKeys(n *Note, value any) {
 
 // readPublicKey reads a public key or a certificate. Its kid is that of Keycloak.
 func readPublicKey(text string) (key any, kid string) {
-	if !strings.Contains(text, "-----BEGIN") {
-		text = "-----BEGIN PUBLIC KEY-----\n" + text + "\n-----END PUBLIC KEY-----\n"
+	der, _ := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
+	if block, _ := pem.Decode([]byte(text)); block != nil {
+		der = block.Bytes
 	}
-	block, _ := pem.Decode([]byte(text))
-	if block == nil {
-		return nil, ""
-	}
-	der := block.Bytes
 	if certificate, err := x509.ParseCertificate(der); err == nil {
 		der = certificate.RawSubjectPublicKeyInfo
 	}

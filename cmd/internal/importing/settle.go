@@ -16,37 +16,37 @@ import (
 )
 
 // settle writes the manifests, and leaves out what "cpctl apply" would refuse in a new cluster.
-func (r *Result) settle() error {
+func (r *Result) settle(objects []*Object) error {
 	empty := &archived.State{Image: store.NewImage(), Now: store.TimeOf(r.now)}
+	dryRun := cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "default"}}
 	for {
 		var wanted []plan.Wanted
-		for _, o := range r.Objects {
+		for _, o := range objects {
 			o.write()
-			if o.Refused == "" {
-				wanted = append(wanted, plan.Wanted{Kind: o.Ref.Kind, Tenant: o.Ref.Tenant, Name: o.Ref.Name, Manifest: o.Manifest})
+			if ref := o.Ref; o.Refused == "" {
+				wanted = append(wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: o.Manifest})
 			}
 		}
 
 		var refusal *store.Error
-		_, err := empty.Apply(context.Background(), wanted, cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "default"}})
+		_, err := empty.Apply(context.Background(), wanted, dryRun)
 		if !errors.As(err, &refusal) || len(refusal.Fields) == 0 {
 			return err
 		}
 		for _, f := range slices.Backward(refusal.Fields) { // so that the places of items in lists stay right
-			at := slices.IndexFunc(r.Objects, func(o *Object) bool { return o.Name == f.Object && o.Manifest != nil })
-			if at < 0 {
+			o := r.named[f.Object]
+			if o == nil || o.Manifest == nil {
 				return err
 			}
-			r.Objects[at].mend(f)
+			o.mend(f)
 		}
 	}
 }
 
 // needed are the members without which an object is another one.
-var needed = []string{"", "kind", "tenant", "slug", "client_id", "name", "grant_types", "response_types", "token_endpoint_auth_method"}
+var needed = strings.Fields("kind tenant slug client_id name grant_types response_types token_endpoint_auth_method")
 
-// mend leaves out the item of a list that is refused, or else the whole member. An object that cannot do
-// without it is refused.
+// mend leaves out the refused item of a list, or else its member. An object that needs the member is refused.
 func (o *Object) mend(f store.Field) {
 	member := f.Path
 	for o.members[member] == nil && member != "" {
@@ -60,12 +60,12 @@ func (o *Object) mend(f store.Field) {
 	case err == nil && at < len(list) && len(list) > 1:
 		o.note(member+" "+list[at], LeftOut, "%s", f.Message)
 		o.members[member] = slices.Delete(slices.Clone(list), at, at+1)
-	case slices.Contains(needed, member):
+	case member == "" || slices.Contains(needed, member):
 		o.refuse("%s", strings.Trim(f.Path+" "+f.Message+"; "+o.reasons(f.Message), "; "))
 	default:
 		delete(o.members, member)
 		o.Notes = slices.DeleteFunc(o.Notes, func(n Note) bool { return n.member == member && n.Outcome == Carried })
-		o.Notes = append(o.Notes, Note{Field: member, Outcome: LeftOut, Detail: f.Message, Decide: member == "issuer", member: member})
+		o.Notes = append(o.Notes, Note{member, LeftOut, f.Message, false, weighty().MatchString(member), member})
 	}
 }
 
@@ -82,7 +82,7 @@ func (o *Object) write() {
 		if within[p.Path] != nil {
 			text = "{" + strings.Join(within[p.Path], ",") + "}"
 		}
-		isUsual := p.Path == "enabled" || strings.HasSuffix(p.Path, "_allowed") || slices.Contains([]string{"false", "[]", "{}", `"active"`}, text)
+		isUsual := p.Path == "enabled" || strings.HasSuffix(p.Path, "_allowed") || text == `"active"` || !isOn(text)
 		if text == "null" || isUsual && text == string(p.Default) {
 			continue
 		}
@@ -96,14 +96,16 @@ func (o *Object) write() {
 // allow widens the policy of a tenant for its clients.
 func (r *Result) allow(tenant *Object) {
 	const grants, methods = "oauth_policy.grant_types_allowed", "oauth_policy.token_endpoint_auth_methods_allowed"
-	_ = (&Result{Objects: []*Object{tenant}, now: r.now}).settle() // leaves out what no tenant can have
+	_ = r.settle([]*Object{tenant}) // leaves out what no tenant can have
 	t, err := store.CompleteTenant(nil, tenant.Manifest)
 	if err != nil {
 		return // settle says why
 	}
 	tenant.add(grants, t.OAuthPolicy.GrantTypesAllowed...)
 	tenant.add(methods, t.OAuthPolicy.TokenEndpointAuthMethodsAllowed...)
-	longest := map[string]store.Duration{"access_token_ttl": t.TokenPolicy.MaxAccessTokenTTL, "id_token_ttl": t.TokenPolicy.IDTokenTTL, "refresh_token_ttl": t.TokenPolicy.RefreshTokenTTL}
+	p := t.TokenPolicy
+	longest := map[string]store.Duration{
+		"access_token_ttl": p.MaxAccessTokenTTL, "id_token_ttl": p.IDTokenTTL, "refresh_token_ttl": p.RefreshTokenTTL}
 	raise := func(name string, ttl store.Duration) {
 		if ttl > longest[name] {
 			longest[name] = ttl
@@ -111,9 +113,9 @@ func (r *Result) allow(tenant *Object) {
 		}
 	}
 
-	raise("access_token_ttl", t.TokenPolicy.AccessTokenTTL)
+	raise("access_token_ttl", p.AccessTokenTTL)
 	for _, o := range r.Objects {
-		if o.around != tenant || o.Refused != "" {
+		if o.around != tenant || o.Ref.Kind != "client" || o.Refused != "" {
 			continue
 		}
 		tenant.add(grants, o.list("grant_types")...)

@@ -2,19 +2,31 @@ package importing
 
 import (
 	"embed"
+	"path"
 	"slices"
 	"strings"
+	"sync"
 )
 
 //go:embed tables/*.md
 var pages embed.FS
 
-// table is what a page says of the fields of a client, or of what stands around the clients.
+// format is a row of tables/README.md, with the tables of its page.
+type format struct {
+	name, title      string
+	places           []string // of the clients in a configuration
+	scopes, allPages string   // the place of scopes; the command that gets all clients
+	emptyIsMissing   bool
+	on, fullPage     []string
+
+	around, client, scope *table
+}
+
+// table is what a page says of the fields of a client, of a scope, or around the clients.
 type table struct {
-	rows   []row
-	known  map[string]bool // fields, by plainName
-	within map[string]bool // objects of which it knows fields
-	weight map[string]int  // of the members of a client, when its server is recognized
+	rows          []row
+	known, within map[string]bool // fields, and the objects that they are in, by plainName
+	weight        map[string]int  // of the first part of a field, by plainName and as it is spelled
 }
 
 // row says what becomes of a field. docs/moving-in.md explains the cells.
@@ -22,20 +34,20 @@ type row struct {
 	fields  []string // its path in the export; several: its names in other versions
 	missing []source // what the server does without it: the first one whose conditions are met
 
-	verb   string            // "" carries the value; else not, every, nothing or refused
-	codes  []string          // members of the document here; of nothing and refused: values that change nothing
-	values map[string]string // what the members get, by the value of the field; "on": if it says something
-	when   []condition       // else the row does not count
-	star   bool              // code has a part in it
-	minor  bool              // the loss will not be missed
-	decide bool              // without it logins are weaker or longer
-	text   string            // for the report, if there is no place for the field
+	verb    string            // "" carries the value; else nothing or refused
+	codes   []string          // members of the document here; of nothing and refused: values that change nothing
+	values  map[string]string // what the members get, by the value of the field; "on": if it says something
+	without []string          // patterns of items that the members do not keep
+	when    []condition       // else the row does not count
+	text    string            // for the report, if there is no place for the field
+
+	star, isSwitch, minor, decide bool
 }
 
-// decide begins the text of what makes logins weaker or longer without a decision.
+// decide begins the text of a loss that makes logins weaker or longer.
 const decide = "**Decide:** "
 
-// source is a value, or the field around the clients that has it.
+// source is a value, or the field that has it.
 type source struct {
 	value, field string
 	when         []condition
@@ -48,55 +60,54 @@ type condition struct {
 	values []string
 }
 
-func newTable(rows []row) *table {
-	t := &table{rows: rows, known: map[string]bool{}, within: map[string]bool{}, weight: map[string]int{}}
-	for _, r := range rows {
-		for _, field := range r.fields {
-			name := plainName(field)
-			t.known[name] = true
-			for at := strings.LastIndexByte(name, '.'); at > 0; at = strings.LastIndexByte(name, '.') {
-				name = name[:at]
-				t.within[name] = true
-			}
-			t.weight[name] = max(t.weight[name], 1+strings.Count(strings.Join(r.codes, " "), "client_id")) // an id counts twice
-		}
+var formats = sync.OnceValue(func() (all []*format) {
+	for _, cells := range readPage("README")["Servers"] {
+		f := &format{name: codes(cells[0])[0], title: cells[1], places: codes(cells[2]), scopes: strings.Trim(cells[3], "`")}
+		f.emptyIsMissing, f.on, f.fullPage, f.allPages = cells[4] == "missing", codes(cells[5]), codes(cells[6]), cells[7]
+		page := readPage(f.name)
+		f.around, f.scope = newTable(page["Around the clients"]), newTable(page["Each scope"])
+		f.client = newTable(page[f.title], page["Each client"], page["Further registered members"], page["Kubernetes resources"])
+		all = append(all, f)
 	}
-	return t
-}
+	return all
+})
 
-// rowOf returns the row that a field belongs to by the beginning of its name, such as otpPolicy*. known is
-// true for a field with a row, and for one in an object that has a row.
-func (t *table) rowOf(name string) (family *row, known bool) {
-	for at := len(name); at > 0; at = strings.LastIndexByte(name[:at], '.') {
-		known = known || t.known[name[:at]]
-	}
-	for i := range t.rows {
-		start, isFamily := strings.CutSuffix(t.rows[i].fields[0], "*")
-		if isFamily && strings.HasPrefix(name, plainName(start)) {
-			family = &t.rows[i]
-		}
-	}
-	return family, known
-}
-
-// readPage reads the tables of a page by their headings. Each row begins with a field in backticks.
-func readPage(name string) map[string][]row {
-	text, err := pages.ReadFile("tables/" + name + ".md")
-	if err != nil {
-		panic(err) // it is part of the program
-	}
-
-	sections := map[string][]row{}
+// readPage returns the cells of a page's tables, by their headings. Each row begins with a backtick.
+func readPage(name string) map[string][][]string {
+	text, _ := pages.ReadFile("tables/" + name + ".md") // TestTables misses a page that is not there
+	sections := map[string][][]string{}
 	heading := ""
 	for line := range strings.Lines(string(text)) {
 		if title, is := strings.CutPrefix(line, "## "); is {
 			heading = strings.TrimSpace(title)
 		}
 		if strings.HasPrefix(line, "| `") {
-			sections[heading] = append(sections[heading], readRow(line))
+			cells := strings.Split(line, "|")[1:]
+			for i := range cells {
+				cells[i] = strings.TrimSpace(cells[i])
+			}
+			sections[heading] = append(sections[heading], cells)
 		}
 	}
 	return sections
+}
+
+func newTable(sections ...[][]string) *table {
+	t := &table{known: map[string]bool{}, within: map[string]bool{}, weight: map[string]int{}}
+	for _, cells := range slices.Concat(sections...) {
+		r := readRow(cells)
+		t.rows = append(t.rows, r)
+		for _, field := range r.fields {
+			t.known[plainName(field)] = true
+			for at := strings.LastIndexByte(field, '.'); at > 0; at = strings.LastIndexByte(field, '.') {
+				field = field[:at]
+				t.within[plainName(field)] = true
+			}
+			t.weight["`"+field] = 1
+			t.weight[plainName(field)] = max(t.weight[plainName(field)], 10+10*strings.Count(cells[2], "`client_id`"))
+		}
+	}
+	return t
 }
 
 // codes returns what stands in backticks.
@@ -121,15 +132,13 @@ func cutConditions(cell string) (before string, all []condition) {
 }
 
 // readRow reads the cells Field, When missing, Here and What to know.
-func readRow(line string) row {
-	cells := strings.Split(line, "|")
-	for i := range cells {
-		cells[i] = strings.TrimSpace(cells[i])
-	}
-	r := row{fields: codes(cells[1]), values: map[string]string{}, text: cells[4]}
-	for _, part := range strings.Split(cells[2], ", else ") {
-		value, when := cutConditions(part)
-		switch { // other words are for people
+func readRow(cells []string) row {
+	r := row{fields: codes(cells[0]), values: map[string]string{}}
+	r.text, r.decide = strings.CutPrefix(cells[3], decide)
+	r.text, r.minor = strings.CutPrefix(r.text, "Minor: ")
+	r.isSwitch = !r.minor && (strings.HasPrefix(cells[1], "`true`") || strings.HasPrefix(cells[1], "`false`"))
+	for part := range strings.SplitSeq(cells[1], ", else ") {
+		switch value, when := cutConditions(part); { // other words are for people
 		case strings.HasPrefix(value, "`"):
 			r.missing = append(r.missing, source{value: codes(value)[0], when: when})
 		case strings.HasPrefix(value, "as `"):
@@ -137,25 +146,37 @@ func readRow(line string) row {
 		}
 	}
 
-	here, star := strings.CutSuffix(cells[3], " *")
-	here, when := cutConditions(here)
+	here, star := strings.CutSuffix(cells[2], " *")
+	here, r.when = cutConditions(here)
+	here, without, _ := strings.Cut(here, ", without ")
 	here, values, _ := strings.Cut(here, ": ")
-	verb, _, _ := strings.Cut(here, "`")
-	r.verb, _, _ = strings.Cut(strings.TrimSpace(verb), ",")
-	r.codes = codes(here)
-	r.when = when
-	r.star = star
-	for _, part := range strings.Split(values, ", ") {
-		switch found := codes(part); len(found) {
-		case 1:
+	r.verb, r.codes, r.without, r.star = here[:strings.IndexAny(here+",", "`,")], codes(here), codes(without), star
+	for part := range strings.SplitSeq(values, ", ") {
+		if found := codes(part); len(found) == 1 {
 			r.values["on"] = found[0]
-		case 2:
+		} else if len(found) == 2 {
 			r.values[strings.ToLower(found[0])] = found[1]
 		}
 	}
-	r.text, r.decide = strings.CutPrefix(r.text, decide)
-	r.text, r.minor = strings.CutPrefix(r.text, "Minor: ")
 	return r
+}
+
+// matches reports whether a word is one of the patterns, in which * stands for any text without a slash.
+func matches(patterns []string, word string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		is, _ := path.Match(pattern, word)
+		return is
+	})
+}
+
+// knows reports whether there is a row for a field, for an object that it is in, or for one of its own members.
+func (t *table) knows(name string) bool {
+	for at := len(name); at > 0; at = strings.LastIndexByte(name[:at], '.') {
+		if t.known[name[:at]] {
+			return true
+		}
+	}
+	return t.within[name]
 }
 
 // changesNothing reports whether a value is none that matters, or one of those that the row excepts.
@@ -168,18 +189,10 @@ func (r *row) changesNothing(value any) bool {
 
 // valueFor returns what the members get for the value of the field, nil if nothing.
 func (r *row) valueFor(value any) any {
-	if r.verb == "not" {
-		on, ok := flag(value)
-		return ok && !on
-	}
-	if text, found := r.values["on"]; found {
-		if isOn(value) {
-			return text
-		}
-		return nil
-	}
-	for _, key := range []string{strings.ToLower(textOf(value)), "*"} {
-		if text, found := r.values[key]; found {
+	for _, key := range []string{"on", strings.ToLower(textOf(value)), "*"} {
+		if text, found := r.values[key]; found && key == "on" && !isOn(value) {
+			return nil
+		} else if found {
 			return text
 		}
 	}

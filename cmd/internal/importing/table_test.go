@@ -2,19 +2,24 @@ package importing
 
 import (
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Each row of a table can be followed.
 func TestTables(t *testing.T) {
 	code := ""
 	files, _ := filepath.Glob("*.go")
-	for _, file := range files {
+	for _, file := range append(files, "tables/README.md") {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
@@ -41,8 +46,13 @@ func TestTables(t *testing.T) {
 			for _, r := range table.rows {
 				where := f.title + " " + kind + " " + r.fields[0]
 				for _, c := range r.when {
-					if !table.known[plainName(c.field)] {
+					if !table.known[plainName(c.field)] && !f.around.known[plainName(c.field)] {
 						t.Errorf("%s: there is no row for %s, on which it depends", where, c.field)
+					}
+					for _, pattern := range slices.Concat(c.values, r.without) {
+						if _, err := path.Match(pattern, ""); err != nil {
+							t.Errorf("%s: %s: %v", where, pattern, err)
+						}
 					}
 				}
 				used[r.fields[0]] = used[r.fields[0]] || r.star
@@ -61,12 +71,13 @@ func TestTables(t *testing.T) {
 					t.Errorf("%s: the cell Here cannot be read", where)
 				}
 				for _, member := range r.codes {
-					of := kind
-					if r.verb == "every" {
-						of = "client"
+					p, known := fields.Lookup(kind, member)
+					if !lost && member != "client_secret" && !known {
+						t.Errorf("%s: a %s has no %s", where, kind, member)
 					}
-					if _, known := fields.Lookup(of, member); !lost && member != "client_secret" && !known {
-						t.Errorf("%s: a %s has no %s", where, of, member)
+					isRead := r.isSwitch || len(r.values) > 0 || len(r.missing) == 1 && r.missing[0].field != ""
+					if !lost && p.Type == store.TypeBoolean && !isRead {
+						t.Errorf("%s: without a default of true or false any text would turn %s on", where, member)
 					}
 				}
 			}
@@ -101,15 +112,7 @@ func TestAMissingFieldIsTheDefaultOfItsServer(t *testing.T) {
 			if len(r.missing) != 1 || r.missing[0].when != nil || r.missing[0].value == "" || strings.HasPrefix(r.text, "Not a field") {
 				continue
 			}
-			client := map[string]any{}
-			for _, other := range f.client.rows {
-				switch {
-				case slices.Equal(other.codes, []string{"client_id"}):
-					client[other.fields[0]] = "app"
-				case slices.Equal(other.codes, []string{"redirect_uris"}):
-					client[other.fields[0]] = []any{"https://app.example/cb"}
-				}
-			}
+			client := smallClient(f)
 			without := string(clientOf(t, f, client).Manifest)
 			put(client, r.fields[0], r.missing[0].value)
 			if with := string(clientOf(t, f, client).Manifest); with != without {
@@ -117,6 +120,36 @@ func TestAMissingFieldIsTheDefaultOfItsServer(t *testing.T) {
 			}
 		}
 	}
+}
+
+// A switch that is neither on nor off never gives a client a right, and never takes a check away.
+func TestASwitchThatCannotBeReadRefusesItsClient(t *testing.T) {
+	for _, f := range formats() {
+		for _, r := range f.client.rows {
+			if !r.isSwitch {
+				continue
+			}
+			client := smallClient(f)
+			put(client, r.fields[0], "${SWITCH}")
+			if o := clientOf(t, f, client); !strings.Contains(o.Refused, r.fields[0]+` is "${SWITCH}"`) {
+				t.Errorf("%s: %s is refused with %q: %s", f.title, r.fields[0], o.Refused, o.Manifest)
+			}
+		}
+	}
+}
+
+// smallClient returns a client of a server with an id and a redirect URI.
+func smallClient(f *format) map[string]any {
+	client := map[string]any{}
+	for _, r := range f.client.rows {
+		switch {
+		case slices.Equal(r.codes, []string{"client_id"}):
+			client[r.fields[0]] = "app"
+		case slices.Equal(r.codes, []string{"redirect_uris"}):
+			client[r.fields[0]] = []any{"https://app.example/cb"}
+		}
+	}
+	return client
 }
 
 // put gives a field a value, in the object that it is in.
@@ -134,8 +167,10 @@ func put(object map[string]any, path, value string) {
 
 func clientOf(t *testing.T, f *format, client map[string]any) *Object {
 	t.Helper()
-	r := &Result{now: now}
-	r.add(&export{format: f, clients: []any{client}}, "acme")
+	r := &Result{named: map[string]*Object{}, now: now}
+	if err := r.addExport(&export{format: f, clients: []any{client}}, "acme"); err != nil {
+		t.Fatal(err)
+	}
 	o := r.Objects[slices.IndexFunc(r.Objects, func(o *Object) bool { return o.Ref.Kind == "client" })]
 	o.write()
 	return o

@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -24,6 +25,28 @@ func objects(value any) (all []map[string]any) {
 	return all
 }
 
+// inside returns the member at a path, nil if there is none.
+func inside(value any, path string) any {
+	for name := range strings.SplitSeq(path, ".") {
+		object, _ := value.(map[string]any)
+		value = object[name]
+	}
+	return value
+}
+
+// entries returns the items of a list, or those of an object, each with its key as the field "entry name".
+func entries(value any) (all []any) {
+	all, _ = value.([]any)
+	object, _ := value.(map[string]any)
+	for _, key := range sortedKeys(object) {
+		if item, isObject := object[key].(map[string]any); isObject {
+			item["entry name"] = key
+			all = append(all, item)
+		}
+	}
+	return all
+}
+
 // isEmpty reports whether there is nothing in a field.
 func isEmpty(value any) bool { return slices.Contains([]string{"", "[]", "{}"}, textOf(value)) }
 
@@ -39,25 +62,26 @@ func textOf(value any) string {
 }
 
 func encoded(value any) []byte {
-	b, err := json.Marshal(value)
-	if err != nil {
-		panic(err) // it was decoded from JSON
-	}
+	b, _ := json.Marshal(value) // cannot fail: it was decoded from JSON
 	return b
 }
 
-// flag reads a switch, which some exports have as text. ok is false for a value that is neither on nor off.
-func flag(value any) (on, ok bool) {
-	text := strings.ToLower(textOf(value))
-	on = slices.Contains([]string{"true", "1", "yes", "on"}, text)
-	return on, on || slices.Contains([]string{"false", "0", "no", "off", ""}, text)
+// numberOf returns a number without an exponent, 2592000 for 2.592e+06, and "" for other values.
+func numberOf(value any) string {
+	if n, err := strconv.ParseFloat(textOf(value), 64); err == nil {
+		return strconv.FormatFloat(n, 'f', -1, 64)
+	}
+	return ""
 }
+
+// off are the texts of a switch that is off.
+var off = []string{"false", "0", "no", "off"}
 
 // isOn reports whether a field says something: it is no switch that is off, not none and not 0s.
 func isOn(value any) bool {
-	on, isFlag := flag(value)
 	ttl, err := lifetime("", value)
-	return on || !isFlag && !isEmpty(value) && textOf(value) != "none" && (err != nil || ttl != 0)
+	text := strings.ToLower(textOf(value))
+	return !isEmpty(value) && !slices.Contains(off, text) && text != "none" && (err != nil || ttl != 0)
 }
 
 // words reads a list of texts, or a text with spaces or commas between its words.
@@ -76,22 +100,18 @@ func words(value any) (all []string) {
 // lifetime reads a length of time: a number of seconds, also as text, 1h30m, "2 days" or PT5M. The names of some
 // fields say another unit. It is below 0 if it has no end.
 func lifetime(field string, value any) (store.Duration, error) {
-	s := textOf(value)
-	if _, err := strconv.ParseFloat(s, 64); err == nil {
-		switch field = plainName(field); {
-		case strings.HasPrefix(s, "-"):
-			return -1, nil
-		case strings.HasSuffix(field, "minutes"):
-			s += "m"
-		case strings.HasSuffix(field, "timetolive"): // of Spring
-			s += "ms"
-		}
+	s := cmp.Or(numberOf(value), textOf(value))
+	switch field = plainName(field); {
+	case numberOf(value) == "":
+	case strings.HasPrefix(s, "-"):
+		return -1, nil
+	case strings.HasSuffix(field, "minutes"):
+		s += "m"
+	case strings.HasSuffix(field, "timetolive"): // of Spring
+		s += "ms"
 	}
 	if count, inMonths := strings.CutSuffix(s, "M"); inMonths && !strings.HasPrefix(s, "P") { // of Authelia
 		s = count + " months"
 	}
-	if span := text.Span(s); span != "" {
-		s = span
-	}
-	return store.ParseDuration(s)
+	return store.ParseDuration(cmp.Or(text.Span(s), s))
 }

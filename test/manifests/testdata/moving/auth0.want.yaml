@@ -21,7 +21,7 @@ book-shop:
   first_party: true
   require_pkce: false
   id_token_ttl: 1h
-  refresh_token_ttl: 720h
+  refresh_token_ttl: 504h # not the 30 days of a new tenant
 
 gift-shop: # nearly everything is missing
   secret: not-a-real-secret-0002

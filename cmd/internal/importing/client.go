@@ -73,37 +73,34 @@ func (o *Object) takeItem(member, item string) (why string) {
 		return store.CheckScopeName(item).Error()
 	case member == "allowed_cors_origins" && item == "*":
 		return "* lets in every page; name the origins"
+	case member == "allowed_cors_origins" && item != "+" && originOf(item) == "":
+		return item + " is no origin"
 	}
 
 	items := []string{item}
 	if item == "+" { // of Keycloak
 		items = o.list("redirect_uris")
 	}
-	if member == "allowed_cors_origins" {
-		items = originsOf(items)
-	}
-	if len(items) == 0 && item != "+" {
-		return item + " is no origin"
-	}
 	for _, found := range items {
+		if member == "allowed_cors_origins" {
+			found = originOf(found)
+		}
 		if item == "+" && strings.Contains(found, "*") {
 			why = "these are the redirect URIs: name those that you make exact in " + member + ", too"
-		} else {
+		} else if found != "" {
 			o.add(member, found)
 		}
 	}
 	return why
 }
 
-// originsOf returns the origins of web addresses.
-func originsOf(uris []string) (all []string) {
-	for _, uri := range uris {
-		u, err := url.Parse(strings.TrimRight(uri, "*"))
-		if err == nil && (u.Scheme == "https" || u.Scheme == "http") && u.Host != "" {
-			all = append(all, u.Scheme+"://"+strings.ToLower(u.Host))
-		}
+// originOf returns the origin of a web address, "" of another.
+func originOf(uri string) string {
+	u, err := url.Parse(strings.TrimRight(uri, "*"))
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" {
+		return ""
 	}
-	return all
+	return u.Scheme + "://" + strings.ToLower(u.Host)
 }
 
 // finish settles what follows from several fields of a client.
@@ -111,6 +108,8 @@ func (o *Object) finish() {
 	maps.DeleteFunc(o.members, func(member string, value any) bool { // as the tenant has it
 		return strings.HasSuffix(member, "_token_ttl") && value == o.around.members["token_policy."+member]
 	})
+	o.members["token_endpoint_auth_method"] = cmp.Or(o.method(), store.AuthSecretBasic)
+
 	o.finishName()
 	o.finishGrants()
 	o.finishMethod()
@@ -152,13 +151,13 @@ func (o *Object) finishGrants() {
 		o.drop("grant_types", store.GrantRefreshToken)
 	}
 
-	why := o.reasons("grant_types")
-	switch {
+	switch why := o.reasons("grant_types"); {
 	case len(o.list("grant_types")) > 0:
-	case strings.Contains(why, "use authorization_code with PKCE"):
+	case strings.Contains(why, ruledOut["implicit"]):
 		o.add("grant_types", store.GrantAuthorizationCode)
-		if o.Secret == "" && o.SecretEnv == "" {
-			o.members["token_endpoint_auth_method"] = store.AuthNone // it needed none so far
+		if o.Secret+o.SecretEnv == "" && strings.HasPrefix(o.method(), "client_secret_") {
+			o.members["token_endpoint_auth_method"] = store.AuthNone
+			o.note("implicit", Changed, decide+"it needed no secret, so it is public now; give it one if it has a server")
 		}
 	default:
 		o.refuse("%s", cmp.Or(why, "has no grant type, and so it gets no tokens"))
@@ -172,7 +171,6 @@ func (o *Object) logsIn() bool {
 
 // finishMethod settles how the client authenticates, and drops a secret that it does not use.
 func (o *Object) finishMethod() {
-	o.members["token_endpoint_auth_method"] = cmp.Or(o.method(), store.AuthSecretBasic)
 	if p, _ := fields.Lookup("client", "token_endpoint_auth_method"); !slices.Contains(p.Values, o.method()) {
 		o.refuse("authenticates with %s, which is unknown here; use private_key_jwt (RFC 7523)", o.method())
 	}

@@ -61,6 +61,9 @@ func (r *Result) addExport(e *export, slug string) error {
 	f := e.format
 	r.Format = f.name
 	tenant := (&Object{Ref: store.Ref{Tenant: slug}, format: f, now: r.now}).newObject("tenant", f.around, e.around)
+	if e.alike != nil {
+		tenant.note("format", Changed, decide+"read as %s, though %s fits as well: name the format", f.title, e.alike.title)
+	}
 	tenant.members["realm"] = e.around["realm"] // tells it from that of another realm
 	for _, item := range entries(tenant.of(f.scopes)) {
 		r.addScope(tenant, item)

@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,6 +32,8 @@ func TestFormatsAreRecognized(t *testing.T) {
 		`{"client_id":"web","public":true,"authorization_policy":"one_factor","redirect_uris":["https://a.example/"]}`: "authelia",
 		`{"issuer":"https://a.example","staticClients":[{"id":"web","redirectURIs":["https://a.example/cb"]}]}`:        "dex",
 		`{"client_id":"web","name":"Web","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"RS256"}}`:    "auth0",
+		`{"secrets":{},"clients":[{"client_id":"web","client_auth_method":"none"}]}`:                                   "other",
+		`{"clients":[{"client_id":"web","authorization_policy":"one_factor"}]}`:                                        "authelia",
 		`{"id":"web","name":"Web","redirectURIs":["https://a.example/cb"]}`:                                            "dex",
 		`{"client_id":"web","redirect_uris":["https://a.example/cb"]}`:                                                 "hydra",
 		`{"clients":[{"client_id":"web","scope":"openid","grant_types":["client_credentials"]}]}`:                      "hydra",
@@ -56,6 +59,8 @@ func TestClientsAreFoundInWhatProgramsPrint(t *testing.T) {
 		`{"oauth":{"clients":{"a":{"secret":"s","authorized-grant-types":"client_credentials","authorities":"jobs.run"}}}}`,
 		`{"config":{"issuer":"https://a.example","staticClients":[{"id":"a","secret":"s","redirectURIs":["https://a.example/cb"]}]}}`,
 		`{"resources":[{"client_id":"a","authorized_grant_types":["client_credentials"],"scope":["uaa.none"],"authorities":["jobs.run"],"lastModified":1}]}`,
+		`{"kind":"List","items":[{"kind":"KeycloakRealmImport","spec":{"realm":{"realm":"r","clients":[{"clientId":"a"}]}}}]}`,
+		`{"kind":"Config","staticClients":[{"id":"a","secret":"s","redirectURIs":["https://a.example/cb"]}]}`,
 		`{"Logging":{},"IdentityServer":{"Clients":[{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"AllowedScopes":["jobs"]}]}}`,
 		`{"http":{"public_base":"https://a.example/"},"clients":[{"client_id":"a","client_auth_method":"client_secret_basic","client_secret":"s"}]}`,
 	} {
@@ -70,7 +75,7 @@ func TestClientsAreFoundInWhatProgramsPrint(t *testing.T) {
 	}
 }
 
-// A client with few fields is of the same server as those beside it.
+// A client with few fields is of the same server as the others in its list.
 func TestAListHasOneFormat(t *testing.T) {
 	r, err := convert("", `{"client_id":"a","client_secret":"x"}`, `{"client_id":"b","authorization_policy":"one_factor"}`)
 	if err != nil {
@@ -114,7 +119,7 @@ func TestWhatCannotBeConverted(t *testing.T) {
 	if _, err := convert("", `{"items":[{"client_id":"a"}],"next_page_token":"x"}`, `{"items":[{"client_id":"b"}],"next_page_token":""}`); err != nil {
 		t.Errorf("all pages together: %v", err)
 	}
-	if _, err := convert("", `{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`, `{"clients":[{"client_id":"b"}],"total":2}`); err != nil {
+	if _, err := convert("", `{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`, `{"clients":[{"client_id":"b","app_type":"spa"}],"total":2}`); err != nil {
 		t.Errorf("as many clients as the pages say: %v", err)
 	}
 	if r, err := convert("auth0", append(hundred, `{"clients":[]}`)...); err != nil || r.Totals().Clients != 100 {
@@ -129,7 +134,8 @@ func TestSecrets(t *testing.T) {
 		"${WEB}": "env WEB", "${env.WEB}": "env WEB", "${WEB:usual}": "env WEB", "$(env:WEB)": "env WEB", "$WEB": "env WEB", "##WEB##": "env WEB", "@@WEB@@": "env WEB",
 		`{{ env "WEB" }}`: "env WEB", `$plaintext${{ mustEnv "WEB" }}`: "env WEB",
 		"__WEB__": "env WEB", "((web))": "", "WEB_SECRET_PLACEHOLDER": "", `{"path":"/run/web"}`: "", "kQ$(9xPz71": "kQ$(9xPz71", "x{{8Zqq11": "x{{8Zqq11", "$base64$YWJj": "",
-		"#{WebSecret}#": "", "$web_secret": "", "<your secret>": "", "web-##STAGE##": "", "$aB3xYz91kq": "$aB3xYz91kq",
+		"#{WebSecret}#": "", "$web_secret": "", "<your secret>": "", "web-##STAGE##": "", "$aB3x!z91kq": "$aB3x!z91kq",
+		"$dex.web.secret": "", "!ENV WEB": "", "ENC[AES256_GCM,data:YWJj]": "", "ref+vault://dex#/web": "", "<path:dex#web>": "", "%WEB%": "",
 		`{{ secret "/run/web" }}`: "", "${vault.web}": "", "$(file:web)": "", "*****": "", "REDACTED": "", "<redacted>": "", "$scrypt$ln=14$c2FsdA$aGFzaA": "",
 	} {
 		r, err := convert("hydra", `{"client_id":"web","redirect_uris":["https://a.example/cb"],"client_secret":`+string(encoded(text))+`}`)
@@ -164,6 +170,12 @@ func TestClients(t *testing.T) {
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"one"},{"Value":"two","Expiration":"2031-01-01T00:00:00"}]}`:                                                          {"!was to end", "this further secret was good, too"},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Type":"Thumbprint","Value":"00112233"}]}`:                                                                                    {"its Thumbprint is no secret"},
 		realm + `,"attributes":{"oauth2.device.authorization.grant.enabled":"TRUE"}}]}`:                                                                                                                             {"grant-type:device_code"},
+		realm + `,"attributes":{"access.token.lifespan":"$(env:TTL)"}}]}`:                                                                                                                                           {"!10h", `"access_token_ttl":"5m"`, "so the default of Keycloak counts"},
+		`{"realm":"r","accessTokenLifespan":"${TTL}","clients":[{"clientId":"a"}]}`:                                                                                                                                 {"!10h", `"access_token_ttl":"5m"`},
+		`{"client_id":"a","app_type":"spa","refresh_token":{"expiration_type":"##END##"}}`:                                                                                                                          {`expiration_type is "##END##", which cannot be read`},
+		`{"clients":[{"client_id":"a","scope":"x","grant_types":["client_credentials"]}]}`:                                                                                                                          {"!is not known of"},
+		`{"jwt":{"token":{"policy":{"accessTokenValiditySeconds":120}}},"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                                                                 {`"access_token_ttl":"2m"`, "!12h"},
+		`{"client_id":"a","token_endpoint_auth_method":"private_key_jwt","jwks_uri":"https://a.example/k","grant_types":["implicit"]}`:                                                                              {`"token_endpoint_auth_method":"private_key_jwt"`},
 		`{"realm":"r","clients":[{"clientId":"${ID}"}]}`:                                                                                                                                                            {`client_id "${ID}" must be`},
 		`{"client_id":"a","scope":"openid ${MORE}","redirect_uris":["https://a.example/cb"],"default_max_age":3.6e3}`:                                                                                               {`"scopes":["openid"]`, "${MORE} is a placeholder", `"default_max_age":3600`},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":["a text"],"AllowedScopes":["jobs"]}`:                                                                                           {"!without a secret"},
@@ -176,7 +188,7 @@ func TestClients(t *testing.T) {
 		`{"kind":"OAuthClient","apiVersion":"oauth.openshift.io/v1","metadata":{"name":"a"},"redirectURIs":["https://a.example/"],"grantMethod":"deny"}`:                                                            {`"enabled":false`},
 		`{"client_id":"a","label":"A","type":"service","token_endpoint_auth_method":"private_key_jwt","jwks":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":null}]}`: {"private_key_jwt", "!not carried"},
 	} {
-		r, err := convert("", `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"apps"}}`, document)
+		r, err := convert("", `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"apps"}}`, `{"realm":"r","users":[{}]}`, document)
 		if err != nil {
 			t.Errorf("%s: %v", document, err)
 			continue
@@ -214,8 +226,8 @@ func TestLifetimes(t *testing.T) {
 		}
 		o := r.named["client/acme/a"]
 		got, _ := o.members["id_token_ttl"].(store.Duration)
-		isAtTheTop := slices.ContainsFunc(o.Notes, func(n Note) bool { return n.Decide && n.member == "id_token_ttl" })
-		if got.String() != want || isAtTheTop != (want == "") {
+		isAtTheTop := slices.ContainsFunc(o.Notes, func(n Note) bool { return n.Decide && strings.HasSuffix(n.Field, "_seconds") })
+		if got.String() != cmp.Or(want, "10h") || isAtTheTop != (want == "") {
 			t.Errorf("%s is %q, want %q; notes: %v", text, got, want, o.Notes)
 		}
 	}
@@ -225,12 +237,16 @@ func TestLifetimes(t *testing.T) {
 func TestWeightyLossesComeFirst(t *testing.T) {
 	const client = `{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb","https://b.example/cb"],`
 	for document, want := range map[string]string{
-		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                  "tenant: issuer: is a placeholder",
-		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`: `tenant: oauth2.pkce.enforce: "$PKCE" is neither true nor false`,
-		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:       "a: allowedConnectors: ${LDAP} is a placeholder",
-		client + `"default_max_age":"soon"}`:                                   "a: default_max_age: ",
-		client + `"backchannel_logout_uri":"/logout"}`:                         "a: backchannel_logout_uri: ",
-		client + `"client_secret_expires_at":2e9}`:                             "a: client_secret_expires_at: the secret was to end on 2033-05-18",
+		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                                                    "tenant: issuer: is a placeholder",
+		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`:                                   `tenant: oauth2.pkce.enforce: "$PKCE" cannot be read`,
+		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:                                         "a: allowedConnectors: ${LDAP} is a placeholder",
+		`{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"]}`:                         "format: read as Ory Hydra, though Authelia fits",
+		`{"client_id":"a","lifespan":"short","authorization_policy":"one_factor"}`:                               "a: lifespan: the file has no lifetimes of this name",
+		`{"client_id":"a","scope":"openid","grant_types":["implicit"],"redirect_uris":["https://a.example/cb"]}`: "a: implicit: it needed no secret",
+		`{"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                            "tenant: issuer address: ",
+		client + `"default_max_age":"soon"}`:                                                                     "a: default_max_age: ",
+		client + `"backchannel_logout_uri":"/logout"}`:                                                           "a: backchannel_logout_uri: ",
+		client + `"client_secret_expires_at":2e9}`:                                                               "a: client_secret_expires_at: the secret was to end on 2033-05-18",
 	} {
 		r, err := convert("", document)
 		if err != nil {
@@ -303,7 +319,7 @@ func TestASecretThatHasEndedDoesNotComeAlong(t *testing.T) {
 	}
 }
 
-// One that cannot be taken does not keep the others out, and what is left out for it is said.
+// A refused client does not keep the others out, and the report says what apply would refuse.
 func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
 	r, err := convert("hydra", `{"items":[
 		{"client_id":"good","client_secret":"s","redirect_uris":["https://a.example/cb"],"post_logout_redirect_uris":["https://a.example/*","https://b.example/*","http://a.example/bye"],"scope":"openid a\"b","logo_uri":"ftp://a.example/logo","tos_uri":"https://a.example/tos"},
@@ -351,7 +367,7 @@ func TestLossesAreSaid(t *testing.T) {
 		`{"client_id":"a","authorized-grant-types":"authorization_code,client_credentials","scope":"openid","authorities":"openid,admin","redirect-uri":"https://a.example/cb"}`:           "its users would get these scopes, too",
 		`{"clientId":"a","redirectUris":["https://a.example/*","https://a.example/cb"]}`:                                                                                                   "name those that you make exact in post_logout_redirect_uris",
 		`{"metadata":{"name":"a"},"grantMethod":"auto","redirectURIs":["https://a.example/cb"]}`:                                                                                           "list those that it needs",
-		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   `enabled is "maybe": write true or false`,
+		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   `enabled is "maybe", which cannot be read`,
 		`{"client_id":"a","name":"A","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"HS256"}}`:                                                                            "has to accept its algorithm",
 		`{"clientId":"a","secret":"s","redirectUris":["https://a.example/cb"],"attributes":{"id.token.signed.response.alg":"HS256"}}`:                                                      "this is signed with the key of the tenant",
 		`{"clientId":"a","redirectUris":["https://a.example/cb"],"attributes":{"minimum.acr.value":"1"}}`:                                                                                  "logins below this level",

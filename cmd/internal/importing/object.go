@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/cpctl/cpctl/internal/fields"
@@ -57,12 +56,8 @@ func (o *Object) put(path string, value any) {
 // take fills an object from its export. Each field goes to its row, a missing one with the default of its server.
 func (o *Object) take(t *table, export any) {
 	o.addFields(t, "", export)
-	o.addNamedLifetimes(t)
-	for _, r := range t.rows {
-		if given := o.fields[plainName(r.fields[0])]; r.isSwitch && !isEmpty(given.value) {
-			o.readSwitch(given)
-		}
-	}
+	named := inside(o.around.of("identity_providers.oidc.lifespans.custom"), textOf(o.of("lifespan"))) // of Authelia
+	o.addFields(t, "lifespan.", named)
 
 	missing := map[string]field{}
 	for _, r := range t.rows {
@@ -89,33 +84,43 @@ func (o *Object) takeOther(t *table, f field) {
 		o.members["localized"].(map[string]any)[f.path] = textOf(f.value)
 	case at >= 0:
 		o.follow(&t.rows[at], f)
-	case o.format.name == "other":
+	case o.format.name == "other" && o.Ref.Kind == "client":
 		o.refuse("%s is not known of %s; take it out of the file if the application does not need it", f.path, o.format.title)
 	default:
 		o.note(f.path, LeftOut, "is not known of %s", o.format.title)
 	}
 }
 
-// readSwitch makes a switch true or false. Either would be a guess for one that cannot be read: its client is refused.
-func (o *Object) readSwitch(f field) {
+// checkValue makes a switch true or false, and takes out a lifetime that cannot be read, so that its default counts.
+// A choice that cannot be read would be a guess: its client is refused.
+func (o *Object) checkValue(r *row, f field) {
+	if _, err := lifetime(f.path, f.value); err != nil && r.isLifetime {
+		o.note(f.path, LeftOut, decide+"%v, so the default of %s counts", err, o.format.title)
+		o.put(f.path, nil)
+	}
+
 	text := strings.ToLower(textOf(f.value))
 	on := slices.Contains(o.format.on, text)
+	isOdd := r.isSwitch && !on && !slices.Contains(off, text) && !strings.HasPrefix(f.path, "attributes.") // off for Keycloak
 	switch {
-	case on || slices.Contains(off, text):
-	case strings.HasPrefix(f.path, "attributes.") && !template().MatchString(text): // Keycloak reads any other text as false
+	case r.isLifetime || !isOdd && !template().MatchString(text):
 	case o.Ref.Kind == "client":
-		o.refuse("%s is %.40q: write true or false into the file", f.path, textOf(f.value))
+		o.refuse("%s is %.40q, which cannot be read: write its value into the file", f.path, textOf(f.value))
 	default:
-		o.note(f.path, LeftOut, decide+"%.40q is neither true nor false, and counts as false", textOf(f.value))
+		o.note(f.path, LeftOut, decide+"%.40q cannot be read, and counts as off", textOf(f.value))
 	}
-	o.put(f.path, on)
+	if r.isSwitch {
+		o.put(f.path, on)
+	}
 }
 
-// assume adds a missing field with the value that the server takes.
+// assume checks the field of a row, and if it is missing adds it with the value that the server takes.
 func (o *Object) assume(r *row, missing map[string]field) {
 	for _, name := range r.fields {
-		isZero := !r.star && len(r.codes) > 0 && strings.HasSuffix(r.codes[0], "_ttl") && !isOn(o.of(name)) // is as none
-		if !o.isMissing(o.of(name)) && !isZero {
+		if (r.isSwitch || r.isLifetime || len(r.values) > 1) && !isEmpty(o.of(name)) {
+			o.checkValue(r, o.fields[plainName(name)])
+		}
+		if !o.isMissing(o.of(name)) && (!r.isLifetime || isOn(o.of(name))) { // a lifetime of 0 is as none
 			return
 		}
 	}
@@ -147,8 +152,7 @@ func (o *Object) follow(r *row, f field) {
 	}
 
 	n := Note{Field: f.path, Outcome: Carried}
-	value := r.valueFor(f.value)
-	switch rule := rules[r.fields[0]]; {
+	switch rule, value := rules[r.fields[0]], r.valueFor(f.value); {
 	case r.star && rule == nil: // code looks at it elsewhere
 	case r.star:
 		rule(o, &n, f.value)
@@ -175,7 +179,7 @@ func (o *Object) follow(r *row, f field) {
 	case text == "on" || text == "true" || len(text) > 40 || strings.ContainsAny(text, "[,"):
 	case f.unsaid:
 		n.Detail += " (" + text + " by default)"
-	case n.Decide && !strings.Contains(n.Detail, strconv.Quote(text)):
+	case n.Decide:
 		n.Detail += " (" + text + ")"
 	}
 	o.Notes = append(o.Notes, n)

@@ -49,10 +49,8 @@ type Object struct {
 	Notes       []Note          `json:"fields"`
 	Manifest    json.RawMessage `json:"-"` // nil if it was refused
 
-	// Secret is the client's secret or its hash, SecretEnv the variable that has it; "" if the
-	// export has none.
-	Secret    string `json:"-"`
-	SecretEnv string `json:"-"`
+	Secret    string `json:"-"` // of a client, or its hash; "" if the export has none
+	SecretEnv string `json:"-"` // the variable that has it, if the export names one
 
 	format  *format
 	fields  map[string]field // of the export, by plainName

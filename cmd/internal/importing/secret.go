@@ -23,17 +23,17 @@ var variable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*
 	`|\$([A-Z_][A-Z0-9_]*)|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_]\w*)`))
 
 // template matches a text with a part that a program fills in.
-var template = lazy.Regexp(`\{\{.*\}\}|[$#]\{.*\}|\$\(.*\)|\(\(\S+\)\)|##\w+##|@@\w+@@`)
+var template = lazy.Regexp(`\{\{.*\}\}|[$#]\{.*\}|\$\(.*\)|\(\(\S+\)\)|##\w+##|@@\w+@@|^![\w/]+ `)
 
-// hidden matches what else stands in the place of a secret: stars, hints for people, references and encodings.
-var hidden = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<[\w .-]+>|\$[a-z_]+|\{".*|\$base64\$.*)$`)
+// hidden matches what else stands in the place of a secret: stars, hints for people, references and ciphertexts.
+var hidden = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|\{".*` +
+	`|[\w+]+://.*|vault:.*|ENC[\[(].*|\$ANSIBLE_VAULT.*|\$base64\$.*)$`)
 
 // takeSecret takes the secret of a client, or its hash. What stands for a secret never is one.
 func (o *Object) takeSecret(n *Note, secret string) {
 	secret = strings.TrimPrefix(strings.TrimPrefix(secret, "$plaintext$"), "{noop}") // of Authelia and Spring
 	names := variable().FindStringSubmatch(secret)
-	_, _, err := secrethash.Read(secret)
-	switch {
+	switch _, _, err := secrethash.Read(secret); {
 	case o.Secret != "" || o.SecretEnv != "":
 		n.become(LeftOut, "this further secret was good, too; applications that use it need the first one")
 	case names != nil:
@@ -72,8 +72,7 @@ func (o *Object) takeKeys(n *Note, value any) {
 
 	keys := []any{}
 	for _, key := range append(objects(value), objects([]any{value})...) {
-		set, isSet := key["keys"].([]any)
-		switch {
+		switch set, isSet := key["keys"].([]any); {
 		case isSet:
 			keys = append(keys, set...)
 		case key["kty"] != nil: // a JWK, of which Terraform has the members of all kinds

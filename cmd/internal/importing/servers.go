@@ -41,8 +41,7 @@ var rules = map[string]func(o *Object, n *Note, value any){
 
 	// Auth0
 	"resourceServers.token_lifetime": func(o *Object, n *Note, value any) {
-		o.setLifetime("token_policy.access_token_ttl", n, value)
-		for _, api := range objects(o.of("resourceServers")) {
+		for _, api := range append(objects(o.of("resourceServers")), nil) { // without an API the default counts
 			o.setLifetime("token_policy.access_token_ttl", n, cmp.Or(api["token_lifetime"], value))
 		}
 		n.Minor = false
@@ -89,11 +88,6 @@ func takeIdentityServerSecrets(o *Object, n *Note, value any) {
 	}
 }
 
-// addNamedLifetimes gives a client of Authelia the lifetimes that it names, as fields of its own.
-func (o *Object) addNamedLifetimes(t *table) {
-	o.addFields(t, "lifespan.", inside(o.around.of("identity_providers.oidc.lifespans.custom"), textOf(o.of("lifespan"))))
-}
-
 // joinRootURL makes addresses of the paths of a client of Keycloak.
 func joinRootURL(o *Object, _ *Note, root any) {
 	join := func(uri any) any {
@@ -112,8 +106,8 @@ func joinRootURL(o *Object, _ *Note, root any) {
 }
 
 // takeMappersOfScopes takes what the mappers of a client's scopes add to its tokens.
-func takeMappersOfScopes(o *Object, _ *Note, scopes any) {
-	for _, scope := range objects(scopes) {
+func takeMappersOfScopes(o *Object, _ *Note, _ any) {
+	for _, scope := range objects(o.around.of("clientScopes")) {
 		name := textOf(scope["name"])
 		asked := &Object{Ref: o.Ref, members: map[string]any{}}
 		takeMappers(asked, new(Note), scope["protocolMappers"])

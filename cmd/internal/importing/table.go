@@ -1,6 +1,7 @@
 package importing
 
 import (
+	"cmp"
 	"embed"
 	"path"
 	"slices"
@@ -26,7 +27,9 @@ type format struct {
 type table struct {
 	rows          []row
 	known, within map[string]bool // fields, and the objects that they are in, by plainName
-	weight        map[string]int  // of the first part of a field, by plainName and as it is spelled
+
+	// For recognizing a server: by plainName a field weighs 10 and an id 20, and one that is spelled the same 1 more.
+	weight, spelled map[string]int
 }
 
 // row says what becomes of a field. docs/moving-in.md explains the cells.
@@ -41,7 +44,7 @@ type row struct {
 	when    []condition       // else the row does not count
 	text    string            // for the report, if there is no place for the field
 
-	star, isSwitch, minor, decide bool
+	star, isSwitch, isLifetime, minor, decide bool
 }
 
 // decide begins the text of a loss that makes logins weaker or longer.
@@ -62,8 +65,9 @@ type condition struct {
 
 var formats = sync.OnceValue(func() (all []*format) {
 	for _, cells := range readPage("README")["Servers"] {
-		f := &format{name: codes(cells[0])[0], title: cells[1], places: codes(cells[2]), scopes: strings.Trim(cells[3], "`")}
-		f.emptyIsMissing, f.on, f.fullPage, f.allPages = cells[4] == "missing", codes(cells[5]), codes(cells[6]), cells[7]
+		of := func(column int) string { return strings.Trim(cells[column], "`") }
+		f := &format{name: of(0), title: of(1), places: codes(cells[2]), scopes: of(3), emptyIsMissing: of(4) == "missing",
+			on: codes(cells[5]), fullPage: codes(cells[6]), allPages: of(7)}
 		page := readPage(f.name)
 		f.around, f.scope = newTable(page["Around the clients"]), newTable(page["Each scope"])
 		f.client = newTable(page[f.title], page["Each client"], page["Further registered members"], page["Kubernetes resources"])
@@ -93,7 +97,7 @@ func readPage(name string) map[string][][]string {
 }
 
 func newTable(sections ...[][]string) *table {
-	t := &table{known: map[string]bool{}, within: map[string]bool{}, weight: map[string]int{}}
+	t := &table{known: map[string]bool{}, within: map[string]bool{}, weight: map[string]int{}, spelled: map[string]int{}}
 	for _, cells := range slices.Concat(sections...) {
 		r := readRow(cells)
 		t.rows = append(t.rows, r)
@@ -103,7 +107,7 @@ func newTable(sections ...[][]string) *table {
 				field = field[:at]
 				t.within[plainName(field)] = true
 			}
-			t.weight["`"+field] = 1
+			t.spelled[field] = 1
 			t.weight[plainName(field)] = max(t.weight[plainName(field)], 10+10*strings.Count(cells[2], "`client_id`"))
 		}
 	}
@@ -152,12 +156,11 @@ func readRow(cells []string) row {
 	here, values, _ := strings.Cut(here, ": ")
 	r.verb, r.codes, r.without, r.star = here[:strings.IndexAny(here+",", "`,")], codes(here), codes(without), star
 	for part := range strings.SplitSeq(values, ", ") {
-		if found := codes(part); len(found) == 1 {
-			r.values["on"] = found[0]
-		} else if len(found) == 2 {
-			r.values[strings.ToLower(found[0])] = found[1]
+		if pair := append([]string{"on"}, codes(part)...); len(pair) > 1 {
+			r.values[strings.ToLower(pair[len(pair)-2])] = pair[len(pair)-1]
 		}
 	}
+	r.isLifetime = !r.star && values == "" && strings.HasSuffix(here, "_ttl`")
 	return r
 }
 
@@ -189,12 +192,11 @@ func (r *row) changesNothing(value any) bool {
 
 // valueFor returns what the members get for the value of the field, nil if nothing.
 func (r *row) valueFor(value any) any {
-	for _, key := range []string{"on", strings.ToLower(textOf(value)), "*"} {
-		if text, found := r.values[key]; found && key == "on" && !isOn(value) {
-			return nil
-		} else if found {
-			return text
-		}
+	if r.values["on"] != "" && !isOn(value) {
+		return nil
+	}
+	if text := cmp.Or(r.values["on"], r.values[strings.ToLower(textOf(value))], r.values["*"]); text != "" {
+		return text
 	}
 	return value
 }

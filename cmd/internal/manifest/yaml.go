@@ -332,6 +332,8 @@ func (c *converter) scalar(n *yaml.Node, lines bool) {
 		c.json = strconv.AppendBool(c.json, isTrue)
 	case tag == "!!int", tag == "!!float":
 		c.number(n, tag)
+	case len(tag) > 1 && tag[0] == '!' && tag[1] != '!': // for another program, such as !vault: the rest alone is not the value
+		c.json = append(c.json, output.Quoted(strings.TrimSpace(tag+" "+text))...)
 	default: // dates are text, too
 		c.json = append(c.json, output.Quoted(text)...)
 	}

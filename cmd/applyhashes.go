@@ -20,6 +20,7 @@ import (
 const (
 	fewSecrets    = 100 // are hashed with the apply itself
 	secretsAtOnce = 50  // in a call
+	hashRounds    = 4   // at most
 )
 
 func hashedSlowly(w *plan.Wanted) bool { return w.Secret != nil && !pki.IsGenerated(*w.Secret) }
@@ -35,8 +36,21 @@ func (m *manifests) slowSecrets() (n int) {
 }
 
 // hashSecrets has the leader hash the secrets of the clients that change. It remembers the hashes
-// for the apply that follows.
+// for the apply that follows, and a new leader has none of them. So a long round is repeated until one
+// is so short that the apply fits into one call.
 func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
+	for range hashRounds {
+		start := a.env.CurrentTime()
+		err := a.hashInParts(ctx, c, m, changes)
+		if err != nil || a.limit <= 0 || a.env.CurrentTime().Sub(start) < a.limit/2 {
+			return err
+		}
+	}
+	return nil
+}
+
+// hashInParts sends each secret to the leader once.
+func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	// 1. The clients, and the tenants that may be new.
 	wanted, err := m.withSettingSecrets(a.env)
 	if err != nil {

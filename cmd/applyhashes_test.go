@@ -6,7 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 
@@ -43,5 +45,14 @@ func TestManySecretsAreHashedInPartsBeforeTheyAreApplied(t *testing.T) {
 	want := []string{"122 dry=true hash=false", "51 dry=true hash=true", "51 dry=true hash=true", "21 dry=true hash=true", "122 dry=false hash=false"}
 	if strings.Join(steps, "\n") != strings.Join(want, "\n") {
 		t.Errorf("steps:\n%s\nwant:\n%s", strings.Join(steps, "\n"), strings.Join(want, "\n"))
+	}
+
+	// The leader may have changed during a long round. Here the first two take a minute each.
+	w.applies = nil
+	clock := func(env *cli.Env) {
+		env.Now = func() time.Time { return noon.Add(time.Duration(min(len(w.applies), 7)) * 20 * time.Second) }
+	}
+	if r := w.with(clock, "apply", "-f", file); r.code != 0 || len(w.applies) != 1+3*3+1 {
+		t.Errorf("%d calls, want three rounds of three between the comparison and the apply: %+v", len(w.applies), r)
 	}
 }

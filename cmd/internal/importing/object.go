@@ -100,8 +100,9 @@ func (o *Object) checkValue(r *row, f field) {
 	}
 
 	text := strings.ToLower(textOf(f.value))
-	on := slices.Contains(o.format.on, text)
-	isOdd := r.isSwitch && !on && !slices.Contains(off, text) && !strings.HasPrefix(f.path, "attributes.") // off for Keycloak
+	isAttribute := strings.HasPrefix(f.path, "attributes.") // Keycloak reads any text but true there as false
+	on := text == "true" || !isAttribute && slices.Contains([]string{"1", "yes", "on"}, text)
+	isOdd := r.isSwitch && !on && !slices.Contains(off, text) && !isAttribute
 	switch {
 	case r.isLifetime || !isOdd && !template().MatchString(text):
 	case o.Ref.Kind == "client":

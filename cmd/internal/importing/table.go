@@ -15,10 +15,9 @@ var pages embed.FS
 // format is a row of tables/README.md, with the tables of its page.
 type format struct {
 	name, title      string
-	places           []string // of the clients in a configuration
+	places, fullPage []string // of the clients in a configuration; the numbers of clients of a full page
 	scopes, allPages string   // the place of scopes; the command that gets all clients
 	emptyIsMissing   bool
-	on, fullPage     []string
 
 	around, client, scope *table
 }
@@ -67,7 +66,7 @@ var formats = sync.OnceValue(func() (all []*format) {
 	for _, cells := range readPage("README")["Servers"] {
 		of := func(column int) string { return strings.Trim(cells[column], "`") }
 		f := &format{name: of(0), title: of(1), places: codes(cells[2]), scopes: of(3), emptyIsMissing: of(4) == "missing",
-			on: codes(cells[5]), fullPage: codes(cells[6]), allPages: of(7)}
+			fullPage: codes(cells[5]), allPages: of(6)}
 		page := readPage(f.name)
 		f.around, f.scope = newTable(page["Around the clients"]), newTable(page["Each scope"])
 		f.client = newTable(page[f.title], page["Each client"], page["Further registered members"], page["Kubernetes resources"])

@@ -88,6 +88,22 @@ func TestAListHasOneFormat(t *testing.T) {
 	}
 }
 
+func TestOneStrayFieldDoesNotOverruleTheNamedFormat(t *testing.T) {
+	const client = `{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"],`
+	for format, stray := range map[string]string{"hydra": "scopes", "authelia": "scope"} {
+		r, err := convert(format, client+`"`+stray+`":"openid"}`)
+		if err != nil {
+			t.Fatalf("%s: %v", format, err)
+		}
+		if report := fmt.Sprint(r.Report()); r.Format != format || !strings.Contains(report, stray+": is not known of") {
+			t.Errorf("read as %s, want %s with a line about %s: %s", r.Format, format, stray, report)
+		}
+	}
+	if _, err := convert("hydra", client+`"scopes":["openid"],"authorization_policy":"two_factor"}`); err == nil {
+		t.Error("a client with two fields of Authelia is taken for one of Hydra")
+	}
+}
+
 func TestWhatCannotBeConverted(t *testing.T) {
 	hundred := strings.Split(strings.TrimSuffix(strings.Repeat(`{"name":"x","app_type":"spa"} `, 100), " "), " ")
 	for _, c := range []struct {

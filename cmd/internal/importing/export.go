@@ -121,7 +121,7 @@ func (e *export) recognize(name string, all []any) error {
 	}
 	most := 0.55
 	for _, f := range formats() {
-		switch share := f.client.share(objects(all)); {
+		switch share := f.client.share(objects(all), f.name == name); {
 		case share < most, e.place != "" && e.place != "clients" && !slices.Contains(f.places, e.place):
 		case share > most || f.name == name:
 			e.format, e.alike, most = f, nil, share
@@ -143,12 +143,15 @@ func (e *export) recognize(name string, all []any) error {
 }
 
 // share returns which part of the fields of clients the table knows, from 0 to about 1.
-func (t *table) share(clients []map[string]any) float64 {
+func (t *table) share(clients []map[string]any, isNamed bool) float64 {
 	known, all := 0, 0
 	for _, client := range clients {
 		all += 10 * (len(client) + 1)
 		for name := range client {
 			known += t.weight[plainName(name)] + t.spelled[name]
+			if isNamed && t.spelled[name] > 0 && t.weight[plainName(name)] == 20 { // an id as this server spells it
+				known += 11 // makes up for one stray field that another server knows
+			}
 		}
 	}
 	return float64(known) / float64(max(all, 1))

@@ -79,3 +79,14 @@ func TestProgressStaysOnOneLine(t *testing.T) {
 		}
 	})
 }
+
+func TestACommandInAHintStaysOneLine(t *testing.T) {
+	const command = "  a0deploy export --format=yaml --output_folder=. --export_ids"
+	var b strings.Builder
+	writeHint(&b, 30, "get all pages, and name all their files at once:\n"+command)
+
+	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
+	if len(lines) < 3 || !strings.HasSuffix(lines[len(lines)-1], command) {
+		t.Errorf("got\n%swant the sentence wrapped, and the command on one line", &b)
+	}
+}

@@ -35,9 +35,9 @@ func (m *manifests) slowSecrets() (n int) {
 	return n
 }
 
-// hashSecrets has the leader hash the secrets of the clients that change. It remembers the hashes
-// for the apply that follows, and a new leader has none of them. So a long round is repeated until one
-// is so short that the apply fits into one call.
+// hashSecrets has the leader hash the secrets of the clients that change. The leader keeps the hashes
+// for the apply that follows, but a new leader has none of them. So a long round is repeated: a short
+// one shows that the apply fits into one call.
 func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	for range hashRounds {
 		start := a.env.CurrentTime()

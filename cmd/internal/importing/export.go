@@ -84,7 +84,7 @@ func partsOf(document map[string]any) (parts []map[string]any) {
 	return parts
 }
 
-// exportOf finds the clients of a configuration. Other documents are a client, or have none.
+// exportOf finds the clients of a document. Other resources of Kubernetes and Keycloak's files of users have none.
 func exportOf(document map[string]any) *export {
 	wrapped := cmp.Or(inside(document, "spec.realm"), document["config"], document["configMap"]) // by Keycloak's operator or Helm
 	if part, isObject := wrapped.(map[string]any); isObject {
@@ -102,7 +102,7 @@ func exportOf(document map[string]any) *export {
 	}
 
 	kind := textOf(document["kind"])
-	if kind != "" && !strings.HasSuffix(kind, "Client") || len(document) == 2 && document["users"] != nil { // of a realm
+	if kind != "" && !strings.HasSuffix(kind, "Client") || len(document) == 2 && document["users"] != nil {
 		return &export{}
 	}
 	if spec, found := document["spec"].(map[string]any); found { // of Hydra Maester
@@ -113,8 +113,8 @@ func exportOf(document map[string]any) *export {
 	return &export{clients: []any{document}}
 }
 
-// recognize finds the server whose table knows most of the fields of the clients, and more than half of them. Of equal
-// ones the named one counts. An export without clients, such as the page after the last one, is judged by all clients.
+// recognize finds the server whose table knows most of the clients' fields, at least 55%. The named format wins a tie.
+// An export without clients, such as the page after the last one, is judged by the clients of all files.
 func (e *export) recognize(name string, all []any) error {
 	if len(e.clients) > 0 {
 		all = e.clients
@@ -161,7 +161,7 @@ func (t *table) share(clients []map[string]any, isNamed bool) float64 {
 func (e *export) isLastPage(clients int) bool {
 	total, _ := strconv.Atoi(textOf(cmp.Or(e.around["total"], e.around["totalResults"])))
 	follows := textOf(cmp.Or(e.around["next_page_token"], e.around["next"])) != "" || textOf(e.around["is_last_page"]) == "false"
-	isFull := e.around == nil && inside(e.clients[0], "secretName") == nil && // of Hydra Maester, which has no pages
-		slices.Contains(e.format.fullPage, strconv.Itoa(len(e.clients)))
+	isPlainList := e.around == nil && inside(e.clients[0], "secretName") == nil // Hydra Maester has no pages
+	isFull := isPlainList && slices.Contains(e.format.fullPage, strconv.Itoa(len(e.clients)))
 	return total <= clients && !follows && !isFull
 }

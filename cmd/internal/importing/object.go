@@ -102,9 +102,9 @@ func (o *Object) checkValue(r *row, f field) {
 	text := strings.ToLower(textOf(f.value))
 	isAttribute := strings.HasPrefix(f.path, "attributes.") // Keycloak reads any text but true there as false
 	on := text == "true" || !isAttribute && slices.Contains([]string{"1", "yes", "on"}, text)
-	isOdd := r.isSwitch && !on && !slices.Contains(off, text) && !isAttribute
+	isUnreadable := r.isSwitch && !on && !slices.Contains(off, text) && !isAttribute
 	switch {
-	case r.isLifetime || !isOdd && !template().MatchString(text):
+	case r.isLifetime || !isUnreadable && !template().MatchString(text):
 	case o.Ref.Kind == "client":
 		o.refuse("%s is %.40q, which cannot be read: write its value into the file", f.path, textOf(f.value))
 	default:

@@ -15,7 +15,7 @@ var pages embed.FS
 // format is a row of tables/README.md, with the tables of its page.
 type format struct {
 	name, title      string
-	places, fullPage []string // of the clients in a configuration; the numbers of clients of a full page
+	places, fullPage []string // where a configuration has its clients; the sizes of a full page
 	scopes, allPages string   // the place of scopes; the command that gets all clients
 	emptyIsMissing   bool
 

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/access"
-	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
@@ -209,23 +208,17 @@ func TestTheSwitchWaitsForEveryVoter(t *testing.T) {
 		}
 	}
 	c.close(gone)
-	call := func(roll string) (*cluster.Rekeyed, error) {
-		return c.leader().Rekey(t.Context(), roll, access.Local("0"))
-	}
-	first, err := call("first")
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := c.callRekey("first")
 	c.until("a leader that has not heard from it for long", func() error {
 		if _, ok := c.leader().heard(c.nodeID(gone)); ok {
 			return errors.New("it was heard of a moment ago")
 		}
 		return nil
 	})
-	joined, err := call("second")
-	if err != nil || joined.Roll != "first" || joined.KeyID != first.KeyID || joined.Phase != mutation.RollBegun || joined.Done ||
+	joined := c.callRekey(c.callRekey("second").Roll)
+	if joined.Roll != "first" || joined.KeyID != first.KeyID || joined.Phase != mutation.RollBegun || joined.Done ||
 		len(joined.Waiting) != 1 || joined.Waiting[0] != gone+" does not answer" {
-		t.Fatalf("the second call: %+v, %v; the first one: %+v", joined, err, first)
+		t.Fatalf("the second call: %+v; the first one: %+v", joined, first)
 	}
 	c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 	c.until("the voter to be removed", func() error {

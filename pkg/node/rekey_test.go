@@ -24,26 +24,30 @@ import (
 // rekey goes on until the cluster has a new key: what package rpc's client does.
 func (c *trio) rekey() *cluster.Rekeyed {
 	c.t.Helper()
-	roll, said := uuid.NewString(), ""
-	var done *cluster.Rekeyed
+	r := &cluster.Rekeyed{Roll: uuid.NewString()}
 	c.until("end of the roll-over", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		r, err := c.leader().Rekey(ctx, roll, access.Local("0"))
-		if errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown) {
-			return err
-		}
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		roll, said = r.Roll, fmt.Sprint(r.Phase, r.Waiting)
+		r = c.callRekey(r.Roll)
 		if !r.Done {
-			return errors.New(said)
+			return fmt.Errorf("%s, waiting for %v", r.Phase, r.Waiting)
 		}
-		done = r
 		return nil
 	})
-	return done
+	return r
+}
+
+// callRekey makes one call, and repeats it if the leader changes.
+func (c *trio) callRekey(roll string) (r *cluster.Rekeyed) {
+	c.t.Helper()
+	c.until("answer of a leader", func() (err error) {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		r, err = c.leader().Rekey(ctx, roll, access.Local("0"))
+		if err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
+			c.t.Fatal(err)
+		}
+		return err
+	})
+	return r
 }
 
 // wantOneKey checks that every node has the key that seals and no other, that

@@ -71,8 +71,10 @@ func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 		if past, ok := state.Done(roll); ok {
 			return c.ended(ctx, &past)
 		}
-		if state.Phase != "" {
-			roll = state.Roll
+		if state.Phase != "" && state.Roll != roll {
+			// The caller learns the id before any step. If it lost the answer to the last
+			// step, a retry with its own id would begin a second roll-over.
+			return c.Progress(state.Roll, nil), nil
 		}
 		waiting, err := c.next(ctx, img, &state, roll)
 		if errors.Is(err, store.ErrConflict) && !c.late() {

@@ -58,6 +58,7 @@ func rekey(t *testing.T, k *Keys, roll string) *cluster.Rekeyed {
 		if r.Done && len(r.Waiting) == 0 {
 			return r
 		}
+		roll = r.Roll
 	}
 	t.Fatal("the roll-over does not end")
 	return nil
@@ -125,6 +126,26 @@ func TestAKeyThatNobodyHasIsReplaced(t *testing.T) {
 	}
 	if next.Missing(l.Image()) {
 		t.Error("the next leader does not have the key that seals")
+	}
+}
+
+// TestACallerThatJoinsMayLoseAnAnswer: it repeats its call, and no second roll-over begins.
+func TestACallerThatJoinsMayLoseAnAnswer(t *testing.T) {
+	t.Parallel()
+	l := coretest.NewLeader(t)
+	k := newKeys(t, l)
+	l.Go(k.Watch)
+	first := &Call{Keys: k, Actor: "unix/0", Began: time.Now()}
+	if err := first.Begin(t.Context(), l.Image(), "first", ""); err != nil {
+		t.Fatal(err)
+	}
+	begun := records.Rollover(l.Image()).Next
+
+	if _, err := k.Rekey(t.Context(), "second", access.Local("0")); err != nil {
+		t.Fatal(err)
+	}
+	if r := rekey(t, k, "second"); r.Roll != "first" || r.KeyID != begun.ID {
+		t.Errorf("the roll-over %s came to the key %s, want first and %s", r.Roll, r.KeyID, begun.ID)
 	}
 }
 

@@ -92,7 +92,7 @@ func ends(conn net.Conn) bool {
 // what is new shows the new certificate, and the files are those in use.
 func TestACertificateIsRenewedWhenTwoThirdsOfItsLifeAreOver(t *testing.T) {
 	t.Parallel()
-	c := newSteadyTrio(t, "n1", "n2", "n3")
+	c := newTrio(t, "n1", "n2", "n3")
 	c.must(tenantNamed("acme"))
 	before := c.serials()
 	leader := c.leader()

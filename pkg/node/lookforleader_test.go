@@ -11,7 +11,7 @@ import (
 func TestAskingRaftForItsLeaderDeposesNone(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newSteadyTrio(t, "n1", "n2", "n3")
+	c := newTrio(t, "n1", "n2", "n3")
 	leader := c.leader()
 	term := leader.raft().CurrentTerm()
 	for i := range 50 {

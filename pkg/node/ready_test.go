@@ -34,7 +34,7 @@ func (c *trio) ready(n *Node, by access.Actor, want string) {
 // Whatever turns a change away, a leader says before it is asked for one.
 func TestALeaderIsReadyWhenItWouldMakeAChange(t *testing.T) {
 	t.Parallel()
-	c := newSteadyTrio(t, "n1", "n2", "n3")
+	c := newTrio(t, "n1", "n2", "n3")
 	leader, follower := c.leader(), c.others()[0]
 	c.ready(leader, access.Local("0"), "")
 	c.ready(follower, access.Local("0"), "not the leader")

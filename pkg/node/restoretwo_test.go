@@ -218,7 +218,7 @@ func TestAChangeThatSlipsInIsNoConflict(t *testing.T) {
 func TestAnUploadIsPartOfEveryNodesState(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newSteadyTrio(t, "n1", "n2", "n3")
+	c := newTrio(t, "n1", "n2", "n3")
 	c.large(9)
 	archive := archiveOf(t, c.leader())
 	want := c.leader().Image().DataDigest()
@@ -282,7 +282,7 @@ func TestAnUploadIsPartOfEveryNodesState(t *testing.T) {
 func TestAnAbandonedUploadIsDropped(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newSteadyTrio(t, "n1", "n2", "n3")
+	c := newTrio(t, "n1", "n2", "n3")
 	c.large(9)
 	archive := archiveOf(t, c.leader())
 	c.emptied()

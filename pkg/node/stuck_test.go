@@ -93,7 +93,6 @@ func TestARaftThatRefusesEveryChangeIsRestarted(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
 	c := trioIn(t, "")
-	c.timeout = steadyTimeout
 	c.stuck = 2 * c.timeout
 	c.found("n1", "n2", "n3")
 	poor, disk := c.hanging()

@@ -83,9 +83,14 @@ type trio struct {
 	between  map[string]func(raft.BatchingFSM) raft.BatchingFSM
 }
 
+// steadyTimeout is an election timeout that a busy machine keeps. Most tests rely on it: their
+// leader stays until they remove it.
+const steadyTimeout = 3 * time.Second
+
 // trioIn is a trio of which no node was opened, with the directory of n1, if any.
 func trioIn(t *testing.T, dir string) *trio {
-	c := &trio{t: t, timeout: time.Second, nodes: map[string]*Node{}, stops: map[string][]error{}, dirs: map[string]string{}, quiet: map[string]bool{}}
+	c := &trio{t: t, timeout: steadyTimeout,
+		nodes: map[string]*Node{}, stops: map[string][]error{}, dirs: map[string]string{}, quiet: map[string]bool{}}
 	if dir != "" {
 		c.dirs["n1"] = dir
 	}
@@ -95,17 +100,6 @@ func trioIn(t *testing.T, dir string) *trio {
 func newTrio(t *testing.T, names ...string) *trio {
 	t.Helper()
 	return trioIn(t, "").found(names...)
-}
-
-// steadyTimeout is an election timeout that a busy machine keeps. Elections take longer with it.
-const steadyTimeout = 3 * time.Second
-
-// newSteadyTrio is newTrio for tests that need one leader all the time.
-func newSteadyTrio(t *testing.T, names ...string) *trio {
-	t.Helper()
-	c := trioIn(t, "")
-	c.timeout = steadyTimeout
-	return c.found(names...)
 }
 
 // found opens the nodes one after the other, and returns when all of them vote.

@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"encoding/json"
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -23,6 +25,7 @@ type container struct {
 	environ []string
 	health  []string // the health check of the image
 	process *exec.Cmd
+	log     strings.Builder
 }
 
 // The commands of compose.yaml make a cluster, which comes back after "down" and "up": then n2 and
@@ -34,11 +37,13 @@ func TestTheNodesOfComposeAreACluster(t *testing.T) {
 	}
 	defer os.RemoveAll(volumes)
 	all := containers(t, volumes)
+	for _, c := range all {
+		defer c.kill(t)
+	}
 
 	for _, when := range []string{"up", "down and up"} {
 		for _, c := range all {
 			c.start(t)
-			defer c.process.Process.Kill()
 			live.Until(t, when+": "+c.name+" is healthy", func() bool {
 				check := exec.Command(live.Self(), c.health...)
 				check.Env = c.environ
@@ -103,16 +108,18 @@ func containers(t *testing.T, volumes string) (all []*container) {
 			args[i] = strings.ReplaceAll(a, name+":7700", "127.0.0.1:7700") // there are no names of containers here
 		}
 		args = slices.DeleteFunc(args, func(a string) bool { return a == "--advertise" || a == "127.0.0.1:7700" })
-		environ := live.Environ(volumes, "CPCTL_DATA_DIR="+filepath.Join(volumes, name), "CPCTL_LISTEN=127.0.0.1:0", "CPCTL_HTTP="+freeAddress(t))
+		environ := live.Environ(volumes, "CPCTL_DATA_DIR="+filepath.Join(volumes, name),
+			"CPCTL_LISTEN="+freeAddress(t), "CPCTL_HTTP="+freeAddress(t))
 		all = append(all, &container{name: name, args: args, environ: environ, health: health[1:]})
 	}
 	return all
 }
 
-// freeAddress returns an address at which nobody listens. The health check has to know it.
+// freeAddress returns an unused address of the loopback. It has a host of its own: on 127.0.0.1
+// another test may be given the port while the server is down.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", fmt.Sprintf("127.63.%d.%d:0", rand.IntN(256), 1+rand.IntN(254)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +131,20 @@ func (c *container) start(t *testing.T) {
 	t.Helper()
 	c.process = exec.Command(live.Self(), c.args...)
 	c.process.Env = c.environ
+	c.process.Stderr = &c.log
 	if err := c.process.Start(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// kill ends the node if it runs, and shows its log if the test has failed.
+func (c *container) kill(t *testing.T) {
+	if c.process == nil || c.process.Process == nil {
+		return
+	}
+	c.process.Process.Kill()
+	c.process.Wait()
+	if t.Failed() {
+		t.Logf("the log of %s:\n%s", c.name, &c.log)
 	}
 }

@@ -19,7 +19,7 @@ func TestAnAcknowledgedWriteSurvivesAndTookEffectOnce(t *testing.T) {
 		size = dataset.Size{Tenants: 5, Clients: 100, Scopes: 34, Rotations: 2}
 	}
 	items := dataset.New(size)
-	c := found(t, 3)
+	c := found(t, 3, quickElections...)
 
 	// The leader is killed twice and started again, in the middle of what
 	// sixteen processes have begun.

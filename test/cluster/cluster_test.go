@@ -12,6 +12,9 @@ type cluster struct {
 	t *testing.T
 }
 
+// quickElections are the flags of tests that need many elections, or are about the default timeout of cpctl.
+var quickElections = []string{"--heartbeat-timeout", "500ms"}
+
 // found makes a cluster of n voters with these flags on each node.
 func found(t *testing.T, n int, flags ...string) *cluster {
 	t.Helper()

@@ -21,7 +21,8 @@ var (
 
 // Snapshots are taken after a few entries, and the log behind them is as short
 // as it may be, so that a node that was away is given a snapshot.
-var mixtureFlags = []string{"--snapshot-threshold", "16", "--snapshot-interval", "1s", "--trailing-logs", "1024"}
+var mixtureFlags = append([]string{"--snapshot-threshold", "16", "--snapshot-interval", "1s", "--trailing-logs", "1024"},
+	quickElections...)
 
 // Invariant 2 and "any node answers", with everything that can happen to a
 // cluster, several things at a time: what its clients were told has an order that

@@ -14,7 +14,7 @@ import (
 // answer from what it knew, nor acknowledge what the others never heard of.
 func TestALeaderGoesOnAsAFollowerWhereItStoodStill(t *testing.T) {
 	t.Parallel()
-	c := live.FoundApart(t, 3)
+	c := live.FoundApart(t, 3, quickElections...)
 	r := count(t, c, "acme")
 	pauses := []time.Duration{100 * time.Millisecond, time.Second, 5 * time.Second}
 	if testing.Short() {

@@ -229,7 +229,7 @@ func (c *cluster) wantNowhere(keys ...pki.ClusterKey) {
 // with the next one, and what the last call says is true.
 func TestALeaderIsKilledWhileTheClusterIsRekeyed(t *testing.T) {
 	t.Parallel()
-	c := found(t, 3)
+	c := found(t, 3, quickElections...)
 	for i := range 4 {
 		c.Must(c.Nodes[0].Server(), "tenant", "create", tenantOf(i))
 		c.Must(c.Nodes[0].Server(), "key", "rotate", "-t", tenantOf(i), "--alg", "ES256")

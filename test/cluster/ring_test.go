@@ -34,7 +34,7 @@ func TestARingWritesOn(t *testing.T) {
 		r.serves(t, n, "in the ring")
 	}
 	// Long enough for those who hear no leader to ask for votes, several times.
-	for deadline := time.Now().Add(3 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
 		r.more(t)
 	}
 	if st := c.StatusAt(leader); st.Leader != leader.Name || st.Term != term {
@@ -55,7 +55,7 @@ func TestFlappingLinksLoseNothing(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	c := live.FoundApart(t, 3)
+	c := live.FoundApart(t, 3, quickElections...)
 	r := count(t, c, "acme")
 	flaps := 60
 	if testing.Short() {

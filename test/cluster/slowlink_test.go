@@ -10,7 +10,7 @@ import (
 // A follower behind a slow link holds up nobody, and calls no election; one whose
 // link stalls comes back when it moves again.
 func TestASlowLinkToAFollowerHoldsUpNobody(t *testing.T) {
-	c := live.FoundApart(t, 3)
+	c := live.FoundApart(t, 3, quickElections...)
 	r := count(t, c, "acme")
 	leader, far := c.Leader(), c.Followers()[0]
 	slow := func(delay time.Duration, rate int) {

@@ -26,8 +26,10 @@ type trial struct {
 	count   int           // how many were done
 }
 
-// Snapshots are taken often, so that logs are cut and starts begin with one.
-var flags = []string{"--snapshot-threshold", "128", "--snapshot-interval", "2s", "--trailing-logs", "1024"}
+// Snapshots are taken often, so that logs are cut and starts begin with one. The
+// timeout is cpctl's default: these tests need many elections.
+var flags = []string{"--snapshot-threshold", "128", "--snapshot-interval", "2s", "--trailing-logs", "1024",
+	"--heartbeat-timeout", "500ms"}
 
 // begin puts a cluster of voters under load. done is what will be counted, and
 // boot returns the id of the boot that a node sees; nil is that of this machine.

@@ -69,7 +69,7 @@ func attach(t *testing.T, n *live.Node, path, inject string) (heal func()) {
 // says why; started again, the cluster has all that it acknowledged.
 func TestALogThatCannotBeWritten(t *testing.T) {
 	needInjection(t)
-	c := live.Found(t, 3)
+	c := live.Found(t, 3, "--heartbeat-timeout", "500ms") // the default: each round may need an election
 	n := c.Nodes[0]
 	makeTenant(c, n)
 	c.Must(n.Server(), "tenant", "create", "padding")

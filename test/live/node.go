@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,6 +18,10 @@ import (
 // LogsKept is the environment variable that names a directory for the logs of
 // failed tests' nodes. Without it they go with the test.
 const LogsKept = "CPCTL_TEST_LOGS"
+
+// steadyTimeout is the timeout of heartbeats and elections, unless Flags has --heartbeat-timeout. Most
+// tests rely on their leader, and with cpctl's default it steps down if the machine stalls for 250 ms.
+const steadyTimeout = "2s"
 
 // Node is a member of a cluster: its directory, and the process while it runs.
 // A test may change Dir, Flags, Env, Clock and Wrap while it does not run.
@@ -72,6 +77,9 @@ func (n *Node) Start() {
 	args := append(append([]string{}, n.Wrap...), Self(), "node", "--data-dir", n.Dir, "--name", n.Name, "--listen", n.address)
 	if n.advertise != "" {
 		args = append(args, "--advertise", n.advertise)
+	}
+	if !slices.Contains(n.Flags, "--heartbeat-timeout") {
+		args = append(args, "--heartbeat-timeout", steadyTimeout, "--election-timeout", steadyTimeout)
 	}
 	args = append(args, n.Flags...)
 	c := exec.Command(args[0], args[1:]...)

@@ -25,6 +25,8 @@ func peer(args []string) error {
 	listen, dir := fs.String("listen", "", ""), fs.String("data-dir", "", "")
 	fs.String("name", "", "")
 	fs.String("advertise", "", "")
+	fs.String("heartbeat-timeout", "", "")
+	fs.String("election-timeout", "", "")
 	if err := fs.Parse(args); err != nil {
 		return err
 	}

@@ -159,7 +159,7 @@ var unstable = []struct {
 	{regexp.MustCompile(`\bcps_[A-Za-z0-9_-]{43}`), "SECRET"},
 	{regexp.MustCompile(`\.\.\.[A-Za-z0-9_-]{4}\b`), "HINT"},
 	{regexp.MustCompile(`\b[0-9a-f]{64}\b`), "DIGEST"},
-	{regexp.MustCompile(`127\.0\.0\.1:\d+`), "ADDRESS"},
+	{regexp.MustCompile(`127\.[.\d]+:\d+`), "ADDRESS"},
 	{regexp.MustCompile(`unix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`("(?:index|term|commit_index|applied_index|published_index|last_contact_ms|size)": )\d+`), "${1}N"},
 	{regexp.MustCompile(` *\b(\d+(ms|s|m)( ago)?|AGE)\n`), " AGE\n"}, // its column is as wide as the longest

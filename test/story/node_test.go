@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,6 +34,7 @@ type fleet struct {
 	t    testing.TB
 	dir  string
 	vars []string
+	host string // of the loopback, for this script alone: the port of a stopped node stays free
 
 	mu    sync.Mutex
 	nodes map[string]*process
@@ -47,6 +49,7 @@ type process struct {
 
 func newFleet(e *testscript.Env) *fleet {
 	f := &fleet{t: e.T().(testing.TB), dir: e.WorkDir, vars: e.Vars, nodes: map[string]*process{}}
+	f.host = fmt.Sprintf("127.62.%d.%d", rand.IntN(256), 1+rand.IntN(254))
 	e.Defer(f.end)
 	return f
 }
@@ -112,7 +115,7 @@ func (f *fleet) flags(name string) []string {
 	return nil
 }
 
-var readyLine = regexp.MustCompile(`^ready: node (\S+), cluster [0-9a-f-]{36}, 127\.0\.0\.1:[1-9]\d*\n$`)
+var readyLine = regexp.MustCompile(`^ready: node (\S+), cluster [0-9a-f-]{36}, 127\.[.\d]+:[1-9]\d*\n$`)
 
 // start runs a node until its first line on stdout, which must be the one that
 // the contract promises.
@@ -127,7 +130,7 @@ func (f *fleet) start(name string, flags []string) error {
 	}
 	defer log.Close()
 	p := &process{flags: flags, ended: make(chan struct{})}
-	args := []string{"node", "--name", name, "--listen", "127.0.0.1:0"}
+	args := []string{"node", "--name", name, "--listen", f.host + ":0", "--heartbeat-timeout", "2s"} // as in package live
 	if !slices.Contains(flags, "--data-dir") {
 		args = append(args, "--data-dir", name)
 	}

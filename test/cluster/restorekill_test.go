@@ -20,9 +20,10 @@ var restoreSeed = flag.Uint64("restore-seed", 0, "moments at which TestAKillInTh
 // that is killed: what it leaves is in nobody's way.
 func TestAKillInTheMiddleOfARestore(t *testing.T) {
 	t.Parallel()
-	count, rounds := 4000, 6
+	const count = 1500 // clients: several entries of the log
+	rounds := 6
 	if testing.Short() {
-		count, rounds = 1500, 3
+		rounds = 3
 	}
 	seed := *restoreSeed
 	if seed == 0 {

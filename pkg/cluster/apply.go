@@ -61,7 +61,9 @@ type Applied struct {
 	Total     int    `json:"total,omitempty"`    // Replayed: how many objects it changed
 	Published bool   `json:"published,omitempty"`
 	DryRun    bool   `json:"dry_run,omitempty"`
-	Saved     *Saved `json:"saved,omitempty"` // the state as it was before a restore
+	Saved     *Saved `json:"saved,omitempty"` // the state before a restore, or before tenants were deleted
+
+	NotSaved string `json:"not_saved,omitempty"` // why no archive was kept although tenants were deleted
 
 	Fingerprint string `json:"fingerprint,omitempty"` // of the difference (plan.Plan.Fingerprint)
 

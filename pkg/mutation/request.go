@@ -114,6 +114,12 @@ func OutcomeOf(op Op) Outcome {
 	return Updated
 }
 
+// Saved is the location of an archive that the leader wrote before a change.
+type Saved struct {
+	Node string `json:"node"`
+	Path string `json:"path"` // on that node's machine
+}
+
 // MaxListed limits the number of names in an Answer, which must fit in one message.
 const MaxListed = 1000
 
@@ -136,4 +142,9 @@ type Answer struct {
 	Difference []store.FieldDifference `json:"difference,omitempty"` // if the request asked for it
 
 	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key signs
+
+	// Saved is the archive of the state before a tenant.delete. NotSaved is the reason why none
+	// could be written. Earlier versions set neither.
+	Saved    *Saved `json:"saved,omitempty"`
+	NotSaved string `json:"not_saved,omitempty"`
 }

@@ -89,7 +89,10 @@ func (rd *reader) readHead(b []byte) error {
 	if m.SealKeyIDs == nil {
 		return fmt.Errorf("has no seal_key_ids")
 	}
-	if minor > 0 {
+	if err := rd.readHMAC(b); err != nil {
+		return err
+	}
+	if minor > hmacFormatMinor {
 		return nil // it may have fields that this build does not know
 	}
 	return decodeMember(b, m)

@@ -31,6 +31,11 @@ type Info struct {
 	SealKeyIDs    []string     `json:"seal_key_ids"`
 	Counts        store.Counts `json:"counts"`
 	Tenants       []string     `json:"tenants"` // slugs, sorted
+
+	HMACKeyID string `json:"hmac_key_id,omitempty"` // empty if the archive has no HMAC
+
+	// Proof lets the caller check the origin of an intact archive; see [Check].
+	Proof Proof `json:"-"`
 }
 
 // Info returns the description of a verified archive; file is its name in the output.
@@ -39,6 +44,7 @@ func (c *Contents) Info(file string) *Info {
 	i.Size = c.Size
 	i.SHA256 = c.SHA256
 	i.Intact = true
+	i.Proof = c.Proof
 	for d := range c.Image.Scan("tenants/") {
 		if t, ok := d.Head.(*store.Tenant); ok {
 			i.Tenants = append(i.Tenants, t.Slug)
@@ -54,7 +60,7 @@ func infoOf(m *Manifest, file string) *Info {
 		FormatVersion: store.FormatVersion, Kind: "snapshot_info", File: file,
 		ClusterID: m.ClusterID, Index: m.Index, Term: m.Term, Revision: m.Revision, CreatedAt: m.CreatedAt,
 		Level: m.Level, Digest: m.Digest, StateDigest: m.StateDigest, SealKeyIDs: m.SealKeyIDs, Counts: m.Counts,
-		Tenants: []string{},
+		Tenants: []string{}, HMACKeyID: m.HMACKeyID,
 	}
 	if i.SealKeyIDs == nil {
 		i.SealKeyIDs = []string{}

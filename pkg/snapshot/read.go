@@ -22,6 +22,7 @@ type Contents struct {
 	Members  int          // number of members, with head and sums
 	Size     int64        // of the archive, in bytes
 	SHA256   string       // of the archive's bytes, in hex
+	Proof    Proof        // of its origin, which Read does not check; see [Check]
 }
 
 // Read reads an archive up to the end of r and verifies it completely. It returns
@@ -62,7 +63,7 @@ func read(from io.Reader, lim Limits) (*Manifest, *Contents, error) {
 	}
 	return rd.partial, &Contents{
 		Manifest: rd.head, Image: img, Members: len(rd.sums) + 1,
-		Size: src.n, SHA256: hex.EncodeToString(whole.Sum(nil)),
+		Size: src.n, SHA256: hex.EncodeToString(whole.Sum(nil)), Proof: rd.proof(),
 	}, nil
 }
 
@@ -72,6 +73,7 @@ type reader struct {
 	tar          *tarReader
 	tx           *store.Tx
 	head         Manifest
+	headSum      [sha256.Size]byte            // of the head with a zero HMAC, if it has one
 	partial      *Manifest                    // the head if it could be read, also when the archive is damaged
 	newer        error                        // set if a newer build wrote the archive; then only the sums are checked
 	shared       func(path string) *store.Doc // documents in memory, which take the place of equal ones; nil: none

@@ -27,6 +27,9 @@
 // level or major version.
 //
 // Write refuses a state whose archive Read would refuse.
+//
+// Archives for operators also have an HMAC in the manifest, which proves their origin: see
+// [WriteAuthenticated] and [Check]. Raft snapshots have none.
 package snapshot
 
 import (
@@ -39,7 +42,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// FormatVersion is the version of the archives that this build writes.
+// FormatVersion is the version of the archives that [Write] writes.
 const FormatVersion = "1.0"
 
 // formatMajor is the only major format version that this build can read.
@@ -63,6 +66,10 @@ type Manifest struct {
 	Digest        string       `json:"digest"`       // of tenants/ and keys/, 64 hex digits
 	StateDigest   string       `json:"state_digest"` // of everything replicated
 	SealKeyIDs    []string     `json:"seal_key_ids"` // see SealKeyIDs
+
+	// HMACKeyID and HMAC are set by [WriteAuthenticated]. Only [Check] tells whether they are valid.
+	HMACKeyID string `json:"hmac_key_id,omitempty"` // id of the cluster key
+	HMAC      string `json:"hmac,omitempty"`        // 64 hex digits
 }
 
 // ManifestOf returns the head for the archive of an image.

@@ -43,7 +43,11 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 // of w is wrapped. A state that does not fit into an archive is an *store.Error of
 // CodeInternal, which may be found only after a part is written.
 func Write(w io.Writer, img *store.Image, clusterID string) error {
-	if err := checkClusterID(clusterID); err != nil {
+	return write(w, img, ManifestOf(img, clusterID))
+}
+
+func write(w io.Writer, img *store.Image, manifest Manifest) error {
+	if err := checkClusterID(manifest.ClusterID); err != nil {
 		return store.Errorf(store.CodeInternal, "write snapshot: %v", err)
 	}
 
@@ -54,7 +58,7 @@ func Write(w io.Writer, img *store.Image, clusterID string) error {
 
 	gz.ModTime = time.Unix(0, 0) // the zero time would be written as another value
 	out := &archiveWriter{blockWriter: blockWriter{w: gz}}
-	head, err := encodeMember(ManifestOf(img, clusterID))
+	head, err := encodeMember(manifest)
 	if err != nil {
 		return err
 	}

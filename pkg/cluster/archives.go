@@ -1,0 +1,48 @@
+package cluster
+
+import (
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Origin is the result of checking a [snapshot.Proof].
+type Origin struct {
+	Authenticity snapshot.Authenticity `json:"authenticity"`
+	Reason       string                `json:"reason,omitempty"` // why the archive is unauthenticated
+}
+
+// The kinds of archive that a node keeps.
+const (
+	ArchiveBackup  = "backup"  // written on a schedule
+	ArchiveRestore = "restore" // the state before a restore
+	ArchiveDelete  = "delete"  // the state before tenants were deleted
+)
+
+// MaxArchives is how many archives an [ArchiveList] has at most, so that it fits in one
+// message.
+const MaxArchives = 1000
+
+// ArchivesRequest asks for the archives that the nodes keep.
+type ArchivesRequest struct {
+	// RequestID selects only the archives that were kept for this deletion of tenants.
+	RequestID string `json:"request_id,omitempty"`
+}
+
+// Archive is an archive file on the machine of a node.
+type Archive struct {
+	Node     string     `json:"node"`
+	Kind     string     `json:"kind"` // backup, restore or delete
+	Path     string     `json:"path"`
+	Revision uint64     `json:"revision"` // of the state in it
+	Size     int64      `json:"size"`     // in bytes
+	SavedAt  store.Time `json:"saved_at"`
+}
+
+// ArchiveList has the archives of one node or of all nodes, newest first.
+type ArchiveList struct {
+	Items   []Archive `json:"items"`
+	Omitted int       `json:"omitted,omitempty"` // number of older archives beyond MaxArchives
+
+	// Unlisted maps the name of each node whose archives are missing from Items to the reason.
+	Unlisted map[string]string `json:"unlisted,omitempty"`
+}

@@ -1,0 +1,165 @@
+package snapshot
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// An archive proves its origin with an HMAC in its manifest. The HMAC covers the SHA-256
+// of the lines that SHA256SUMS would have if the value of the manifest's hmac field were
+// all zeros. That is the name and content of every member, in order, including manifest
+// fields that this build does not know.
+//
+// The digests in the manifest cannot serve instead: they are sums of hashes, so an attacker
+// can construct a different set of documents with the same digest.
+
+const (
+	// hmacFormatVersion is the format version of an archive with an HMAC. Earlier releases
+	// ignore unknown manifest fields only if the minor version is above zero.
+	hmacFormatVersion = "1.1"
+	hmacFormatMinor   = 1
+
+	// hmacLabel separates the HMAC key from the other keys derived from a cluster key.
+	hmacLabel = "archive 1"
+)
+
+// zeroHMAC stands in for the HMAC while the archive is hashed.
+var zeroHMAC = strings.Repeat("0", 2*sha256.Size)
+
+// Key computes the HMAC of archives. A pki.ClusterKey implements it.
+type Key interface {
+	ID() string
+	MAC(label string, data []byte) [32]byte
+}
+
+// Authenticity is the result of checking the origin of an archive.
+type Authenticity string
+
+const (
+	// Authentic means that a holder of the cluster key wrote exactly this archive.
+	Authentic Authenticity = "authentic"
+
+	// Forged means that the key is available and the HMAC does not match.
+	Forged Authenticity = "forged"
+
+	// Unauthenticated means that the archive has no HMAC, or that its key is not available.
+	Unauthenticated Authenticity = "unauthenticated"
+)
+
+// Proof is all that is needed to check the origin of an archive. It is small, so a client
+// that has read an archive can send it to a node that has the key.
+type Proof struct {
+	KeyID  string `json:"key_id"` // empty if the archive has no HMAC
+	HMAC   string `json:"hmac"`   // as the manifest states it, in hex
+	Digest []byte `json:"digest"` // of the content that was actually read
+}
+
+// Check verifies a proof with the key that it names, if that is one of keys.
+func Check[K Key](p Proof, keys []K) Authenticity {
+	for _, key := range keys {
+		if key.ID() != p.KeyID {
+			continue
+		}
+		if !hmac.Equal([]byte(hmacOf(key, p.Digest)), []byte(p.HMAC)) {
+			return Forged
+		}
+		return Authentic
+	}
+	return Unauthenticated
+}
+
+// ForgedError returns the error that rejects a forged archive: an *store.Error of
+// CodeIntegrity.
+func (p Proof) ForgedError() error {
+	return store.Errorf(store.CodeIntegrity, "the archive is forged: its HMAC does not match its content under the cluster key %s", p.KeyID).
+		WithHint("it was modified after it was saved; use another archive, and find out who can write to this one")
+}
+
+// WriteAuthenticated is [Write] with an HMAC under key, and returns the manifest that it
+// wrote. Equal states still have equal archives under the same key.
+func WriteAuthenticated(w io.Writer, img *store.Image, clusterID string, key Key) (Manifest, error) {
+	m := ManifestOf(img, clusterID)
+	m.FormatVersion, m.HMACKeyID, m.HMAC = hmacFormatVersion, key.ID(), zeroHMAC
+	digest, err := digestToWrite(img, m)
+	if err != nil {
+		return m, fmt.Errorf("write snapshot: %w", err)
+	}
+
+	m.HMAC = hmacOf(key, digest)
+	return m, write(w, img, m)
+}
+
+func hmacOf(key Key, digest []byte) string {
+	mac := key.MAC(hmacLabel, digest)
+	return hex.EncodeToString(mac[:])
+}
+
+// digestToWrite returns what the HMAC of an archive will cover. It takes an extra pass over
+// the state, because the manifest is the first member.
+func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
+	head, err := encodeMember(manifest)
+	if err != nil {
+		return nil, err
+	}
+
+	all, content := sha256.New(), sha256.New()
+	var line, sum []byte
+	for m, err := range members(img, head) {
+		if err != nil {
+			return nil, err
+		}
+
+		content.Reset()
+		if m.stream == nil {
+			content.Write(m.bytes)
+		} else if err := m.stream(content); err != nil {
+			return nil, err
+		}
+		sum = content.Sum(sum[:0])
+		line = appendSum(line[:0], sum, m.name)
+		all.Write(line)
+	}
+	return all.Sum(nil), nil
+}
+
+// readHMAC validates the HMAC fields of the manifest, and hashes its bytes without the HMAC.
+func (rd *reader) readHMAC(head []byte) error {
+	m := &rd.head
+	if m.HMAC == "" && m.HMACKeyID == "" {
+		return nil
+	}
+	if !isHex(m.HMAC, len(zeroHMAC)) || !isHex(m.HMACKeyID, 16) {
+		return fmt.Errorf("has a malformed hmac or hmac_key_id")
+	}
+
+	const field = `"hmac": "`
+	rd.headSum = sha256.Sum256(bytes.Replace(head, []byte(field+m.HMAC), []byte(field+zeroHMAC), 1))
+	return nil
+}
+
+func isHex(s string, digits int) bool {
+	return len(s) == digits && strings.Trim(s, "0123456789abcdef") == ""
+}
+
+// proof returns the proof of the archive that was read.
+func (rd *reader) proof() Proof {
+	if rd.head.HMAC == "" {
+		return Proof{}
+	}
+
+	all := sha256.New()
+	line := appendSum(nil, rd.headSum[:], headName)
+	all.Write(line)
+	for _, m := range rd.sums[1:] {
+		line = appendSum(line[:0], m.sum[:], m.name)
+		all.Write(line)
+	}
+	return Proof{KeyID: rd.head.HMACKeyID, HMAC: rd.head.HMAC, Digest: all.Sum(nil)}
+}

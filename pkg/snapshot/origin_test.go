@@ -1,0 +1,85 @@
+package snapshot
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// testKey is a Key whose id is also its secret.
+type testKey string
+
+const ownKey, otherKey testKey = "00112233aabbccdd", "ffeeddcc00112233"
+
+func (k testKey) ID() string { return string(k) }
+
+func (k testKey) MAC(label string, data []byte) [32]byte {
+	h := hmac.New(sha256.New, []byte(string(k)+label))
+	h.Write(data)
+	return [32]byte(h.Sum(nil))
+}
+
+func TestOriginOfAnArchive(t *testing.T) {
+	img := sample(t)
+	var signed bytes.Buffer
+	manifest, err := WriteAuthenticated(&signed, img, testCluster, ownKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// forge writes a consistent archive of a state with the HMAC of the original.
+	forge := func(img *store.Image, change func(*Manifest)) []byte {
+		m := ManifestOf(img, testCluster)
+		m.FormatVersion, m.HMACKeyID, m.HMAC = manifest.FormatVersion, manifest.HMACKeyID, manifest.HMAC
+		change(&m)
+		var b bytes.Buffer
+		if err := write(&b, img, m); err != nil {
+			t.Fatal(err)
+		}
+		return b.Bytes()
+	}
+	unchanged := func(*Manifest) {}
+	both := []testKey{otherKey, ownKey}
+	for _, tt := range []struct {
+		name    string
+		archive []byte
+		keys    []testKey
+		want    Authenticity
+	}{
+		{"original", signed.Bytes(), both, Authentic},
+		{"exact copy", forge(img, unchanged), both, Authentic},
+		{"key not available", signed.Bytes(), []testKey{otherKey}, Unauthenticated},
+		{"no HMAC", pack(t, img), both, Unauthenticated},
+		{"other documents", forge(small(t), unchanged), both, Forged},
+		{"other index", forge(img, func(m *Manifest) { m.Index++ }), both, Forged},
+		{"other cluster", forge(img, func(m *Manifest) { m.ClusterID = "other" }), both, Forged},
+		{"other format version", forge(img, func(m *Manifest) { m.FormatVersion = "1.2" }), both, Forged},
+		{"other key id", forge(img, func(m *Manifest) { m.HMACKeyID = otherKey.ID() }), both, Forged},
+		{"zero HMAC", forge(img, func(m *Manifest) { m.HMAC = zeroHMAC }), both, Forged},
+	} {
+		if got := Check(unpack(t, tt.archive).Proof, tt.keys); got != tt.want {
+			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
+		}
+	}
+
+	_, err = Read(bytes.NewReader(forge(img, func(m *Manifest) { m.HMACKeyID = "\x1b[2J" })), Limits{})
+	if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "malformed hmac") {
+		t.Errorf("malformed key id: %v", err)
+	}
+}
+
+// The HMAC must not depend on the additive digests alone, for which collisions can be
+// constructed: with an identical manifest, other documents still change it.
+func TestOriginCoversTheDocumentsThemselves(t *testing.T) {
+	manifest := ManifestOf(sample(t), testCluster)
+	a, errA := digestToWrite(sample(t), manifest)
+	b, errB := digestToWrite(small(t), manifest)
+	if err := errors.Join(errA, errB); err != nil || bytes.Equal(a, b) {
+		t.Errorf("digests %x and %x, error %v", a, b, err)
+	}
+}

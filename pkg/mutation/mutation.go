@@ -83,9 +83,9 @@ const (
 // Levels of rules. A command names the level it was made under, and is applied by
 // the rules of that level for ever.
 const (
-	// Level is the newest level that this build knows. No release has level 3 yet, so it may
-	// still get more members, values and kinds; a released level never changes.
-	Level uint32 = 3
+	// Level is the newest level that this build knows. Level 4 is not released yet, so it may
+	// still get more fields, values and kinds. A released level never changes.
+	Level uint32 = 4
 
 	// FoundingLevel is the level at which a new cluster starts. sys.level raises it
 	// when a request needs more, once every member knows the higher level.

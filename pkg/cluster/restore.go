@@ -19,6 +19,9 @@ type RestoreRequest struct {
 	// A server of an older release would overlook a member of the request and
 	// restore everything, so the stream has another name instead.
 	WithoutKeys bool `json:"-"`
+
+	// ReinstateRevoked restores the archive exactly, including keys and secrets that were revoked since.
+	ReinstateRevoked bool `json:"reinstate_revoked,omitempty"`
 }
 
 // Restored is the leader's answer to a RestoreRequest: what the restore did, or
@@ -40,6 +43,37 @@ type Restored struct {
 	// LostSettings are the secrets in settings that the archive has and a restore without
 	// keys cannot bring: tenant/acme settings.smtp.password.
 	LostSettings []string
+
+	SideEffects
+}
+
+// SideEffects describes what an apply or a restore does in addition to changing documents, or
+// would do in a dry run. Each list has at most [MaxChanges] entries.
+type SideEffects struct {
+	// StillRevoked lists the keys, secrets and registration tokens of an archive that are not
+	// restored because they were revoked since.
+	StillRevoked []store.Field `json:"still_revoked,omitempty"`
+
+	// Reinstated lists those that are restored although they were revoked.
+	Reinstated []store.Field `json:"reinstated,omitempty"`
+
+	// RevokedAccess lists the certificates and tokens that are revoked because a restore removes
+	// or replaces their tenant.
+	RevokedAccess []store.Field `json:"revoked_access,omitempty"`
+
+	// Unlisted is the number of entries that did not fit into these lists.
+	Unlisted int `json:"unlisted,omitempty"`
+
+	// RaisedLevel is the level to which the request raises the cluster, or 0.
+	RaisedLevel uint32 `json:"raised_level,omitempty"`
+
+	// RevocationUnrecorded reports that the request revokes a secret or deletes a document with
+	// revocations, and that the cluster cannot be raised to the level that has the revocation record.
+	RevocationUnrecorded bool `json:"revocation_unrecorded,omitempty"`
+
+	// RevocationsChecked is true in every response to a restore, unless a node of an earlier
+	// version handled or forwarded the request.
+	RevocationsChecked bool `json:"revocations_checked,omitempty"`
 }
 
 // Saved says where the state is as it was before a restore.
@@ -73,6 +107,7 @@ type RestoreAnswer struct {
 	Replayed      bool              `json:"replayed"` // an earlier attempt did it; then no changes are listed
 	Published     bool              `json:"published"`
 	DryRun        bool              `json:"dry_run"`
+	SideEffects
 }
 
 // Difference is how a restore changes the state.

@@ -165,6 +165,9 @@ type StageCommit struct {
 	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ afterwards
 	Revision uint64  `json:"revision"`         // of the archive; the next revision is above it and above the state's
 	Expect   *uint64 `json:"expect,omitempty"` // revision at which the caller wants to replace the state; nil for any
+
+	// Reinstate makes revoked keys and secrets in the stage valid again. It needs level 4.
+	Reinstate bool `json:"reinstate,omitempty"`
 }
 
 // StageAbort is the payload of sys.stage.abort.

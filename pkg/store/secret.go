@@ -19,8 +19,9 @@ func (c *Client) UsesSecret() bool {
 	return strings.HasPrefix(c.TokenEndpointAuthMethod, "client_secret_")
 }
 
-// AddSecret makes a secret the active one of the client. The one before stays good for the
-// overlap. A client with two good secrets gets no third.
+// AddSecret makes a secret the active one of the client. The previous one stays valid for the
+// overlap. A client has at most two valid secrets. If it already has one with the same hash, that
+// entry is replaced: with two entries, revoking one would leave the secret valid.
 func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	// 1. The new secret gets the next number.
 	newest := 0
@@ -43,6 +44,9 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	// 2. The others retire.
 	kept := []Secret{secret}
 	for _, old := range c.Secrets {
+		if old.Hash == secret.Hash {
+			continue
+		}
 		if old.State == SecretActive {
 			old.State = SecretRetiring
 			old.ExpiresAt = now.Add(overlap)
@@ -70,10 +74,7 @@ func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 			continue
 		}
 
-		ended := EndedSecret{ID: old.ID, Mark: old.Mark, EndedAt: now, EndedBy: by}
-		if old.Mark == "" {
-			ended.Hash = old.Hash
-		}
+		ended := EndedSecret{ID: old.ID, Mark: old.Mark, Hash: old.Hash, EndedAt: now, EndedBy: by}
 		if old.expired(now) {
 			ended.EndedAt, ended.EndedBy = old.ExpiresAt, ""
 		}

@@ -60,6 +60,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 		{Tokens, "", admins},
 		{Certs, "", admins},
 		{Rotate, "", admins},
+		{Policy, "", admins},
 		{Auditing, "", admins},
 		{Auditing, "acme", "root, admin" + bound},
 		{Auditing, "globex", admins},
@@ -79,8 +80,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 			}
 		}
 	}
-	if rows := len(Table()); rows != 17 {
-		t.Errorf("the table has %d rows; the test above knows 17", rows)
+	if rows := len(Table()); rows != 18 {
+		t.Errorf("the table has %d rows; the test above knows 18", rows)
 	}
 }
 

@@ -28,6 +28,7 @@ const (
 	Certs    Action = "certs"    // list, revoke
 	Rotate   Action = "rotate"   // the cluster key, the cluster's authority
 	Auditing Action = "auditing" // read what was done
+	Policy   Action = "policy"   // cluster-wide restrictions for operators
 )
 
 // Row is one line of the table.
@@ -60,6 +61,7 @@ var table = []Row{
 	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
 	{Certs, "list or revoke certificates", []Role{Admin}, false, nil},
 	{Rotate, "rotate the cluster key or the authority", []Role{Admin}, false, nil},
+	{Policy, "change the policy of the cluster", []Role{Admin}, false, nil},
 	{Auditing, "read the audit log", []Role{Admin}, true, []Role{Operator, Reader, Verifier}},
 }
 

@@ -17,6 +17,9 @@ type AuditRequest struct {
 
 	// Find leaves out other lines. Nodes of earlier versions send them anyway.
 	Find *auditlines.Filter `json:"find,omitempty"`
+
+	// Holder is set if Node is a former member. It is the id of a member that has a copy of its log.
+	Holder string `json:"holder,omitempty"`
 }
 
 // AuditAnswer is a page of it.
@@ -27,11 +30,40 @@ type AuditAnswer struct {
 	// Members are those that can be asked, without their addresses: in answer to End, if no
 	// Node is given.
 	Members []MemberName `json:"members,omitempty"`
+
+	// Former lists the former members, the most recent first. It accompanies Members.
+	Former []FormerMember `json:"former,omitempty"`
+
+	// Copies lists the logs of other members that a node has. Nodes send it to each other in
+	// response to End.
+	Copies []audit.Copy `json:"copies,omitempty"`
+}
+
+// FormerMember is a node that has left the cluster, and the best copy of its audit log.
+type FormerMember struct {
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	Why  string `json:"why,omitempty"` // for example "removed by unix/0"
+
+	// Expires is when the node's last certificate expires. The node cannot have been a member later.
+	Expires time.Time `json:"expires,omitzero"`
+
+	// Holder is the member that has the copy. It is nil if no reachable member has one.
+	Holder *MemberName `json:"holder,omitempty"`
+
+	// MissingAfter is the time of the copy's last line if the copy is incomplete.
+	MissingAfter time.Time `json:"missing_after,omitzero"`
+}
+
+// AuditCopyRequest tells a member to copy the audit log of a member that is about to be removed.
+type AuditCopyRequest struct {
+	Node string `json:"node"` // id
 }
 
 // AuditCheckRequest asks for the chain of one member to be followed.
 type AuditCheckRequest struct {
-	Node string `json:"node,omitempty"` // id; the node asked if empty
+	Node   string `json:"node,omitempty"`   // id; the node asked if empty
+	Holder string `json:"holder,omitempty"` // see [AuditRequest.Holder]
 }
 
 // AuditCheckAnswer says whether it is whole.

@@ -84,6 +84,10 @@ type Votes struct {
 type RemoveAnswer struct {
 	Removed MemberName `json:"removed"`
 	*Votes             // nil: not known where the answer comes from
+
+	// AuditLogMissing is the reason why no other member could copy the whole audit log of the
+	// removed one. It is empty if the handover succeeded.
+	AuditLogMissing string `json:"audit_log_missing,omitempty"`
 }
 
 // PromoteAnswer says who votes now.

@@ -70,6 +70,9 @@ type Progress struct {
 
 	LastBackup store.Time `json:",omitempty"` // the last automatic one; 0: none, or it makes none
 
+	// MakesBackups reports that the member runs with automatic backups. Earlier versions omit it.
+	MakesBackups bool `json:",omitempty"`
+
 	Drifted bool // the member's state differs from the majority's, so it answers no reads
 	Split   bool // the member's state differs from others, and there is no majority for any
 

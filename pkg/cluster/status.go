@@ -44,6 +44,9 @@ type NodeStatus struct {
 	Level          uint32   `json:"level"` // the newest level of rules that it is ready for; 0 if it does not answer
 
 	LastBackup store.Time `json:"last_backup,omitempty"` // the last automatic one; none if it makes none
+
+	// MakesBackups reports that the node runs with automatic backups, even if none has succeeded yet.
+	MakesBackups bool `json:"makes_backups,omitempty"`
 }
 
 // Leaving is a decision about a member that is not carried out yet.

@@ -1,0 +1,23 @@
+package audit
+
+import "time"
+
+// TypeHandover is the event of a node that has copied the log of a removed member. Its message
+// has the copy's last line number and hash, so the node's own chain vouches for the copy.
+const TypeHandover = "audit.handover"
+
+// Copy describes a node's copy of another member's log. The lines are stored verbatim, so their
+// hash chain can be verified like the original.
+type Copy struct {
+	// ID and Name identify the member that wrote the log.
+	ID   string `json:"id"`
+	Name string `json:"name"`
+
+	// Last, Hash and Until are the sequence number, hash and time of the last line.
+	Last  uint64    `json:"last"`
+	Hash  string    `json:"hash"`
+	Until time.Time `json:"until"`
+
+	// Complete reports that the copy was up to date when the member was removed.
+	Complete bool `json:"complete"`
+}

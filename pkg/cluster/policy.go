@@ -1,0 +1,31 @@
+package cluster
+
+// Values of [Policy.KeyImport].
+const (
+	KeyImportOperators = "operators" // operators and admins may import signing keys; the default
+	KeyImportAdmins    = "admins"    // only admins may
+)
+
+// Policy holds the cluster-wide restrictions that an admin has set.
+type Policy struct {
+	KeyImport string `json:"key_import"`
+}
+
+// PolicyRequest reads or changes the policy.
+type PolicyRequest struct {
+	// Set is the new policy. If it is nil, the request only reads.
+	Set       *Policy `json:"set,omitempty"`
+	RequestID string  `json:"request_id,omitempty"`
+	DryRun    bool    `json:"dry_run,omitempty"`
+}
+
+// PolicyAnswer is the policy after a [PolicyRequest].
+type PolicyAnswer struct {
+	Policy
+	Changed bool   `json:"changed"`
+	DryRun  bool   `json:"dry_run,omitempty"`
+	Index   uint64 `json:"index"`
+
+	// RaisedLevel is the level to which the request raises the cluster, or 0.
+	RaisedLevel uint32 `json:"raised_level,omitempty"`
+}

@@ -21,6 +21,7 @@ type state struct {
 	scopeUses btree.Map[string, int]     // tenant 0 scope -> how many clients and scopes name it
 	traits    btree.Map[string, int]     // tenant 0 trait -> how many clients have it
 	issuers   btree.Map[string, string]  // issuer -> slug
+	addresses btree.Map[string, string]  // IssuerAddress 0 slug -> slug
 	expiries  btree.Map[string, string]  // time at which a tenant's first retiring key ends, slug -> slug
 	counts    btree.Map[string, int]     // tenant 0 kind -> how many
 	staged    btree.Map[string, *Staged] // path -> its change by the open stage

@@ -29,6 +29,7 @@ func (s *state) fork() state {
 	c.scopeUses = *s.scopeUses.Copy()
 	c.traits = *s.traits.Copy()
 	c.issuers = *s.issuers.Copy()
+	c.addresses = *s.addresses.Copy()
 	c.expiries = *s.expiries.Copy()
 	c.counts = *s.counts.Copy()
 	c.staged = *s.staged.Copy()
@@ -127,6 +128,13 @@ func (t *Tx) index(d *Doc, by int) {
 				t.issuers.Set(h.Issuer, h.Slug)
 			} else if owner, _ := t.IssuerOf(h.Issuer); owner == h.Slug {
 				t.issuers.Delete(h.Issuer)
+			}
+
+			key := indexKey(IssuerAddress(h.Issuer), h.Slug)
+			if by > 0 {
+				t.addresses.Set(key, h.Slug)
+			} else {
+				t.addresses.Delete(key)
 			}
 		}
 		t.count("", "tenant", by)

@@ -10,6 +10,7 @@
 package public
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -37,7 +38,8 @@ type Options struct {
 	// Write makes a change for an actor, with the rights and the audit log of every change.
 	Write func(context.Context, access.Actor, mutation.Request) (*mutation.Answer, error)
 
-	Proxies []netip.Prefix // that are believed whom they ask for, and at which host
+	// Proxies may set X-Forwarded-For and X-Forwarded-Host.
+	Proxies []netip.Prefix
 }
 
 // Limits of what one address can take. Behind a proxy that is not in Options.Proxies all callers have one address.
@@ -78,8 +80,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 
 	// 1. The caller.
-	address, host := h.caller(r)
-	if ok, _ := h.requests.Take(address, 1, time.Now()); !ok {
+	if ok, _ := h.requests.Take(h.caller(r), 1, time.Now()); !ok {
 		refuse(w, tooMany(time.Second))
 		return
 	}
@@ -98,7 +99,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	img := h.Node.Image()
 	issuer, answer := route(strings.TrimSuffix(r.URL.EscapedPath(), "/"))
-	tenant := tenantAt(img, host, issuer)
+	tenant := tenantAt(img, h.host(w, r, img), issuer)
 	if answer == nil || tenant == nil {
 		refuse(w, notFound("no tenant has this address"))
 		return
@@ -137,21 +138,27 @@ func route(path string) (issuer string, answer page) {
 	return "", nil
 }
 
-// tenantAt returns the tenant whose issuer has a host and a path, nil if there is none. Within a network, where no issuer has the
-// host, /t/SLUG is the tenant of that name.
+// host returns the host that a request is for. X-Forwarded-Host counts only if it comes from a trusted proxy and Host
+// belongs to no issuer. Many proxies pass a caller's header through, and a cache would then store the keys of one
+// tenant under the URL of another.
+func (h *Handler) host(w http.ResponseWriter, r *http.Request, img *store.Image) string {
+	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
+	if !h.believes(peer) || img.IsIssuerHost(r.Host) {
+		return r.Host
+	}
+	w.Header().Add("Vary", "X-Forwarded-Host")
+	return cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
+}
+
+// tenantAt returns the tenant whose issuer has the given host and escaped path, or nil. On a host that belongs to no
+// issuer, /t/SLUG is a shortcut for the tenant with that slug.
 func tenantAt(img *store.Image, host, path string) *store.Tenant {
-	host = strings.TrimSuffix(strings.TrimSuffix(strings.ToLower(host), ":443"), ":80")
-	path = strings.TrimSuffix(path, "/")
-	slug, named := strings.CutPrefix(path, "/t/")
-	for _, issuer := range []string{"https://" + host + path, "http://" + host + path} {
-		for _, issuer := range []string{issuer, issuer + "/"} {
-			if owner, found := img.IssuerOf(issuer); found {
-				slug, named = owner, true
-			}
-		}
+	slug := issuerOwner(img, store.IssuerAddress("https://"+host+path))
+	if named, isShortcut := strings.CutPrefix(path, "/t/"); isShortcut && !img.IsIssuerHost(host) {
+		slug = strings.TrimSuffix(named, "/")
 	}
 
-	if !named || store.CheckSlug(slug) != nil {
+	if store.CheckSlug(slug) != nil {
 		return nil
 	}
 	doc := img.Get(store.TenantPath(slug))
@@ -161,17 +168,30 @@ func tenantAt(img *store.Image, host, path string) *store.Tenant {
 	return doc.Head.(*store.Tenant)
 }
 
-// caller returns the address that a request comes from, and the host that it is for. A proxy that is believed names both.
-func (h *Handler) caller(r *http.Request) (address, host string) {
+// issuerOwner returns the slug of the tenant that is served at a [store.IssuerAddress], or "".
+func issuerOwner(img *store.Image, address string) string {
+	slugs := img.TenantsAt(address)
+	if len(slugs) == 0 {
+		return ""
+	}
+	if len(slugs) > 1 {
+		// Resolve a stored collision as earlier versions do, so that an upgrade does not change whose keys are served.
+		for _, issuer := range []string{"http://" + address + "/", "http://" + address, "https://" + address + "/", "https://" + address} {
+			if slug, found := img.IssuerOf(issuer); found {
+				return slug
+			}
+		}
+	}
+	return slugs[0]
+}
+
+// caller returns the address that a request comes from. Trusted proxies report it in X-Forwarded-For.
+func (h *Handler) caller(r *http.Request) string {
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
 	if !h.believes(peer) {
-		return network(peer), r.Host
+		return network(peer)
 	}
 
-	host = r.Host
-	if forwarded := r.Header.Get("X-Forwarded-Host"); forwarded != "" {
-		host = forwarded
-	}
 	// Each proxy adds the address that it sees, so those before the last stranger may be invented.
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
 	for i := len(hops) - 1; i >= 0 && h.believes(peer); i-- {
@@ -181,7 +201,7 @@ func (h *Handler) caller(r *http.Request) (address, host string) {
 		}
 		peer = hop
 	}
-	return network(peer), host
+	return network(peer)
 }
 
 // believes reports whether an address is that of a proxy.

@@ -13,25 +13,76 @@ import (
 func TestTheCallerIsTheOneThatAProxyNames(t *testing.T) {
 	h := New(Options{Proxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("fd00::/64")}})
 	for _, c := range []struct {
-		fact, peer, forwarded, address, host string
+		fact, peer, forwarded, address string
 	}{
-		{"a stranger names nobody else", "192.0.2.1:4711", "203.0.113.9", "192.0.2.1", "id.example"},
-		{"a proxy names the caller", "10.0.0.1:80", "203.0.113.9", "203.0.113.9", "public.example"},
-		{"what the caller has invented does not count", "10.0.0.1:80", "1.1.1.1, 203.0.113.9", "203.0.113.9", "public.example"},
-		{"several proxies", "10.0.0.1:80", "1.1.1.1, 203.0.113.9, 10.0.0.2", "203.0.113.9", "public.example"},
-		{"a proxy that names nobody", "10.0.0.1:80", "", "10.0.0.1", "public.example"},
-		{"a proxy that names no address", "10.0.0.1:80", "203.0.113.9, unknown", "10.0.0.1", "public.example"},
-		{"a network of IPv6 is one caller", "[fd00::1]:80", "2001:db8:1:2:3:4:5:6", "2001:db8:1:2::/64", "public.example"},
-		{"IPv4 in IPv6", "[::ffff:10.0.0.1]:80", "::ffff:203.0.113.9", "203.0.113.9", "public.example"},
+		{"a stranger names nobody else", "192.0.2.1:4711", "203.0.113.9", "192.0.2.1"},
+		{"a proxy names the caller", "10.0.0.1:80", "203.0.113.9", "203.0.113.9"},
+		{"what the caller has invented does not count", "10.0.0.1:80", "1.1.1.1, 203.0.113.9", "203.0.113.9"},
+		{"several proxies", "10.0.0.1:80", "1.1.1.1, 203.0.113.9, 10.0.0.2", "203.0.113.9"},
+		{"a proxy that names nobody", "10.0.0.1:80", "", "10.0.0.1"},
+		{"a proxy that names no address", "10.0.0.1:80", "203.0.113.9, unknown", "10.0.0.1"},
+		{"a network of IPv6 is one caller", "[fd00::1]:80", "2001:db8:1:2:3:4:5:6", "2001:db8:1:2::/64"},
+		{"IPv4 in IPv6", "[::ffff:10.0.0.1]:80", "::ffff:203.0.113.9", "203.0.113.9"},
 	} {
 		r := httptest.NewRequest("GET", "http://id.example/jwks.json", nil)
 		r.RemoteAddr = c.peer
-		r.Header.Set("X-Forwarded-Host", "public.example")
 		if c.forwarded != "" {
 			r.Header.Set("X-Forwarded-For", c.forwarded)
 		}
-		if address, host := h.caller(r); address != c.address || host != c.host {
-			t.Errorf("%s: %s at %s, want %s at %s", c.fact, address, host, c.address, c.host)
+		if address := h.caller(r); address != c.address {
+			t.Errorf("%s: %s, want %s", c.fact, address, c.address)
+		}
+	}
+}
+
+func TestTenantLookup(t *testing.T) {
+	tx := store.NewImage().Begin()
+	for slug, issuer := range map[string]string{
+		"acme": "https://id.acme.example", "inner": "https://id.inner.example", "ported": "https://id.ported.example:8443",
+		"pathed": "https://shared.example/t/acme", "first": "https://twice.example", "second": "https://twice.example/",
+	} {
+		tenant, err := store.CompleteTenant(nil, encode(map[string]string{"slug": slug, "issuer": issuer}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		tenant.UID = "019b0000-0000-7000-8000-000000000000"
+		tenant.Meta = store.Meta{CreateRevision: 1, Revision: 1, CreatedAt: 1, UpdatedAt: 1, UpdatedBy: "unix/0"}
+		if err := tx.Load(store.TenantPath(slug), store.Encode(tenant)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	img, _ := tx.Freeze(1, 1)
+
+	const proxy, other = "10.0.0.1:80", "192.0.2.1:4711"
+	h := New(Options{Proxies: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}})
+	for _, c := range []struct {
+		name, peer, host, forwarded, path, want string
+		varies                                  bool
+	}{
+		{"an issuer's host takes precedence", proxy, "id.acme.example", "id.inner.example", "", "acme", false},
+		{"also in another spelling", proxy, "ID.acme.example.:443", "id.inner.example", "", "acme", false},
+		{"another port is still the issuer's host", proxy, "id.acme.example:1", "id.inner.example", "", "", false},
+		{"so is a host whose issuers have paths", proxy, "shared.example", "id.inner.example", "", "", false},
+		{"a proxy that rewrites Host", proxy, "cpctl:7790", "id.inner.example", "", "inner", true},
+		{"an untrusted peer", other, "cpctl:7790", "id.inner.example", "", "", false},
+		{"an issuer with a port", proxy, "id.ported.example:8443", "", "", "ported", false},
+		{"the shortcut on an internal host", other, "10.0.0.2:7790", "", "/t/inner", "inner", false},
+		{"no shortcut on an issuer's host", proxy, "id.acme.example", "", "/t/inner", "", false},
+		{"nor with another port", proxy, "id.acme.example:1", "", "/t/inner", "", false},
+		{"nor by forwarding an internal host", proxy, "id.acme.example", "cpctl", "/t/inner", "", false},
+		{"nor on a forwarded issuer's host", proxy, "cpctl:7790", "id.acme.example", "/t/inner", "", true},
+		{"an issuer's own path", proxy, "shared.example", "", "/t/acme", "pathed", false},
+		{"a stored collision is served as before", proxy, "twice.example", "", "", "second", false},
+	} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil)
+		r.RemoteAddr, r.Host = c.peer, c.host
+		r.Header.Set("X-Forwarded-Host", c.forwarded)
+		got := ""
+		if tenant := tenantAt(img, h.host(w, r, img), c.path); tenant != nil {
+			got = tenant.Slug
+		}
+		if vary := w.Header().Get("Vary"); got != c.want || (vary != "") != c.varies {
+			t.Errorf("%s: tenant %q with Vary %q, want %q", c.name, got, vary, c.want)
 		}
 	}
 }
@@ -53,7 +104,7 @@ func TestEveryRegisteredNameIsTaken(t *testing.T) {
 	operators := []string{
 		"format_version", "kind", "tenant", "client_id", "uid", "description", "enabled", "first_party", "allowed_cors_origins", "scopes", "audience",
 		"require_pkce", "access_token_ttl", "id_token_ttl", "refresh_token_ttl", "identity_providers", "secrets", "labels", "annotations", "managed_by",
-		"settings", "default_scopes", "response_modes", "access_token_format", "localized", "ended_secrets", "registered", "registration_token_hash",
+		"settings", "default_scopes", "response_modes", "access_token_format", "localized", "ended_secrets", "registered", "registration_token_hash", "locked_fields",
 		"applied", "create_revision", "revision", "created_at", "updated_at", "updated_by",
 	}
 	for _, name := range own {

@@ -86,8 +86,7 @@ type registrar struct {
 
 // stranger returns a caller who has shown nothing yet.
 func (h *Handler) stranger(r *http.Request, img *store.Image, t *store.Tenant) registrar {
-	address, _ := h.caller(r)
-	by := access.Actor{Role: access.Registrar, Name: anyone, Tenant: t.Slug, Source: address}
+	by := access.Actor{Role: access.Registrar, Name: anyone, Tenant: t.Slug, Source: h.caller(r)}
 	return registrar{Actor: by, tenant: t, img: img}
 }
 

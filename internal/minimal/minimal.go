@@ -5,6 +5,7 @@ package minimal
 
 import (
 	"bytes"
+	"encoding/json"
 	"slices"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -15,7 +16,7 @@ var (
 	serverSet = []string{
 		"format_version", "uid", "secrets", "system",
 		"create_revision", "revision", "created_at", "updated_at", "updated_by",
-		"applied", "ended_secrets", "registered", "registration_token_hash",
+		"applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields",
 	}
 
 	// inFull are the members that every manifest has: the kind and the name, and the
@@ -53,6 +54,7 @@ func Of(doc []byte) ([]byte, error) {
 	for _, name := range serverSet {
 		delete(kept, name)
 	}
+	kept["registered"] = true // without the mark, a copy of a self-registered client would be trusted
 
 	// 2. What `create` would make something else of.
 	made, err := create(d.kind, d.name, object(d.members, kept))
@@ -91,7 +93,7 @@ func (d *document) keepDerived(kept map[string]bool) {
 // IsGiven reports whether a document needs no manifest: a scope as every new tenant has it, or a client that
 // has registered itself, since its application changes it.
 func IsGiven(doc []byte) bool {
-	if bytes.Contains(doc, []byte("\n  \"registered\": true")) {
+	if IsRegistered(doc) {
 		return true
 	}
 	if !bytes.Contains(doc, []byte(`"system"`)) {
@@ -105,6 +107,15 @@ func IsGiven(doc []byte) bool {
 
 	given := givenScope(d)
 	return given != nil && d.hasValues(given)
+}
+
+// IsRegistered reports whether a document or manifest is marked as that of a self-registered client.
+func IsRegistered(doc []byte) bool {
+	if !bytes.Contains(doc, []byte(`"registered"`)) {
+		return false // most documents
+	}
+	var fields map[string]json.RawMessage
+	return json.Unmarshal(doc, &fields) == nil && string(fields["registered"]) == "true"
 }
 
 // givenScope returns the members of a scope as every new tenant has it, nil if a document

@@ -57,6 +57,9 @@ type Client struct {
 	Registered            bool   `json:"registered,omitempty" level:"3"`
 	RegistrationTokenHash string `json:"registration_token_hash,omitempty" level:"3"`
 
+	// LockedFields lists the fields that an operator has changed, sorted. The registration access token cannot change them.
+	LockedFields []string `json:"locked_fields,omitempty" level:"4"`
+
 	Applied *Applied `json:"applied,omitempty"`
 	Meta
 }

@@ -26,6 +26,7 @@ type FieldDifference struct {
 var hiddenMembers = map[string]bool{
 	"format_version": true, "kind": true, "tenant": true, "slug": true, "client_id": true, "name": true, "uid": true, "system": true,
 	"secrets": true, "ended_secrets": true, "applied": true, "create_revision": true, "revision": true, "created_at": true, "updated_at": true, "updated_by": true,
+	"locked_fields": true,
 }
 
 // Difference returns how the fields of two documents in canonical form differ. Nil stands

@@ -42,6 +42,7 @@ func fullClient() *Client {
 		Localized: map[string]string{"client_name#ja": "ポータル"},
 	}
 	c.Registered, c.RegistrationTokenHash = true, strings.Repeat("0a", 32)
+	c.LockedFields = []string{"scopes"}
 	c.Applied = &Applied{Owner: "ci/portal", Fields: []string{"client_name", "redirect_uris"}}
 	c.Secrets[0].Mark = strings.Repeat("A", 22)
 	return c
@@ -92,6 +93,9 @@ func TestOptionalMembersNeedTheirLevel(t *testing.T) {
 		want := uint32(2)
 		if contains([]string{"ended_secrets", "registered", "registration_token_hash"}, f.name) {
 			want = 3
+		}
+		if f.name == "locked_fields" {
+			want = 4
 		}
 		if level, member := LevelOf(c); level != want || member != f.name {
 			t.Errorf("a client with %s needs level %d for %q, want %d for %q", f.name, level, member, want, f.name)

@@ -119,6 +119,9 @@ func (p *Patch) Client(current *Client, tenant, id string) (*Client, error) {
 		v := p.root.Get(name)
 		return v == nil && current == nil || v != nil && v.Kind == jsontree.Null
 	}
+	if v := p.root.Get("registered"); current == nil && v != nil && v.Kind == jsontree.Bool {
+		c.Registered = v.Text == "true" // a copy of a self-registered client is no more trusted than the original
+	}
 	defaultResponseTypes := usesDefault("response_types")
 	defaultScopes := usesDefault("scopes")
 	defaultApplicationType := usesDefault("application_type")
@@ -236,8 +239,8 @@ func documentName(kind, tenant, name string) string {
 }
 
 // serverMembers are ignored in a patch. They are accepted because output has them, and
-// output can be used as input.
-var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "index", "replayed", "published"}
+// output can be used as input. The exception is "registered", which a new client keeps.
+var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed", "published"}
 
 // fixedMember is a member that a patch may leave out but not change.
 type fixedMember struct{ name, value string }

@@ -13,7 +13,7 @@ import (
 // path.
 func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Image, t *store.Tenant, id string) {
 	ref := store.Ref{Kind: "client", Tenant: t.Slug, Name: id}
-	client, hash := ownClient(r, img, ref)
+	client, hash := ownClient(r, img, t, ref)
 	if client == nil {
 		refuse(w, unauthorized(bearer(r)))
 		return
@@ -49,15 +49,15 @@ func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Imag
 	}
 }
 
-// ownClient returns the client whose token a request shows, and the hash of that; nil if the token is not that of the client.
-func ownClient(r *http.Request, img *store.Image, ref store.Ref) (*store.Client, string) {
+// ownClient returns the client and the hash of its registration access token, or nil if the request has no valid token for it.
+func ownClient(r *http.Request, img *store.Image, t *store.Tenant, ref store.Ref) (*store.Client, string) {
 	secret, err := decodeToken(bearer(r))
 	doc := img.Get(ref.Path())
 	if err != nil || doc == nil {
 		return nil, ""
 	}
 	client, err := store.Stored[store.Client](doc)
-	if err != nil || client.RegistrationTokenHash == "" || !pki.TokenMatches(client.RegistrationTokenHash, secret) {
+	if err != nil || !client.AcceptsRegistrationToken(t) || !pki.TokenMatches(client.RegistrationTokenHash, secret) {
 		return nil, ""
 	}
 	return client, client.RegistrationTokenHash

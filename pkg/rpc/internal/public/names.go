@@ -8,26 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// names are the members of a registration that a document of a client has under the same name. Strangers cannot
-// set other members, such as whether the client is enabled, its lifetimes and its settings.
-var names = []string{
-	"client_name", "client_uri", "logo_uri", "tos_uri", "policy_uri", "contacts", "application_type",
-	"redirect_uris", "post_logout_redirect_uris", "grant_types", "response_types", "token_endpoint_auth_method", "jwks_uri", "jwks",
-	"software_id", "software_version",
-	"sector_identifier_uri", "subject_type", "id_token_signed_response_alg", "id_token_encrypted_response_alg",
-	"id_token_encrypted_response_enc", "userinfo_signed_response_alg", "userinfo_encrypted_response_alg",
-	"userinfo_encrypted_response_enc", "request_object_signing_alg", "request_object_encryption_alg",
-	"request_object_encryption_enc", "token_endpoint_auth_signing_alg", "default_max_age", "require_auth_time", "default_acr_values",
-	"initiate_login_uri", "request_uris",
-	"frontchannel_logout_uri", "frontchannel_logout_session_required", "backchannel_logout_uri", "backchannel_logout_session_required",
-	"tls_client_auth_subject_dn", "tls_client_auth_san_dns", "tls_client_auth_san_uri", "tls_client_auth_san_ip",
-	"tls_client_auth_san_email", "tls_client_certificate_bound_access_tokens",
-	"require_signed_request_object", "require_pushed_authorization_requests", "dpop_bound_access_tokens", "authorization_details_types",
-	"introspection_signed_response_alg", "introspection_encrypted_response_alg", "introspection_encrypted_response_enc",
-	"authorization_signed_response_alg", "authorization_encrypted_response_alg", "authorization_encrypted_response_enc",
-	"backchannel_token_delivery_mode", "backchannel_client_notification_endpoint", "backchannel_authentication_request_signing_alg",
-	"backchannel_user_code_parameter",
-}
+// names are the fields that a registration request and a client document have under the same name.
+var names = store.RegistrationFields()
 
 // Two members have another form in a document: "scope" with spaces is the list "scopes", and what has a language, such as
 // "client_name#ja", stands in "localized".

@@ -62,12 +62,15 @@ func (t *Path) Pop() { *t = (*t)[:len(*t)-1] }
 
 // isPlainName reports whether a member name can be shown in a path without quotes.
 func isPlainName(s string) bool {
+	if s == "" || len(s) > 64 {
+		return false
+	}
 	for i := range len(s) {
 		if c := s[i]; c != '_' && c != '-' && (c < '0' || c > '9') && (c|32 < 'a' || c|32 > 'z') {
 			return false
 		}
 	}
-	return s != "" && len(s) <= 64
+	return true
 }
 
 // Quote quotes a string for a message and shortens a long one.

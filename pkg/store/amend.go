@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -32,10 +31,13 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 		return patch, nil
 	}
 
-	p := parsePatch(patch)
-	var currentDoc *jsontree.Node
+	p := &patchEditor{
+		patchDecoder: parsePatch(patch),
+		members:      map[*jsontree.Node]map[string]int{},
+		listOf:       map[*jsontree.Node]*editedList{},
+	}
 	if len(current) > 0 {
-		currentDoc = parse(current, len(current), &p.faults)
+		p.current = parse(current, len(current), &p.faults)
 	}
 	if len(p.faults) > 0 {
 		return nil, p.refusal("document")
@@ -48,28 +50,35 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 	}
 
 	for _, e := range add {
-		p.editList(currentDoc, e, func(list []*jsontree.Node, i int, v *jsontree.Node) []*jsontree.Node {
-			if i < 0 {
-				list = append(list, v)
-			}
-			return list
-		})
+		if list, v := p.listFor(e); list != nil {
+			list.add(v)
+		}
 	}
 
 	for _, e := range remove {
-		p.editList(currentDoc, e, func(list []*jsontree.Node, i int, v *jsontree.Node) []*jsontree.Node {
-			if i < 0 {
-				p.add(e.Path, "%s is not in the list", quote(string(canonicalJSON(v))))
-				return list
-			}
-			return slices.Delete(list, i, i+1)
-		})
+		if list, v := p.listFor(e); list != nil && !list.remove(v) {
+			p.add(e.Path, "%s is not in the list", quote(string(canonicalJSON(v))))
+		}
 	}
 
 	if err := p.refusal("document"); err != nil {
 		return nil, err
 	}
+	for _, list := range p.lists {
+		list.Items = slices.DeleteFunc(list.Items, func(item *jsontree.Node) bool { return item == nil })
+	}
 	return p.root.Append(nil, jsontree.Compact), nil
+}
+
+// patchEditor applies elements to a patch. A request may have tens of thousands of them,
+// so the editor indexes the objects and lists that it edits instead of searching them.
+type patchEditor struct {
+	*patchDecoder
+	current *jsontree.Node // nil on create
+
+	members map[*jsontree.Node]map[string]int // positions by name, for large objects
+	lists   []*editedList
+	listOf  map[*jsontree.Node]*editedList
 }
 
 // parseElement returns the value and the path of an element. The value is nil after a
@@ -97,12 +106,50 @@ func (p *patchDecoder) parseElement(e Element) (*jsontree.Node, []string) {
 	return v, steps
 }
 
+// indexedMembers is the number of members from which an object gets an index.
+const indexedMembers = 32
+
+// position returns the position of a member in n, or -1.
+func (p *patchEditor) position(n *jsontree.Node, name string) int {
+	if len(n.Members) < indexedMembers {
+		return slices.IndexFunc(n.Members, func(m jsontree.Member) bool { return m.Name == name })
+	}
+
+	index := p.members[n]
+	if index == nil {
+		index = map[string]int{}
+		p.members[n] = index
+	}
+	for i := len(index); i < len(n.Members); i++ { // members are only ever appended
+		index[n.Members[i].Name] = i
+	}
+	if i, found := index[name]; found {
+		return i
+	}
+	return -1
+}
+
+// find returns the value at a path below n, or nil. n may be nil.
+func (p *patchEditor) find(n *jsontree.Node, steps ...string) *jsontree.Node {
+	if n == nil {
+		return nil
+	}
+	for _, name := range steps {
+		i := p.position(n, name)
+		if i < 0 {
+			return nil
+		}
+		n = n.Members[i].Value
+	}
+	return n
+}
+
 // setMember sets the member of the patch at a path, and creates the missing objects
 // above it.
-func (p *patchDecoder) setMember(path string, steps []string, v *jsontree.Node) {
+func (p *patchEditor) setMember(path string, steps []string, v *jsontree.Node) {
 	n := p.root
 	for _, name := range steps[:len(steps)-1] {
-		next := n.Get(name)
+		next := p.find(n, name)
 		if next == nil {
 			next = jsontree.NewObject()
 			n.Add(name, next)
@@ -115,40 +162,70 @@ func (p *patchDecoder) setMember(path string, steps []string, v *jsontree.Node) 
 	}
 
 	last := steps[len(steps)-1]
-	for i := range n.Members {
-		if n.Members[i].Name == last {
-			n.Members[i].Value = v
-			return
-		}
+	if i := p.position(n, last); i >= 0 {
+		n.Members[i].Value = v
+		return
 	}
-
 	n.Add(last, v)
 }
 
-type listChange func(list []*jsontree.Node, i int, v *jsontree.Node) []*jsontree.Node
-
-// editList changes the list at an element's path. change gets the list, the index of
-// the element's value in it (negative if the list does not have it), and the value. It
-// returns the new list.
-func (p *patchDecoder) editList(currentDoc *jsontree.Node, element Element, change listChange) {
-	v, steps := p.parseElement(element)
+// listFor returns the list at an element's path and the element's value. On first use it
+// copies the list into the patch. The list is nil after an error.
+func (p *patchEditor) listFor(e Element) (*editedList, *jsontree.Node) {
+	v, steps := p.parseElement(e)
 	if v == nil {
-		return
+		return nil, nil
 	}
 
-	list := p.root.Find(steps)
-	if list == nil {
-		list = currentDoc.Find(steps)
+	n := p.find(p.root, steps...)
+	if list := p.listOf[n]; list != nil {
+		return list, v
 	}
-	if list == nil || list.Kind == jsontree.Null {
-		list = &jsontree.Node{Kind: jsontree.List}
+	if n == nil {
+		n = p.find(p.current, steps...)
 	}
-	if list.Kind != jsontree.List {
-		p.add(element.Path, "is not a list; set it instead")
-		return
+	if n == nil || n.Kind == jsontree.Null {
+		n = &jsontree.Node{Kind: jsontree.List}
+	}
+	if n.Kind != jsontree.List {
+		p.add(e.Path, "is not a list; set it instead")
+		return nil, nil
 	}
 
-	want := canonicalJSON(v)
-	i := slices.IndexFunc(list.Items, func(x *jsontree.Node) bool { return bytes.Equal(canonicalJSON(x), want) })
-	p.setMember(element.Path, steps, &jsontree.Node{Kind: jsontree.List, Items: change(slices.Clone(list.Items), i, v)})
+	list := &editedList{&jsontree.Node{Kind: jsontree.List, Items: slices.Clone(n.Items)}, map[string][]int{}}
+	for i, item := range list.Items {
+		key := string(canonicalJSON(item))
+		list.positions[key] = append(list.positions[key], i)
+	}
+	p.setMember(e.Path, steps, list.Node)
+	p.lists = append(p.lists, list)
+	p.listOf[list.Node] = list
+	return list, v
+}
+
+// editedList is a list in a patch. Removed items stay in it as nil until Amend ends.
+type editedList struct {
+	*jsontree.Node
+	positions map[string][]int // of the items, by their canonical JSON
+}
+
+// add appends v unless the list has it already.
+func (l *editedList) add(v *jsontree.Node) {
+	key := string(canonicalJSON(v))
+	if len(l.positions[key]) == 0 {
+		l.positions[key] = []int{len(l.Items)}
+		l.Items = append(l.Items, v)
+	}
+}
+
+// remove removes the first item that equals v, and reports whether there was one.
+func (l *editedList) remove(v *jsontree.Node) bool {
+	key := string(canonicalJSON(v))
+	at := l.positions[key]
+	if len(at) == 0 {
+		return false
+	}
+	l.Items[at[0]] = nil
+	l.positions[key] = at[1:]
+	return true
 }

@@ -89,29 +89,66 @@ func hasPassword(text string) bool {
 		return true
 	}
 
+	// Not url.Parse: database URLs may have several hosts.
+	endsURL := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'<>", r) }
+	afterScheme := false
+	for word := range strings.FieldsFuncSeq(text, endsURL) {
+		if afterScheme { // a quote or space separates the scheme from the rest
+			word = "://" + word
+		}
+		if hasUserPassword(word) || hasSecretParameter(word) {
+			return true
+		}
+		afterScheme = strings.HasSuffix(word, "://")
+	}
+	return false
+}
+
+// hasUserPassword reports whether a URL in word has the form scheme://user:password@host.
+func hasUserPassword(word string) bool {
 	for {
-		_, rest, found := strings.Cut(text, "://")
+		_, rest, found := strings.Cut(word, "://")
 		if !found {
 			return false
 		}
-		text = rest
+		word = rest
 
-		// Not url.Parse: addresses of databases may have several hosts.
-		address := strings.FieldsFunc(rest+" ", func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'<>", r) })
-		if len(address) == 0 {
-			continue
+		host := rest
+		if end := strings.IndexAny(host, "/?"); end >= 0 {
+			host = host[:end]
 		}
-		host, query, _ := strings.Cut(address[0], "?")
-		host, _, _ = strings.Cut(host, "/")
 		if at := strings.LastIndexByte(host, '@'); at >= 0 {
 			if _, password, _ := strings.Cut(host[:at], ":"); password != "" {
 				return true
 			}
 		}
-		for parameter := range strings.SplitSeq(query, "&") {
-			if name, value, _ := strings.Cut(parameter, "="); SecretKey(name) && value != "" {
+	}
+}
+
+// hasSecretParameter reports whether a URL in word has a non-empty query parameter whose
+// name looks like a secret. The value of a parameter may be another URL. It makes a single
+// pass, because a word may contain thousands of nested URLs.
+func hasSecretParameter(word string) bool {
+	inURL, inQuery := false, false
+	name := -1 // offset of the parameter name being read, or -1
+	for i := range len(word) {
+		switch c := word[i]; {
+		case strings.HasPrefix(word[i:], "://"):
+			inURL = true
+		case c == '?' && inURL:
+			inURL, inQuery = false, true
+			if name < 0 {
+				name = i + 1
+			}
+		case c == '&' && inQuery:
+			name = i + 1
+		case c == '=' && name >= 0:
+			hasValue := i+1 < len(word) && word[i+1] != '&'
+			if hasValue && SecretKey(word[name:i]) {
 				return true
 			}
+			name = -1
 		}
 	}
+	return false
 }

@@ -1,5 +1,7 @@
 package store
 
+import "unicode/utf8"
+
 // suggestLimit is the length of the longest word, in bytes, for which Suggest searches.
 const suggestLimit = 128
 
@@ -15,34 +17,33 @@ func Suggest(word string, words []string) string {
 		if len(w) > suggestLimit {
 			continue
 		}
-		if d := editDistance([]rune(word), []rune(w)); d < least {
-			best, least = w, d
+		for least > 0 && withinEdits(word, w, least-1) {
+			best = w
+			least--
 		}
 	}
 
 	return best
 }
 
-// editDistance returns the Levenshtein distance. It keeps only one row of the table.
-func editDistance(a, b []rune) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i, x := range a {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j, y := range b {
-			cost := diagonal
-			if x != y {
-				cost++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(cost, row[j]+1, diagonal+1)
+// withinEdits reports whether the Levenshtein distance of a and b is at most edits. For
+// the small distances that Suggest needs, it takes linear time and does not allocate.
+func withinEdits(a, b string, edits int) bool {
+	for a != "" || b != "" {
+		x, sizeA := utf8.DecodeRuneInString(a) // the size is 0 at the end
+		y, sizeB := utf8.DecodeRuneInString(b)
+		if x == y && sizeA > 0 && sizeB > 0 {
+			a, b = a[sizeA:], b[sizeB:]
+			continue
 		}
+		if edits == 0 {
+			return false
+		}
+		return withinEdits(a[sizeA:], b[sizeB:], edits-1) || // replace
+			withinEdits(a[sizeA:], b, edits-1) || // delete
+			withinEdits(a, b[sizeB:], edits-1) // insert
 	}
-
-	return row[len(b)]
+	return true
 }
 
 // didYouMean returns a suggestion for the end of a message about an unknown word, or

@@ -204,14 +204,19 @@ type judgement struct {
 	faults  []store.Field
 	refused int // of the faults: well formed, and not allowed
 	total   int // of the faults, listed or not
+	cycles  cycleFinder
 }
 
 // maxJudged bounds how many faults a refusal lists.
 const maxJudged = 100
 
+// isFull reports whether further errors are only counted. Callers then skip messages that
+// need a search of the tenant's scopes.
+func (j *judgement) isFull() bool { return len(j.faults) >= maxJudged }
+
 func (j *judgement) add(ref store.Ref, path, format string, args ...any) {
 	j.total++
-	if len(j.faults) < maxJudged {
+	if !j.isFull() {
 		j.faults = append(j.faults, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
 	}
 }
@@ -232,7 +237,7 @@ func (j *judgement) addAll(ref store.Ref, fields []store.Field) {
 // judge checks every rule that needs more than one document, in the state that the
 // change has led to.
 func (ch *change) judge(replaced []replacement, before situation) error {
-	j := &judgement{change: ch, before: before}
+	j := &judgement{change: ch, before: before, cycles: cycleFinder{state: ch, scopes: map[string]*scopeVisit{}}}
 	for _, r := range replaced {
 		if err := j.object(r); err != nil {
 			return err
@@ -282,7 +287,7 @@ func (j *judgement) object(r replacement) error {
 		if refusal, ok := store.CheckClientPolicy(clientForPolicy(h), tenant).(*store.Error); ok {
 			j.addAll(r.ref, refusal.Fields)
 		}
-		j.addAll(r.ref, j.missingScopes(h.Tenant, "scopes", h.Scopes))
+		j.checkScopesExist(r.ref, "scopes", h.Scopes)
 	case *store.ScopeHead:
 		j.scopeDocument(r, h)
 	}
@@ -321,9 +326,27 @@ func (j *judgement) scopeDocument(r replacement, h *store.ScopeHead) {
 		j.refuse(r.ref, "system", "a scope cannot become or cease to be a system scope")
 	}
 
-	j.addAll(r.ref, j.missingScopes(h.Tenant, "depends_on", h.DependsOn))
-	if cycle := j.findCycle(h.Tenant, h.Name, h.DependsOn); cycle != "" {
-		j.add(r.ref, "depends_on", "makes a cycle: %s", cycle)
+	j.checkScopesExist(r.ref, "depends_on", h.DependsOn)
+	if !j.cycles.isOnCycle(h.Tenant, h.Name) {
+		return
+	}
+	if j.isFull() {
+		j.total++
+		return
+	}
+	j.add(r.ref, "depends_on", "makes a cycle: %s", j.findCycle(h.Tenant, h.Name, h.DependsOn))
+}
+
+// checkScopesExist adds an error for each scope in a document's list that does not exist.
+func (j *judgement) checkScopesExist(ref store.Ref, field string, scopes []string) {
+	if !j.isFull() {
+		j.addAll(ref, j.missingScopes(ref.Tenant, field, scopes))
+		return
+	}
+	for _, name := range scopes {
+		if j.Get(store.ScopePath(ref.Tenant, name)) == nil {
+			j.total++
+		}
 	}
 }
 

@@ -189,6 +189,7 @@ type Node struct {
 	membership *members.Membership // of this node
 	levels     *level.Raiser
 	restorer   *restore.Restorer
+	archives   keptArchives
 	manifests  *manifests.Applier
 	open       *port.Conns // connections with a certificate
 	closing    chan struct{}

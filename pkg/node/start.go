@@ -100,14 +100,9 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	}
 
 	turn := new(staging.Turn)
-	before := &restore.Keeper{
-		Dir:       n.dir.File("before"),
-		FS:        disk.Or(cfg.disk),
-		ClusterID: n.ClusterID,
-		HasRoom:   func() bool { return n.disk.HasRoom() },
-	}
+	n.archives = n.newKeptArchives()
 	save := func(img *store.Image) (*cluster.Saved, error) {
-		path, err := before.Save(img)
+		path, err := n.archives.restores.Save(img)
 		return &cluster.Saved{Node: n.Name(), Path: path}, err
 	}
 	n.restorer = restore.New(restore.Options{
@@ -130,6 +125,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		HasRoom: n.Changeable,
 		Log:     cfg.Log,
 		Record:  cfg.Record,
+
+		Deletions: n.archives.deletions,
 	})
 
 	n.manifests = manifests.New(manifests.Options{
@@ -142,6 +139,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		HasRoom: n.Changeable,
 		Save:    save,
 		Log:     cfg.Log,
+
+		Deletions: n.archives.deletions,
 	})
 
 	// 3. The state, up to what this node has shown before, and raft on top of it.

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -24,6 +25,7 @@ type Node interface {
 	Name() string
 	ClusterID() string
 	Image() *store.Image
+	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
 	SinceContact() time.Duration                 // since it heard of a leader; negative: never
 	Space(dir string) (spare bool, total uint64) // spare: files there do not take the room of raft's log
@@ -199,7 +201,7 @@ func (k *Keeper) write(path string, img *store.Image) error {
 	if err != nil {
 		return err
 	}
-	err = snapshot.Write(spareWriter{f, k}, img, k.Node.ClusterID())
+	_, err = k.Node.WriteArchive(spareWriter{f, k}, img)
 	if err == nil {
 		err = f.Sync()
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -27,6 +28,10 @@ func (n *node) Image() *store.Image {
 	tx.SetCounters(store.Counters{Revision: n.revision, Time: 1, Level: 1})
 	img, _ := tx.Freeze(n.revision, 1)
 	return img
+}
+
+func (n *node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
+	return snapshot.ManifestOf(img, n.ClusterID()), snapshot.Write(w, img, n.ClusterID())
 }
 
 func (n *node) Name() string                { return n.name }

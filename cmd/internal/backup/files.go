@@ -10,9 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/cpctl/cpctl/internal/lazy"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // The ends of names that do not count as backups.
@@ -38,6 +41,7 @@ func (k *Keeper) prefix() string {
 type madeFile struct {
 	path     string
 	modified int64 // seconds since 1970
+	size     int64 // in bytes
 
 	// Term and Index order backups by their states, whatever the clock was.
 	snapshot.Manifest
@@ -62,7 +66,7 @@ func (k *Keeper) made() (all []madeFile) {
 			continue
 		}
 		if st, err := e.Info(); err == nil {
-			f.modified = st.ModTime().Unix()
+			f.modified, f.size = st.ModTime().Unix(), st.Size()
 		}
 		all = append(all, f)
 	}
@@ -71,6 +75,30 @@ func (k *Keeper) made() (all []madeFile) {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.modified, b.modified))
 	})
 	return all
+}
+
+// List returns the backups of this node.
+func (k *Keeper) List() ([]cluster.Archive, error) {
+	if _, err := os.ReadDir(k.Dir); err != nil {
+		return nil, err
+	}
+
+	var archives []cluster.Archive
+	for _, f := range k.made() {
+		path, err := filepath.Abs(f.path)
+		if err != nil {
+			return nil, err
+		}
+		archives = append(archives, cluster.Archive{
+			Node:     k.Node.Name(),
+			Kind:     cluster.ArchiveBackup,
+			Path:     path,
+			Revision: f.Revision,
+			Size:     f.size,
+			SavedAt:  store.TimeOf(time.Unix(f.modified, 0)),
+		})
+	}
+	return archives, nil
 }
 
 // readManifest reads the first member of an archive.

@@ -36,6 +36,17 @@ func (s nodeServer) Progress() cluster.Progress {
 	return p
 }
 
+// Archives adds the scheduled backups to the archives in the data directory.
+func (s nodeServer) Archives(r cluster.ArchivesRequest) ([]cluster.Archive, error) {
+	kept, err := s.Node.Archives(r)
+	if err != nil || s.tasks.backups == nil || r.RequestID != "" {
+		return kept, err
+	}
+
+	backups, err := s.tasks.backups.List()
+	return append(kept, backups...), err
+}
+
 func (s nodeServer) Remove(ctx context.Context, r cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {
 	return s.Node.Remove(ctx, node.RemoveRequest{
 		Name:    r.Name,

@@ -4,6 +4,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -33,6 +35,19 @@ func (k *Keys) CheckArchive(archive *store.Image) error {
 		}
 		return k.explainForeign(live, keyID)
 	})
+}
+
+// Authenticate checks the origin of an archive with the cluster keys that are in use. A retired
+// key proves nothing, even if it is still in cluster.key: it may have been retired because it
+// leaked.
+func (k *Keys) Authenticate(proof snapshot.Proof) snapshot.Authenticity {
+	var current []pki.ClusterKey
+	for _, name := range records.ClusterKeys(k.node.Image()) {
+		if key, ok := k.Ring().Key(name.ID, name.Check); ok {
+			current = append(current, key)
+		}
+	}
+	return snapshot.Check(proof, current)
 }
 
 // explainForeign says which cluster.key an archive needs that this cluster cannot open.

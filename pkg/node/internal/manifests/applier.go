@@ -58,6 +58,8 @@ type Options struct {
 	HasRoom func() error                               // whether a majority has disk space for a change
 	Save    func(*store.Image) (*cluster.Saved, error) // keeps the state as it is before a restore
 	Log     *slog.Logger
+
+	Deletions *restore.Deletions // keeps an archive before tenants are deleted
 }
 
 // Applier applies manifests while its node leads.
@@ -125,6 +127,9 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 	// 3. It is planned again until no document changes under it.
 	for range maxPlans {
 		answer, stale, err := a.try(ctx, r)
+		if answer != nil && answer.Replayed && req.PruneTenants {
+			answer.Saved = a.Deletions.Find(req.RequestID)
+		}
 		if !stale {
 			return answer, err
 		}
@@ -297,6 +302,9 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		}
 	}
 	answer.Saved = r.saved
+	if !r.Restore {
+		answer.Saved, answer.NotSaved = a.Deletions.Save(img, r.RequestID, deletedTenants(p))
+	}
 	outcome, err := a.carryOut(ctx, r, p, img)
 	switch {
 	case err != nil:
@@ -316,6 +324,16 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	answer.Revision = outcome.Result.Revision
 	a.Log.Info("manifests were applied", "objects", len(p.Objects), "revision", answer.Revision, "owner", r.Owner, "actor", r.by.String())
 	return answer, false, nil
+}
+
+// deletedTenants returns the slugs of the tenants that a plan deletes.
+func deletedTenants(p *plan.Plan) (slugs []string) {
+	for i := range p.Objects {
+		if slug, ok := strings.CutPrefix(p.Objects[i].Name, "tenant/"); ok && p.Objects[i].Action == plan.Delete {
+			slugs = append(slugs, slug)
+		}
+	}
+	return slugs
 }
 
 // check refuses a plan that the caller may not carry out, or that applying would refuse.

@@ -8,7 +8,8 @@
 // another state than its followers.
 //
 // A Keeper saves the state as it was before the last restores, in before/ of the data directory: an
-// operator who restored the wrong archive restores one of these.
+// operator who restored the wrong archive restores one of these. Deletions does the same in deleted/
+// for requests that delete tenants.
 //
 // A new cluster from an archive, and the repair of one node, are not done here.
 package restore

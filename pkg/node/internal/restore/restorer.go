@@ -26,6 +26,9 @@ type Keys interface {
 	// CheckArchive returns an error unless the signing keys of an archive open with a
 	// cluster key of this cluster.
 	CheckArchive(archive *store.Image) error
+
+	// Authenticate checks the origin of an archive with the current cluster keys.
+	Authenticate(snapshot.Proof) snapshot.Authenticity
 }
 
 // Options are what a restorer needs.
@@ -80,6 +83,9 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 	contents, err := snapshot.Read(archive, snapshot.Limits{})
 	if err != nil {
 		return nil, err
+	}
+	if r.Keys.Authenticate(contents.Proof) == snapshot.Forged { // older clients do not check it
+		return nil, contents.Proof.ForgedError()
 	}
 	if !req.WithoutKeys {
 		if err := r.Keys.CheckArchive(contents.Image); err != nil {

@@ -2,42 +2,69 @@ package restore
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
-	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// An archive is named revision-N.tgz, or revision-N-LABEL.tgz.
 const (
-	keep       = 3
 	unfinished = ".unfinished"
 	prefix     = "revision-"
 	suffix     = ".tgz"
 )
 
-// Keeper saves the state before a restore. It saves one at a time.
+// keptRestores is the number of archives that are kept from before restores.
+const keptRestores = 3
+
+// Keeper manages a directory of archives that the leader writes before destructive changes.
 type Keeper struct {
-	Dir       string
-	FS        disk.FS
-	ClusterID func() string
-	HasRoom   func() bool // whether the disk has room for more than the log
+	Dir     string
+	FS      disk.FS
+	Write   func(io.Writer, *store.Image) error // encodes an archive
+	HasRoom func() bool                         // whether the disk has room for more than the log
+
+	saving sync.Mutex // held while an archive is written and old ones are removed
 }
 
-// Save writes an archive of a state and returns its path. The three newest ones stay. If
-// there is no room the restore is not to begin.
+// retention limits the archives in a directory. The newest one always stays.
+type retention struct {
+	count int
+	bytes int64 // of all archives together; 0 means no limit
+}
+
+// Save writes an archive of the state before a restore and returns its path. The three newest
+// ones stay. After an error the restore must not begin.
 func (k *Keeper) Save(img *store.Image) (path string, err error) {
-	// 1. An earlier attempt at the same restore may have saved the state already.
-	name := prefix + strconv.FormatUint(img.Revision(), 10) + suffix
+	path, err = k.save(img, "", retention{count: keptRestores})
+	if err != nil {
+		return "", store.Errorf(store.CodeRefused, "the state cannot be saved before the restore: %v; nothing was changed", shortCause(err)).
+			WithHint("free some space on the disk of the leader's data directory, then try again")
+	}
+	return path, nil
+}
+
+// save writes an archive and removes old ones. It returns the path if the archive exists, even
+// if old ones could not be removed.
+func (k *Keeper) save(img *store.Image, label string, keep retention) (path string, err error) {
+	k.saving.Lock()
+	defer k.saving.Unlock()
+
+	// 1. An earlier attempt at the same request may have saved the state already.
+	name := prefix + strconv.FormatUint(img.Revision(), 10) + label + suffix
 	path, err = filepath.Abs(filepath.Join(k.Dir, name)) // it is shown elsewhere
 	if err != nil {
 		return "", err
@@ -46,42 +73,42 @@ func (k *Keeper) Save(img *store.Image) (path string, err error) {
 		return path, nil
 	}
 
-	// 2. The archive gets its name once it is whole and on the disk.
+	// 2. The archive gets its name once it is complete and synced.
 	if err := disk.MakeAll(k.FS, k.Dir); err != nil {
-		return "", refusal(err)
+		return "", err
 	}
 	dir, err := disk.Open(k.Dir)
 	if err != nil {
-		return "", refusal(err)
+		return "", err
 	}
 	defer unix.Close(dir)
 	if err := k.FS.Unlink(dir, unfinished); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return "", refusal(err)
+		return "", err
 	}
 	err = k.write(dir, img)
 	if err == nil {
 		err = k.FS.Rename(dir, unfinished, dir, name)
 	}
 	if err != nil {
-		return "", refusal(errors.Join(err, k.FS.Unlink(dir, unfinished)))
+		return "", errors.Join(err, k.FS.Unlink(dir, unfinished))
 	}
 	if err := disk.SyncNames(k.FS, dir); err != nil {
-		return "", refusal(err)
+		return "", err
 	}
 
-	// 3. The oldest ones go.
-	return path, k.prune(dir)
+	// 3. Remove the oldest ones.
+	return path, k.prune(dir, name, label, keep)
 }
 
 // errNoRoom ends an archive that would take the room of the log.
 var errNoRoom = errors.New("the rest of the disk is kept for the log")
 
-func refusal(err error) error {
+// shortCause reduces the errors of a full disk to one.
+func shortCause(err error) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		err = unix.ENOSPC // the parts of a joined error tell no more
+		return unix.ENOSPC
 	}
-	return store.Errorf(store.CodeRefused, "the state cannot be saved before the restore: %v; nothing was changed", err).
-		WithHint("free some space on the disk of the leader's data directory, then try again")
+	return err
 }
 
 // write writes the archive into a new file.
@@ -93,7 +120,7 @@ func (k *Keeper) write(dir int, img *store.Image) error {
 	defer unix.Close(fd)
 
 	w := bufio.NewWriterSize(&file{keeper: k, fd: fd}, 1<<20)
-	if err := snapshot.Write(w, img, k.ClusterID()); err != nil {
+	if err := k.Write(w, img); err != nil {
 		return err
 	}
 	if err := w.Flush(); err != nil {
@@ -118,27 +145,85 @@ func (f *file) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// prune removes all but the newest archives.
-func (k *Keeper) prune(dir int) error {
+// keptFile is an archive in the directory.
+type keptFile struct {
+	fs.FileInfo
+	revision uint64
+	label    string // empty, or with its leading hyphen
+}
+
+// files returns the archives in the directory, newest first. It ignores files with other names.
+func (k *Keeper) files() ([]keptFile, error) {
 	entries, err := os.ReadDir(k.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+
+	var files []keptFile
+	for _, e := range entries {
+		middle := strings.TrimSuffix(strings.TrimPrefix(e.Name(), prefix), suffix)
+		digits, _, _ := strings.Cut(middle, "-")
+		label := middle[len(digits):]
+		revision, err := strconv.ParseUint(digits, 10, 64)
+		if err != nil || e.Name() != prefix+strconv.FormatUint(revision, 10)+label+suffix {
+			continue
+		}
+		if info, err := e.Info(); err == nil { // it may just have been removed
+			files = append(files, keptFile{info, revision, label})
+		}
+	}
+
+	slices.SortStableFunc(files, func(a, b keptFile) int { return cmp.Compare(b.revision, a.revision) })
+	return files, nil
+}
+
+// prune removes the archives beyond the retention, and those that earlier attempts at the same
+// request wrote under the same label. It never removes the archive named newest.
+func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
+	files, err := k.files()
 	if err != nil {
 		return err
 	}
 
-	var revisions []uint64
-	for _, e := range entries {
-		digits := strings.TrimSuffix(strings.TrimPrefix(e.Name(), prefix), suffix)
-		revision, err := strconv.ParseUint(digits, 10, 64)
-		if err == nil && e.Name() == fmt.Sprint(prefix, revision, suffix) { // other files are not ours
-			revisions = append(revisions, revision)
+	var count int
+	var size int64
+	for _, f := range files {
+		if (f.label == "") != (label == "") { // somebody else's, such as revision-9-copy.tgz
+			continue
 		}
-	}
-
-	slices.Sort(revisions)
-	for _, revision := range revisions[:max(len(revisions)-keep, 0)] {
-		if err := k.FS.Unlink(dir, fmt.Sprint(prefix, revision, suffix)); err != nil {
-			return err
+		superseded := label != "" && f.label == label && f.Name() != newest
+		if !superseded {
+			count++
+			size += f.Size()
+		}
+		excess := count > keep.count || keep.bytes > 0 && size > keep.bytes
+		if superseded || excess && f.Name() != newest {
+			if err := k.FS.Unlink(dir, f.Name()); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
+}
+
+// List returns the archives in the directory, newest first, with the given node and kind.
+func (k *Keeper) List(node, kind string) ([]cluster.Archive, error) {
+	dir, err := filepath.Abs(k.Dir)
+	if err != nil {
+		return nil, err
+	}
+
+	files, err := k.files()
+	var archives []cluster.Archive
+	for _, f := range files {
+		archives = append(archives, cluster.Archive{
+			Node:     node,
+			Kind:     kind,
+			Path:     filepath.Join(dir, f.Name()),
+			Revision: f.revision,
+			Size:     f.Size(),
+			SavedAt:  store.TimeOf(f.ModTime()),
+		})
+	}
+	return archives, err
 }

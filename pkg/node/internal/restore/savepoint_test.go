@@ -2,6 +2,7 @@ package restore
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -33,10 +34,12 @@ func stateAt(t *testing.T, revision uint64) *store.Image {
 
 func newKeeper(t *testing.T) *Keeper {
 	return &Keeper{
-		Dir:       filepath.Join(t.TempDir(), "before"),
-		FS:        disk.Real{},
-		ClusterID: func() string { return "3c1e8f2a-0000-4000-8000-000000000000" },
-		HasRoom:   func() bool { return true },
+		Dir: filepath.Join(t.TempDir(), "before"),
+		FS:  disk.Real{},
+		Write: func(w io.Writer, img *store.Image) error {
+			return snapshot.Write(w, img, "3c1e8f2a-0000-4000-8000-000000000000")
+		},
+		HasRoom: func() bool { return true },
 	}
 }
 

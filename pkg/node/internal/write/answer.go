@@ -139,6 +139,9 @@ func (w *Writer) answerRepeated(img *store.Image, pending *complete.PendingReque
 	if answer.Outcome == mutation.Deleted {
 		answer.Deleted = record.Names
 		answer.DeletedTotal = max(record.Total, len(record.Names))
+		if pending.Request.Op == mutation.OpTenantDelete {
+			answer.Saved = (*mutation.Saved)(w.Deletions.Find(pending.Request.ID))
+		}
 		return answer, nil
 	}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/node/internal/restore"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -38,6 +39,8 @@ type Options struct {
 	HasRoom func() error // whether a majority has disk space for a change
 	Log     *slog.Logger
 	Record  func(audit.Event) // records the leader's own changes
+
+	Deletions *restore.Deletions // keeps an archive before a tenant is deleted
 }
 
 // Writer carries out requests while its node leads.
@@ -118,6 +121,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 
 	// 4. Propose the command. If a later one was faster into the queue, the request is
 	// completed again for a new time.
+	saved, notSaved := w.Deletions.Save(img, pending.Request.ID, deletedTenants(pending.Request))
 	checked := completed.Command
 	var refused error // by a later completion
 	outcome := w.ProposeChange(ctx, func(now store.Time) (*mutation.Command, error) {
@@ -157,9 +161,20 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		err = outcome.Result.Refusal
 	default:
 		answer, err = completed.Answer(w.Node.Image(), outcome.Index, outcome.Result)
+		if err == nil {
+			answer.Saved, answer.NotSaved = (*mutation.Saved)(saved), notSaved
+		}
 	}
 
 	return answer, false, err
+}
+
+// deletedTenants returns the slugs of the tenants that a request deletes.
+func deletedTenants(req *mutation.Request) []string {
+	if req.Op != mutation.OpTenantDelete {
+		return nil
+	}
+	return []string{req.Name}
 }
 
 // wouldRefuse reports whether a command would be refused if it were applied to a state now. A

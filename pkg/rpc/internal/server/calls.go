@@ -73,6 +73,11 @@ var Calls = table(
 	reads("Cluster.History", handlerChecks, (*Server).history),
 	reads("Peer.History", anyNode, (*Server).historyHere),
 
+	// Archives. Their content travels in streams.
+	reads("Cluster.AuthenticateArchive", mayInTenant(access.Read), (*Server).authenticateArchive),
+	reads("Cluster.Archives", mayNow(access.Status), (*Server).archives),
+	reads("Peer.Archives", anyNode, (*Server).archivesHere),
+
 	// Audit logs.
 	reads("Cluster.Audit", handlerChecks, (*Server).audit),
 	reads("Peer.Audit", handlerChecks, (*Server).auditHere),

@@ -15,7 +15,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/forward"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/restored"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
-	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -92,14 +91,13 @@ func (s *Server) sendSnapshot(ctx context.Context, conn io.ReadWriter, by access
 	}
 
 	w := wire.NewChunkWriter(conn)
-	if err := snapshot.Write(w, img, s.node.ClusterID()); err != nil {
+	m, err := s.writeArchive(w, img)
+	if err != nil {
 		return err
 	}
 	if err := w.Finish(conn); err != nil {
 		return err
 	}
-
-	m := snapshot.ManifestOf(img, s.node.ClusterID())
 	return wire.WriteJSON(conn, wire.StreamReply{Manifest: &m})
 }
 

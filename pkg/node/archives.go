@@ -1,0 +1,63 @@
+package node
+
+import (
+	"io"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/node/internal/restore"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// keptArchives are the archives that a leader writes before destructive changes.
+type keptArchives struct {
+	restores  *restore.Keeper
+	deletions *restore.Deletions
+}
+
+func (n *Node) newKeptArchives() keptArchives {
+	keeper := func(dir string) *restore.Keeper {
+		return &restore.Keeper{
+			Dir: n.dir.File(dir),
+			FS:  disk.Or(n.cfg.disk),
+			Write: func(w io.Writer, img *store.Image) error {
+				_, err := n.WriteArchive(w, img)
+				return err
+			},
+			HasRoom: func() bool { return n.disk.HasRoom() },
+		}
+	}
+	return keptArchives{
+		restores:  keeper("before"),
+		deletions: &restore.Deletions{Keeper: keeper("deleted"), Node: n.Name, Log: n.cfg.Log},
+	}
+}
+
+// WriteArchive writes a state of this node as an archive for operators, and returns its manifest.
+// The archive has an HMAC under the cluster key that is current in that state. If the node has not
+// received that key yet, the archive has no HMAC, which is better than no backup.
+func (n *Node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
+	key, err := n.keys.SealingKey(img)
+	if err != nil {
+		n.cfg.Log.Warn("an archive is written without an HMAC", "error", err)
+		return snapshot.ManifestOf(img, n.ClusterID()), snapshot.Write(w, img, n.ClusterID())
+	}
+	return snapshot.WriteAuthenticated(w, img, n.ClusterID(), key)
+}
+
+// AuthenticateArchive checks the origin of an archive with the current cluster keys.
+func (n *Node) AuthenticateArchive(proof snapshot.Proof) snapshot.Authenticity {
+	return n.keys.Authenticate(proof)
+}
+
+// Archives returns the archives that this node wrote before restores and deletions of tenants.
+func (n *Node) Archives(req cluster.ArchivesRequest) ([]cluster.Archive, error) {
+	deletions, err := n.archives.deletions.List(req.RequestID)
+	if err != nil || req.RequestID != "" {
+		return deletions, err
+	}
+
+	restores, err := n.archives.restores.List(n.Name(), cluster.ArchiveRestore)
+	return append(deletions, restores...), err
+}

@@ -1,0 +1,72 @@
+package restore
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func newDeletions(t *testing.T) *Deletions {
+	return &Deletions{Keeper: newKeeper(t), Node: func() string { return "n1" }, Log: slog.New(slog.DiscardHandler)}
+}
+
+func TestDeletionsKeepOneArchivePerRequest(t *testing.T) {
+	d := newDeletions(t)
+	d.Save(stateAt(t, 1), "first", []string{"acme"})
+	d.Save(stateAt(t, 2), "second", []string{"globex", "initech"})
+	retried, _ := d.Save(stateAt(t, 3), "second", []string{"globex", "initech"})
+
+	want := []string{"revision-1-acme" + requestTag("first") + suffix, "revision-3-globex+1" + requestTag("second") + suffix}
+	if got := namesIn(t, d.Keeper.Dir); !slices.Equal(got, want) {
+		t.Errorf("archives are %q, want %q", got, want)
+	}
+	if found := d.Find("second"); found == nil || *found != *retried {
+		t.Errorf("found %v, want %v", found, retried)
+	}
+	if found := d.Find("third"); found != nil {
+		t.Errorf("found %v for an unknown request", found)
+	}
+}
+
+func TestDeletionsReportAFullDisk(t *testing.T) {
+	d := newDeletions(t)
+	d.Keeper.HasRoom = func() bool { return false }
+	saved, reason := d.Save(stateAt(t, 1), "first", []string{"acme"})
+	if saved != nil || !strings.Contains(reason, errNoRoom.Error()) || len(namesIn(t, d.Keeper.Dir)) > 0 {
+		t.Errorf("saved %v, reason %q, files %q", saved, reason, namesIn(t, d.Keeper.Dir))
+	}
+}
+
+func TestKeeperRetention(t *testing.T) {
+	first, err := newKeeper(t).Save(stateAt(t, 1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	info, err := os.Stat(first)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, tt := range []struct {
+		name string
+		keep retention
+		want []string
+	}{
+		{"count", retention{count: 2}, []string{"revision-2-t2.tgz", "revision-3-t3.tgz"}},
+		{"size", retention{count: 9, bytes: info.Size() * 5 / 2}, []string{"revision-2-t2.tgz", "revision-3-t3.tgz"}},
+		{"the newest exceeds the size", retention{count: 9, bytes: 1}, []string{"revision-3-t3.tgz"}},
+	} {
+		k := newKeeper(t)
+		for _, revision := range []uint64{1, 2, 3} {
+			if _, err := k.save(stateAt(t, revision), fmt.Sprint("-t", revision), tt.keep); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := namesIn(t, k.Dir); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: archives are %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}

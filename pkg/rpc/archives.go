@@ -1,0 +1,39 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// AuthenticateArchive checks the origin of an archive with the keys of the cluster. The proof is
+// that of [snapshot.Contents]. A node of an earlier version cannot check it, so the archive is then
+// unauthenticated.
+//
+// [Client.Restore] rejects only forged archives, and only if the leader is recent enough. A caller
+// that requires an authentic archive must call this first.
+func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
+	const method = "Cluster.AuthenticateArchive"
+	attempt := func(ctx context.Context, conn *wire.Conn) (*cluster.Origin, error) {
+		origin, err := wire.Do[snapshot.Proof, *cluster.Origin](ctx, conn, method, nil, proof)
+		if err != nil && strings.HasSuffix(err.Error(), "can't find method "+method) {
+			return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the node runs an earlier version, which cannot check it"}, nil
+		}
+		return origin, err
+	}
+	retryable := func(err error) (bool, error) {
+		return errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown), err
+	}
+	return retry(ctx, c, attempt, retryable, func(last *store.Error) *store.Error { return last })
+}
+
+// Archives lists the archives that the nodes keep: scheduled backups, and the states before
+// restores and deletions of tenants.
+func (c *Client) Archives(ctx context.Context, args cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	return callRetrying[cluster.ArchivesRequest, *cluster.ArchiveList](ctx, c, "Cluster.Archives", args)
+}

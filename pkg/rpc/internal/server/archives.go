@@ -1,0 +1,126 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/parallel"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// archiveListTimeout is how long a member has to list its archives. Its backup directory may be
+// on a network disk that hangs.
+const archiveListTimeout = 3 * time.Second
+
+// archiveNode is a node that authenticates and keeps archives. *node.Node implements it.
+type archiveNode interface {
+	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
+	AuthenticateArchive(snapshot.Proof) snapshot.Authenticity
+	Archives(cluster.ArchivesRequest) ([]cluster.Archive, error)
+}
+
+// writeArchive writes an archive for an operator, with an HMAC if the node supports that.
+func (s *Server) writeArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
+	if node, ok := s.node.(archiveNode); ok {
+		return node.WriteArchive(w, img)
+	}
+	return snapshot.ManifestOf(img, s.node.ClusterID()), snapshot.Write(w, img, s.node.ClusterID())
+}
+
+// authenticateArchive checks the origin of an archive that the caller has read. The response
+// never contains the correct HMAC, so it is of no use for forging one.
+func (s *Server) authenticateArchive(ctx context.Context, by Caller, proof snapshot.Proof) (*cluster.Origin, error) {
+	// Catch up first: the key may just have been retired.
+	if _, _, err := s.image(ctx, by.Actor, cluster.ReadOptions{}); err != nil {
+		return nil, err
+	}
+
+	origin := &cluster.Origin{Authenticity: snapshot.Unauthenticated}
+	if node, ok := s.node.(archiveNode); ok {
+		origin.Authenticity = node.AuthenticateArchive(proof)
+	}
+	if origin.Authenticity == snapshot.Unauthenticated {
+		origin.Reason = fmt.Sprintf("this cluster does not have the cluster key %.16s", proof.KeyID)
+	}
+	return origin, nil
+}
+
+// archives lists the archives of all members. It needs no leader, and names the members that do
+// not respond.
+func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	ctx, cancel := context.WithTimeout(ctx, archiveListTimeout)
+	defer cancel()
+
+	members := s.node.Members()
+	lists, errs := make([]*cluster.ArchiveList, len(members)), make([]error, len(members))
+	var calls parallel.Group
+	for i, m := range members {
+		calls.Go(func() { lists[i], errs[i] = askMember(ctx, s, m, "Peer.Archives", (*Server).archivesHere, req) })
+	}
+	calls.Wait()
+
+	all := &cluster.ArchiveList{Items: []cluster.Archive{}, Unlisted: map[string]string{}}
+	for i, m := range members {
+		name := cmp.Or(m.Name, m.ID)
+		switch err := errs[i]; {
+		case err == nil:
+			all.Items = append(all.Items, lists[i].Items...)
+			all.Omitted += lists[i].Omitted
+			if reason := lists[i].Unlisted[name]; reason != "" {
+				all.Unlisted[name] = reason
+			}
+		case strings.HasSuffix(err.Error(), "can't find method Peer.Archives"): // the text of net/rpc
+			all.Unlisted[name] = "it runs an earlier version"
+		default:
+			all.Unlisted[name] = silenceReason(err)
+		}
+	}
+	sortArchives(all)
+	return all, nil
+}
+
+// archivesHere lists the archives of this node. If some of its directories cannot be read, it
+// returns the archives in the others.
+func (s *Server) archivesHere(ctx context.Context, _ Caller, req cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	node, ok := s.node.(archiveNode)
+	if !ok {
+		return &cluster.ArchiveList{}, nil
+	}
+
+	read := contained(s, func(context.Context) ([]cluster.Archive, error) { return node.Archives(req) })
+	done := make(chan *cluster.ArchiveList, 1)
+	go func() { // reading a directory cannot be canceled
+		items, err := read(ctx)
+		list := &cluster.ArchiveList{Items: items}
+		if err != nil {
+			list.Unlisted = map[string]string{s.node.Name(): err.Error()}
+		}
+		sortArchives(list)
+		done <- list
+	}()
+
+	select {
+	case list := <-done:
+		return list, nil
+	case <-ctx.Done():
+		return nil, store.Errorf(store.CodeUnavailable, "its disk does not respond")
+	}
+}
+
+// sortArchives sorts a list, newest first, and truncates it to cluster.MaxArchives.
+func sortArchives(list *cluster.ArchiveList) {
+	slices.SortStableFunc(list.Items, func(a, b cluster.Archive) int {
+		return cmp.Or(cmp.Compare(b.Revision, a.Revision), cmp.Compare(b.SavedAt, a.SavedAt))
+	})
+	if excess := len(list.Items) - cluster.MaxArchives; excess > 0 {
+		list.Items = list.Items[:cluster.MaxArchives]
+		list.Omitted += excess
+	}
+}

@@ -37,6 +37,9 @@ func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 
+	if r.Request.Registration != nil {
+		patch = withoutFields(patch, current.LockedFields)
+	}
 	next, err := store.CompleteClient(current, r.Request.Tenant, id, patch)
 	if err != nil {
 		return nil, addFaultsOfState(img, c.Ref, patch, err)

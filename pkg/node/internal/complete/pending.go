@@ -75,6 +75,9 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 	}
 
 	need, err := r.accept(img, c.Command)
+	if err == nil {
+		err = c.checkIssuer(img)
+	}
 	c.Because = need.Because
 	c.Command.Level = need.Level
 	c.Command.Time = now
@@ -171,6 +174,9 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 		m.Base = *r.Request.IfRevision
 		m.Flags |= mutation.Expected
 	}
+	if r.Request.Registration != nil {
+		m.Flags |= mutation.Expected // an operator may be revoking the token right now
+	}
 	if r.Request.Detach {
 		m.Flags |= mutation.Detach
 	}
@@ -195,6 +201,11 @@ func (r *PendingRequest) update(c *Completion, doc *store.Doc, next any, meta *s
 		return c, nil
 	}
 
+	if client, ok := next.(*store.Client); ok && r.Request.Registration == nil {
+		if err := r.recordOperatorChange(c, doc, client); err != nil {
+			return nil, err
+		}
+	}
 	*meta = store.Meta{CreatedAt: meta.CreatedAt, UpdatedAt: max(meta.CreatedAt, now), UpdatedBy: r.actor}
 	m.Payload = store.Encode(next)
 	c.created = doc.CreateRevision

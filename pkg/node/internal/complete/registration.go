@@ -1,6 +1,10 @@
 package complete
 
 import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -53,8 +57,47 @@ func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 	if err != nil {
 		return err
 	}
-	if hash == "" || client.RegistrationTokenHash != hash {
+	tenant := img.Get(store.TenantPath(ref.Tenant)).Head.(*store.Tenant)
+	if !client.AcceptsRegistrationToken(tenant) || client.RegistrationTokenHash != hash {
 		return store.Errorf(store.CodeDenied, "%s is not changed with this token", ref)
 	}
 	return nil
+}
+
+// lockedFieldsLevel is the level that [store.Client.LockedFields] needs.
+const lockedFieldsLevel = 4
+
+// recordOperatorChange limits the registration access token of a client that an operator changes
+// from doc to next, and adds a note if that revokes the token.
+func (r *PendingRequest) recordOperatorChange(c *Completion, doc *store.Doc, next *store.Client) error {
+	if next.RegistrationTokenHash == "" {
+		return nil
+	}
+	before, err := store.Stored[store.Client](doc)
+	if err != nil {
+		return err
+	}
+
+	canLock := !r.OmitNewDefaults || r.level >= lockedFieldsLevel
+	if err := next.RecordOperatorChange(before, canLock); err != nil {
+		return err
+	}
+	if next.RegistrationTokenHash == "" {
+		revoked := fmt.Sprintf("this revokes the registration access token of client %q", next.ClientID)
+		c.note = strings.TrimPrefix(c.note+"; "+revoked, "; ")
+	}
+	return nil
+}
+
+// withoutFields returns a merge patch without the given top-level fields.
+func withoutFields(patch []byte, names []string) []byte {
+	var fields map[string]json.RawMessage
+	if len(names) == 0 || json.Unmarshal(patch, &fields) != nil {
+		return patch // a malformed patch is rejected when it is applied
+	}
+	for _, name := range names {
+		delete(fields, name)
+	}
+	rest, _ := json.Marshal(fields) // the values were just parsed
+	return rest
 }

@@ -65,7 +65,7 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 		if err != nil {
 			return none, err
 		}
-		return a.propose(ctx, r, change), nil
+		return a.propose(ctx, r, change, docs), nil
 	}
 	return a.carryOutStaged(ctx, r, img, docs)
 }
@@ -111,7 +111,7 @@ func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Ima
 	if err != nil {
 		return none, err
 	}
-	outcome := staging.UntilTaken(ctx, func() propose.Outcome { return a.propose(ctx, r, change) })
+	outcome := staging.UntilTaken(ctx, func() propose.Outcome { return a.propose(ctx, r, change, docs) })
 	if outcome.Err != nil || outcome.Result.Refusal != nil || outcome.Result.Replayed != nil {
 		stage.Abort()
 	}
@@ -126,21 +126,34 @@ func notApplied(err error) error {
 	return err
 }
 
-// propose proposes the change, and holds back while a restore commits.
-func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutation) propose.Outcome {
-	if err := a.Gate.Enter(ctx); err != nil {
-		return propose.Outcome{Err: err}
-	}
-	defer a.Gate.Leave()
-	return a.Node.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
+// errIssuerTaken reports that another tenant got one of a plan's issuers after the plan was checked.
+var errIssuerTaken = propose.NotProposed("another tenant has just taken the issuer")
+
+// propose proposes the change, which writes docs. It waits while a restore commits.
+func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutation, docs []mutation.StageDoc) propose.Outcome {
+	issuers := complete.IssuersOf(docs)
+	build := func(now store.Time) (*mutation.Command, error) {
 		img := a.Node.Image()
 		if img.Get(applier.TimePath) != r.timeSet {
 			return nil, errTimeSet
 		}
+		if r.checkIssuers(img, issuers) != nil {
+			return nil, errIssuerTaken
+		}
 		command := r.command(img, now)
 		command.Mutations = []mutation.Mutation{change}
 		return command, nil
-	})
+	}
+	return a.Gate.Pass(ctx, issuers.Addresses(), func(ctx context.Context) propose.Outcome { return a.Node.Propose(ctx, build) })
+}
+
+// checkIssuers rejects new collisions of issuers. A restore may bring back a collision that an
+// earlier version accepted.
+func (r *request) checkIssuers(img *store.Image, issuers complete.Issuers) error {
+	if r.Restore {
+		return nil
+	}
+	return issuers.Check(img)
 }
 
 // changeOf makes the mutation of a change that was computed from a state. stage is the id

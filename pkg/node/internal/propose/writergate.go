@@ -12,6 +12,9 @@ type WriterGate struct {
 	inside int           // writers
 	shut   chan struct{} // closed when it is opened; nil: it is open
 	empty  chan struct{} // closed when the last writer leaves; nil if there is no waiter
+
+	// reserved maps each key that a writer holds to a channel that is closed on release.
+	reserved map[string]chan struct{}
 }
 
 // Enter waits until the gate is open. Who has entered must leave.
@@ -42,6 +45,68 @@ func (g *WriterGate) Leave() {
 	if g.inside == 0 && g.empty != nil {
 		close(g.empty)
 		g.empty = nil
+	}
+}
+
+// Pass calls propose inside the gate, while no other call of Pass holds one of the keys. This lets
+// propose validate its command against a state in which all conflicting commands have been applied.
+//
+// With keys, the context passed to propose is never canceled: if the keys were released when the
+// caller gives up, the command could still be in flight. Raft resolves every proposal, at the latest
+// when this node loses leadership.
+func (g *WriterGate) Pass(ctx context.Context, keys []string, propose func(context.Context) Outcome) Outcome {
+	if err := g.Enter(ctx); err != nil {
+		return Outcome{Err: err}
+	}
+	defer g.Leave()
+	if len(keys) == 0 {
+		return propose(ctx)
+	}
+
+	for {
+		if ctx.Err() != nil {
+			return Outcome{Err: NotProposed(CallerGone)}
+		}
+		released := g.reserve(keys)
+		if released == nil {
+			break
+		}
+		select {
+		case <-released:
+		case <-ctx.Done():
+		}
+	}
+	defer g.release(keys)
+	return propose(context.WithoutCancel(ctx))
+}
+
+// reserve takes all keys and returns nil, or takes none and returns the channel of one that is held.
+func (g *WriterGate) reserve(keys []string) (released <-chan struct{}) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, key := range keys {
+		if held := g.reserved[key]; held != nil {
+			return held
+		}
+	}
+
+	if g.reserved == nil {
+		g.reserved = map[string]chan struct{}{}
+	}
+	held := make(chan struct{})
+	for _, key := range keys {
+		g.reserved[key] = held
+	}
+	return nil
+}
+
+// release frees the keys of one successful call of reserve.
+func (g *WriterGate) release(keys []string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	close(g.reserved[keys[0]])
+	for _, key := range keys {
+		delete(g.reserved, key)
 	}
 }
 

@@ -83,3 +83,109 @@ func TestARegisteredClientIsChangedWithItsOwnTokenOnly(t *testing.T) {
 		t.Error("the deleted client is still there")
 	}
 }
+
+// registeredClient creates the tenant acme and its self-registered client web. The returned function
+// sends a request with the client's registration access token.
+func registeredClient(c *world) func(op mutation.Op, patch string) error {
+	hash := strings.Repeat("0a", 32)
+	tenant := tenantNamed("acme")
+	tenant.Patch = json.RawMessage(`{"registration": "open"}`)
+	c.must(tenant)
+	client := clientNamed("acme", "web")
+	client.Registration = &mutation.Registration{Hash: hash}
+	c.must(client)
+
+	return func(op mutation.Op, patch string) error {
+		_, err := c.write(&mutation.Request{Op: op, Tenant: "acme", Name: "web", Patch: json.RawMessage(patch), Registration: &mutation.Registration{Hash: hash}})
+		return err
+	}
+}
+
+func updateWeb(patch string) *mutation.Request {
+	return &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: "web", Patch: json.RawMessage(patch)}
+}
+
+func updateTenant(slug, patch string) *mutation.Request {
+	return &mutation.Request{Op: mutation.OpTenantUpdate, Name: slug, Patch: json.RawMessage(patch)}
+}
+
+func (c *world) web() *store.Client {
+	c.t.Helper()
+	client, err := store.Stored[store.Client](c.leader.Image().Get(store.ClientPath("acme", "web")))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return client
+}
+
+func TestRegistrationTokenStopsWorking(t *testing.T) {
+	for name, tt := range map[string]struct {
+		change, revert *mutation.Request
+		permanent      bool
+	}{
+		"disabled":    {updateWeb(`{"enabled": false}`), updateWeb(`{"enabled": true}`), false},
+		"suspended":   {updateTenant("acme", `{"state": "suspended"}`), updateTenant("acme", `{"state": "active"}`), false},
+		"first party": {updateWeb(`{"first_party": true}`), updateWeb(`{"first_party": false}`), true},
+		"rotated": {
+			&mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web"},
+			&mutation.Request{Op: mutation.OpClientSecretRevoke, Tenant: "acme", Name: "web", SecretID: "s2"}, true,
+		},
+		"secret removed": {updateWeb(`{"token_endpoint_auth_method": "none"}`), updateWeb(`{"token_endpoint_auth_method": null}`), true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newWorld(t)
+			withToken := registeredClient(c)
+			if note := c.must(tt.change).Note; strings.Contains(note, "revokes the registration access token") != tt.permanent {
+				t.Errorf("the note is %q", note)
+			}
+			for _, op := range []mutation.Op{mutation.OpClientUpdate, mutation.OpClientDelete} {
+				if err := withToken(op, `{"client_name": "New"}`); !errors.Is(err, store.ErrDenied) {
+					t.Errorf("%s: %v, want denied", op, err)
+				}
+			}
+
+			c.must(tt.revert)
+			if err := withToken(mutation.OpClientUpdate, `{"client_name": "New"}`); errors.Is(err, store.ErrDenied) != tt.permanent {
+				t.Errorf("after the change was reverted: %v", err)
+			}
+			if web := c.web(); (web.RegistrationTokenHash == "") != tt.permanent || !web.Registered {
+				t.Errorf("the client has the hash %q and the mark %t", web.RegistrationTokenHash, web.Registered)
+			}
+		})
+	}
+}
+
+func TestRegistrationTokenCannotRemoveARestriction(t *testing.T) {
+	const restrict = `{"scopes": [], "dpop_bound_access_tokens": true, "redirect_uris": ["https://checked.example/cb"]}`
+	const loosen = `{"scopes": ["openid"], "dpop_bound_access_tokens": null, "redirect_uris": ["https://other.example/cb"], "client_name": "New"}`
+
+	t.Run("fields are locked", func(t *testing.T) {
+		c := newWorld(t)
+		withToken := registeredClient(c)
+		c.must(updateWeb(`{"description": "not a field of a registration"}`))
+		if level := c.leader.Image().Counters().Level; level != 3 {
+			t.Errorf("an unrelated change left the cluster at level %d, want 3", level)
+		}
+
+		c.must(updateWeb(restrict))
+		for range 2 {
+			if err := withToken(mutation.OpClientUpdate, loosen); err != nil {
+				t.Fatal(err)
+			}
+		}
+		web := c.web()
+		if len(web.Scopes) > 0 || !web.DPoPBoundAccessTokens || web.RedirectURIs[0] != "https://checked.example/cb" || web.ClientName != "New" {
+			t.Errorf("want the operator's values and the new name:\n%s", store.Encode(web))
+		}
+	})
+
+	t.Run("below level 4 the token is revoked", func(t *testing.T) {
+		c := newWorld(t)
+		withToken := registeredClient(c)
+		c.Levels.(*levels).refusal = store.Errorf(store.CodeRefused, "a member runs an earlier version")
+		c.must(updateWeb(restrict))
+		if err := withToken(mutation.OpClientUpdate, loosen); !errors.Is(err, store.ErrDenied) {
+			t.Errorf("%v, want denied", err)
+		}
+	})
+}

@@ -309,6 +309,8 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	switch {
 	case err != nil:
 		return nil, false, err
+	case outcome.Err == errIssuerTaken:
+		return nil, true, nil
 	case outcome.Err != nil:
 		return nil, false, outcome.Err
 	case outcome.Result.Replayed != nil:
@@ -363,6 +365,9 @@ func (a *Applier) check(img *store.Image, r *request, p *plan.Plan, command *mut
 	}
 
 	if err := r.accept(img, p); err != nil {
+		return err
+	}
+	if err := r.checkIssuers(img, complete.IssuersOf(p.Documents())); err != nil {
 		return err
 	}
 	if !r.DryRun || r.Check {

@@ -2,13 +2,19 @@ package write
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
+	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -56,4 +62,62 @@ func TestAStoredIssuerCollisionAcceptsUnrelatedUpdates(t *testing.T) {
 		t.Errorf("another colliding spelling: %v, want invalid", err)
 	}
 	c.must(updateTenant("other", `{"issuer": "https://other.example"}`))
+}
+
+// slowLeader builds commands at once, but applies them only after commit is closed. Like the real
+// proposer, it applies a command even if its caller has given up.
+type slowLeader struct {
+	*coretest.Leader
+	commit   chan struct{}
+	inFlight *sync.WaitGroup
+}
+
+func (l slowLeader) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
+	command, err := build(l.Now())
+	if err != nil {
+		return propose.Outcome{Err: err}
+	}
+	done := make(chan propose.Outcome, 1)
+	l.inFlight.Go(func() {
+		<-l.commit
+		done <- l.Leader.Propose(ctx, func(store.Time) (*mutation.Command, error) { return command, nil })
+	})
+	select {
+	case outcome := <-done:
+		return outcome
+	case <-ctx.Done():
+		return propose.Outcome{Err: propose.UnknownOutcome("the caller gave up")}
+	}
+}
+
+func TestConcurrentRequestsCannotShareAnIssuer(t *testing.T) {
+	for _, givesUp := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newWorld(t)
+			var all sync.WaitGroup
+			commit := make(chan struct{})
+			c.Node = slowLeader{c.leader, commit, &all}
+
+			// The first request is in flight when the second one is checked.
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			first := newTenant("acme")
+			first.Patch = json.RawMessage(`{"issuer": "https://id.example"}`)
+			all.Go(func() { _, _ = c.Write(ctx, first, access.Local("0")) })
+			synctest.Wait()
+			if givesUp {
+				cancel()
+				synctest.Wait()
+			}
+			var second error
+			all.Go(func() { _, second = c.write(tenantAt("other", "https://id.example/")) })
+			synctest.Wait()
+			close(commit)
+			all.Wait()
+
+			if owners := c.leader.Image().TenantsAt("id.example"); len(owners) != 1 || !errors.Is(second, store.ErrInvalid) {
+				t.Errorf("first caller gives up: %t; the issuer belongs to %q, and the second request got %v", givesUp, owners, second)
+			}
+		})
+	}
 }

@@ -123,8 +123,12 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	// completed again for a new time.
 	saved, notSaved := w.Deletions.Save(img, pending.Request.ID, deletedTenants(pending.Request))
 	checked := completed.Command
+	addresses := completed.Issuers().Addresses()
+	if len(addresses) > 0 {
+		checked = nil // check the issuer again once its address is reserved
+	}
 	var refused error // by a later completion
-	outcome := w.ProposeChange(ctx, func(now store.Time) (*mutation.Command, error) {
+	build := func(now store.Time) (*mutation.Command, error) {
 		if checked != nil {
 			command := checked
 			checked = nil
@@ -143,7 +147,8 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 			return nil, refused
 		}
 		return completed.Command, nil
-	})
+	}
+	outcome := w.Gate.Pass(ctx, addresses, func(ctx context.Context) propose.Outcome { return w.Node.Propose(ctx, build) })
 
 	// 5. Tell the caller what became of it.
 	switch {

@@ -45,6 +45,9 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 			return store.Errorf(store.CodeDenied, "certificate %s %s", other.Serial, other.Fate()).
 				WithHint("log in again with a new token")
 		}
+		if other.TenantUID != "" && other.TenantUID != ch.TenantUID(other.Tenant) {
+			return FormerTenant("certificate "+other.Serial, other.Tenant)
+		}
 	}
 
 	if !known {
@@ -55,6 +58,7 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 
 // storeCertificate stores the record of a certificate and deletes expired records.
 func (ch *change) storeCertificate(c mutation.Certificate) error {
+	c.TenantUID = ch.bindingUID(c.Tenant)
 	if err := ch.PutSystem(CertPath(c.Serial), c); err != nil {
 		return err
 	}

@@ -135,8 +135,14 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 		return store.Errorf(store.CodeRefused, "the level is %d and cannot fall to %d", counters.Level, r.Level)
 	}
 
+	from := counters.Level
 	counters.Level = r.Level
 	ch.SetCounters(counters)
+	if from < bindingLevel && r.Level >= bindingLevel {
+		if err := ch.stampBindings(); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

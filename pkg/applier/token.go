@@ -52,7 +52,7 @@ func (ch *change) createToken(t mutation.Token) error {
 	}
 
 	ch.deleteTokens(forgotten)
-	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{Token: t, CreatedAt: ch.Time, CreatedBy: ch.Actor})
+	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{Token: t, CreatedAt: ch.Time, CreatedBy: ch.Actor, TenantUID: ch.bindingUID(t.Tenant)})
 }
 
 // revokeToken applies sys.token.revoke. A used token cannot be revoked, only its
@@ -94,6 +94,9 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 	}
 	if err := ch.checkBinding(t.Tenant); err != nil {
 		return err
+	}
+	if !t.BoundTo(t.Tenant, ch.TenantUID(t.Tenant)) {
+		return FormerTenant("token "+t.ID, t.Tenant)
 	}
 	if err := ch.checkNameFree(c.Role, c.Name); err != nil {
 		return err

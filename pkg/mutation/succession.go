@@ -38,7 +38,7 @@ func (f *Found) Bundle() string { return f.OldCA + f.CA + f.NextCA }
 func (k Kind) Trust() bool {
 	switch k {
 	case SysFound, SysRecover, SysCert, SysEnrol, SysRevoke, SysCA,
-		TenantDelete: // revokes the certificates that are bound to the tenant
+		TenantDelete, SysChange, SysStageCommit: // these revoke the certificates of the tenants that they remove
 		return true
 	}
 	return false

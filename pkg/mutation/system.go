@@ -66,6 +66,10 @@ type Certificate struct {
 	Tenant    string `json:"tenant,omitempty"`    // to which an operator, reader or verifier is bound
 	Line      string `json:"line,omitempty"`      // serial of the first certificate that this one renews; empty if this is the first
 	Authority string `json:"authority,omitempty"` // id of the authority that signed it; empty for the first authority
+
+	// TenantUID identifies the tenant to which the holder is bound. The applier sets it from
+	// level 4 on; payloads never have it.
+	TenantUID string `json:"tenant_uid,omitempty"`
 }
 
 // Removed reports whether the certificate belongs to a node that was removed.

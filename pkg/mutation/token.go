@@ -40,6 +40,14 @@ type TokenRecord struct {
 	PEM       string     `json:"pem,omitempty"`
 	RevokedAt store.Time `json:"revoked_at,omitempty"`
 	RevokedBy string     `json:"revoked_by,omitempty"`
+
+	// TenantUID identifies the tenant to which the token is bound, from level 4 on.
+	TenantUID string `json:"tenant_uid,omitempty"`
+}
+
+// BoundTo reports whether the token is bound to the tenant with this slug and uid.
+func (r *TokenRecord) BoundTo(slug, uid string) bool {
+	return r.Tenant == slug && (r.TenantUID == "" || r.TenantUID == uid)
 }
 
 // States of a token.

@@ -2,20 +2,24 @@ package certs
 
 import (
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Refusal returns why a state refuses the holder of a certificate: it was revoked, or
-// its node was removed from the cluster. Nil: the certificate is good, as far as the state
-// knows. nodeID is empty for a person.
+// Refusal returns why a state refuses the holder of a certificate: it was revoked, its
+// tenant was replaced, or its node was removed from the cluster. Nil: the certificate is valid, as
+// far as the state knows. nodeID is empty for a person.
 func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed bool) {
 	record := records.Certificate(img, serial)
 	if record.Serial == "" && nodeID != "" { // newer than the state, or signed by the node itself
 		record = records.Nodes(img)[nodeID]
 	}
 	if !record.Revoked {
+		if record.TenantUID != "" && record.TenantUID != img.TenantUID(record.Tenant) {
+			return applier.FormerTenant("certificate "+serial, record.Tenant), false
+		}
 		return nil, false
 	}
 

@@ -3,6 +3,7 @@ package cmd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,8 +24,8 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify-secret ID", Short: "Find out which secret of a client one is",
 		Long: "Read a secret from stdin, and say which secret of the client it is. Exit 3 if it is none of\n" +
-			"them. An admin hears it also of a client that is disabled, because only an admin may read\n" +
-			"the hashes. --from reads an archive.",
+			"them, if it has expired, or if the tenant is suspended. For a disabled client it is exit 3,\n" +
+			"too, except for an admin, who gets the result with a note. --from reads an archive.",
 		Example:           "  cpctl client verify-secret batch -t acme < batch.secret",
 		ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
@@ -94,14 +95,27 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 	if err != nil {
 		return err
 	}
+	tenant, err := store.Stored[store.Tenant](s.Image.Get(store.TenantPath(ref.Tenant)))
+	if err != nil {
+		return err
+	}
 
+	missing := store.Errorf(store.CodeNotFound, "%s has no such secret", ref)
 	for _, known := range c.Secrets {
 		if !secrethash.Verify(known.Hash, []byte(secret)) {
 			continue
 		}
+		err := c.CheckSecretUsable(tenant, &known, s.Now)
+		switch {
+		case errors.Is(err, store.ErrClientDisabled):
+			e.Note("%s is disabled, so this secret does not work until it is enabled", ref)
+		case err != nil:
+			missing = store.Errorf(store.CodeNotFound, "%s: this is secret %s, which is not valid: %v", ref, known.ID, err)
+			continue
+		}
 		return showSecret(e, ref, known)
 	}
-	return store.Errorf(store.CodeNotFound, "%s has no such secret", ref).WithHint("see: cpctl client secret list %s -t %s", ref.Name, ref.Tenant)
+	return missing.WithHint("see: cpctl client secret list %s -t %s", ref.Name, ref.Tenant)
 }
 
 // showSecret prints which secret of a client one is.

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -89,6 +90,26 @@ func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 
 // expired reports whether a secret was good until now or before.
 func (s *Secret) expired(now Time) bool { return s.ExpiresAt != 0 && s.ExpiresAt <= now }
+
+// CheckSecretUsable returns why the client cannot authenticate with one of its secrets at the given
+// time, or nil if it can. t is the client's tenant.
+func (c *Client) CheckSecretUsable(t *Tenant, s *Secret, now Time) error {
+	switch {
+	case s.expired(now):
+		return fmt.Errorf("it expired at %s", s.ExpiresAt)
+	case !c.UsesSecret():
+		return errors.New("the client does not authenticate with a secret")
+	case t.State == TenantSuspended:
+		return errors.New("the tenant is suspended")
+	case !c.Enabled:
+		return ErrClientDisabled
+	}
+	return nil
+}
+
+// ErrClientDisabled is returned by [Client.CheckSecretUsable] if nothing but the disabled client
+// keeps a secret from working.
+var ErrClientDisabled = errors.New("the client is disabled")
 
 // CheckEnded refuses a secret that was good for the client and is no longer. is tells it from others.
 func (c *Client) CheckEnded(now Time, is func(Secret) bool) error {

@@ -16,7 +16,11 @@ type Document struct {
 	FormatVersion string `json:"format_version"`
 	Kind          string `json:"kind"` // difference, or applied
 	*cluster.Applied
-	Objects []plan.Object `json:"objects"`
+
+	// Published reports whether the node's files show the change. It shadows the field of Applied,
+	// which omits false, and is nil if nothing was changed.
+	Published *bool         `json:"published,omitempty"`
+	Objects   []plan.Object `json:"objects"`
 }
 
 // New returns the document of a difference.
@@ -24,6 +28,9 @@ func New(a *cluster.Applied) *Document {
 	d := &Document{FormatVersion: store.FormatVersion, Kind: "applied", Applied: a, Objects: a.Objects}
 	if a.DryRun {
 		d.Kind = "difference"
+	}
+	if a.Published || !a.DryRun && a.Changes() {
+		d.Published = &a.Published
 	}
 	if d.Objects == nil {
 		d.Objects = []plan.Object{} // [], never null

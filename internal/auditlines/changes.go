@@ -31,6 +31,7 @@ func Changes(e *history.Effect) []audit.Event {
 
 	type group struct {
 		action, all string // client.delete, client/acme/*
+		tenantUID   string
 		names       []string
 		size        int // of the names, in bytes
 	}
@@ -49,7 +50,10 @@ func Changes(e *history.Effect) []audit.Event {
 		name, key := ref.String(), action+" "+ref.Tenant
 		g := newest[key]
 		if g == nil || g.size+len(name) > maxNames {
-			g = &group{action: action, all: ref.Kind + "/" + ref.Tenant + "/*"}
+			g = &group{action: action, all: ref.Kind + "/" + ref.Tenant + "/*", tenantUID: d.TenantUID}
+			if d.New == nil && d.FormerTenantUID != "" {
+				g.tenantUID = d.FormerTenantUID
+			}
 			newest[key] = g
 			groups = append(groups, g)
 		}
@@ -61,7 +65,7 @@ func Changes(e *history.Effect) []audit.Event {
 	for i, g := range groups {
 		events[i] = audit.Event{
 			Time: c.Time.Std(), Actor: strings.Clone(c.Actor), Source: Source, RequestID: strings.Clone(c.ID), Type: g.action, Target: g.names[0],
-			Index: e.Index, Revision: e.After.Revision, Result: audit.OK, Message: strings.Clone(c.Op),
+			Index: e.Index, Revision: e.After.Revision, Result: audit.OK, Message: strings.Clone(c.Op), TenantUID: g.tenantUID,
 		}
 		if len(g.names) > 1 {
 			events[i].Target = g.all

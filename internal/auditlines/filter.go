@@ -1,12 +1,14 @@
 package auditlines
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Filter says which lines are wanted. The zero value matches all of them.
@@ -83,10 +85,29 @@ func TenantOfActor(actor string) string {
 	return tenant
 }
 
+// Owner returns the slug of the tenant that a line belongs to: the one to which its actor is bound,
+// or else the one that its target is in. It is empty if there is none.
+func Owner(actor, target string) string {
+	slug := cmp.Or(TenantOfActor(actor), tenantOf(target))
+	if slug == store.GlobalOwner {
+		return ""
+	}
+	return slug
+}
+
 // isType reports whether a type is the wanted one, or has the wanted kind or verb.
 func isType(is, wanted string) bool {
 	wanted = strings.TrimSuffix(wanted, ".*")
 	return is == wanted || strings.HasPrefix(is, wanted+".") || strings.HasSuffix(is, "."+wanted)
+}
+
+// BelongsTo reports whether a line with the tenant's slug belongs to that tenant, and not to another
+// one that had the slug at the time. The baseline decides about lines without a uid.
+func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool {
+	if l.TenantUID != "" {
+		return l.TenantUID == t.UID
+	}
+	return !l.Time.Before(t.CreatedAt.Std()) && baseline.Inherits(t, l.Time)
 }
 
 // Restrict reduces a line to the part that a caller who is bound to a tenant may see. It reports

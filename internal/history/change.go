@@ -58,6 +58,12 @@ type Change struct {
 	RequestID string     `json:"request_id,omitempty"`
 	Operation string     `json:"operation"` // that was asked for, such as client.update or apply
 
+	// TenantUID identifies the object's tenant after the command, or before it if the command deleted
+	// the tenant. Earlier versions recorded none; see [Baseline]. FormerTenantUID is set if a restore
+	// replaced the tenant, and Before then belongs to that one.
+	TenantUID       string `json:"tenant_uid,omitempty"`
+	FormerTenantUID string `json:"former_tenant_uid,omitempty"`
+
 	// Object is the name, such as client/acme/web, with the document before and after the command as
 	// output shows it: without hashes, private keys and sealed values. One that was created has none
 	// before, and one that was deleted has none after.
@@ -90,6 +96,9 @@ type Effect struct {
 type Document struct {
 	Path     string
 	Old, New *store.Doc
+
+	// TenantUID and FormerTenantUID are as in [Change].
+	TenantUID, FormerTenantUID string
 }
 
 // nameOf returns the name of the document at a path.

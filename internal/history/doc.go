@@ -11,5 +11,8 @@
 // to, and each file the point at which it begins. So it is known whether a line belongs to the past of the
 // present state, even if a revision exists twice, as after "cpctl recover".
 //
+// Each change has the uid of its tenant, because a slug can pass to another tenant. [Page.Restrict] uses
+// it to hide the changes of that other tenant, and [Baseline] attributes changes from before uids were recorded.
+//
 // Begin with Change, then Record, then Page.
 package history

@@ -152,6 +152,7 @@ func (r *Record) append(e *entry) error {
 		c.More = i < len(documents)-1
 		if d.Path != "" {
 			c.Object = nameOf(d.Path)
+			c.TenantUID, c.FormerTenantUID = d.TenantUID, d.FormerTenantUID
 		}
 		if err := r.writer.add(&c, d.Old, d.New); err != nil {
 			return err

@@ -4,6 +4,7 @@ package query
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -48,16 +49,36 @@ func Get(img *store.Image, ref store.Ref) (*cluster.GetAnswer, error) {
 		return nil, store.NotFound(ref)
 	}
 
+	var err error
 	r := new(cluster.GetAnswer)
 	if ref.Kind == "keyset" {
-		var all mutation.Exports
-		img.System(applier.ExportsPath(ref.Tenant), &all)
-		r.Exports = all.Last
+		r.Exports, err = exportsOf(img, ref.Tenant, doc)
+		if err != nil {
+			return nil, err
+		}
 	}
 
-	var err error
 	r.Document, err = viewOf(doc)
 	return r, err
+}
+
+// exportsOf returns the exports of the keys in a keyset. Exports are recorded by slug, so the others
+// may be those of another tenant that had it.
+func exportsOf(img *store.Image, slug string, keyset *store.Doc) ([]mutation.Exported, error) {
+	var all mutation.Exports
+	if !img.System(applier.ExportsPath(slug), &all) {
+		return nil, nil
+	}
+	keys, err := store.Stored[store.Keyset](keyset)
+	if err != nil {
+		return nil, err
+	}
+
+	kids := map[string]bool{}
+	for _, k := range keys.All() {
+		kids[k.KID] = true
+	}
+	return slices.DeleteFunc(all.Last, func(e mutation.Exported) bool { return !kids[e.KID] }), nil
 }
 
 // checkTenantExists returns an error if the tenant of a document does not exist.

@@ -23,6 +23,9 @@ type Event struct {
 	Result    string // one of the results below, or the code of the error
 	Message   string // short text of the error; names, if the source is "log"
 
+	// TenantUID identifies the tenant that the event belongs to. It is empty if there is none.
+	TenantUID string
+
 	Time time.Time // when it happened; now if zero
 }
 

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// Line is a line of a file. The members are always present and in this order.
+// Line is a line of a file. The fields are in this order, and all but TenantUID are always present.
 type Line struct {
 	Seq       uint64    `json:"seq"` // increases by one with each line, across files
 	Time      time.Time `json:"time"`
@@ -27,8 +27,9 @@ type Line struct {
 	Revision  uint64    `json:"revision"`
 	Result    string    `json:"result"`
 	Message   string    `json:"message"`
-	Prev      string    `json:"prev"` // hash of the previous line; empty in the first line of all
-	Hash      string    `json:"hash"` // SHA-256 of this line without this member and without the newline
+	TenantUID string    `json:"tenant_uid,omitempty"` // see [Event]; earlier versions wrote none
+	Prev      string    `json:"prev"`                 // hash of the previous line; empty in the first line of all
+	Hash      string    `json:"hash"`                 // SHA-256 of this line without this member and without the newline
 }
 
 // Limits of the caller's texts, in bytes. Longer ones are cut and end in an ellipsis.
@@ -86,6 +87,9 @@ func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev s
 		longest = maxNames
 	}
 	text("message", e.Message, longest)
+	if e.TenantUID != "" {
+		text("tenant_uid", e.TenantUID, maxShort)
+	}
 	text("prev", prev, hashLen)
 	b = append(b, '}')
 	sum := sha256.Sum256(b[start:])

@@ -8,6 +8,7 @@ import (
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // applyTold applies a command and tells what it has done to documents.
@@ -35,6 +36,7 @@ func (f *FSM) compare(e *raft.Log, c *mutation.Command) func() []history.Documen
 		return func() []history.Document {
 			for i := range documents {
 				documents[i].New = f.tx.Get(documents[i].Path)
+				documents[i].TenantUID = f.tx.TenantUID(c.Mutations[i].Tenant) // these commands remove no tenant
 			}
 			return documents
 		}
@@ -51,9 +53,21 @@ func (f *FSM) compare(e *raft.Log, c *mutation.Command) func() []history.Documen
 		documents := make([]history.Document, len(paths))
 		for i, path := range paths {
 			documents[i] = history.Document{Path: path, Old: before.Get(path), New: after.Get(path)}
+			if ref, err := store.ParsePath(path); err == nil {
+				documents[i].TenantUID, documents[i].FormerTenantUID = tenantUIDs(before, after, ref.Tenant)
+			}
 		}
 		return documents
 	}
+}
+
+// tenantUIDs returns the uid of the tenant with the slug, and the uid of the one that it has replaced, if any.
+func tenantUIDs(before, after *store.Image, slug string) (uid, former string) {
+	former, uid = before.TenantUID(slug), after.TenantUID(slug)
+	if uid == "" || uid == former {
+		return former, ""
+	}
+	return uid, former
 }
 
 // changesOthers reports whether a mutation may change other documents than the one that it names.

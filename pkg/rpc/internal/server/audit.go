@@ -96,10 +96,12 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		return &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}}, nil
 	}
 
-	if t := s.node.Image().Get(store.TenantPath(by.Tenant)); by.Tenant != "" && t != nil {
-		if born := t.Head.(*store.Tenant).CreatedAt.Std(); born.After(a.Since) { // earlier lines are of another tenant with its name
-			a.Since = born
-		}
+	tenant, err := s.boundTenant(s.node.Image(), by.Actor)
+	if err != nil {
+		return nil, err
+	}
+	if tenant != nil && tenant.CreatedAt.Std().After(a.Since) { // no earlier line can be the tenant's
+		a.Since = tenant.CreatedAt.Std()
 	}
 
 	wait, cancel := context.WithTimeout(ctx, waitTime(a.WaitMS))
@@ -115,7 +117,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		found.Next, found.More = p.Next, p.More
 		found.Damaged += p.Damaged
 		for _, line := range p.Lines {
-			line, ok := shownLine(line, a.Find, by.Tenant)
+			line, ok := s.shownLine(line, a.Find, tenant)
 			if ok {
 				found.Lines = append(found.Lines, line)
 				size += len(line)
@@ -133,23 +135,23 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 }
 
 // shownLine returns a line as a reader sees it, and false if it is not wanted or not for the
-// reader. tenant is the one to which the reader is bound, "" for an admin.
-func shownLine(line string, wanted *auditlines.Filter, tenant string) (shown string, ok bool) {
-	if wanted == nil && tenant == "" {
+// reader. tenant is the one to which the reader is bound, nil for an admin.
+func (s *Server) shownLine(line string, wanted *auditlines.Filter, tenant *store.Tenant) (shown string, ok bool) {
+	if wanted == nil && tenant == nil {
 		return line, true
 	}
 
-	if !wanted.MayMatch(line) || !strings.Contains(line, tenant) {
+	if !wanted.MayMatch(line) || tenant != nil && !strings.Contains(line, tenant.Slug) {
 		return "", false
 	}
 	var l audit.Line
 	if json.Unmarshal([]byte(line), &l) != nil || !wanted.Match(&l) {
 		return "", false
 	}
-	if tenant == "" {
+	if tenant == nil {
 		return line, true
 	}
-	if !auditlines.Restrict(&l, tenant) {
+	if !auditlines.BelongsTo(&l, tenant, s.baseline()) || !auditlines.Restrict(&l, tenant.Slug) {
 		return "", false
 	}
 	b, err := json.Marshal(l)

@@ -99,6 +99,9 @@ func (s *Server) write(ctx context.Context, by Caller, args mutation.Request) (*
 }
 
 func (s *Server) writeHere(ctx context.Context, by Caller, args mutation.Request) (*mutation.Answer, error) {
+	if err := s.checkReplay(ctx, by.Actor, args.ID); err != nil {
+		return nil, err
+	}
 	return s.node.Write(ctx, &args, by.Actor)
 }
 

@@ -46,10 +46,9 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 	if err != nil {
 		return nil, err
 	}
-	if t := img.Get(store.TenantPath(by.Tenant)); by.Tenant != "" && t != nil {
-		// What is older is of another tenant with its name. A watcher that has followed that one finds a hole, because its
-		// cursor keeps its digest.
-		a.After.Revision = max(a.After.Revision, t.CreateRevision-1)
+	tenant, err := s.boundTenant(img, by.Actor)
+	if err != nil {
+		return nil, err
 	}
 
 	wait, cancel := context.WithTimeout(ctx, min(time.Duration(a.WaitMS)*time.Millisecond, maxHistoryWait))
@@ -59,6 +58,11 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		answer, err := s.historyAt(ctx, img, a.Query)
 		if err != nil {
 			return nil, err
+		}
+		s.baseline().Attribute(img, answer.Changes)
+		if tenant != nil && answer.Restrict(tenant.UID) && a.WaitMS > 0 {
+			// The watcher's cursor leads through another tenant with the same slug, so it must start over.
+			answer = gapPage(a.After, history.PointOf(img))
 		}
 		if n := len(answer.Changes); n > 0 && a.WaitMS > 0 && !s.published(ctx, answer.Changes[n-1].Index) {
 			return nil, store.Errorf(store.CodeUnavailable, "the files of node %q do not show revision %d yet", s.node.Name(), answer.Next.Revision)
@@ -93,7 +97,7 @@ func mayReadHistory(by access.Actor, q history.Query) error {
 func (s *Server) historyAt(ctx context.Context, img *store.Image, q history.Query) (*history.Page, error) {
 	now := history.PointOf(img)
 	if q.After.Revision > now.Revision { // that state was left behind
-		return &history.Page{Changes: []history.Change{}, From: now, Next: now, Holes: []history.Hole{{From: q.After, To: now}}}, nil
+		return gapPage(q.After, now), nil
 	}
 
 	written, cancel := context.WithTimeout(ctx, historyPatience)
@@ -110,12 +114,21 @@ func (s *Server) historyAt(ctx context.Context, img *store.Image, q history.Quer
 	return page, nil
 }
 
+// gapPage returns a page that skips everything between two points.
+func gapPage(from, to history.Point) *history.Page {
+	return &history.Page{Changes: []history.Change{}, From: to, Next: to, Holes: []history.Hole{{From: from, To: to}}}
+}
+
 // historyHere returns what this node has on record, for the record of another one.
 func (s *Server) historyHere(ctx context.Context, _ Caller, q history.Query) (*history.Page, error) {
 	if s.changes == nil {
 		return nil, store.Errorf(store.CodeUnavailable, "node %q keeps no history", s.node.Name())
 	}
-	return s.changes.Page(ctx, q)
+	page, err := s.changes.Page(ctx, q)
+	if err == nil {
+		s.baseline().Attribute(s.node.Image(), page.Changes)
+	}
+	return page, err
 }
 
 // completeHistory gets from other nodes what this one has not written, until the server is closed.
@@ -132,7 +145,14 @@ func (s *Server) completeHistory() {
 				continue
 			}
 			ask := func(ctx context.Context, q history.Query) (*history.Page, error) {
-				return callPeer[history.Query, *history.Page](ctx, s.peers, m, "Peer.History", nil, q)
+				page, err := callPeer[history.Query, *history.Page](ctx, s.peers, m, "Peer.History", nil, q)
+				if err == nil {
+					// A node of an earlier version sends no uids. It is not upgraded yet, so the
+					// changes belong to the tenants that have the slugs now.
+					var none *history.Baseline
+					none.Attribute(s.node.Image(), page.Changes)
+				}
+				return page, err
 			}
 			for filled := true; filled; {
 				var err error

@@ -103,5 +103,8 @@ func (s *Server) applyManifests(ctx context.Context, wanted []plan.Wanted, req w
 	if !ok {
 		return nil, store.Errorf(store.CodeInternal, "this node cannot apply manifests")
 	}
+	if err := s.checkReplay(ctx, by, req.Apply.RequestID); err != nil {
+		return nil, err
+	}
 	return node.Apply(ctx, req.Apply, wanted, by)
 }

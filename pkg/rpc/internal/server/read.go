@@ -25,8 +25,9 @@ func (s *Server) readIndexHere(ctx context.Context, _ Caller, _ struct{}) (uint6
 // linearizable read it also checks the caller's certificate against that state.
 func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptions) (*store.Image, cluster.ReadInfo, error) {
 	info := cluster.ReadInfo{Node: s.node.Name()}
+	stale := o.Stale || o.MinIndex > 0
 	switch {
-	case o.Stale || o.MinIndex > 0:
+	case stale:
 		if err := s.node.Readable(); err != nil {
 			return nil, info, err
 		}
@@ -42,12 +43,20 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 		if err := s.node.WaitApplied(ctx, index); err != nil {
 			return nil, info, err
 		}
+	}
+
+	// The certificate is checked after img was taken. Otherwise the caller's tenant could be replaced
+	// in between. A stale state may not know the certificate yet, but it knows what it has revoked.
+	img := s.node.Image()
+	if !stale {
 		if err := s.node.Good(by); err != nil {
 			return nil, info, err
 		}
+	} else if by.Tenant != "" {
+		if why, _ := s.node.Farewell(by.Serial, ""); why != nil {
+			return nil, info, why
+		}
 	}
-
-	img := s.node.Image()
 	info.Index, info.Revision = img.Index, img.Revision()
 	info.Cursor = history.PointOf(img).String()
 	return img, info, nil

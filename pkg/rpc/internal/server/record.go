@@ -68,6 +68,7 @@ func newEvent[A any](s *Server, describe func(*A) audit.Event, by Caller, args *
 	e.Actor = by.String()
 	e.Serial = by.Serial
 	e.Source = by.Source
+	e.TenantUID = s.eventTenantUID(&e)
 	return &e
 }
 
@@ -96,6 +97,7 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 	}
 	v, err := work(ctx)
 	conclude(e, v, err)
+	s.concludeTenantUID(ctx, e)
 	if stage := stageOf(e, v); stage == "" {
 		r.pending.Forget(key)
 	} else if first, _ := r.pending.First(key, stage); !first {
@@ -193,6 +195,7 @@ func (s *Server) recordRefusal(by access.Actor, what, target string, err error) 
 	}
 	e := audit.Event{Actor: by.String(), Serial: by.Serial, Source: by.Source, Type: what, Target: target,
 		Result: string(refused.Code), Message: messageOf(refused)}
+	e.TenantUID = s.eventTenantUID(&e)
 	if skipped > 0 {
 		e.Message = fmt.Sprintf("%d more since the last line of this kind; %s", skipped, e.Message)
 	}

@@ -25,6 +25,8 @@ func (s *Server) request(ctx context.Context, by Caller, args cluster.RequestQue
 
 	st := &cluster.RequestState{FormatVersion: store.FormatVersion, Kind: "request", ID: args.ID, State: cluster.RequestNotSeen, Changed: []string{}, Seen: info}
 	switch r := img.Request(args.ID); {
+	case r != nil && by.Tenant != "" && !s.hadSlug(ctx, img, by.Tenant, r.Revision):
+		err = store.Errorf(store.CodeDenied, "%s may not read request %s: it does not belong to this tenant", by.Actor, args.ID)
 	case r != nil:
 		err = fillRequest(st, r, by.Actor)
 	default:

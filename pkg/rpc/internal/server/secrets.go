@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -25,6 +24,9 @@ func (s *Server) checkSecret(ctx context.Context, by Caller, a cluster.SecretReq
 	}
 
 	img := s.node.Image()
+	if _, err := s.boundTenant(img, by.Actor); err != nil {
+		return nil, err
+	}
 	if _, err := query.Get(img, ref); err != nil {
 		return nil, err
 	}
@@ -51,11 +53,8 @@ func (s *Server) checkSecret(ctx context.Context, by Caller, a cluster.SecretReq
 // usableSecrets returns the secrets with which a client may authenticate at a time.
 func usableSecrets(t *store.Tenant, c *store.Client, now store.Time) []store.Secret {
 	var usable []store.Secret
-	if t.State == store.TenantSuspended || !c.Enabled || !strings.HasPrefix(c.TokenEndpointAuthMethod, "client_secret_") {
-		return nil
-	}
 	for _, one := range c.Secrets {
-		if one.ExpiresAt == 0 || now < one.ExpiresAt {
+		if c.CheckSecretUsable(t, &one, now) == nil {
 			usable = append(usable, one)
 		}
 	}

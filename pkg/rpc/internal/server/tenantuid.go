@@ -1,0 +1,163 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+
+	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// This file decides which tenant a record belongs to. The slug is not enough, because a deletion or
+// a restore can pass it to another tenant.
+
+// baselineNode is a node that knows who owns the records that earlier versions wrote.
+type baselineNode interface {
+	TenantBaseline() *history.Baseline
+}
+
+// baseline returns the node's baseline, or nil if it has none.
+func (s *Server) baseline() *history.Baseline {
+	if node, ok := s.node.(baselineNode); ok {
+		return node.TenantBaseline()
+	}
+	return nil
+}
+
+// boundTenant returns the tenant to which a caller is bound in img, or nil for a caller without a
+// binding.
+func (s *Server) boundTenant(img *store.Image, by access.Actor) (*store.Tenant, error) {
+	if by.Tenant == "" {
+		return nil, nil
+	}
+
+	// Replacing a tenant revokes its certificates. The node's state is at least as new as img, so a
+	// certificate that is still valid is not that of an earlier tenant.
+	if why, _ := s.node.Farewell(by.Serial, ""); why != nil {
+		return nil, why
+	}
+	doc := img.Get(store.TenantPath(by.Tenant))
+	if doc == nil {
+		return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: by.Tenant})
+	}
+	return doc.Head.(*store.Tenant), nil
+}
+
+// eventTenantUID returns the uid of the tenant that an event belongs to in the current state. It
+// is empty if the event concerns no tenant.
+func (s *Server) eventTenantUID(e *audit.Event) string {
+	slug := auditlines.Owner(e.Actor, e.Target)
+	if slug == "" {
+		return ""
+	}
+
+	img := s.node.Image()
+	if e.Serial != "" && auditlines.TenantOfActor(e.Actor) != "" {
+		// Only a valid certificate is certain to be bound to the tenant that has the slug now.
+		var cert mutation.Certificate
+		known := img.System(applier.CertPath(e.Serial), &cert)
+		if !known || cert.Revoked || cert.TenantUID != "" {
+			return cmp.Or(cert.TenantUID, history.UnknownTenant)
+		}
+	}
+	return cmp.Or(img.TenantUID(slug), history.UnknownTenant)
+}
+
+// concludeTenantUID corrects the tenant uid of an event after its call, which may have created the
+// tenant, raced with its replacement, or replayed a request to an earlier tenant.
+func (s *Server) concludeTenantUID(ctx context.Context, e *audit.Event) {
+	before, after := e.TenantUID, s.eventTenantUID(e)
+	switch {
+	case after == "":
+	case e.Result == audit.Replayed && !s.hadSlug(ctx, s.node.Image(), auditlines.Owner(e.Actor, e.Target), e.Revision):
+		e.TenantUID = history.UnknownTenant
+	case before == "" || before == history.UnknownTenant:
+		e.TenantUID = after
+	case after != before && after != history.UnknownTenant:
+		e.TenantUID = history.UnknownTenant
+	}
+}
+
+// checkReplay rejects the request id of a caller who is bound to a tenant if the id was used while
+// another tenant had the slug. Replaying it would return the other tenant's outcome.
+func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) error {
+	if by.Tenant == "" {
+		return nil
+	}
+	img := s.node.Image()
+	record := img.Request(id)
+	if record == nil || img.TenantUID(by.Tenant) == "" || s.node.Good(by) != nil {
+		return nil // a new request, or a caller whom the node rejects anyway
+	}
+	if s.hadSlug(ctx, img, by.Tenant, record.Revision) {
+		return nil
+	}
+	return store.Errorf(store.CodeRequestReused, "request id %s was already used for another change", id).
+		WithHint("nothing was changed; use a new request id")
+}
+
+// hadSlug reports whether the tenant that has the slug in img also had it at the revision of a
+// request that is still in the request table.
+func (s *Server) hadSlug(ctx context.Context, img *store.Image, slug string, revision uint64) bool {
+	doc := img.Get(store.TenantPath(slug))
+	if doc == nil {
+		return false
+	}
+	if revision >= img.Revision() {
+		return true
+	}
+
+	if next, known := s.nextTenantChange(ctx, img, slug, revision); known {
+		var then struct {
+			UID string `json:"uid"`
+		}
+		return next == nil || json.Unmarshal(next.Before, &then) == nil && then.UID == img.TenantUID(slug)
+	}
+
+	// Without the history, any later restore may have replaced the tenant.
+	return revision >= doc.CreateRevision && !restoredAfter(img, revision)
+}
+
+// nextTenantChange returns the first change of a tenant document after a revision, or nil if there
+// was none. known is false if the history cannot tell.
+func (s *Server) nextTenantChange(ctx context.Context, img *store.Image, slug string, revision uint64) (next *history.Change, known bool) {
+	if s.changes == nil {
+		return nil, false
+	}
+
+	q := history.Query{After: history.Point{Revision: revision}, Most: 1}
+	q.Objects = []string{store.Ref{Kind: "tenant", Tenant: slug}.String()}
+	for {
+		page, err := s.historyAt(ctx, img, q)
+		switch {
+		case err != nil || len(page.Holes) > 0:
+			return nil, false
+		case len(page.Changes) > 0:
+			return &page.Changes[0], true
+		case !page.More:
+			return nil, true
+		}
+		q.After, q.Skip = page.Next, page.Skip
+	}
+}
+
+// restoredAfter reports whether the request table has a restore that took effect after a revision.
+func restoredAfter(img *store.Image, revision uint64) bool {
+	for line := range img.RequestLines() {
+		if !bytes.Contains(line, []byte(`"op":"restore"`)) { // much faster than decoding each record
+			continue
+		}
+		var r store.Record
+		if json.Unmarshal(line, &r) != nil || r.Refusal == nil && r.Revision > revision {
+			return true
+		}
+	}
+	return false
+}

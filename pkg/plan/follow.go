@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"encoding/json"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -11,6 +12,9 @@ func (p *planner) follow(path string, w *Wanted) error {
 	// 1. The document that is there, or that its tenant will bring.
 	ref := w.Ref()
 	doc := p.img.Get(path)
+	if err := p.checkIdentity(ref, doc, w.Expect); err != nil {
+		return err
+	}
 	if initial, ok := p.initial[path]; doc == nil && ok {
 		doc = &initial
 	}
@@ -54,6 +58,28 @@ func (p *planner) follow(path string, w *Wanted) error {
 		return p.standIn(ref, path, doc)
 	}
 	return p.add(ref, path, doc, next, &store.Applied{Owner: p.Owner, Fields: named}, named)
+}
+
+// checkIdentity returns a conflict unless the current document and its tenant have the expected uids.
+func (p *planner) checkIdentity(ref store.Ref, doc *store.Doc, expect *Identity) error {
+	if expect == nil {
+		return nil
+	}
+
+	var current Identity
+	if doc != nil {
+		if err := json.Unmarshal(doc.Bytes, &current); err != nil {
+			return err
+		}
+	}
+	switch {
+	case expect.TenantUID != "" && expect.TenantUID != p.img.TenantUID(ref.Tenant):
+		ref = store.Ref{Kind: "tenant", Tenant: ref.Tenant}
+	case expect.UID == current.UID:
+		return nil
+	}
+	return store.Errorf(store.CodeConflict, "%s was created, deleted or replaced in the meantime; nothing was changed", ref).
+		WithHint("see: cpctl history %s", ref)
 }
 
 // patch plans a merge patch in place of a manifest. It changes the fields that it names, also those that manifests own, and

@@ -32,6 +32,16 @@ type Wanted struct {
 
 	// SecretFollows says in a dry run that the apply will have a secret for the client.
 	SecretFollows bool `json:"secret_follows,omitempty"`
+
+	// Expect makes the plan fail with a conflict if the name has passed to another object, or the
+	// slug to another tenant. Earlier versions ignore it.
+	Expect *Identity `json:"expect,omitempty"`
+}
+
+// Identity distinguishes an object from others that had or will have its name.
+type Identity struct {
+	UID       string `json:"uid,omitempty"`        // empty: the object does not exist
+	TenantUID string `json:"tenant_uid,omitempty"` // empty: any tenant
 }
 
 // NamesSecret reports whether the manifest has a secret, of the client or in its settings.

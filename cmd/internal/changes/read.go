@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -106,6 +107,12 @@ func gone(revision, oldest uint64) error {
 
 // At returns an object as it was at a revision.
 func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read cluster.ReadOptions) (*cluster.GetAnswer, error) {
+	get := cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: read}
+	ref, err := query.RefOf(get) // requests repeat a tenant's slug as its name, and the history does not
+	if err != nil {
+		return nil, err
+	}
+
 	for {
 		next := cluster.HistoryRequest{Read: read, Query: history.Query{
 			After:  history.Point{Revision: revision},
@@ -127,13 +134,16 @@ func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read
 			return &cluster.GetAnswer{ReadInfo: later.ReadInfo, Document: later.changes[0].Before}, nil
 		}
 
-		r, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: read})
+		r, err := c.Get(ctx, get)
 		if err != nil {
 			return nil, err
 		}
 		var now store.Meta
 		if err := json.Unmarshal(r.Document, &now); err != nil || now.Revision <= revision {
 			return r, err
+		}
+		if now.Revision <= later.Revision { // the history should have had that change, so retrying cannot help
+			return nil, gone(revision, later.oldest)
 		}
 	}
 }

@@ -30,7 +30,8 @@ had before. "cpctl history" shows the revisions. What is to be changed is shown,
 asks, or wants --yes.
 
 If one of these fields was changed since, nothing is changed (exit 5), and the later revision
-is named. Other fields stay as they are.
+is named. Other fields stay as they are. It is also exit 5 if the object or its tenant was
+replaced by another one with the same name.
 
 A secret or a signing key that has ended never comes back. A client that was deleted comes
 back without its secrets, and a deleted tenant only from an archive: cpctl restore.`,
@@ -147,9 +148,23 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 	if err := u.findLater(ctx, c, f.changes, later); err != nil {
 		return err
 	}
+	ofTenant := map[string][]history.Change{} // from the revision on
+	for _, c := range f.changes {
+		if c.Ref().Kind == "tenant" {
+			ofTenant[c.Object] = append([]history.Change{c}, later[c.Object]...)
+		}
+	}
 	for i := range f.changes {
 		c := &f.changes[i]
-		if err := u.takeBack(c, later[c.Object]); err != nil {
+		tenant, changed := ofTenant[tenantName(c)]
+		if !changed {
+			tenant = later[tenantName(c)]
+		}
+		expect, err := checkIdentity(c, later[c.Object], tenant)
+		if err != nil {
+			return err
+		}
+		if err := u.takeBack(c, later[c.Object], expect); err != nil {
 			return err
 		}
 		u.newest[c.Object] = c.Revision
@@ -163,13 +178,17 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 	return nil
 }
 
-// findLater finds what was changed after the revision, by object.
+// findLater finds what was changed after the revision, by object: the same objects, and their tenants.
 func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.Change, later map[string][]history.Change) error {
 	q := history.Query{After: changes[0].Point}
 	if len(changes) <= manyNames { // of more, everything is read
 		for i := range changes {
 			q.Objects = append(q.Objects, changes[i].Object)
+			if slug := changes[i].Ref().Tenant; slug != "" && slug != store.GlobalOwner {
+				q.Objects = append(q.Objects, tenantName(&changes[i]))
+			}
 		}
+		q.Objects = slices.Compact(slices.Sorted(slices.Values(q.Objects)))
 	}
 	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: q}, 0)
 	if err != nil {
@@ -186,7 +205,7 @@ func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.C
 }
 
 // takeBack adds what takes the change of one object back. later are the changes of the same object since.
-func (u *undo) takeBack(c *history.Change, later []history.Change) error {
+func (u *undo) takeBack(c *history.Change, later []history.Change, expect *plan.Identity) error {
 	ref := c.Ref()
 	switch {
 	case c.Object == "":
@@ -230,7 +249,7 @@ func (u *undo) takeBack(c *history.Change, later []history.Change) error {
 	if c.Before == nil {
 		manifest = []byte("null")
 	}
-	u.wanted = append(u.wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: manifest})
+	u.wanted = append(u.wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: manifest, Expect: expect})
 	u.noteLater(c)
 	return err
 }

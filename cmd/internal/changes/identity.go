@@ -1,0 +1,72 @@
+package changes
+
+import (
+	"encoding/json"
+
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// uidOf returns the uid in a document. It is empty for a missing document and for a keyset.
+func uidOf(doc json.RawMessage) string {
+	var d struct {
+		UID string `json:"uid"`
+	}
+	_ = json.Unmarshal(doc, &d) // fails only if there is no document
+	return d.UID
+}
+
+// tenantName returns the name of the tenant that an object is in, such as tenant/acme.
+func tenantName(c *history.Change) string {
+	return store.Ref{Kind: "tenant", Tenant: c.Ref().Tenant}.String()
+}
+
+// checkIdentity returns a conflict unless the object of a change and its tenant are still the ones
+// that were changed, and not others with the same names. It returns the uids that the leader must
+// find when it applies the undo.
+//
+// later has the object's changes after c. ofTenant has the changes of the tenant document from c's
+// revision on.
+func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.Identity, error) {
+	expect := &plan.Identity{UID: uidOf(c.After)}
+	if c.TenantUID != history.UnknownTenant {
+		expect.TenantUID = c.TenantUID
+	}
+
+	if len(ofTenant) > 0 {
+		first, last := &ofTenant[0], &ofTenant[len(ofTenant)-1]
+		then := first.Before
+		if then == nil {
+			then = first.After // the change created the tenant
+		}
+		expect.TenantUID = uidOf(last.After)
+		deletedByChange := first.Revision == c.Revision && first.After == nil
+		switch {
+		case last.After == nil && !deletedByChange:
+			return nil, store.Errorf(store.CodeConflict, "%s was deleted since, at revision %d; nothing was changed", last.Object, last.Revision).
+				WithHint("to restore it: cpctl undo %d", last.Revision)
+		case last.After != nil && uidOf(then) != expect.TenantUID:
+			return nil, errOtherUID(last.Object, uidOf(then), expect.TenantUID)
+		}
+	}
+
+	if len(later) > 0 {
+		expect.UID = uidOf(later[len(later)-1].After)
+	}
+	if expect.UID == "" || c.After == nil {
+		return expect, nil // conflict reports deletions and re-creations
+	}
+	for _, doc := range []json.RawMessage{c.Before, c.After} { // they differ if a restore replaced the object
+		if then := uidOf(doc); then != "" && then != expect.UID {
+			return nil, errOtherUID(c.Object, then, expect.UID)
+		}
+	}
+	return expect, nil
+}
+
+// errOtherUID is the conflict for a name that now belongs to another object.
+func errOtherUID(name, then, now string) error {
+	return store.Errorf(store.CodeConflict, "%s was replaced by another one with the same name (uid %s, was %s); nothing was changed", name, now, then).
+		WithHint("see: cpctl history %s", name)
+}

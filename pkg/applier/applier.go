@@ -8,6 +8,7 @@ package applier
 import (
 	"errors"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -35,6 +36,10 @@ type change struct {
 	unnamed  int      // number of changed objects that are not in names
 
 	onlyChecks bool // the documents of the state will not be read
+
+	// revoked and endedTenants collect what the current mutation ends, from level 4 on.
+	revoked      []revocation.Entry
+	endedTenants []string
 }
 
 // Apply applies one command of the log entry at index.
@@ -56,9 +61,16 @@ func apply(ch *change, index uint64) Result {
 	if len(c.Mutations) > 1 {
 		rollback = tx.Savepoint()
 	}
+	if c.Level >= revocation.Level && !ch.onlyChecks {
+		tx.Observe(ch.observeDocuments)
+		defer tx.Observe(nil)
+	}
 	var refusal *store.Error
 	for i := range c.Mutations {
 		err := ch.apply(&c.Mutations[i])
+		if err == nil {
+			err = ch.recordRevocations()
+		}
 		if err == nil {
 			continue
 		}
@@ -192,6 +204,9 @@ func (ch *change) document(ref store.Ref, m *mutation.Mutation, old *store.Doc) 
 func (ch *change) stamped(d, old *store.Doc) (*store.Doc, error) {
 	if ch.unknownSealKey(d.Path, d.Bytes) != "" {
 		return nil, errStale // completed before the cluster key was changed
+	}
+	if err := ch.checkRevoked(old, d); err != nil {
+		return nil, err
 	}
 	created := ch.revision
 	if old != nil {

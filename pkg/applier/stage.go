@@ -156,6 +156,10 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	}
 
 	rollback := ch.Savepoint()
+	if err := ch.checkStageRevoked(c.Reinstate); err != nil {
+		rollback()
+		return err
+	}
 	ch.CommitStage()
 	if got := ch.DataDigest(); got != c.Digest {
 		rollback()

@@ -75,6 +75,8 @@ type Applied struct {
 	Left      []string `json:"left,omitempty"`
 	LeftTotal int      `json:"left_total,omitempty"`
 
+	SideEffects
+
 	// Objects are those that change. On the wire they follow on lines of their own.
 	Objects []plan.Object `json:"-"`
 }

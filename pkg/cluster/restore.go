@@ -47,35 +47,6 @@ type Restored struct {
 	SideEffects
 }
 
-// SideEffects describes what an apply or a restore does in addition to changing documents, or
-// would do in a dry run. Each list has at most [MaxChanges] entries.
-type SideEffects struct {
-	// StillRevoked lists the keys, secrets and registration tokens of an archive that are not
-	// restored because they were revoked since.
-	StillRevoked []store.Field `json:"still_revoked,omitempty"`
-
-	// Reinstated lists those that are restored although they were revoked.
-	Reinstated []store.Field `json:"reinstated,omitempty"`
-
-	// RevokedAccess lists the certificates and tokens that are revoked because a restore removes
-	// or replaces their tenant.
-	RevokedAccess []store.Field `json:"revoked_access,omitempty"`
-
-	// Unlisted is the number of entries that did not fit into these lists.
-	Unlisted int `json:"unlisted,omitempty"`
-
-	// RaisedLevel is the level to which the request raises the cluster, or 0.
-	RaisedLevel uint32 `json:"raised_level,omitempty"`
-
-	// RevocationUnrecorded reports that the request revokes a secret or deletes a document with
-	// revocations, and that the cluster cannot be raised to the level that has the revocation record.
-	RevocationUnrecorded bool `json:"revocation_unrecorded,omitempty"`
-
-	// RevocationsChecked is true in every response to a restore, unless a node of an earlier
-	// version handled or forwarded the request.
-	RevocationsChecked bool `json:"revocations_checked,omitempty"`
-}
-
 // Saved says where the state is as it was before a restore.
 type Saved struct {
 	Node string `json:"node"`

@@ -75,8 +75,8 @@ type Secret struct {
 	ExpiresAt Time   `json:"expires_at"`
 }
 
-// EndedSecret is a secret that is no longer good, by which the leader knows it again: by its
-// mark, or by its hash if it has none.
+// EndedSecret identifies a revoked or expired secret by its mark and its hash. Earlier versions
+// stored the hash only if there was no mark.
 type EndedSecret struct {
 	ID      string `json:"id"`
 	Mark    string `json:"mark,omitempty"`

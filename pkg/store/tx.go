@@ -15,7 +15,14 @@ type Tx struct {
 	changed []string // published paths changed since the last Freeze, perhaps repeated
 	discard bool     // documents and records are checked but not kept, see Image.Trial
 	line    []byte   // of the last record, to use its memory again
+
+	observer func(old, next *Doc)
 }
+
+// Observe registers a function that is called for every published document that is stored or
+// deleted, also in a [Image.Trial]. old is nil for a new document, and next is nil for a deleted
+// one. A rollback does not call it. Observe(nil) removes the function.
+func (t *Tx) Observe(f func(old, next *Doc)) { t.observer = f }
 
 // Begin returns a copy of the image to which log entries can be applied. It must be
 // called only once for an image.
@@ -78,6 +85,9 @@ func (t *Tx) Touch(now Time) { t.counters.Time = max(t.counters.Time, now) }
 
 // put stores a published document and updates digests and indexes.
 func (t *Tx) put(d *Doc) {
+	if t.observer != nil {
+		t.observer(t.Get(d.Path), d)
+	}
 	if t.discard {
 		return
 	}
@@ -95,11 +105,16 @@ func (t *Tx) put(d *Doc) {
 // del deletes a published document. It reports whether the document existed.
 func (t *Tx) del(path string) bool {
 	old, ok := t.docs.Delete(path)
-	if ok {
-		t.removeFromIndexes(old)
-		t.changed = append(t.changed, path)
+	if !ok {
+		return false
 	}
-	return ok
+
+	if t.observer != nil {
+		t.observer(old, nil)
+	}
+	t.removeFromIndexes(old)
+	t.changed = append(t.changed, path)
+	return true
 }
 
 // removeFromIndexes takes a replaced or deleted document out of digests and indexes.

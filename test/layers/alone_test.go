@@ -15,7 +15,7 @@ var alone = map[string][]string{
 	"examples/authserver": {module + "/pkg/reader"},
 	"pkg/node/internal/complete": {
 		"github.com/google/uuid",
-		module + "/pkg/applier", module + "/pkg/mutation", module + "/pkg/pki", module + "/pkg/store",
+		module + "/internal/revocation", module + "/pkg/applier", module + "/pkg/mutation", module + "/pkg/pki", module + "/pkg/store",
 	},
 }
 

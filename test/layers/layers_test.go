@@ -14,7 +14,7 @@ var layers = [][]string{
 	{"pkg/disk", "internal/parallel", "internal/lazy", "internal/logbuffer", "internal/hosts", "internal/text", "internal/limit", "internal/secrethash", "internal/gorun", "internal/jsontree", "internal/requests"},
 	{"pkg/store", "pkg/reader", "internal/savefile"},
 	{"internal/fields"},
-	{"pkg/mutation", "internal/minimal"},
+	{"pkg/mutation", "internal/minimal", "internal/revocation"},
 	{"pkg/access", "pkg/plan"},
 	{"pkg/publish/internal/..."},
 	{"pkg/publish", "pkg/snapshot", "pkg/applier", "pkg/pki", "pkg/config", "pkg/audit"},

@@ -11,7 +11,7 @@ import (
 
 // pure are the packages in which the same log gives the same state on every
 // node: no clock, no randomness, no environment, no I/O, no order of a map.
-var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm"}
+var pure = []string{"pkg/store", "pkg/mutation", "pkg/applier", "pkg/fsm", "internal/revocation"}
 
 // impure may not be imported by them, nor anything below it.
 var impure = []string{

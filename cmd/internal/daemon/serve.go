@@ -68,6 +68,8 @@ func (s nodeServer) Restore(ctx context.Context, archive io.Reader, r cluster.Re
 		DryRun:      r.DryRun,
 		Expect:      r.ExpectRevision,
 		WithoutKeys: r.WithoutKeys,
+
+		ReinstateRevoked: r.ReinstateRevoked,
 	}, by)
 }
 

@@ -5,7 +5,9 @@ package core
 
 import (
 	"context"
+	"time"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -75,6 +77,29 @@ type Levels interface {
 
 	// Check returns the error with which Raise would refuse. It changes nothing.
 	Check(ctx context.Context, to uint32, because string) error
+}
+
+// ReachRecord raises the cluster to the level that has the revocation record, and reports the
+// result in effects. A dry run only checks that it could. It returns no error, because a
+// revocation takes effect at every level. because names the object with the revocation.
+func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool, effects *cluster.SideEffects) (reached bool) {
+	// Leave the caller at least half of its time for the revocation itself.
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+
+	raise := levels.Raise
+	if dryRun {
+		raise = levels.Check
+	}
+	if raise(ctx, revocation.Level, "recording a revocation of "+because) != nil {
+		effects.RevocationUnrecorded = true
+		return false
+	}
+	effects.RaisedLevel = revocation.Level
+	return true
 }
 
 // Record puts one value on record, and returns the index of its log entry.

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -16,21 +18,64 @@ import (
 type difference struct {
 	result *cluster.Restored // for the caller
 	need   room
-	target *store.Image // the state to be
-	kept   *keptKeys    // which the target follows; nil if it has the keys of the archive
+	*goal
+}
+
+// goal is the state that a restore leads to. It is the archive, without the credentials that were
+// revoked since, and optionally with the cluster's current keys.
+type goal struct {
+	archived *store.Image
+	kept     *keptKeys // nil if the keys of the archive are restored
+	revoked  *revokedFilter
+
+	// target is the result of the three fields above. update recomputes it.
+	target *store.Image
+}
+
+// unfiltered returns the state to restore before revoked credentials are removed from it.
+func (g *goal) unfiltered() *store.Image {
+	if g.kept != nil {
+		return g.kept.image()
+	}
+	return g.archived
+}
+
+func (g *goal) update() (err error) {
+	g.target, err = g.revoked.apply(g.unfiltered())
+	return err
+}
+
+// bindings returns the certificates and tokens of the tenants that the restore removes or replaces.
+func (g *goal) bindings(live *store.Image, now store.Time) records.Bindings {
+	return records.BindingsOf(live, now, func(slug string) bool {
+		was := tenantUID(live, slug)
+		return was != "" && was != tenantUID(g.target, slug)
+	})
+}
+
+// report lists what stays revoked and whose access ends.
+func (g *goal) report(effects *cluster.SideEffects, bindings records.Bindings) {
+	stillRevoked, reinstated := g.revoked.report()
+	effects.SetLists(stillRevoked, reinstated, bindings.Fields())
+	effects.RevocationsChecked = true
 }
 
 // compare finds out what a restore would change in the live state, and what it needs.
-func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, withoutKeys bool, actor string) (*difference, error) {
+func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req Request, actor string) (d *difference, err error) {
 	// 1. The state to be.
-	d := &difference{target: contents.Image, need: room{archive: contents.Size}}
-	if withoutKeys {
-		kept, err := r.keepKeys(contents.Image, live, actor)
+	d = &difference{goal: &goal{archived: contents.Image}, need: room{archive: contents.Size}}
+	if req.WithoutKeys {
+		d.kept, err = r.keepKeys(contents.Image, live, actor)
 		if err != nil {
 			return nil, err
 		}
-		d.kept = kept
-		d.target = kept.image()
+	}
+	d.revoked, err = newRevokedFilter(d.unfiltered(), live, r.now(), req.ReinstateRevoked)
+	if err != nil {
+		return nil, err
+	}
+	if err := d.update(); err != nil {
+		return nil, err
 	}
 
 	d.result = &cluster.Restored{
@@ -66,7 +111,21 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, witho
 		d.addMissingKeysets()
 		d.result.LostSettings = d.kept.lost
 	}
+
+	d.report(&d.result.SideEffects, d.bindings(live, r.Node.Now()))
 	return d, nil
+}
+
+// dropsRevocation returns the path of a document that lists a revocation now and not after the
+// restore, or "".
+func (d *difference) dropsRevocation(live *store.Image) string {
+	for _, change := range d.result.Changes {
+		ended, _ := revocation.Ended(live.Get(change.Path), d.target.Get(change.Path), revocation.Change{Time: d.revoked.now, Restore: true})
+		if len(ended) > 0 {
+			return change.Path
+		}
+	}
+	return ""
 }
 
 // level returns the lowest level of rules at which the state can have what the restore

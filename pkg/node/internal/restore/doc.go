@@ -4,6 +4,9 @@
 // documents that differ go through the log into a stage, while others keep writing. Then writers wait for a
 // moment, and one command switches the stage in. Begin reading at Restorer.Restore; upload has the second half.
 //
+// Keys, secrets and registration tokens that were revoked since the archive was saved stay revoked:
+// revokedFilter edits the archived documents, and keeps doing so for revocations during the upload.
+//
 // raft.Restore is never called: it changes the leader first, and a leader that is cut off then can end with
 // another state than its followers.
 //

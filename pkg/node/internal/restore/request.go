@@ -16,6 +16,9 @@ type Request struct {
 	Expect *uint64 // the revision that the archive is to replace; nil: any
 
 	WithoutKeys bool // the keysets of this cluster stay, and those of the archive are not looked at
+
+	// ReinstateRevoked restores the archive exactly, including credentials that were revoked since.
+	ReinstateRevoked bool
 }
 
 // change returns what the digest of the request covers. Two restores of one request id
@@ -26,6 +29,9 @@ func (r Request) change(archive string) []byte {
 	}
 	if r.WithoutKeys {
 		archive += " without keys"
+	}
+	if r.ReinstateRevoked {
+		archive += " reinstating revoked"
 	}
 	return []byte(archive)
 }

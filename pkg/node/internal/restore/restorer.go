@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -60,7 +61,8 @@ type Restorer struct {
 func New(o Options) *Restorer { return &Restorer{Options: o} }
 
 // Restore brings tenants/ and keys/ to what an archive holds, on all nodes at one
-// revision or on none. Only the leader does it; system/ stays as it is.
+// revision or on none. Only the leader does it. Revoked credentials stay revoked, and the
+// certificates and tokens of removed or replaced tenants are revoked.
 //
 // From the first byte of the archive on there is one restore at a time, because each
 // takes as much memory as the state.
@@ -105,7 +107,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (*cluster.Restored, error) {
 	// 1. Find out what would change.
 	live := r.Node.Image()
-	diff, err := r.compare(live, contents, req.WithoutKeys, actor)
+	diff, err := r.compare(live, contents, req, actor)
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +130,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		result.Changes = nil
 		result.Total = known.Replayed.Total
 		result.NewKeys = 0
+		result.SideEffects = cluster.SideEffects{RevocationsChecked: true}
 		return result, nil
 	}
 	// No other attempt can be carried out while this one is uploaded: the stage would be
@@ -150,7 +153,6 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 	if err := r.reachLevel(ctx, live, diff, req.DryRun); err != nil || req.DryRun {
 		return result, err
 	}
-	command.Level = complete.Level(r.Node.Image())
 	if err := r.HasRoom(); err != nil {
 		return nil, err
 	}
@@ -166,7 +168,9 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		if err := diff.kept.generate(ctx, live, max(live.Revision(), contents.Manifest.Revision)); err != nil {
 			return nil, err
 		}
-		diff.target = diff.kept.image()
+		if err := diff.update(); err != nil {
+			return nil, err
+		}
 	}
 
 	// 6. Bring the changes into the state.
@@ -174,8 +178,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 	begun := time.Now()
 	u := &upload{
 		restorer: r,
-		target:   diff.target,
-		kept:     diff.kept,
+		goal:     diff.goal,
 		command:  *command,
 		archive:  contents.Manifest.Revision,
 		expect:   req.Expect,
@@ -190,6 +193,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 	result.Index = outcome.Index
 	result.Revision = outcome.Result.Revision
 	result.Digest = u.target.DataDigest()
+	u.report(&result.SideEffects, u.revokedAccess)
 	r.Log.Info("restore is done", "index", result.Index, "revision", result.Revision, "took", time.Since(begun), "held", u.held)
 	return result, nil
 }
@@ -217,22 +221,34 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 	return command, nil
 }
 
-// reachLevel raises the cluster to the level that the documents of an archive need. A dry
-// run only finds out whether that would be refused.
+// reachLevel raises the cluster to the level that the documents of an archive need. If the restore
+// drops a document that lists a revocation, it also tries to reach the level that records it. A dry
+// run only finds out whether that is possible.
 func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *difference, dryRun bool) error {
-	if now := complete.Level(live); d.result.Archive.Level <= now && now >= complete.StoredLevel { // then so are its documents
-		return nil
+	current := complete.Level(live)
+	if d.result.Archive.Level > current || current < complete.StoredLevel { // otherwise every document fits
+		if level, because := d.level(); level > current {
+			raise := r.Levels.Raise
+			if dryRun {
+				raise = r.Levels.Check
+			}
+			if err := raise(ctx, level, because); err != nil {
+				return err
+			}
+			current, d.result.RaisedLevel = level, level
+		}
 	}
 
-	level, because := d.level()
-	if level <= complete.Level(live) {
-		return nil
+	if current < revocation.Level {
+		if path := d.dropsRevocation(live); path != "" {
+			core.ReachRecord(ctx, r.Levels, path, dryRun, &d.result.SideEffects)
+		}
 	}
-	if dryRun {
-		return r.Levels.Check(ctx, level, because)
-	}
-	return r.Levels.Raise(ctx, level, because)
+	return nil
 }
+
+// now returns the time by which secrets expire.
+func (r *Restorer) now() store.Time { return complete.Real(r.Node.Now(), store.TimeOf(r.Clock())) }
 
 // checkExpected compares the revision that the caller expects with that of the state.
 func checkExpected(live *store.Image, req Request) error {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/disks"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
@@ -30,9 +32,8 @@ const (
 
 // upload brings the documents of one restore into the state.
 type upload struct {
+	*goal
 	restorer *Restorer
-	target   *store.Image     // the state to be
-	kept     *keptKeys        // which the target follows; nil if it has the keys of the archive
 	command  mutation.Command // that commits, without its mutation
 	archive  uint64           // revision of the archive
 	expect   *uint64          // revision that the caller expects
@@ -40,6 +41,8 @@ type upload struct {
 
 	whole int64         // bytes of the documents that have to be in the stage
 	held  time.Duration // how long writers were held back
+
+	revokedAccess records.Bindings // as of the commit
 }
 
 // run stages the documents that differ from the live state while others keep writing. Then it holds writers
@@ -143,23 +146,28 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 
 // commit switches the stage in, if the state is still the live one.
 func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
+	level := complete.Level(live) // a revocation may have raised it during the upload
 	change, err := records.Change(mutation.SysStageCommit, mutation.StageCommit{
-		Stage:    u.stage.ID,
-		Base:     live.Revision(),
-		Digest:   u.target.DataDigest(),
-		Revision: u.archive,
-		Expect:   u.expect,
+		Stage:     u.stage.ID,
+		Base:      live.Revision(),
+		Digest:    u.target.DataDigest(),
+		Revision:  u.archive,
+		Expect:    u.expect,
+		Reinstate: u.revoked.exact && level >= revocation.Level,
 	})
 	if err != nil {
 		return propose.Outcome{}, err
 	}
 
+	node := u.restorer.Node
 	return staging.UntilTaken(ctx, func() propose.Outcome {
-		return u.restorer.Node.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
+		return node.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 			command := u.command
 			command.Time = now
+			command.Level = level
 			command.Mutations = []mutation.Mutation{change}
-			return &command, nil
+			u.revokedAccess = u.bindings(node.Image(), now)
+			return &command, u.revokedAccess.Revoke(&command)
 		})
 	}), nil
 }
@@ -174,28 +182,47 @@ func (u *upload) stageAll(ctx context.Context, live *store.Image) error {
 	return u.stage.Flush(ctx)
 }
 
-// stageChanges puts into the stage what others changed between two states so that it
-// differs from the target. The stage is complete for the first state. It returns how many
-// documents they changed.
+// stageChanges updates the stage, which is complete for the state was, for the changes that others
+// made between was and live. It returns how many documents they changed.
 func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (changes int, err error) {
+	// 1. Stage what now differs from the target.
+	var changed []string
 	for change := range snapshot.Diff(was, live) {
-		changes++
+		changed = append(changed, change.Path)
 		followed, err := u.kept.follow(change.Path, live)
 		if err != nil {
-			return changes, err
+			return 0, err
 		}
 		want := u.target.Get(change.Path)
-		if followed { // the stage may hold what was to come in its place
-			u.target = u.kept.image()
-		} else if !same(was.Get(change.Path), want) || same(live.Get(change.Path), want) {
-			continue // it is in the stage, or need not be
+		staged := !same(was.Get(change.Path), want)
+		if followed || staged || same(live.Get(change.Path), want) {
+			continue // step 2 handles what was followed
 		}
 		if err := u.put(ctx, change.Path); err != nil {
-			return changes, err
+			return 0, err
+		}
+	}
+	if len(changed) == 0 {
+		return 0, nil
+	}
+
+	// 2. The target itself changes with the keys that it keeps and with new revocations.
+	before := u.target
+	if err := u.revoked.refresh(changed, u.unfiltered(), live); err != nil {
+		return 0, err
+	}
+	if err := u.update(); err != nil {
+		return 0, err
+	}
+	if u.target != before {
+		for change := range snapshot.Diff(before, u.target) {
+			if err := u.put(ctx, change.Path); err != nil {
+				return 0, err
+			}
 		}
 	}
 
-	return changes, u.stage.Flush(ctx)
+	return len(changed), u.stage.Flush(ctx)
 }
 
 // same reports whether two documents are equal, nil standing for none.

@@ -12,7 +12,7 @@ import (
 func Answer(r *cluster.Restored, dryRun bool) *cluster.RestoreAnswer {
 	out := &cluster.RestoreAnswer{FormatVersion: store.FormatVersion, Kind: "restore", Archive: r.Archive,
 		Changes: []cluster.Change{}, Digest: r.Digest, Revision: r.Revision, Index: r.Index, Replayed: r.Replayed, DryRun: dryRun, NewKeysets: r.NewKeys, Saved: r.Saved,
-		LostSettings: r.LostSettings[:min(len(r.LostSettings), cluster.MaxChanges)]}
+		LostSettings: r.LostSettings[:min(len(r.LostSettings), cluster.MaxChanges)], SideEffects: r.SideEffects}
 	if r.Replayed {
 		out.ChangedTotal = r.Total
 		return out

@@ -141,13 +141,21 @@ func ofTransfer(a *cluster.TransferRequest) audit.Event {
 var streamEvents = map[string]func(*wire.StreamRequest) audit.Event{
 	"snapshot": func(*wire.StreamRequest) audit.Event { return audit.Event{Type: "snapshot.save", Target: "cluster"} },
 	"state":    func(*wire.StreamRequest) audit.Event { return audit.Event{Type: "state.give", Target: "cluster"} },
-	wire.StreamRestore: func(r *wire.StreamRequest) audit.Event {
-		return audit.Event{Type: "restore", Target: "cluster", RequestID: r.Restore.RequestID}
-	},
-	wire.StreamRestoreWithoutKeys: func(r *wire.StreamRequest) audit.Event {
-		return audit.Event{Type: "restore", Target: "cluster", RequestID: r.Restore.RequestID, Message: "without keys"}
-	},
-	wire.StreamApply: ofApply,
+
+	wire.StreamRestore:            ofRestore,
+	wire.StreamRestoreWithoutKeys: ofRestore,
+	wire.StreamApply:              ofApply,
+}
+
+func ofRestore(r *wire.StreamRequest) audit.Event {
+	var options []string
+	if r.Op == wire.StreamRestoreWithoutKeys {
+		options = append(options, "without keys")
+	}
+	if r.Restore.ReinstateRevoked {
+		options = append(options, "with --reinstate-revoked")
+	}
+	return audit.Event{Type: "restore", Target: "cluster", RequestID: r.Restore.RequestID, Message: strings.Join(options, ", ")}
 }
 
 func ofApply(r *wire.StreamRequest) audit.Event {

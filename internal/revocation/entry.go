@@ -1,0 +1,208 @@
+package revocation
+
+import (
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Kinds of credential.
+const (
+	kindKey    = "key"
+	kindSecret = "secret"
+	kindToken  = "registration_token"
+)
+
+// Entry identifies one credential that must not become valid again.
+type Entry struct {
+	Kind   string `json:"kind"`
+	Tenant string `json:"tenant"`
+	Client string `json:"client,omitempty"`
+
+	// ID is the kid of a key or the id of a secret.
+	ID string `json:"id,omitempty"`
+
+	// Thumbprint identifies a key. It is empty for an imported key whose public part an
+	// earlier version erased; such an entry matches by tenant and kid.
+	Thumbprint string `json:"thumbprint,omitempty"`
+
+	// VerifyOnly marks a key that was imported without its private part. Its revocation applies
+	// to this tenant only, because anyone can import the public key of another tenant.
+	VerifyOnly bool `json:"verify_only,omitempty"`
+
+	// Mark and Hash identify a secret; either is enough. A token has only a hash.
+	Mark string `json:"mark,omitempty"`
+	Hash string `json:"hash,omitempty"`
+
+	// Expired marks a secret whose overlap ran out.
+	Expired bool `json:"expired,omitempty"`
+
+	At store.Time `json:"at"`
+	By string     `json:"by,omitempty"`
+}
+
+// Change describes the command that replaces a document.
+type Change struct {
+	Time  store.Time
+	Actor string
+
+	// Restore is set for a restore, which drops valid secrets without revoking them.
+	Restore bool
+}
+
+// Ended returns the entries that the record needs when old is replaced by next: the credentials
+// that the change revokes, and earlier revocations that old lists and next does not. Either
+// document may be nil, and next needs no Head.
+func Ended(old, next *store.Doc, by Change) ([]Entry, error) {
+	if old == nil {
+		return nil, nil
+	}
+
+	switch old.Head.(type) {
+	case *store.ClientHead:
+		before, after, err := decodeBoth[store.Client](old, next)
+		if err != nil {
+			return nil, err
+		}
+		return endedInClient(before, after, by), nil
+	case *store.KeysetHead:
+		before, after, err := decodeBoth[store.Keyset](old, next)
+		if err != nil {
+			return nil, err
+		}
+		return endedInKeyset(before, after, by), nil
+	}
+	return nil, nil
+}
+
+// decodeBoth decodes two versions of a document. A missing one becomes the zero value.
+func decodeBoth[T any](old, next *store.Doc) (before, after *T, err error) {
+	before, err = decode[T](old)
+	if err != nil {
+		return nil, nil, err
+	}
+	after, err = decode[T](next)
+	return before, after, err
+}
+
+// decode decodes a document. A missing one becomes the zero value.
+func decode[T any](doc *store.Doc) (*T, error) {
+	if doc == nil {
+		return new(T), nil
+	}
+	return store.Stored[T](doc)
+}
+
+func endedInClient(old, next *store.Client, by Change) []Entry {
+	var entries []Entry
+	addSecret := func(s store.EndedSecret) {
+		e := Entry{Kind: kindSecret, Tenant: old.Tenant, Client: old.ClientID, ID: s.ID,
+			Mark: s.Mark, Hash: s.Hash, Expired: s.EndedBy == "", At: s.EndedAt, By: s.EndedBy}
+		if !slices.ContainsFunc(next.Secrets, e.isSecret) {
+			entries = append(entries, e)
+		}
+	}
+
+	// Only an update revokes the valid credentials that it removes.
+	isUpdate := next.UID == old.UID && !by.Restore
+	for _, s := range old.Secrets {
+		switch {
+		case expired(s, by.Time):
+			addSecret(store.EndedSecret{ID: s.ID, Mark: s.Mark, Hash: s.Hash, EndedAt: s.ExpiresAt})
+		case isUpdate:
+			addSecret(store.EndedSecret{ID: s.ID, Mark: s.Mark, Hash: s.Hash, EndedAt: by.Time, EndedBy: by.Actor})
+		}
+	}
+	for _, s := range old.EndedSecrets {
+		if !slices.Contains(next.EndedSecrets, s) {
+			addSecret(s)
+		}
+	}
+
+	if hash := old.RegistrationTokenHash; isUpdate && hash != "" && hash != next.RegistrationTokenHash {
+		entries = append(entries, Entry{Kind: kindToken, Tenant: old.Tenant, Client: old.ClientID, Hash: hash, At: by.Time, By: by.Actor})
+	}
+	return entries
+}
+
+func endedInKeyset(old, next *store.Keyset, by Change) []Entry {
+	var entries []Entry
+	for _, was := range old.All() {
+		is := findKey(next, was.KID)
+		wasRevoked := was.State == store.KeyRevoked
+		isRevoked := is != nil && is.State == store.KeyRevoked
+		if wasRevoked == isRevoked {
+			continue
+		}
+
+		e := Entry{Kind: kindKey, Tenant: old.Tenant, ID: was.KID, Thumbprint: Thumbprint(was),
+			VerifyOnly: was.ActivatedAt == 0 && was.RetiringAt != 0, At: was.RevokedAt}
+		switch {
+		case isRevoked && !sameKey(was, is):
+			continue // a restore brought another key with this kid
+		case isRevoked:
+			e.At, e.By = is.RevokedAt, by.Actor
+		case is != nil && sameKey(was, is):
+			continue // reinstated
+		}
+		entries = append(entries, e)
+	}
+	return entries
+}
+
+// Thumbprint returns the RFC 7638 thumbprint of a key. It returns "" for an imported key whose
+// public part was erased.
+func Thumbprint(k *store.Key) string {
+	if !k.Imported {
+		return k.KID
+	}
+	thumbprint, _ := store.Thumbprint(k.PublicJWK)
+	return thumbprint
+}
+
+// sameKey reports whether two keys with the same kid can have the same key material.
+func sameKey(a, b *store.Key) bool {
+	first, second := Thumbprint(a), Thumbprint(b)
+	return first == second || first == "" || second == ""
+}
+
+// findKey returns the key with a kid, or nil.
+func findKey(ks *store.Keyset, kid string) *store.Key {
+	for _, k := range ks.All() {
+		if k.KID == kid {
+			return k
+		}
+	}
+	return nil
+}
+
+// hasValidKey reports whether a keyset has k in any state but revoked.
+func hasValidKey(ks *store.Keyset, k *store.Key) bool {
+	found := findKey(ks, k.KID)
+	return found != nil && found.State != store.KeyRevoked && sameKey(found, k)
+}
+
+func expired(s store.Secret, now store.Time) bool { return s.ExpiresAt != 0 && s.ExpiresAt <= now }
+
+// isSecret reports whether the entry is for the secret s of its client.
+func (e Entry) isSecret(s store.Secret) bool {
+	sameMark := e.Mark != "" && e.Mark == s.Mark
+	return e.Kind == kindSecret && (sameMark || e.Hash == s.Hash)
+}
+
+// isToken reports whether the entry is for the registration access token with a hash.
+func (e Entry) isToken(hash string) bool { return e.Kind == kindToken && e.Hash == hash }
+
+// appliesTo reports whether the revocation of a key applies to a tenant.
+func (e Entry) appliesTo(tenant string) bool { return !e.VerifyOnly || e.Tenant == tenant }
+
+// describe returns the end of a sentence about the credential: "was revoked at TIME by ACTOR".
+func (e Entry) describe() string {
+	switch {
+	case e.Expired:
+		return "expired at " + e.At.String()
+	case e.By == "":
+		return "was revoked at " + e.At.String()
+	}
+	return "was revoked at " + e.At.String() + " by " + e.By
+}

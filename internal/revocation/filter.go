@@ -1,0 +1,226 @@
+package revocation
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// listedSecretsLevel is the cluster level from which a client lists its ended secrets.
+	listedSecretsLevel = 3
+
+	// maxListedSecrets is the number of ended secrets that a client lists.
+	maxListedSecrets = 10
+
+	// maxListedKeys is the number of revoked keys that a keyset lists.
+	maxListedKeys = 32
+)
+
+// Withheld is a credential of an archive that was revoked since.
+type Withheld struct {
+	// Object and Path locate it: "client/acme/web" and "secret s1".
+	Object, Path string
+
+	// Reason is "was revoked at TIME by ACTOR", or "expired at TIME".
+	Reason string
+
+	// Remedy says which credential takes its place, or how to create one. It is empty if the
+	// archive has another one.
+	Remedy string
+}
+
+// Field returns the credential as a line of a restore's report.
+func (w Withheld) Field() store.Field {
+	message := w.Reason
+	if w.Remedy != "" {
+		message += "; " + w.Remedy
+	}
+	return store.Field{Object: w.Object, Path: w.Path, Message: message}
+}
+
+// FilterClient removes revoked credentials from an archived client and returns them. If it removes
+// the active secret and the same client still exists, the client keeps its current secrets.
+func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
+	current, entries, err := k.client(c.Tenant, c.ClientID)
+	if err != nil {
+		return nil, err
+	}
+	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(current, k.now) })
+	object := store.Ref{Kind: "client", Tenant: c.Tenant, Name: c.ClientID}.String()
+	sameClient := current.UID == c.UID
+
+	// 1. Secrets.
+	var withheld []Withheld
+	lostActive := false
+	c.Secrets = slices.DeleteFunc(c.Secrets, func(s store.Secret) bool {
+		i := slices.IndexFunc(entries, func(e Entry) bool { return e.isSecret(s) })
+		if i < 0 || expired(s, k.now) {
+			return false
+		}
+
+		w := Withheld{Object: object, Path: "secret " + s.ID, Reason: entries[i].describe()}
+		if s.State == store.SecretActive {
+			lostActive = true
+			w.Remedy = fmt.Sprintf("create a new one: cpctl client secret rotate %s -t %s", store.ShellWord(c.ClientID), c.Tenant)
+			if sameClient && len(current.Secrets) > 0 {
+				w.Remedy = "the client keeps its current secret"
+			}
+		}
+		withheld = append(withheld, w)
+		return true
+	})
+	if lostActive && sameClient && len(current.Secrets) > 0 {
+		c.Secrets = current.Secrets
+	}
+	if len(withheld) > 0 || k.keepInDocuments() {
+		k.keepEndedSecrets(c, current)
+	}
+
+	// 2. The registration access token. A client never gets a second one, so if the same client
+	// no longer has it, it was revoked.
+	if hash := c.RegistrationTokenHash; hash != "" && hash != current.RegistrationTokenHash {
+		reason := "was revoked"
+		i := slices.IndexFunc(entries, func(e Entry) bool { return e.isToken(hash) })
+		if i >= 0 {
+			reason = entries[i].describe()
+		}
+		if i >= 0 || sameClient {
+			c.RegistrationTokenHash = ""
+			withheld = append(withheld, Withheld{Object: object, Path: "registration access token", Reason: reason})
+		}
+	}
+	return withheld, nil
+}
+
+// keepEndedSecrets adds the ended secrets of the current client to the list of a restored one.
+func (k *Known) keepEndedSecrets(c, current *store.Client) {
+	if k.img.Counters().Level < listedSecretsLevel {
+		return
+	}
+
+	var missing []store.EndedSecret
+	for _, e := range endedInClient(current, c, Change{Time: k.now, Restore: true}) {
+		missing = append(missing, e.endedSecret())
+	}
+	if len(missing) > 0 {
+		all := append(missing, c.EndedSecrets...)
+		c.EndedSecrets = all[:min(len(all), maxListedSecrets)]
+	}
+}
+
+// FilterKeyset marks the revoked keys of an archived keyset as revoked and returns them. If the
+// keyset's tenant is the one that exists now (sameTenant), its current active and next keys take
+// the place of revoked ones. Otherwise the archived next key replaces a revoked active key.
+//
+// usable is false if no active key is left. Such a keyset cannot be stored.
+func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []Withheld, usable bool, err error) {
+	current, err := decode[store.Keyset](k.img.Get(store.KeysetPath(ks.Tenant)))
+	if err != nil {
+		return nil, false, err
+	}
+	replacements := current
+	if !sameTenant {
+		replacements = new(store.Keyset)
+	}
+
+	// 1. Revoke.
+	type vacancy struct {
+		withheld   int // index
+		state, alg string
+	}
+	var vacancies []vacancy
+	for i, key := range ks.All() {
+		if key.State == store.KeyRevoked || hasValidKey(current, key) {
+			continue
+		}
+		e := k.key(ks.Tenant, key)
+		if e == nil {
+			continue
+		}
+
+		if key.State != store.KeyRetiring {
+			v := vacancy{withheld: len(withheld), state: key.State}
+			if i >= len(ks.Keys) {
+				v.alg = key.Alg
+			}
+			vacancies = append(vacancies, v)
+		}
+		withheld = append(withheld, Withheld{Object: "keyset/" + ks.Tenant, Path: "key " + key.KID, Reason: e.describe()})
+
+		reason := ""
+		if listed := findKey(current, key.KID); listed != nil {
+			reason = listed.RevokeReason
+		}
+		RevokeKey(key, e.At, reason)
+	}
+
+	// 2. Fill the vacancies, the active keys first.
+	slices.SortStableFunc(vacancies, func(a, b vacancy) int { return cmp.Compare(keyOrder[a.state], keyOrder[b.state]) })
+	for _, v := range vacancies {
+		if v.state == store.KeyActive {
+			withheld[v.withheld].Remedy = k.replaceActive(ks, replacements, v.alg)
+		}
+		if next := keyOf(replacements, store.KeyNext, v.alg); next != nil && keyOf(ks, store.KeyNext, v.alg) == nil && findKey(ks, next.KID) == nil {
+			putKey(ks, *next, v.alg)
+		}
+	}
+	if next := keyOf(ks, store.KeyNext, ""); ks.Rotation != nil && (next == nil || next.KID != ks.Rotation.KID) {
+		ks.Rotation = nil
+	}
+
+	// 3. Keep the list of revoked keys.
+	listed := len(ks.All())
+	if k.keepInDocuments() {
+		for _, key := range current.All() {
+			if key.State == store.KeyRevoked && findKey(ks, key.KID) == nil {
+				ks.Keys = append(ks.Keys, *key)
+			}
+		}
+	}
+	if len(withheld) > 0 || len(ks.All()) > listed {
+		SortKeys(ks)
+	}
+	return withheld, keyOf(ks, store.KeyActive, "") != nil, nil
+}
+
+// replaceActive gives a keyset an active key for alg, and returns a description of what it did.
+func (k *Known) replaceActive(ks, replacements *store.Keyset, alg string) string {
+	if active := keyOf(replacements, store.KeyActive, alg); active != nil {
+		putKey(ks, *active, alg)
+		return "the current key " + active.KID + " keeps signing"
+	}
+	if next := keyOf(ks, store.KeyNext, alg); next != nil {
+		next.State, next.ActivatedAt = store.KeyActive, k.now
+		return "the next key " + next.KID + " signs instead"
+	}
+	return "create a new one: cpctl key rotate -t " + ks.Tenant
+}
+
+// keyOf returns the key in a state, or nil. alg is one of the additional algorithms, or "" for the
+// default one.
+func keyOf(ks *store.Keyset, state, alg string) *store.Key {
+	keys := ks.Keys
+	if alg != "" {
+		keys = ks.More
+	}
+	i := slices.IndexFunc(keys, func(k store.Key) bool { return k.State == state && (alg == "" || k.Alg == alg) })
+	if i < 0 {
+		return nil
+	}
+	return &keys[i]
+}
+
+// putKey adds a key to a keyset, in place of one with the same kid. alg is as for keyOf.
+func putKey(ks *store.Keyset, key store.Key, alg string) {
+	sameKID := func(k store.Key) bool { return k.KID == key.KID }
+	ks.Keys = slices.DeleteFunc(ks.Keys, sameKID)
+	ks.More = slices.DeleteFunc(ks.More, sameKID)
+	if alg == "" {
+		ks.Keys = append(ks.Keys, key)
+	} else {
+		ks.More = append(ks.More, key)
+	}
+}

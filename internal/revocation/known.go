@@ -1,0 +1,132 @@
+package revocation
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"sync"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Known looks up revocations in the record and in the current documents of one state. It is safe
+// for concurrent use.
+type Known struct {
+	img *store.Image
+	now store.Time
+
+	// listedKeys returns the revoked keys that the keysets list, by subject.
+	listedKeys func() map[string][]Entry
+}
+
+// In returns the revocations that a state has at a time.
+func In(img *store.Image, now store.Time) *Known {
+	k := &Known{img: img, now: now}
+	k.listedKeys = sync.OnceValue(func() map[string][]Entry {
+		listed := map[string][]Entry{}
+		for doc := range img.Scan("keys/") {
+			if !bytes.Contains(doc.Bytes, []byte(`"`+store.KeyRevoked+`"`)) {
+				continue
+			}
+			entries, _ := Ended(doc, nil, Change{Time: now}) // the image has decoded this keyset before
+			for _, e := range entries {
+				listed[e.subject()] = append(listed[e.subject()], e)
+			}
+		}
+		return listed
+	})
+	return k
+}
+
+// keepInDocuments reports whether a restored document must take over the revocations that the
+// current one lists. Below [Level] there is no other place for them.
+func (k *Known) keepInDocuments() bool { return k.img.Counters().Level < Level }
+
+// key returns the revocation of a key that applies to a tenant, or nil.
+func (k *Known) key(tenant string, key *store.Key) *Entry {
+	for _, subject := range keySubjects(tenant, key) {
+		for _, e := range append(recorded(k.img, subject), k.listedKeys()[subject]...) {
+			if e.appliesTo(tenant) {
+				return &e
+			}
+		}
+	}
+	return nil
+}
+
+// CheckKey returns an error if a key that is imported into a tenant was revoked.
+func (k *Known) CheckKey(tenant string, key *store.Key) error {
+	e := k.key(tenant, key)
+	if e == nil {
+		return nil
+	}
+	// The revocation may be another tenant's, so the message names neither the tenant nor the actor.
+	return store.Errorf(store.CodeRefused, "key %s was revoked at %s, and a revoked key cannot be imported again", key.KID, e.At).
+		WithHint("generate a new one: cpctl key rotate -t %s", tenant)
+}
+
+// client returns the current client with an id, empty if there is none, and the revocations under
+// that id, newest first.
+func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
+	current, err := decode[store.Client](k.img.Get(store.ClientPath(tenant, id)))
+	if err != nil {
+		return nil, nil, err
+	}
+
+	entries := recorded(k.img, clientSubject(tenant, id))
+	for _, listed := range endedInClient(current, new(store.Client), Change{Time: k.now}) {
+		if k.img.Get(listed.path()) == nil {
+			entries = append(entries, listed)
+		}
+	}
+	slices.SortStableFunc(entries, func(a, b Entry) int { return cmp.Compare(b.At, a.At) })
+	return current, entries, nil
+}
+
+// maxRehashed is the number of a client's newest revocations that are compared by hash even though
+// their mark differs. A secret restored from another cluster has a mark made with another key, and
+// only its hash identifies it. Such a hash can take 50 ms, hence the limit.
+const maxRehashed = 10
+
+// CheckSecret returns an error if a secret that a client is to receive was revoked or has expired.
+// is reports whether a stored secret is that one.
+func (k *Known) CheckSecret(ref store.Ref, is func(store.Secret) bool) error {
+	_, entries, err := k.client(ref.Tenant, ref.Name)
+	if err != nil {
+		return err
+	}
+
+	c := store.Client{Tenant: ref.Tenant, ClientID: ref.Name}
+	var unmarked []store.EndedSecret
+	for _, e := range entries {
+		if e.Kind != kindSecret {
+			continue
+		}
+		s := e.endedSecret()
+		c.EndedSecrets = append(c.EndedSecrets, s)
+		if s.Mark != "" && s.Hash != "" && len(unmarked) < maxRehashed {
+			s.Mark = ""
+			unmarked = append(unmarked, s)
+		}
+	}
+	c.EndedSecrets = append(c.EndedSecrets, unmarked...)
+	return c.CheckEnded(k.now, is)
+}
+
+func (e Entry) endedSecret() store.EndedSecret {
+	return store.EndedSecret{ID: e.ID, Mark: e.Mark, Hash: e.Hash, EndedAt: e.At, EndedBy: e.By}
+}
+
+// AffectsClient reports whether [Known.FilterClient] can change an archived client. It is much
+// faster than decoding that client.
+func (k *Known) AffectsClient(ref store.Ref) bool {
+	for range k.img.Scan(entriesPrefix + clientSubject(ref.Tenant, ref.Name) + "/") {
+		return true
+	}
+	current := k.img.Get(ref.Path())
+	if current == nil {
+		return false
+	}
+	return current.Head.(*store.ClientHead).Registered ||
+		bytes.Contains(current.Bytes, []byte(`"ended_secrets"`)) || bytes.Contains(current.Bytes, []byte(`"`+store.SecretRetiring+`"`))
+}

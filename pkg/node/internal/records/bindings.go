@@ -1,0 +1,77 @@
+package records
+
+import (
+	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Bindings are the valid certificates and tokens that are bound to some tenants.
+type Bindings struct {
+	certificates []mutation.Certificate // one for each line of renewals
+	tokens       []mutation.TokenRecord
+}
+
+// BindingsOf returns the bindings of the tenants for which selected returns true.
+func BindingsOf(img *store.Image, now store.Time, selected func(slug string) bool) Bindings {
+	var b Bindings
+	lines := map[string]bool{}
+	for doc := range img.Scan(applier.CertsPrefix) {
+		var c mutation.Certificate
+		if !img.System(doc.Path, &c) || c.Tenant == "" || !selected(c.Tenant) {
+			continue
+		}
+		if !c.Revoked && !lines[c.LineOf()] {
+			lines[c.LineOf()] = true
+			b.certificates = append(b.certificates, c)
+		}
+	}
+	for doc := range img.Scan(applier.TokensPrefix) {
+		var t mutation.TokenRecord
+		if !img.System(doc.Path, &t) || t.Tenant == "" || !selected(t.Tenant) {
+			continue
+		}
+		if state, _ := t.State(now); state == mutation.TokenOpen {
+			b.tokens = append(b.tokens, t)
+		}
+	}
+	return b
+}
+
+// Fields lists the bindings for the report of a restore.
+func (b Bindings) Fields() []store.Field {
+	var fields []store.Field
+	for _, c := range b.certificates {
+		fields = append(fields, store.Field{Object: "tenant/" + c.Tenant, Path: "certificate " + c.Serial, Message: c.Role + "/" + c.Name})
+	}
+	for _, t := range b.tokens {
+		fields = append(fields, store.Field{Object: "tenant/" + t.Tenant, Path: "token " + t.ID, Message: t.Role + "/" + t.Name})
+	}
+	return fields
+}
+
+// Revoke adds mutations that revoke the bindings to the command of a restore. From level 4 on it
+// adds none: the applier revokes them itself, including any that are created in the meantime.
+func (b Bindings) Revoke(command *mutation.Command) error {
+	if command.Level >= revocation.Level {
+		return nil
+	}
+
+	for _, c := range b.certificates {
+		why := "tenant " + c.Tenant + " was deleted by " + command.Actor
+		m, err := Change(mutation.SysRevoke, mutation.Revoke{Name: c.Name, Line: c.LineOf(), Why: why})
+		if err != nil {
+			return err
+		}
+		command.Mutations = append(command.Mutations, m)
+	}
+	for _, t := range b.tokens {
+		m, err := Change(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: t.ID})
+		if err != nil {
+			return err
+		}
+		command.Mutations = append(command.Mutations, m)
+	}
+	return nil
+}

@@ -40,6 +40,7 @@ var ownersOfTests = []struct {
 	{"github.com/anishathalye/porcupine", []string{"test/histories"}},
 	{"github.com/rogpeppe/go-internal", []string{"test/story"}},
 	{"github.com/santhosh-tekuri/jsonschema", []string{"internal/fields", "test/api"}},
+	{"pgregory.net/rapid", []string{"test/sequence"}},
 }
 
 // trespass says what is wrong with an import by a file, "" if nothing is.

@@ -1,0 +1,96 @@
+package sequence
+
+import (
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"strings"
+)
+
+var applySteps = []step{
+	{"apply", weights{secrets: 3, undo: 2, registration: 2}, func(w *world) bool {
+		if !w.needTenant() {
+			return false
+		}
+		manifest := fmt.Sprintf("kind: client\ntenant: %s\nclient_id: %s\nredirect_uris: [https://app.example/cb]\n", w.tenant, w.client)
+		if _, exists := w.now.clients[w.ref()]; !exists || pick(w, true, false) {
+			manifest += fmt.Sprintf("client_secret: {file: %s}\n", w.pickSecret().file)
+		}
+		return w.applied(w.write("apply -f %s --yes", w.writeFile("manifest", ".yaml", manifest)), w.ref())
+	}},
+	{"apply --prune", weights{secrets: 1, undo: 1, access: 1}, func(w *world) bool {
+		// The manifest has one tenant and nothing in it, so everything else that was applied goes.
+		manifest := fmt.Sprintf("kind: tenant\nslug: %s\nkey_policy: {alg: ES256}\n", w.tenant)
+		flags := pick(w, "--prune", "--prune --prune-tenants")
+		return w.applied(w.write("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
+	}},
+	{"POST /v1/apply", weights{secrets: 2, undo: 1}, (*world).applyOverHTTP},
+	{"export", weights{secrets: 3, undo: 1, registration: 2}, (*world).export},
+	{"apply an export", weights{secrets: 4, undo: 1, access: 1, registration: 2}, func(w *world) bool {
+		if len(w.exports) == 0 && !w.export() {
+			return false
+		}
+		return w.applied(w.write("apply -f %s --yes %s", pickRecent(w, w.exports), pick(w, "", "--prune --max-deletes 100")))
+	}},
+}
+
+// applied updates the model after an apply. The operator has adopted the given clients.
+func (w *world) applied(r result, adopted ...clientRef) bool {
+	if !r.ok() {
+		return false
+	}
+	w.revokeReplacedSecrets()
+	for _, ref := range adopted {
+		w.adoptRegistration(ref)
+	}
+	return true
+}
+
+// applyOverHTTP applies a client, and repeats the request at another node.
+func (w *world) applyOverHTTP() bool {
+	if !w.needTenant() {
+		return false
+	}
+	body := fmt.Sprintf(`{"kind": "client", "tenant": "%s", "client_id": "%s", "redirect_uris": ["https://app.example/cb"], "client_secret": "%s"}`,
+		w.tenant, w.client, w.pickSecret().variable)
+	if pick(w, true, false, false) {
+		body = strings.ReplaceAll(body, " ", "")
+	}
+	header := fmt.Sprintf("Idempotency-Key: sequence%d-%s", w.id, w.unique("request"))
+	post := func() result { return w.api(http.MethodPost, "/v1/apply", body, header) }
+
+	first := w.mutate(post)
+	if !w.applied(first, w.ref()) {
+		return false
+	}
+	changed := len(changedPaths(w.before, w.now)) > 0
+	if changed && decode[struct{ Published *bool }](w, first).Published == nil {
+		w.violate(publishedField, `the response has no "published": %s`, first)
+	}
+
+	w.node = (w.node + 1) % clusterSize
+	again := w.mutate(post)
+	if !again.ok() || len(changedPaths(w.before, w.now)) > 0 || changed && !decode[struct{ Replayed bool }](w, again).Replayed {
+		w.violate(idempotency, "the repeated request was not replayed: %s", again)
+	}
+	return true
+}
+
+// export writes the manifests of all tenants to a new folder.
+func (w *world) export() bool {
+	dir := w.newFile("export")
+	if !w.needClient() || !w.read("export --secret-hashes --out %s", dir).ok() {
+		return false
+	}
+	w.exports = append(w.exports, dir)
+
+	for ref, c := range w.now.clients {
+		files, err := fs.Glob(os.DirFS(w.expand(dir)), ref.tenant+"/clients/"+ref.id+".*")
+		w.must(err)
+		if r := w.registrationOf(ref); c.Registered && r != nil && !r.adopted && len(files) > 0 {
+			w.violate(registeredMark, "the export has the self-registered %s", ref)
+		}
+	}
+	return true
+}

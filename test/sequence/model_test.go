@@ -1,0 +1,122 @@
+package sequence
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A rule is a property that no sequence may violate. Its value is its name for -rules.
+type rule string
+
+const (
+	savedState        rule = "saved-state"        // the state can be saved and read back; always checked
+	noInternalError   rule = "no-internal-error"  // no command exits 1, and no request gets status 500
+	revokedSecret     rule = "revoked-secret"     // a revoked or expired secret never becomes valid again
+	revokedKey        rule = "revoked-key"        // a revoked key is never published again
+	restoreComplete   rule = "restore-complete"   // a restore brings back everything that is not revoked
+	restorePreview    rule = "restore-preview"    // a dry run changes nothing and mentions what stays revoked
+	registrationToken rule = "registration-token" // a registration access token stops working when it should
+	restrictionKept   rule = "restriction-kept"   // such a token cannot remove an operator's restriction
+	keyImportPolicy   rule = "key-import-policy"  // operators cannot import keys once that is forbidden
+	keySetCache       rule = "jwks-max-age"       // a new key signs only after cached key sets have expired
+	undoUID           rule = "undo-uid"           // undo does not touch another object with the same name
+	tenantBinding     rule = "tenant-binding"     // certificates and tokens end with their tenant
+	tenantRecords     rule = "tenant-records"     // users see no records of another tenant with the same slug
+	registeredMark    rule = "registered-mark"    // a self-registered client keeps its mark and is not exported
+	secretCheck       rule = "secret-check"       // all ways to check a secret agree
+	idempotency       rule = "idempotency"        // every node replays a repeated request
+	publishedField    rule = "published-field"    // /v1/apply reports whether the files show the change
+	getRevision       rule = "get-revision"       // get --revision returns the object as it was
+)
+
+var rules = []rule{
+	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
+	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
+	getRevision,
+}
+
+// pendingRules are not enforced by the product yet. They are checked only if -rules names them.
+var pendingRules = []rule{
+	revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept, keyImportPolicy, keySetCache, undoUID,
+	tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField, getRevision,
+}
+
+// pendingSteps cannot succeed yet.
+var pendingSteps = []string{"restore --reinstate-revoked", "cluster policy"}
+
+type violation struct {
+	rule    rule
+	message string
+}
+
+// violate ends the sequence, unless the rule is switched off.
+func (w *world) violate(r rule, format string, args ...any) {
+	if *onlyRules == "" && !slices.Contains(pendingRules, r) || slices.Contains(strings.Split(*onlyRules, ","), string(r)) {
+		panic(&violation{r, fmt.Sprintf(format, args...)})
+	}
+}
+
+// model is what the test knows about a sequence. It comes from the commands that ran and
+// from the published documents.
+type model struct {
+	secrets          map[clientRef][]*secret // all that a client id has ever had
+	secretByHash     map[string]*secret
+	revokedKeys      map[revokedKeyIn]bool
+	verifyOnly       map[string]bool // by kid: keys imported with --verify-until
+	keyFiles         []string        // private keys that can be imported
+	importsForbidden bool
+	servedKeySets    map[string][]servedSet // by tenant slug
+	archives         []archive
+	exports          []string // folders of manifests
+	history          []write
+	users            []*user
+	registrations    []*registered
+}
+
+func newModel() model {
+	return model{
+		secrets:       map[clientRef][]*secret{},
+		secretByHash:  map[string]*secret{},
+		revokedKeys:   map[revokedKeyIn]bool{},
+		verifyOnly:    map[string]bool{},
+		servedKeySets: map[string][]servedSet{},
+	}
+}
+
+// A write is a command that could have changed the state.
+type write struct {
+	before, after *state
+	started       time.Time
+	paths         []string // of the changed documents
+	revision      string   // a shell variable, if any document changed
+}
+
+// noteWrite adds the last write to the history.
+func (w *world) noteWrite(started time.Time) {
+	entry := write{before: w.before, after: w.now, started: started, paths: changedPaths(w.before, w.now)}
+	if len(entry.paths) > 0 {
+		entry.revision = w.bind("REV", fmt.Sprint(w.now.revision), "n1 history --limit 1 -o json | jq '.items[0].revision'")
+	}
+	w.history = append(w.history, entry)
+}
+
+// check checks the rules that hold after every write.
+func (w *world) check() {
+	if !w.unchecked {
+		return
+	}
+	w.unchecked = false
+	w.checkSecrets()
+	w.checkKeys()
+	w.checkUsers()
+	w.checkRegistrations()
+}
+
+// probe runs requests that look for a violation. They stay in the script only if they find one.
+func (w *world) probe(requests func()) {
+	length := len(w.lines)
+	requests()
+	w.lines = w.lines[:length]
+}

@@ -1,0 +1,202 @@
+package sequence
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// An archive is a saved state.
+type archive struct {
+	file string
+	*state
+}
+
+var restoreSteps = []step{
+	{"snapshot save", weights{secrets: 4, keys: 4, undo: 1, access: 3, registration: 3}, (*world).save},
+	{"restore", weights{secrets: 3, keys: 4, undo: 1, access: 3, registration: 2}, func(w *world) bool {
+		return w.restoreAll("")
+	}},
+	{"restore --without-keys", weights{secrets: 1, keys: 1, access: 1, registration: 1}, func(w *world) bool {
+		return w.restoreAll("--without-keys")
+	}},
+	{"restore --reinstate-revoked", weights{secrets: 1, keys: 1, access: 1, registration: 1}, func(w *world) bool {
+		return w.restoreAll("--reinstate-revoked")
+	}},
+	{"restore a tenant", weights{secrets: 2, keys: 3, undo: 1, access: 3, registration: 1}, func(w *world) bool {
+		return w.restoreParts("-t " + w.tenant)
+	}},
+	{"restore a client", weights{secrets: 3, undo: 1, registration: 2}, func(w *world) bool {
+		return w.restoreParts("client/" + w.tenant + "/" + w.client)
+	}},
+	{"restore --only", weights{secrets: 1, keys: 2, access: 1}, func(w *world) bool {
+		return w.restoreParts("--only " + pick(w, "keys", "clients", "tenants", "tenants,keys", "tenants,clients,scopes"))
+	}},
+	{"restore --dry-run", weights{secrets: 1, keys: 1}, (*world).previewRestore},
+	{"restore --offline", weights{secrets: 1, keys: 1}, func(w *world) bool {
+		a, ok := w.pickArchive()
+		if !ok {
+			return false
+		}
+		r := w.read("restore %s --offline --data-dir %s --cluster-key-file $KEYFILE --name drill", a.file, w.newFile("drill"))
+		if !r.ok() {
+			w.violate(savedState, "an archive cannot start a new cluster: %s", r)
+		} else if !mentionsRevocation(r) {
+			w.violate(restorePreview, "an offline restore does not warn about later revocations: %s", r)
+		}
+		return r.ok()
+	}},
+}
+
+// mentionsRevocation reports whether output has a word such as "revoked" or "revocation".
+func mentionsRevocation(r result) bool {
+	return strings.Contains(r.output(), "revok") || strings.Contains(r.output(), "revoc")
+}
+
+// save saves an archive. The first one of a sequence gets a client and keys, which makes it worth restoring.
+func (w *world) save() bool {
+	if len(w.archives) == 0 && !(w.needClient() && w.needKeys(w.tenant, "-t "+w.tenant)) {
+		return false
+	}
+	file := w.newFile("archive") + ".tgz"
+	if r := w.read("snapshot save %s", file); !r.ok() {
+		w.violate(savedState, "%s", r)
+		return false
+	}
+	w.archives = append(w.archives, archive{file, w.now})
+	return true
+}
+
+// pickArchive returns an archive. If there is none, it saves one for later steps.
+func (w *world) pickArchive() (a archive, ok bool) {
+	if len(w.archives) == 0 {
+		w.save()
+		return archive{}, false
+	}
+	return pickRecent(w, w.archives), true
+}
+
+func (w *world) restoreParts(selection string) bool {
+	a, ok := w.pickArchive()
+	if !ok || !w.write("restore %s %s --yes %s", a.file, selection, pick(w, "--replace", "--replace", "")).ok() {
+		return false
+	}
+	w.forgetServedSets()
+	return true
+}
+
+// restoreAll restores a whole archive, and checks that everything that is not revoked is back.
+func (w *world) restoreAll(flag string) bool {
+	a, ok := w.pickArchive()
+	if !ok {
+		return false
+	}
+	r := w.write("restore %s --yes %s", a.file, flag)
+	if !r.ok() {
+		w.violate(restoreComplete, "the restore fails: %s", r)
+		return false
+	}
+	w.forgetServedSets()
+	if flag == "--reinstate-revoked" {
+		w.reinstate(a)
+	}
+
+	for _, path := range changedPaths(a.state, w.now) {
+		if a.uid(path) != w.now.uid(path) {
+			w.violate(restoreComplete, "%s has the uid %q, but %q in the archive", path, w.now.uid(path), a.uid(path))
+		}
+	}
+	w.checkRestoredSecrets(a, r)
+	if flag != "--without-keys" {
+		w.checkRestoredKeys(a, r)
+	}
+	return true
+}
+
+func (w *world) checkRestoredSecrets(a archive, r result) {
+	for ref, c := range a.clients {
+		archived, valid := w.validSecrets(a.state, ref), w.validSecrets(w.now, ref)
+		for _, s := range archived {
+			if !s.revoked && !slices.Contains(valid, s) {
+				w.violate(restoreComplete, "%s lacks %s, which is in the archive and was not revoked", ref, s.file)
+			}
+		}
+		if len(archived) == 0 || len(w.now.clients[ref].Secrets) > 0 {
+			continue
+		}
+		if w.before.clients[ref].UID == c.UID && len(w.validSecrets(w.before, ref)) > 0 {
+			w.violate(restoreComplete, "%s has no secret, although it had a valid one before the restore", ref)
+		}
+		if !strings.Contains(r.output(), "secret rotate") {
+			w.violate(restoreComplete, "%s has no secret, and the output does not explain how to create one: %s", ref, r)
+		}
+	}
+}
+
+func (w *world) checkRestoredKeys(a archive, r result) {
+	for owner, archived := range a.keysets {
+		restored := w.now.keysets[owner]
+		for _, k := range archived.Keys {
+			if k.State == "active" && !w.isRevoked(k.JWK, owner) && !slices.Contains(restored.public, k.JWK) {
+				w.violate(restoreComplete, "%s lacks the key %s, which signs in the archive and was not revoked", owner, k.KID)
+			}
+		}
+		if _, signs := restored.active(); !signs && !strings.Contains(r.output(), "key rotate") {
+			w.violate(restoreComplete, "%s has no signing key, and the output does not explain how to create one: %s", owner, r)
+		}
+	}
+}
+
+// reinstate makes everything that is valid in an archive valid in the model.
+func (w *world) reinstate(a archive) {
+	for ref := range a.clients {
+		for _, s := range w.validSecrets(a.state, ref) {
+			s.revoked = false
+		}
+		if r := w.registrationOf(ref); r != nil && r.endedAt > a.revision {
+			r.endedAt = 0
+		}
+	}
+	for owner, ks := range a.keysets {
+		for _, k := range ks.public {
+			if !slices.Contains(w.before.keysets[owner].public, k) {
+				delete(w.revokedKeys, revokedKeyIn{k, ""})
+				delete(w.revokedKeys, revokedKeyIn{k, owner})
+			}
+		}
+	}
+}
+
+// forgetServedSets is called after a restore. One that replaces a tenant's keys does so at once,
+// like an emergency rotation, whatever relying parties have cached.
+func (w *world) forgetServedSets() {
+	maps.DeleteFunc(w.servedKeySets, func(slug string, _ []servedSet) bool {
+		return !slices.Equal(w.before.keysets[slug].public, w.now.keysets[slug].public)
+	})
+}
+
+// previewRestore checks that a dry run changes nothing, and mentions what would stay revoked.
+func (w *world) previewRestore() bool {
+	a, ok := w.pickArchive()
+	if !ok {
+		return false
+	}
+	r := w.write("restore %s --dry-run", a.file)
+	if w.now.revision != w.before.revision {
+		w.violate(restorePreview, "a dry run has changed %v", changedPaths(w.before, w.now))
+	}
+
+	hasRevoked := false
+	for ref := range a.clients {
+		hasRevoked = hasRevoked || slices.ContainsFunc(w.validSecrets(a.state, ref), func(s *secret) bool { return s.revoked })
+	}
+	for owner, ks := range a.keysets {
+		hasRevoked = hasRevoked || slices.ContainsFunc(ks.public, func(k jwk) bool {
+			return w.isRevoked(k, owner) && !slices.Contains(w.now.keysets[owner].public, k)
+		})
+	}
+	if r.ok() && hasRevoked && !mentionsRevocation(r) {
+		w.violate(restorePreview, "the preview does not list what stays revoked: %s", r)
+	}
+	return r.ok()
+}

@@ -1,0 +1,281 @@
+package sequence
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/mistakes"
+)
+
+var (
+	duration  = flag.Duration("duration", 0, "search for this long, with random seeds")
+	program   = flag.String("program", "", "test the cpctl binary at this absolute path instead of the working tree")
+	onlyRules = flag.String("rules", "", "check only these rules, separated by commas")
+	shrinkFor = flag.Duration("shrink", 2*time.Minute, "time limit for shrinking a failure")
+)
+
+// The number of steps that each test runs.
+const (
+	shortSteps   = 50
+	longSteps    = 1000
+	mistakeSteps = 5000 // an upper bound: the search ends when it finds the mistake
+)
+
+func TestMain(m *testing.M) {
+	if !live.AsCpctl() {
+		long.TempInMemory()
+		flag.Parse()
+		setDefault("test.parallel", strconv.Itoa(int(mixed)+1))
+		// search decides when to stop, so this only has to be more sequences than it can run.
+		setDefault("rapid.checks", strconv.Itoa(mistakeSteps+100*int(duration.Seconds())))
+		setDefault("rapid.steps", "40")
+		setDefault("rapid.nofailfile", "true")
+		if *duration == 0 {
+			setDefault("rapid.seed", "1")
+		}
+	}
+	live.Main(m)
+}
+
+// setDefault sets a flag unless the command line has it.
+func setDefault(name, value string) {
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	if given {
+		return
+	}
+	if err := flag.Set(name, value); err != nil {
+		panic(err)
+	}
+}
+
+func TestSecretSequences(t *testing.T)       { search(t, secrets) }
+func TestKeySequences(t *testing.T)          { search(t, keys) }
+func TestUndoSequences(t *testing.T)         { search(t, undo) }
+func TestAccessSequences(t *testing.T)       { search(t, access) }
+func TestRegistrationSequences(t *testing.T) { search(t, registration) }
+func TestMixedSequences(t *testing.T)        { search(t, mixed) }
+
+// A topic is a set of steps that interact.
+type topic int
+
+const (
+	secrets topic = iota
+	keys
+	undo
+	access
+	registration
+	mixed // all steps
+)
+
+// weights holds the relative frequency of a step in each topic.
+type weights [mixed]int
+
+// A step is one kind of action. run reports whether it succeeded.
+type step struct {
+	name    string
+	weights weights
+	run     func(*world) bool
+}
+
+// urn returns the steps of a topic, each as many times as its weight.
+func (tp topic) urn() (urn []*step) {
+	all := slices.Concat(objectSteps, secretSteps, keySteps, applySteps, restoreSteps, historySteps, accessSteps, registrationSteps)
+	for i := range all {
+		weight := slices.Max(all[i].weights[:])
+		if tp != mixed {
+			weight = all[i].weights[tp]
+		}
+		urn = append(urn, slices.Repeat([]*step{&all[i]}, weight)...)
+	}
+	return urn
+}
+
+// A move is a step with all its random choices. It does not depend on the state, so it
+// can be replayed after other moves have been removed.
+type move struct {
+	step    *step
+	tenant  int // index into tenantNames
+	client  int // index into clientNames, or selfRegistered
+	node    int
+	choices int // consumed by pick
+}
+
+// drawMove draws a move. Most moves go to the same tenant and client, so that they interact.
+func drawMove(t *rapid.T, tp topic, urn []*step) move {
+	clients := []int{0, 0, 0, 0, 0, 0, 1}
+	switch tp {
+	case registration:
+		clients = []int{selfRegistered}
+	case mixed:
+		clients = append(clients, selfRegistered, selfRegistered)
+	}
+	return move{
+		step:    urn[uniform(t, len(urn))],
+		tenant:  uniform(t, 7) / 6,
+		client:  clients[uniform(t, len(clients))],
+		node:    uniform(t, clusterSize),
+		choices: uniform(t, 1<<20),
+	}
+}
+
+// uniform draws a number below n. rapid's integers favor small values, which would
+// override the weights.
+func uniform(t *rapid.T, n int) int {
+	value := 0
+	for _, bit := range rapid.SliceOfN(rapid.Bool(), 20, 20).Draw(t, "bits") {
+		value *= 2
+		if bit {
+			value++
+		}
+	}
+	return value % n
+}
+
+// stepBudget returns how many steps a test runs without -duration, and whether that is
+// enough for every kind of step to succeed.
+func stepBudget() (steps int, thorough bool) {
+	mistake, underMistakes := os.LookupEnv(mistakes.Variable)
+	switch {
+	case mistake != "":
+		return mistakeSteps, false
+	case os.Getenv(long.Variable) != "" && !underMistakes:
+		return longSteps, true
+	}
+	return shortSteps, false
+}
+
+// search runs random sequences of a topic until one violates a rule or the budget is spent.
+func search(t *testing.T, tp topic) {
+	t.Parallel()
+	for name := range strings.SplitSeq(*onlyRules, ",") {
+		if name != "" && !slices.Contains(rules, rule(name)) {
+			t.Fatalf("unknown rule %q; the rules are %v", name, rules)
+		}
+	}
+
+	var (
+		c                = newCluster(t)
+		urn              = tp.urn()
+		budget, thorough = stepBudget()
+		deadline         = time.Now().Add(*duration)
+		steps            int
+		succeeded        = map[string]int{}
+		failed           *world
+	)
+	finished := func() bool {
+		if *duration > 0 {
+			return failed != nil || time.Now().After(deadline)
+		}
+		return failed != nil || steps >= budget
+	}
+
+	defer func() { // rapid.Check does not return after a failure
+		if failed != nil {
+			t.Logf("found after %d steps", steps)
+			t.Error(shrink(c, failed).report())
+		}
+	}()
+	rapid.Check(t, func(rt *rapid.T) {
+		if !finished() {
+			w := c.newWorld()
+			defer w.close()
+			rt.Repeat(map[string]func(*rapid.T){"step": func(rt *rapid.T) {
+				m := drawMove(rt, tp, urn)
+				if finished() {
+					return
+				}
+				steps++
+				if w.play(m) {
+					succeeded[m.step.name]++
+				}
+				if w.violation != nil {
+					failed = w
+				}
+			}})
+		}
+		// From the first violation on, every attempt of rapid's shrinker fails at once. It
+		// works on single bits and would need thousands of replays; shrink needs dozens.
+		if failed != nil {
+			rt.Fatalf("rule %s is violated", failed.violation.rule)
+		}
+	})
+
+	t.Logf("%d steps; succeeded: %v", steps, succeeded)
+	if *duration > 0 {
+		thorough = steps >= longSteps
+	}
+	if thorough && tp != mixed && *program == "" {
+		for _, s := range slices.Compact(urn) {
+			if succeeded[s.name] == 0 && !slices.Contains(pendingSteps, s.name) {
+				t.Errorf("step %q never succeeded", s.name)
+			}
+		}
+	}
+}
+
+// shrink removes moves from a failed sequence, first in large chunks and then one by one, as
+// long as the same rule is violated.
+func shrink(c *cluster, failed *world) *world {
+	if os.Getenv(mistakes.Variable) != "" {
+		return failed
+	}
+	deadline := time.Now().Add(*shrinkFor)
+
+	// A violation may need a cluster that has not raised its level yet.
+	needsNewCluster := false
+	reproduces := func(moves []move) bool {
+		if needsNewCluster {
+			c.restart()
+		}
+		w := c.replay(moves)
+		if w.violation == nil || w.violation.rule != failed.violation.rule {
+			return false
+		}
+		failed = w
+		return true
+	}
+	needsNewCluster = !reproduces(failed.moves)
+
+	for size := max(len(failed.moves)/2, 1); size > 0; {
+		length := len(failed.moves)
+		for i := 0; i < len(failed.moves)-1 && time.Now().Before(deadline); {
+			end := min(i+size, len(failed.moves)-1) // the last move has the violation
+			if !reproduces(slices.Concat(failed.moves[:i], failed.moves[end:])) {
+				i = end
+			}
+		}
+		if size > 1 || len(failed.moves) == length {
+			size /= 2
+		}
+	}
+	return failed
+}
+
+// replay runs moves in a new world, up to the first violation.
+func (c *cluster) replay(moves []move) *world {
+	w := c.newWorld()
+	defer w.close()
+	for _, m := range moves {
+		if w.play(m); w.violation != nil {
+			break
+		}
+	}
+	return w
+}
+
+// report describes the violation of a failed world.
+func (w *world) report() string {
+	return fmt.Sprintf("rule %s is violated: %s\nTo reproduce it, paste this into bash:\n\n%s",
+		w.violation.rule, w.violation.message, w.script())
+}

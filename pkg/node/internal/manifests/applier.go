@@ -1,8 +1,10 @@
 package manifests
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -84,6 +86,9 @@ type request struct {
 	forgets bool // the cluster cannot take the level at which it remembers secrets that have ended
 
 	timeSet *store.Doc // on record when the request came
+
+	boundUID string     // of the tenant to which the caller is bound, when the request came
+	tenants  tenantUIDs // of the newest plan
 }
 
 // Apply brings the state to what manifests want. Only the leader does it.
@@ -103,6 +108,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 			return nil, err
 		}
 	}
+	boundUID := a.Node.Image().TenantUID(by.Tenant) // before the authorization, which then covers this tenant
 	if err := a.mayAsk(req, wanted, by); err != nil {
 		return nil, err
 	}
@@ -122,7 +128,11 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 	if err != nil {
 		return nil, err
 	}
-	r := &request{ApplyRequest: req, wanted: wanted, by: by, digest: digestOf(req, wanted, key), made: a.newMade(ctx, key, by, req.DryRun && !req.HashSecrets), timeSet: a.Node.Image().Get(applier.TimePath)}
+	r := &request{ApplyRequest: req, wanted: compacted(wanted), by: by, boundUID: boundUID, made: a.newMade(ctx, key, by, req.DryRun && !req.HashSecrets), timeSet: a.Node.Image().Get(applier.TimePath)}
+	r.digest = digestOf(req, r.wanted, key)
+	if record := a.Node.Image().Request(req.RequestID); record != nil && record.Digest != r.digest {
+		r.digest = digestOf(req, wanted, key) // earlier versions digested the whitespace, too
+	}
 
 	// 3. It is planned again until no document changes under it.
 	for range maxPlans {
@@ -237,6 +247,9 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	if img.Get(applier.TimePath) != r.timeSet {
 		return nil, false, errTimeSet
 	}
+	if img.TenantUID(r.by.Tenant) != r.boundUID {
+		return nil, false, applier.FormerTenant(r.by.String(), r.by.Tenant)
+	}
 	now := a.Node.Now()
 	command := r.command(img, now)
 	if known := applier.Remembered(img, command); known != nil {
@@ -309,7 +322,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	switch {
 	case err != nil:
 		return nil, false, err
-	case outcome.Err == errIssuerTaken:
+	case outcome.Err == errIssuerTaken, outcome.Err == errTenantReplaced:
 		return nil, true, nil
 	case outcome.Err != nil:
 		return nil, false, outcome.Err
@@ -506,6 +519,21 @@ func (r *request) command(img *store.Image, now store.Time) *mutation.Command {
 		c.Asked = min(now-store.Time(max(r.AgeUS, 0)), now)
 	}
 	return c
+}
+
+// compacted returns the manifests without insignificant whitespace. Forwarding to the leader removes
+// it, and a request must be the same whichever node receives it.
+func compacted(wanted []plan.Wanted) []plan.Wanted {
+	wanted = slices.Clone(wanted)
+	var buf bytes.Buffer
+	for i := range wanted {
+		w := &wanted[i]
+		buf.Reset()
+		if json.Compact(&buf, w.Manifest) == nil && buf.Len() < len(w.Manifest) { // the plan reports invalid JSON
+			w.Manifest = bytes.Clone(buf.Bytes())
+		}
+	}
+	return wanted
 }
 
 // digestOf returns the digest by which a repeated request is known: of what was asked for,

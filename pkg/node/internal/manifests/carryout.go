@@ -56,6 +56,7 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 	}
 
 	docs := p.Documents()
+	r.tenants = tenantUIDsOf(img, docs)
 	size := 0
 	for _, d := range docs {
 		size += len(d.Bytes) + len(d.Path)
@@ -136,6 +137,9 @@ func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutat
 		img := a.Node.Image()
 		if img.Get(applier.TimePath) != r.timeSet {
 			return nil, errTimeSet
+		}
+		if !r.tenants.match(img) {
+			return nil, errTenantReplaced
 		}
 		if r.checkIssuers(img, issuers) != nil {
 			return nil, errIssuerTaken

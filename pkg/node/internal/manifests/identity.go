@@ -1,0 +1,36 @@
+package manifests
+
+import (
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// errTenantReplaced reports that a plan's tenant was deleted or replaced after the plan was made.
+// The applier cannot detect that: it compares only the documents that the change writes.
+var errTenantReplaced = propose.NotProposed("a tenant has just been replaced")
+
+// tenantUIDs maps the slugs of a plan's documents to the uids that they had when it was made.
+type tenantUIDs map[string]string
+
+// tenantUIDsOf returns the tenants of docs in img.
+func tenantUIDsOf(img *store.Image, docs []mutation.StageDoc) tenantUIDs {
+	uids := tenantUIDs{}
+	for _, d := range docs {
+		ref, err := store.ParsePath(d.Path)
+		if _, known := uids[ref.Tenant]; err == nil && !known {
+			uids[ref.Tenant] = img.TenantUID(ref.Tenant)
+		}
+	}
+	return uids
+}
+
+// match reports whether every slug belongs to the same tenant in img.
+func (uids tenantUIDs) match(img *store.Image) bool {
+	for slug, uid := range uids {
+		if img.TenantUID(slug) != uid {
+			return false
+		}
+	}
+	return true
+}

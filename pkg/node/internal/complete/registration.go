@@ -39,7 +39,7 @@ const registrar = "registrar"
 // isRegistrar reports whether a token is good for registrations with a tenant.
 func isRegistrar(img *store.Image, id, tenant string, now store.Time) bool {
 	var token mutation.TokenRecord
-	if !img.System(applier.TokenPath(id), &token) || token.Role != registrar || token.Tenant != tenant {
+	if !img.System(applier.TokenPath(id), &token) || token.Role != registrar || !token.BoundTo(tenant, img.TenantUID(tenant)) {
 		return false
 	}
 	state, _ := token.State(now)

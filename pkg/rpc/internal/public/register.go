@@ -102,7 +102,7 @@ func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) 
 	secret, err := decodeToken(text)
 	var record mutation.TokenRecord
 	if err != nil || !pki.TokenID(id) || !img.System(applier.TokenPath(id), &record) || !pki.TokenMatches(record.Hash, secret) ||
-		record.Role != string(access.Registrar) || record.Tenant != t.Slug {
+		record.Role != string(access.Registrar) || !record.BoundTo(t.Slug, t.UID) {
 		return by, unauthorized(shown)
 	}
 	if state, _ := record.State(h.Now()); state != mutation.TokenOpen {

@@ -153,6 +153,8 @@ type Node struct {
 	self *home.Identity
 	keys *clusterkeys.Keys
 
+	baseline *history.Baseline // never changes after Open
+
 	holder *certs.Holder // of the certificate of this node
 	issuer *certs.Issuer // of certificates, while this node leads
 

@@ -69,6 +69,8 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		pauses:  make(chan raftPause),
 		peers:   members.NewTable(cfg.behind),
 	}
+	cfg.Record = n.withTenantUID(cfg.Record)
+	n.cfg.Record = cfg.Record
 	n.alive, n.stop = context.WithCancel(context.Background())
 	opened := n // a return of an error sets n to nil
 	defer func() {
@@ -147,6 +149,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	if err := n.openState(); err != nil {
 		return nil, err
 	}
+	n.loadBaseline()
 	n.holder.Prepare()
 	if err := n.openRaft(birth != nil); err != nil {
 		return nil, err

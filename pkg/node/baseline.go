@@ -1,0 +1,54 @@
+package node
+
+import (
+	"cmp"
+
+	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// baselineFile stores the node's [history.Baseline] in the data directory.
+const baselineFile = "tenant-uids.json"
+
+// TenantBaseline returns the tenants that own the history and the audit lines that earlier versions
+// wrote without a tenant uid.
+func (n *Node) TenantBaseline() *history.Baseline { return n.baseline }
+
+// loadBaseline reads the baseline, or creates it from the current state at the first start of this
+// version. It must run before raft starts, because new entries may replace a tenant.
+//
+// A problem with the file does not stop the node. If it is damaged, the baseline is empty, so only
+// callers without a tenant binding see the old records.
+func (n *Node) loadBaseline() {
+	n.baseline = new(history.Baseline)
+	found, err := n.dir.LoadRecord(baselineFile, n.baseline)
+	if found && err == nil {
+		return
+	}
+
+	n.baseline = &history.Baseline{Time: n.cfg.Now().UTC(), Tenants: map[string]string{}}
+	if found {
+		n.cfg.Log.Warn("records of earlier versions are hidden from callers that are bound to a tenant", "error", err)
+		return
+	}
+	for doc, slug := range query.Tenants(n.Image(), "") {
+		n.baseline.Tenants[slug] = doc.Head.(*store.Tenant).UID
+	}
+	if err := n.dir.SaveRecord(baselineFile, n.baseline); err != nil {
+		n.cfg.Log.Warn("cannot save the tenant uids; the next start tries again", "error", err)
+	}
+}
+
+// withTenantUID wraps record so that the node's own events, such as a scheduled key rotation,
+// carry the uid of their tenant.
+func (n *Node) withTenantUID(record func(audit.Event)) func(audit.Event) {
+	return func(e audit.Event) {
+		if slug := auditlines.Owner(e.Actor, e.Target); slug != "" && e.TenantUID == "" {
+			e.TenantUID = cmp.Or(n.Image().TenantUID(slug), history.UnknownTenant)
+		}
+		record(e)
+	}
+}

@@ -29,13 +29,39 @@ func (o *Object) list(member string) []string {
 
 // add adds items to a list, without those that it has.
 func (o *Object) add(member string, items ...string) {
-	all := append([]string{}, o.list(member)...) // an empty list is written, too
+	index := o.indexOf(member)
 	for _, item := range items {
-		if !slices.Contains(all, item) {
-			all = append(all, item)
+		if !index.has[item] {
+			index.has[item] = true
+			index.list = append(index.list, item)
 		}
 	}
-	o.members[member] = all
+	o.members[member] = index.list
+}
+
+// listIndex is a list with the set of its items, so that adding an item takes constant time.
+type listIndex struct {
+	list []string
+	has  map[string]bool
+}
+
+// indexOf returns the index of a list. It builds a new one if the list was replaced or
+// shortened since the last call.
+func (o *Object) indexOf(member string) *listIndex {
+	list, index := o.list(member), o.indexes[member]
+	if index != nil && len(list) == len(index.list) && (len(list) == 0 || &list[0] == &index.list[0]) {
+		return index
+	}
+
+	index = &listIndex{append([]string{}, list...), map[string]bool{}} // an empty list is written, too
+	for _, item := range list {
+		index.has[item] = true
+	}
+	if o.indexes == nil {
+		o.indexes = map[string]*listIndex{}
+	}
+	o.indexes[member] = index
+	return index
 }
 
 // drop takes the items that match patterns out of a list.

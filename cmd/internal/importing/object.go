@@ -204,7 +204,12 @@ func (o *Object) set(member string, n *Note, value any) {
 		o.takeKeys(n, value)
 	case p.List:
 		var out []string
+		taken := map[string]bool{} // one item, such as Keycloak's "+", may stand for many
 		for _, item := range words(value) {
+			if taken[item] {
+				continue
+			}
+			taken[item] = true
 			if why := o.takeItem(member, item); why != "" {
 				out = append(out, why)
 			}

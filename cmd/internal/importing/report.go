@@ -53,9 +53,10 @@ type Object struct {
 	SecretEnv string `json:"-"` // the variable that has it, if the export names one
 
 	format  *format
-	fields  map[string]field // of the export, by plainName
-	members map[string]any   // of the manifest, by path
-	around  *Object          // its tenant
+	fields  map[string]field      // of the export, by plainName
+	members map[string]any        // of the manifest, by path
+	indexes map[string]*listIndex // of the lists among members; see add
+	around  *Object               // its tenant
 	now     time.Time
 }
 

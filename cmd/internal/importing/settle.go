@@ -15,32 +15,76 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// settleBatch is the number of clients that settle fixes together.
+const settleBatch = 200
+
 // settle writes the manifests, and leaves out what "cpctl apply" would refuse in a new cluster.
 func (r *Result) settle(objects []*Object) error {
-	empty := &archived.State{Image: store.NewImage(), Now: store.TimeOf(r.now)}
-	dryRun := cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "default"}}
-	for {
-		var wanted []plan.Wanted
-		for _, o := range objects {
-			o.write()
-			if ref := o.Ref; o.Refused == "" {
-				wanted = append(wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: o.Manifest})
-			}
-		}
-
-		var refusal *store.Error
-		_, err := empty.Apply(context.Background(), wanted, dryRun)
-		if !errors.As(err, &refusal) || len(refusal.Fields) == 0 {
-			return err
-		}
-		for _, f := range slices.Backward(refusal.Fields) { // so that the places of items in lists stay right
-			o := r.named[f.Object]
-			if o == nil || o.Manifest == nil {
-				return err
-			}
-			o.mend(f)
+	var shared, clients []*Object
+	for _, o := range objects {
+		o.write()
+		if o.Ref.Kind == "client" {
+			clients = append(clients, o)
+		} else {
+			shared = append(shared, o)
 		}
 	}
+	if fixed, err := r.fixOnce(objects); !fixed {
+		return err
+	}
+
+	// A dry run reports a limited number of errors, so repeating it for all clients would
+	// take quadratic time. Clients do not depend on each other and can be fixed in batches.
+	size := max(settleBatch, len(shared))
+	if len(clients) > size {
+		for batch := range slices.Chunk(clients, size) {
+			if err := r.fixAll(slices.Concat(shared, batch)); err != nil {
+				return err
+			}
+		}
+	}
+	return r.fixAll(objects)
+}
+
+// fixAll repeats fixOnce until the objects are valid or cannot be fixed.
+func (r *Result) fixAll(objects []*Object) error {
+	for {
+		if fixed, err := r.fixOnce(objects); !fixed {
+			return err
+		}
+	}
+}
+
+// fixOnce applies objects in a dry run and fixes the errors that it reports. It returns
+// false if there were none, or if one cannot be fixed.
+func (r *Result) fixOnce(objects []*Object) (fixed bool, err error) {
+	var wanted []plan.Wanted
+	for _, o := range objects {
+		if ref := o.Ref; o.Refused == "" {
+			wanted = append(wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: o.Manifest})
+		}
+	}
+
+	empty := &archived.State{Image: store.NewImage(), Now: store.TimeOf(r.now)}
+	_, err = empty.Apply(context.Background(), wanted, cluster.ApplyRequest{DryRun: true, Options: plan.Options{Owner: "default"}})
+	var refusal *store.Error
+	if !errors.As(err, &refusal) || len(refusal.Fields) == 0 {
+		return false, err
+	}
+
+	var changed []*Object
+	for _, f := range slices.Backward(refusal.Fields) { // so that the places of items in lists stay right
+		o := r.named[f.Object]
+		if o == nil || o.Manifest == nil {
+			return false, err
+		}
+		o.mend(f)
+		changed = append(changed, o)
+	}
+	for _, o := range slices.Compact(changed) {
+		o.write()
+	}
+	return true, nil
 }
 
 // needed are the members without which an object is another one.

@@ -1,0 +1,48 @@
+package importing
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/growth"
+)
+
+func TestConvertIsLinearInTheLengthOfLists(t *testing.T) {
+	growth.WantLinear(t, 1000, func(n int) func() {
+		var uris []string
+		for i := range n {
+			uris = append(uris, fmt.Sprintf(`"https://a.example/%d"`, i))
+		}
+		origins := strings.Repeat(`"+",`, n/100) + `"+"` // each stands for all redirect URIs
+		export := `{"clientId":"web","publicClient":true,"redirectUris":[` + strings.Join(uris, ",") + `],"webOrigins":[` + origins + `]}`
+		return func() {
+			r, err := convert("keycloak", export)
+			if err != nil {
+				t.Fatal(err)
+			}
+			client := r.named["client/acme/web"]
+			if got := client.list("allowed_cors_origins"); len(got) != 1 || got[0] != "https://a.example" {
+				t.Errorf("origins: %q", got)
+			}
+		}
+	})
+}
+
+func TestConvertFixesClientsInEveryBatch(t *testing.T) {
+	var clients []string
+	for i := range 2*settleBatch + 1 {
+		clients = append(clients, fmt.Sprintf(`{"clientId":"c%d","publicClient":true,"redirectUris":["https://a.example/cb"],`+
+			`"name":%q,"description":%q,"baseUrl":"ftp://a.example"}`, i, strings.Repeat("x", 400), strings.Repeat("x", 3000)))
+	}
+	r, err := convert("keycloak", clients...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range clients {
+		o := r.named[fmt.Sprint("client/acme/c", i)]
+		if manifest := string(o.Manifest); o.Refused != "" || strings.Contains(manifest, "xxx") || strings.Contains(manifest, "ftp:") {
+			t.Fatalf("%s: %q, %.200s", o.Name, o.Refused, manifest)
+		}
+	}
+}

@@ -2,11 +2,11 @@ package input
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
-	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
 // This file refuses a value that a later flag of the same command would replace:
@@ -14,8 +14,11 @@ import (
 // the document of -f says.
 
 // given collects the values that flags give to fields, in the order in which they
-// take effect.
-type given []store.Element
+// take effect. The zero value is empty.
+type given struct {
+	values map[string]json.RawMessage // by path
+	below  map[string]string          // for each parent of a path, the first path below it
+}
 
 // add notes one more value. It is refused if an earlier one would be lost.
 func (g *given) add(path string, value json.RawMessage) error {
@@ -26,26 +29,36 @@ func (g *given) add(path string, value json.RawMessage) error {
 
 	value = compact.Bytes()
 
-	for _, earlier := range *g {
-		switch {
-		case earlier.Path == path && !bytes.Equal(earlier.Value, value):
-			return cli.Usagef("%s takes one value and has two, %s and %s", path, earlier.Value, value).
-				WithHint("leave one of them out")
-		case isBelow(earlier.Path, path):
-			return cli.Usagef("--set %s would replace %s, which is given too", path, earlier.Path).
-				WithHint("set the whole first, or leave one of them out")
-		}
+	if earlier, twice := g.values[path]; twice && !bytes.Equal(earlier, value) {
+		return cli.Usagef("%s takes one value and has two, %s and %s", path, earlier, value).
+			WithHint("leave one of them out")
+	}
+	if earlier, replaces := g.below[path]; replaces {
+		return cli.Usagef("--set %s would replace %s, which is given too", path, earlier).
+			WithHint("set the whole first, or leave one of them out")
 	}
 
-	*g = append(*g, store.Element{Path: path, Value: value})
+	if g.values == nil {
+		g.values, g.below = map[string]json.RawMessage{}, map[string]string{}
+	}
+	g.values[path] = value
+	for _, parent := range parents(path) {
+		g.below[parent] = cmp.Or(g.below[parent], path)
+	}
 	return nil
 }
 
-// isBelow reports whether a path leads to a part of the field at another path. The
-// keys of labels and annotations have dots of their own.
-func isBelow(path, of string) bool {
-	if strings.HasPrefix(of, "labels.") || strings.HasPrefix(of, "annotations.") {
-		return false
+// parents returns the paths of the objects that contain the field at a path. The keys of
+// labels and annotations have dots of their own.
+func parents(path string) (all []string) {
+	for i := 0; i < len(path) && len(all) < jsontree.MaxDepth; i++ {
+		if path[i] != '.' {
+			continue
+		}
+		all = append(all, path[:i])
+		if path[:i] == "labels" || path[:i] == "annotations" {
+			break
+		}
 	}
-	return strings.HasPrefix(path, of+".")
+	return all
 }

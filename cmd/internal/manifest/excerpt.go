@@ -17,19 +17,24 @@ import (
 // JSON Lines has thousands.
 const excerptWidth = 68
 
+// maxExcerptLine is the longest line, in bytes, that is searched for secrets to hide. Errors
+// in or just after a longer line have a position but no excerpt.
+const maxExcerptLine = 128 << 10
+
 // excerpt shows the line of a place, with a caret below the column. What may be a secret is
 // not shown.
 func (s *source) excerpt(at place) string {
-	if s.lines == nil {
-		s.lines = strings.Split(string(s.text), "\n")
-	}
-	if at.line < 1 || at.line > len(s.lines) {
+	lines := s.allLines()
+	if at.line < 1 || at.line > len(lines) {
 		return ""
 	}
 
 	// 1. The line without secrets. One may have begun some lines before.
-	first := max(1, at.line-secretLines)
-	line, column := hideSecrets(s.lines[first-1:at.line], at.column)
+	lines = lines[max(0, at.line-secretLines-1):at.line]
+	if slices.ContainsFunc(lines, func(line string) bool { return len(line) > maxExcerptLine }) {
+		return ""
+	}
+	line, column := hideSecrets(lines, at.column)
 
 	// 2. The part of a long line around the column.
 	from := 0

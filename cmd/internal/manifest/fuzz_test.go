@@ -87,7 +87,7 @@ func wantTheSame(t *testing.T, doc []byte) {
 		t.Errorf("%q commands a terminal", text)
 	}
 
-	docs, traps := (&part{text: text, start: place{1, 1}}).documents()
+	docs, traps := (&part{text: text, start: place{1, 1}}).documents(nil)
 	if len(traps) > 0 || len(docs) != 1 {
 		t.Fatalf("%q is written as\n%s\nand read as %d documents, %v", doc, text, len(docs), traps)
 	}

@@ -23,6 +23,7 @@ func splitJSON(text []byte) ([]*part, []trap) {
 	var parts []*part
 	var traps []trap
 	at := place{1, 1}
+	rereads := 2*len(text) + 64<<10 // bytes that broken values may take; they can overlap
 	for {
 		// 1. The start of the next value.
 		rest := bytes.TrimLeft(text, " \t\n")
@@ -33,14 +34,15 @@ func splitJSON(text []byte) ([]*part, []trap) {
 		}
 
 		// 2. Its end, or its fault.
-		length, err := valueLength(text)
+		length, err := valueLength(text, at.column == 1)
 		if err == nil {
 			parts = append(parts, &part{text: text[:length], isJSON: true, start: at})
 		} else {
-			where, why := jsonFault(text)
-			traps = append(traps, trap{at.plus(where), why})
+			offset, why := jsonFault(text)
+			traps = append(traps, trap{at.after(text[:offset]), why})
+			rereads -= offset
 			length = bytes.Index(text, []byte("\n{"))
-			if length < 0 {
+			if length < 0 || rereads < 0 {
 				return parts, traps
 			}
 		}
@@ -76,10 +78,12 @@ func splitLines(text []byte) []*part {
 }
 
 // valueLength returns how long the JSON value is with which a text begins.
-func valueLength(text []byte) (int, error) {
-	end := bytes.IndexByte(text, '\n')
-	if end > 0 && json.Valid(text[:end]) { // a line of JSON Lines
-		return end, nil
+func valueLength(text []byte, startsLine bool) (int, error) {
+	if startsLine { // search each line once, however many values it has
+		end := bytes.IndexByte(text, '\n')
+		if end > 0 && json.Valid(text[:end]) { // a line of JSON Lines
+			return end, nil
+		}
 	}
 
 	var value json.RawMessage
@@ -90,19 +94,19 @@ func valueLength(text []byte) (int, error) {
 	return int(dec.InputOffset()), nil
 }
 
-// jsonFault finds where text stops being JSON.
-func jsonFault(text []byte) (place, string) {
+// jsonFault returns the offset at which text stops being JSON, and the reason.
+func jsonFault(text []byte) (int, string) {
 	var v json.RawMessage
 	err := json.NewDecoder(bytes.NewReader(text)).Decode(&v)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		return place{1, 1}.after(text[:max(0, len(text)-1)]), "unexpected end of JSON input"
+		return max(0, len(text)-1), "unexpected end of JSON input"
 	}
 
 	var syntax *json.SyntaxError
 	if !errors.As(err, &syntax) { // nested deeper than Go reads
-		return place{1, 1}, "cannot be read as JSON"
+		return 0, "cannot be read as JSON"
 	}
-	return place{1, 1}.after(text[:max(0, min(int(syntax.Offset)-1, len(text)))]), syntax.Error()
+	return max(0, min(int(syntax.Offset)-1, len(text))), syntax.Error()
 }
 
 // lists are the kinds of what `list` prints of objects that have manifests.

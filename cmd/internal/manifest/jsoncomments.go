@@ -45,6 +45,7 @@ func jsonToken(src []byte) (length int, comment bool) {
 		if end := bytes.Index(src[2:], []byte("*/")); end >= 0 {
 			return end + 4, true
 		}
+		return len(src), false // not JSON; no later comment has an end either
 	}
 
 	return 1, false

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -100,11 +99,20 @@ func (d *Document) valuesHint(line int) string {
 	if d == nil || d.source.values != nil || line < 1 {
 		return ""
 	}
-	lines := bytes.SplitN(d.source.text, []byte("\n"), line+1)
-	if line > len(lines) || !placeholder().Match(lines[line-1]) {
-		return ""
+
+	s := d.source
+	if hint, cached := s.hints[line]; cached || line > len(s.allLines()) {
+		return hint
 	}
-	return "to fill " + string(placeholder().Find(lines[line-1])) + ": --values FILE"
+	if s.hints == nil {
+		s.hints = map[int]string{}
+	}
+	hint := ""
+	if found := placeholder().FindString(s.allLines()[line-1]); found != "" {
+		hint = fmt.Sprintf("to fill %.200s: --values FILE", found)
+	}
+	s.hints[line] = hint
+	return hint
 }
 
 // fault is one about a field of the document, with its place.
@@ -144,16 +152,16 @@ func (d *Document) find(f store.Field) (at place, exact bool) {
 			nearest = n
 		}
 	} else {
-		nearest, n = follow(n, f.Path)
+		nearest, n = d.part.follow(n, pathSteps(f.Path))
 	}
 	return d.part.start.plus(place{nearest.Line, nearest.Column}), n != nil && f.Path != ""
 }
 
 // follow returns the node at a path, nil if there is none, and the last one on the way there.
-func follow(from *yaml.Node, path string) (nearest, at *yaml.Node) {
+func (p *part) follow(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
 	nearest, at = from, from
-	for _, step := range pathSteps(path) {
-		at = step.from(at)
+	for _, step := range path {
+		at = p.child(at, step)
 		if at == nil {
 			break
 		}
@@ -163,28 +171,28 @@ func follow(from *yaml.Node, path string) (nearest, at *yaml.Node) {
 }
 
 // unfilled is a fault about a placeholder.
-func (d *Document) unfilled(f store.Field) cli.Fault {
+func (d *Document) unfilled(e fillError) cli.Fault {
 	at := d.part.start
 	if n := d.node(); n != nil && n.Line > 0 {
-		nearest, _ := follow(n, f.Path)
+		nearest, _ := d.part.follow(n, e.path)
 		at = at.plus(place{nearest.Line, nearest.Column})
 	}
-	fault := d.source.fault(at, f.Message)
-	fault.Path = f.Path
+	fault := d.source.fault(at, e.message+d.source.values.suggest(e.missing))
+	fault.Path = pathText(e.path)
 	return fault
 }
 
 // findScope finds the scope that a fault quotes. The index of the fault is that of the
 // sorted list, not of the list in the file.
 func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
-	if list := member(doc, "scopes"); list != nil {
+	if list := d.part.member(doc, "scopes"); list != nil {
 		for _, item := range list.Content {
 			if strings.Contains(message, strconv.Quote(d.source.values.text(resolved(item).Value))) {
 				return item
 			}
 		}
 	}
-	return member(doc, "scope") // of RFC 7591, a string
+	return d.part.member(doc, "scope") // of RFC 7591, a string
 }
 
 // step is a part of a path: the name of a member, or the index of an item.
@@ -193,15 +201,34 @@ type step struct {
 	index int // negative: a name
 }
 
-// from returns the node to which the step leads, nil if there is none.
-func (s step) from(n *yaml.Node) *yaml.Node {
+// child returns the node to which a step leads from n, or nil if there is none.
+func (p *part) child(n *yaml.Node, s step) *yaml.Node {
 	if s.index < 0 {
-		return member(n, s.name)
+		return p.member(n, s.name)
 	}
 	if n.Kind != yaml.SequenceNode || s.index >= len(n.Content) {
 		return nil
 	}
 	return resolved(n.Content[s.index])
+}
+
+// pathText formats a path for messages: labels["a.b"], redirect_uris[0]. It shortens long names.
+func pathText(path []step) string {
+	const maxName = 200
+	var b strings.Builder
+	for _, s := range path {
+		switch {
+		case s.index >= 0:
+			fmt.Fprintf(&b, "[%d]", s.index)
+		case len(s.name) > maxName || !variableForm().MatchString(s.name):
+			fmt.Fprintf(&b, "[%.*q]", maxName, s.name)
+		case b.Len() == 0:
+			b.WriteString(s.name)
+		default:
+			b.WriteString("." + s.name)
+		}
+	}
+	return b.String()
 }
 
 // pathSteps takes the path of a fault apart: labels["a.b"], redirect_uris[0]. Of a path

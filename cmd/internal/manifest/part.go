@@ -19,9 +19,12 @@ import (
 type part struct {
 	text   []byte
 	isJSON bool
+	inline bool  // it came with a request
 	start  place // in the file
 
-	root *yaml.Node // the parsed text, once a place was looked for
+	// These are set when the first error is located.
+	root    *yaml.Node                           // the parsed text
+	indexes map[*yaml.Node]map[string]*yaml.Node // the members of mappings in root, by name
 }
 
 // place is a position in a text: line and column from 1, the column in characters. The
@@ -56,11 +59,19 @@ type trap struct {
 
 // split returns the documents of a file as they stand there, and its faults.
 func (s *source) split() ([]*Document, []cli.Fault) {
+	if s.budget == nil {
+		s.budget = &budget{limit: maxExpanded}
+	}
+
 	var docs []*Document
 	parts, traps := splitFile(s.text)
 	size := 0
 	for _, p := range parts {
-		found, wrong := p.documents()
+		p.inline = s.inline
+		found, wrong := p.documents(s.budget)
+		if s.budget.exhausted() {
+			return nil, s.overBudget()
+		}
 		docs = append(docs, found...)
 		for _, t := range wrong {
 			traps = append(traps, trap{p.start.plus(t.at), t.message})
@@ -88,23 +99,31 @@ func (s *source) split() ([]*Document, []cli.Fault) {
 
 // documents returns the documents of a file with their placeholders filled, and its faults.
 func (s *source) documents() ([]*Document, []cli.Fault) {
-	docs, faults := s.split()
+	return s.openAll(s.split())
+}
+
+// openAll fills the placeholders of the documents that split returned and reads their members.
+func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []cli.Fault) {
 	s.count = len(docs)
 	wrong := make([]*store.Field, len(docs))
-	unfilled := make([][]store.Field, len(docs))
+	unfilled := make([][]fillError, len(docs))
 	parallel.Parts(len(docs), 256, func(_, from, to int) {
 		for i := from; i < to; i++ {
 			docs[i].source = s
 			docs[i].index = i
-			docs[i].JSON, unfilled[i] = s.values.fill(docs[i].JSON)
+			docs[i].JSON, unfilled[i] = s.values.fill(docs[i].JSON, s.budget)
 			if len(unfilled[i]) == 0 {
 				wrong[i] = docs[i].open()
 			}
 		}
 	})
-	for i, fields := range unfilled {
-		for _, f := range fields {
-			faults = append(faults, docs[i].unfilled(f))
+	if s.budget.exhausted() {
+		return nil, s.overBudget()
+	}
+
+	for i, errs := range unfilled {
+		for _, e := range errs {
+			faults = append(faults, docs[i].unfilled(e))
 		}
 	}
 	for i, w := range wrong {
@@ -148,11 +167,11 @@ func splitFile(text []byte) ([]*part, []trap) {
 }
 
 // documents returns the documents of a part: its value, or what a list consists of.
-func (p *part) documents() ([]*Document, []trap) {
+func (p *part) documents(room *budget) ([]*Document, []trap) {
 	value := p.text
 	if !p.isJSON {
 		var traps []trap
-		value, traps = fromYAML(p)
+		value, traps = fromYAML(p, room)
 		if len(traps) > 0 || value == nil {
 			return nil, traps
 		}
@@ -175,6 +194,7 @@ func (d *Document) node() *yaml.Node {
 	p := d.part
 	if p.root == nil {
 		p.root = p.parse()
+		p.indexes = map[*yaml.Node]map[string]*yaml.Node{}
 	}
 
 	n := p.root
@@ -182,7 +202,7 @@ func (d *Document) node() *yaml.Node {
 		return n
 	}
 	if n.Kind == yaml.MappingNode {
-		n = member(n, "items")
+		n = p.member(n, "items")
 	}
 	if n == nil || d.item >= len(n.Content) {
 		return nil

@@ -42,8 +42,18 @@ type source struct {
 	inline bool // it came with a request, and has its secrets in it
 
 	values *Values // for its placeholders; nil without --values
+	budget *budget // shared by all files of a command; nil gives the file one of its own
 
-	lines []string // of the text, once an excerpt was made
+	lines []string       // cached by allLines
+	hints map[int]string // results of valuesHint, by line
+}
+
+// allLines returns the lines of the text.
+func (s *source) allLines() []string {
+	if s.lines == nil {
+		s.lines = strings.Split(string(s.text), "\n")
+	}
+	return s.lines
 }
 
 // Read reads the files of -f in the order in which they are given: JSON or YAML, by what
@@ -69,6 +79,7 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 	var all []*Document
 	var faults []cli.Fault
 	size := 0
+	room := &budget{limit: maxExpanded}
 	for _, path := range paths {
 		files, passed, err := sources(path)
 		notePassed(e, passed)
@@ -94,20 +105,24 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 					WithHint("give fewer files at a time")
 			}
 
-			file.values = values
+			file.values, file.budget = values, room
 			file.text = text.Lines(b)
 			if len(bytes.TrimSpace(file.text)) == 0 && !file.found {
 				return nil, cli.Usagef("%s is empty", file.name)
 			}
 
 			// 2. Its documents.
-			docs, wrong := file.documents()
-			all = append(all, docs...)
-			faults = append(faults, wrong...)
-			if len(all) > limits.Documents {
+			docs, wrong := file.split()
+			if len(all)+len(docs) > limits.Documents {
 				return nil, cli.Usagef("the files of -f have more than %d documents", limits.Documents).
 					WithHint("give fewer files at a time")
 			}
+			docs, wrong = file.openAll(docs, wrong)
+			if room.exhausted() {
+				return nil, cli.FaultsError(cli.CodeUsage, wrong)
+			}
+			all = append(all, docs...)
+			faults = append(faults, wrong...)
 		}
 
 		if len(all)+len(faults) == before {
@@ -188,6 +203,7 @@ func sources(path string) (files []*source, passed []string, err error) {
 // not those of manifests, such as web.off, and the manifests that cannot be read. Copies that programs
 // make, such as web.yaml~, are left out.
 func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, unclear []string) {
+	room := &budget{limit: maxExpanded}
 	for _, dir := range slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !isDirectory(path) }) {
 		f := &folder{seen: map[string]bool{}}
 		if f.read(dir) != nil {
@@ -198,7 +214,7 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 				continue
 			}
 			filesOf(other, func(path string, err error) bool {
-				found, isClear := documentsOf(e, path, values)
+				found, isClear := documentsOf(e, path, values, room)
 				docs = append(docs, found...)
 				if err != nil || !isClear && mayBeManifest(path) {
 					unclear = append(unclear, path)
@@ -211,13 +227,13 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 }
 
 // documentsOf returns the documents of a file that may be anything, and whether they could be read.
-func documentsOf(e *cli.Env, path string, values *Values) ([]*Document, bool) {
+func documentsOf(e *cli.Env, path string, values *Values, room *budget) ([]*Document, bool) {
 	b, err := e.ReadText(path, maxDocument)
 	if err != nil {
 		return nil, false
 	}
 	file := newSource(path, b)
-	file.values = values
+	file.values, file.budget = values, room
 	docs, faults := file.documents()
 	return docs, len(faults) == 0
 }

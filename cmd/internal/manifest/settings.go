@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/jsontree"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -19,7 +20,13 @@ const secretFileMember = "secret_file"
 
 // replaceSecretFiles replaces every {"secret_file": PATH} in a JSON value.
 func replaceSecretFiles(value json.RawMessage, replacement func(path string) (json.RawMessage, error)) (json.RawMessage, error) {
-	if !bytes.Contains(value, []byte(secretFileMember)) || value[0] != '{' {
+	return replaceToDepth(value, jsontree.MaxDepth, replacement)
+}
+
+// replaceToDepth implements replaceSecretFiles. Each level parses its text again, so it
+// stops at the depth from which the server rejects the document anyway.
+func replaceToDepth(value json.RawMessage, depth int, replacement func(path string) (json.RawMessage, error)) (json.RawMessage, error) {
+	if depth == 0 || !bytes.Contains(value, []byte(secretFileMember)) || value[0] != '{' {
 		return value, nil
 	}
 	members, err := output.Members(value)
@@ -35,7 +42,7 @@ func replaceSecretFiles(value json.RawMessage, replacement func(path string) (js
 		return replacement(path)
 	}
 	for i := range members {
-		members[i].Value, err = replaceSecretFiles(members[i].Value, replacement)
+		members[i].Value, err = replaceToDepth(members[i].Value, depth-1, replacement)
 		if err != nil {
 			return nil, err
 		}
@@ -92,10 +99,15 @@ func inSettings(doc json.RawMessage, replacement func(json.RawMessage) (json.Raw
 
 // ReadSettingSecret does what ReadSettingSecrets does for a value below settings.
 func ReadSettingSecret(e *cli.Env, value json.RawMessage) (json.RawMessage, error) {
+	size := 0
 	return replaceSecretFiles(value, func(path string) (json.RawMessage, error) {
 		secret, err := readSettingSecret(e, path)
 		if err != nil {
 			return nil, err
+		}
+		size += len(secret)
+		if size > store.MaxDocument {
+			return nil, cli.Usagef("the %s files of one document are larger than %d KiB together", secretFileMember, store.MaxDocument>>10)
 		}
 		return sealed(secret), nil
 	})

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"strconv"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/jsontree"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -24,6 +25,8 @@ type Values struct {
 	files []string
 	names []string // in the order of the files
 	all   map[string]*value
+
+	suggestions map[string]string // results of suggest, by name
 }
 
 // value is one value. Inside of a longer text it is what the file has; alone it keeps its type.
@@ -41,7 +44,7 @@ func ReadValues(e *cli.Env, paths []string) (*Values, error) {
 		return nil, nil
 	}
 
-	v := &Values{files: paths, all: map[string]*value{}}
+	v := &Values{files: paths, all: map[string]*value{}, suggestions: map[string]string{}}
 	var faults []cli.Fault
 	for _, path := range paths {
 		b, err := e.ReadText(path, maxValues)
@@ -58,7 +61,7 @@ func ReadValues(e *cli.Env, paths []string) (*Values, error) {
 func (v *Values) add(file *source) []trap {
 	root, err := parseYAML(file.text)
 	if err != nil {
-		return []trap{syntaxTrap(repaired(file.text), err)}
+		return []trap{syntaxTrap(repaired(file.text), err, maxSearch)}
 	}
 	if root == nil {
 		return nil
@@ -69,9 +72,14 @@ func (v *Values) add(file *source) []trap {
 
 	var traps []trap
 	given := map[string]bool{}
+	anchored := map[*yaml.Node]*value{} // aliases share the memory of their anchor
 	for i := 0; i+1 < len(root.Content); i += 2 {
 		key, node := root.Content[i], resolved(root.Content[i+1])
-		read, wrong := readValue(node)
+		read, wrong := anchored[node], ""
+		if read == nil {
+			read, wrong = readValue(node)
+			anchored[node] = read
+		}
 		switch {
 		case !variableForm().MatchString(key.Value):
 			wrong = fmt.Sprintf("%q cannot be the name of a value: it has letters, digits and _", key.Value)
@@ -86,11 +94,10 @@ func (v *Values) add(file *source) []trap {
 		}
 
 		given[key.Value] = true
-		read.file = file.name
 		if v.all[key.Value] == nil {
 			v.names = append(v.names, key.Value)
 		}
-		v.all[key.Value] = read
+		v.all[key.Value] = &value{text: read.text, json: read.json, file: file.name}
 	}
 	return traps
 }
@@ -124,42 +131,80 @@ func (v *Values) NoteUnused(e *cli.Env) {
 	}
 }
 
-// fill replaces the placeholders in all texts of a JSON value. It returns the fields with faults.
-func (v *Values) fill(doc json.RawMessage) (json.RawMessage, []store.Field) {
+// fill replaces the placeholders in all texts of a JSON value and charges the values to a
+// budget. The result is incomplete if there are errors.
+func (v *Values) fill(doc json.RawMessage, room *budget) (json.RawMessage, []fillError) {
 	if v == nil {
 		return doc, nil
 	}
-	f := &filling{values: v}
-	doc = f.value(doc, "")
-	return doc, f.wrong
+	f := &filling{values: v, budget: room}
+	doc = f.value(doc)
+	return doc, f.errs
 }
 
 // text returns a text as it is filled.
 func (v *Values) text(s string) string {
 	if v != nil {
-		if filled, wrong := v.fillText(s); len(wrong) == 0 {
+		f := &filling{values: v}
+		if filled := f.text(s); len(f.errs) == 0 {
 			s = filled
 		}
 	}
 	return s
 }
 
-// filling goes through one document.
-type filling struct {
-	values *Values
-	wrong  []store.Field
+// fillError is a placeholder that cannot be filled.
+type fillError struct {
+	path    []step
+	message string
+	missing string // the name that has no value, if that is the error
 }
 
-// value returns a JSON value with its texts filled.
-func (f *filling) value(doc json.RawMessage, path string) json.RawMessage {
+// filling goes through one document.
+type filling struct {
+	values   *Values
+	budget   *budget
+	path     []step // of the value that is being filled
+	inserted int    // bytes of values so far
+	errs     []fillError
+	stopped  bool // a limit was reached
+}
+
+// fail adds an error at the current path.
+func (f *filling) fail(message, missing string) {
+	if len(f.errs) == maxErrors {
+		message, missing = tooManyErrors, ""
+		f.stopped = true
+	}
+	f.errs = append(f.errs, fillError{slices.Clone(f.path), message, missing})
+}
+
+// use accounts for one use of a value, and reports whether it is within the limits.
+func (f *filling) use(v *value) bool {
+	v.used.Store(true)
+	size := max(len(v.text), len(v.json)-len(`""`))
+	f.inserted += size
+	if !f.budget.spend(size) || f.inserted > maxDocument {
+		f.fail(fmt.Sprintf("the document is larger than %d MiB after --values are filled in", maxDocument>>20), "")
+		f.stopped = true
+	}
+	return !f.stopped
+}
+
+// value returns a JSON value with its texts filled. Each level parses its text again, so
+// it stops at the depth from which the server rejects the document anyway.
+func (f *filling) value(doc json.RawMessage) json.RawMessage {
 	doc = bytes.TrimSpace(doc)
+	if f.stopped || len(f.path) > jsontree.MaxDepth {
+		return doc
+	}
 	if !bytes.ContainsAny(doc, `$\`) {
 		return doc // has no placeholder, also not in escapes
 	}
 
 	switch doc[0] {
 	case '"':
-		return f.string(doc, path)
+		return f.string(doc)
 	case '[':
 		var items []json.RawMessage
 		if json.Unmarshal(doc, &items) != nil {
@@ -170,7 +215,7 @@ func (f *filling) value(doc json.RawMessage, path string) json.RawMessage {
 			if i > 0 {
 				filled = append(filled, ',')
 			}
-			filled = append(filled, f.value(item, path+"["+strconv.Itoa(i)+"]")...)
+			filled = append(filled, f.child(step{index: i}, item)...)
 		}
 		return append(filled, ']')
 	case '{':
@@ -179,26 +224,23 @@ func (f *filling) value(doc json.RawMessage, path string) json.RawMessage {
 			return doc
 		}
 		for i, m := range members {
-			members[i].Value = f.value(m.Value, memberPath(path, m.Name))
+			members[i].Value = f.child(step{m.Name, -1}, m.Value)
 		}
 		return output.Object(members)
 	}
 	return doc
 }
 
-// memberPath is the path of a member as messages have it: labels["a.b"].
-func memberPath(path, name string) string {
-	switch {
-	case !variableForm().MatchString(name):
-		return path + "[" + strconv.Quote(name) + "]"
-	case path == "":
-		return name
-	}
-	return path + "." + name
+// child fills a member or an item of the current value.
+func (f *filling) child(s step, doc json.RawMessage) json.RawMessage {
+	f.path = append(f.path, s)
+	doc = f.value(doc)
+	f.path = f.path[:len(f.path)-1]
+	return doc
 }
 
 // string returns a JSON string with its placeholders filled.
-func (f *filling) string(doc json.RawMessage, path string) json.RawMessage {
+func (f *filling) string(doc json.RawMessage) json.RawMessage {
 	s, _ := output.Text(doc)
 	if !strings.Contains(s, "${") {
 		return doc
@@ -206,27 +248,21 @@ func (f *filling) string(doc json.RawMessage, path string) json.RawMessage {
 
 	// A placeholder alone has the type of its value.
 	if name, isAlone := strings.CutPrefix(strings.TrimSuffix(s, "}"), "${"); isAlone && len(s) == len(name)+len("${}") {
-		if value := f.values.all[name]; value != nil {
-			value.used.Store(true)
+		if value := f.values.all[name]; value != nil && f.use(value) {
 			return value.json
 		}
 	}
-
-	filled, wrong := f.values.fillText(s)
-	for _, message := range wrong {
-		f.wrong = append(f.wrong, store.Field{Path: path, Message: message})
-	}
-	return output.Quoted(filled)
+	return output.Quoted(f.text(s))
 }
 
-// fillText replaces the placeholders in a text, and returns the faults of others.
-func (v *Values) fillText(s string) (filled string, wrong []string) {
+// text replaces the placeholders in a text.
+func (f *filling) text(s string) string {
 	var b strings.Builder
-	for {
+	for !f.stopped {
 		before, rest, found := strings.Cut(s, "${")
 		if !found {
 			b.WriteString(s)
-			return b.String(), wrong
+			break
 		}
 
 		if literal, isLiteral := strings.CutSuffix(before, "$"); isLiteral {
@@ -237,25 +273,31 @@ func (v *Values) fillText(s string) (filled string, wrong []string) {
 
 		b.WriteString(before)
 		name, behind, closed := strings.Cut(rest, "}")
-		value := v.all[name]
+		value := f.values.all[name]
 		switch {
 		case !closed || !variableForm().MatchString(name):
-			wrong = append(wrong, "a placeholder is a name in braces, such as ${HOST}; for the characters ${ write $${")
+			f.fail("a placeholder is a name in braces, such as ${HOST}; for the characters ${ write $${", "")
 			behind = rest
 		case value == nil:
-			wrong = append(wrong, "${"+name+"} has no value in "+strings.Join(v.files, ", ")+v.suggest(name))
-		default:
-			value.used.Store(true)
+			f.fail("${"+name+"} has no value in "+strings.Join(f.values.files, ", "), name)
+		case f.use(value):
 			b.WriteString(value.text)
 		}
 		s = behind
 	}
+	return b.String()
 }
 
-// suggest names a value with a similar name.
+// suggest returns a hint at a value with a similar name, or "". Each search reads all
+// names, so only the first maxErrors missing names get one.
 func (v *Values) suggest(name string) string {
-	if near := store.Suggest(name, v.names); near != "" {
-		return fmt.Sprintf("; did you mean ${%s}?", near)
+	hint, cached := v.suggestions[name]
+	if cached || name == "" || len(v.suggestions) == maxErrors {
+		return hint
 	}
-	return ""
+	if near := store.Suggest(name, v.names); near != "" {
+		hint = fmt.Sprintf("; did you mean ${%s}?", near)
+	}
+	v.suggestions[name] = hint
+	return hint
 }

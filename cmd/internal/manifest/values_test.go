@@ -121,7 +121,7 @@ func checkFilling(t *testing.T, before, text, behind string) {
 		literal(before) + ".${V}" + literal(behind): before + "." + text + behind,
 	} {
 		doc := output.Quoted(written)
-		got, wrong := v.fill(json.RawMessage(`{"${V}":[` + string(doc) + `,1e3,null]}`))
+		got, wrong := v.fill(json.RawMessage(`{"${V}":[`+string(doc)+`,1e3,null]}`), nil)
 		wanted := `{"${V}":[` + string(output.Quoted(want)) + `,1e3,null]}`
 		if len(wrong) > 0 || !sameJSON(t, got, []byte(wanted)) {
 			t.Fatalf("%q with %q becomes %s, %v, want %s", written, text, got, wrong, wanted)
@@ -129,7 +129,9 @@ func checkFilling(t *testing.T, before, text, behind string) {
 	}
 
 	// Any text is filled or refused, and a text without "${" stays.
-	got, wrong := v.fillText(before)
+	f := &filling{values: v}
+	got := f.text(before)
+	wrong := f.errs
 	if len(wrong) == 0 && !strings.Contains(before, "${") && got != before {
 		t.Fatalf("%q becomes %q", before, got)
 	}

@@ -37,7 +37,7 @@ func Parse(name string, b []byte) ([]*Document, error) {
 		return nil, cli.Usagef("%s has too many values for one request", name)
 	}
 
-	s := &source{name: name, text: text.Lines(b), inline: true}
+	s := &source{name: name, text: text.Lines(b), inline: true, budget: &budget{limit: maxInlineExpanded}}
 	docs, faults := s.documents()
 	if len(faults) > 0 {
 		return nil, cli.FaultsError(cli.CodeUsage, faults)

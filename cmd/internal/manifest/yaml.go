@@ -63,6 +63,9 @@ func isMark(line []byte, mark string) bool {
 
 // parseYAML reads the one YAML document of a text, nil if it has none.
 func parseYAML(text []byte) (*yaml.Node, error) {
+	if err := checkTagDirectives(text); err != nil {
+		return nil, err
+	}
 	root, err := parseFrom(bytes.NewReader(text))
 	if err == nil {
 		return root, nil
@@ -100,18 +103,22 @@ func isNothing(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Value 
 
 // fromYAML returns the YAML document of a part as JSON, nil if there are only comments,
 // and its faults.
-func fromYAML(p *part) (json.RawMessage, []trap) {
+func fromYAML(p *part, room *budget) (json.RawMessage, []trap) {
 	root, err := parseYAML(p.text)
 	if err != nil {
-		return nil, []trap{syntaxTrap(repaired(p.text), err)}
+		limit := maxSearch
+		if p.inline {
+			limit = maxInlineSearch
+		}
+		return nil, []trap{syntaxTrap(repaired(p.text), err, limit)}
 	}
 	if root == nil {
 		return nil, nil
 	}
 
-	c := &converter{start: p.start}
+	c := &converter{start: p.start, budget: room}
 	c.value(root, false)
-	if len(c.traps) > 0 {
+	if len(c.traps) > 0 || c.stopped {
 		return nil, c.traps
 	}
 	return c.json, nil
@@ -128,6 +135,9 @@ const (
 	// mergeCost is what a member that "<<" merges counts, in bytes: looking for names that
 	// come twice takes time.
 	mergeCost = 32
+
+	// memberCost is what copying a merged member is charged to the budget, in bytes.
+	memberCost = 16
 )
 
 // converter writes YAML nodes as JSON, and collects their faults.
@@ -136,19 +146,44 @@ type converter struct {
 	json  []byte
 	traps []trap
 
+	budget  *budget
+	stopped bool // a limit was reached, and the output is incomplete
+
 	depth    int
-	aliases  []*yaml.Node // that are being followed
-	borrowed int          // bytes in what aliases stand for
+	aliases  map[*yaml.Node]bool // the anchors that are being followed
+	borrowed int                 // bytes in what aliases stand for
 }
 
 func (c *converter) trap(n *yaml.Node, message string) {
+	if c.stopped {
+		return
+	}
+	if len(c.traps) == maxErrors {
+		message = tooManyErrors
+		c.stopped = true
+	}
 	c.traps = append(c.traps, trap{place{n.Line, n.Column}, message})
+}
+
+// spend charges bytes to the budget, and reports whether the conversion may continue.
+func (c *converter) spend(size int) bool {
+	if !c.budget.spend(size) {
+		c.stopped = true
+	}
+	return !c.stopped
 }
 
 // value writes one value. lines says that the last line break of block text belongs to
 // it.
 func (c *converter) value(n *yaml.Node, lines bool) {
-	if len(c.aliases) > 0 && !c.borrow(n, 1+len(n.Value)) {
+	size := 1 + len(n.Value)
+	if len(c.aliases) > 0 && !c.borrow(n, size) {
+		return
+	}
+	if n.Style&yaml.TaggedStyle != 0 {
+		size += len(n.Tag)
+	}
+	if !c.spend(size) {
 		return
 	}
 
@@ -165,7 +200,7 @@ func (c *converter) value(n *yaml.Node, lines bool) {
 			return
 		}
 		c.value(n.Alias, lines)
-		c.aliases = c.aliases[:len(c.aliases)-1]
+		delete(c.aliases, n.Alias)
 	case yaml.MappingNode:
 		c.object(n, lines)
 	case yaml.SequenceNode:
@@ -184,33 +219,34 @@ func (c *converter) value(n *yaml.Node, lines bool) {
 
 // borrow counts the nodes behind an alias, and reports whether there are not too many.
 func (c *converter) borrow(n *yaml.Node, size int) bool {
-	if c.borrowed > maxBorrowed {
-		return false
-	}
 	c.borrowed += size
 	if c.borrowed > maxBorrowed {
 		c.trap(n, "the aliases stand for more than "+output.Size(maxBorrowed))
-		return false
+		c.stopped = true
 	}
-	return true
+	return !c.stopped
 }
 
-// follow notes that an alias is replaced by what it stands for. The caller takes it
-// from the list again.
+// follow notes that an alias is replaced by what it stands for. The caller deletes it
+// from c.aliases afterwards.
 func (c *converter) follow(n *yaml.Node) bool {
-	for _, open := range c.aliases {
-		if open.Alias == n.Alias {
-			c.trap(n, "the anchor "+strconv.Quote(n.Value)+" contains itself")
-			return false
-		}
+	if c.aliases[n.Alias] {
+		c.trap(n, "the anchor "+strconv.Quote(n.Value)+" contains itself")
+		return false
 	}
-	c.aliases = append(c.aliases, n)
+	if c.aliases == nil {
+		c.aliases = map[*yaml.Node]bool{}
+	}
+	c.aliases[n.Alias] = true
 	return true
 }
 
 func (c *converter) object(n *yaml.Node, lines bool) {
 	c.json = append(c.json, '{')
 	for i, m := range c.members(n) {
+		if c.stopped {
+			return
+		}
 		if i > 0 {
 			c.json = append(c.json, ',')
 		}
@@ -242,9 +278,12 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 		}
 
 		m.name = c.name(m.key)
+		if !c.spend(len(m.name)) { // a name may be an alias, too
+			return nil
+		}
 		if first := given[m.name]; first != nil {
 			at := c.start.plus(place{first.Line, first.Column})
-			c.trap(m.key, fmt.Sprintf("mapping key %q already defined at [%d:%d]", m.name, at.line, at.column))
+			c.trap(m.key, fmt.Sprintf("mapping key %.200q already defined at [%d:%d]", m.name, at.line, at.column))
 		}
 		given[m.name] = m.key
 		all = append(all, m)
@@ -263,6 +302,9 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 			continue
 		}
 		for _, from := range c.merged(m.value) {
+			if !c.spend(memberCost + len(from.name)) {
+				return nil
+			}
 			if given[from.name] == nil {
 				given[from.name] = from.key
 				merged = append(merged, from)
@@ -274,7 +316,8 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 
 // merged returns the members of what stands behind "<<": an object or a list of them.
 func (c *converter) merged(n *yaml.Node) []yamlMember {
-	if !c.borrow(n, mergeCost*(1+len(n.Content))) {
+	size := mergeCost * (1 + len(n.Content))
+	if !c.borrow(n, size) || !c.spend(size) {
 		return nil
 	}
 
@@ -284,7 +327,7 @@ func (c *converter) merged(n *yaml.Node) []yamlMember {
 			return nil
 		}
 		all := c.merged(n.Alias)
-		c.aliases = c.aliases[:len(c.aliases)-1]
+		delete(c.aliases, n.Alias)
 		return all
 	case yaml.MappingNode:
 		return c.members(n)
@@ -394,16 +437,20 @@ func resolved(n *yaml.Node) *yaml.Node {
 	return nil
 }
 
-// member returns the value of a member, nil if there is none. Merged ones count.
-func member(n *yaml.Node, name string) *yaml.Node {
+// member returns the value of a member of n, a node of the part, or nil if there is none.
+// Merged members count. Each mapping is indexed once, since a document may have many errors.
+func (p *part) member(n *yaml.Node, name string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil
 	}
 
-	all := new(converter).members(n)
-	i := slices.IndexFunc(all, func(m yamlMember) bool { return m.name == name })
-	if i < 0 {
-		return nil
+	index := p.indexes[n]
+	if index == nil {
+		index = map[string]*yaml.Node{}
+		for _, m := range slices.Backward(new(converter).members(n)) { // the first one wins
+			index[m.name] = m.value
+		}
+		p.indexes[n] = index
 	}
-	return resolved(all[i].value)
+	return resolved(index[name])
 }

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 	"sort"
@@ -66,7 +67,8 @@ func joinSurrogates(pair []byte) []byte {
 var hiddenBraces = [...]string{"{", "\uefe1", "}", "\uefe2"}
 
 func hideBraces(placeholder []byte) []byte {
-	return []byte(strings.NewReplacer(hiddenBraces[:]...).Replace(string(placeholder)))
+	name := placeholder[len("${") : len(placeholder)-len("}")]
+	return []byte("$" + hiddenBraces[1] + string(name) + hiddenBraces[3])
 }
 
 // restoreBraces undoes what hideBraces did in everything below a node.
@@ -75,7 +77,7 @@ func restoreBraces(n *yaml.Node) {
 		return
 	}
 	if strings.Contains(n.Value, hiddenBraces[1]) {
-		n.Value = strings.NewReplacer(hiddenBraces[1], "{", hiddenBraces[3], "}").Replace(n.Value)
+		n.Value = strings.ReplaceAll(strings.ReplaceAll(n.Value, hiddenBraces[1], "{"), hiddenBraces[3], "}")
 	}
 	for _, below := range n.Content {
 		restoreBraces(below)
@@ -105,13 +107,17 @@ var parserMessages = []struct{ parser, message string }{
 // noBreakSpace is a space from a web page, behind the colon of a name.
 var noBreakSpace = lazy.Regexp(`(?m)^[ -]*[A-Za-z0-9_."'-]+:\x{a0}`)
 
-// syntaxTrap says where and why a text is no YAML.
-func syntaxTrap(text []byte, err error) trap {
+// syntaxTrap says where and why a text is no YAML. It parses about limit bytes at most to
+// find the position.
+func syntaxTrap(text []byte, err error, limit int) trap {
+	if errors.Is(err, errTagDirectives) {
+		return trap{place{1, 1}, err.Error()}
+	}
 	if found := noBreakSpace().FindIndex(text); found != nil {
 		return trap{place{1, 1}.after(text[:found[0]]), "a no-break space (U+00A0) stands behind the colon; use a space"}
 	}
 
-	length := faultyPrefix(text, err)
+	length := faultyPrefix(text, err, limit)
 	at := place{1, 1}.after([]byte(string(text[:max(0, length-1)])))
 	message := parserMessage(err)
 	found := string(text[max(0, length-1):])
@@ -141,12 +147,16 @@ var lineNumber = lazy.Regexp(`^yaml: (?:line [0-9]+: )?`)
 // beginning as often as not.
 func parserMessage(err error) string { return lineNumber().ReplaceAllString(err.Error(), "") }
 
-// maxSearch bounds the text that is parsed to find a fault, in bytes.
-const maxSearch = 32 << 20
+// maxSearch limits the text that is parsed to find the position of an error, in bytes. A
+// node uses maxInlineSearch, because other requests wait meanwhile.
+const (
+	maxSearch       = 32 << 20
+	maxInlineSearch = 4 << 20
+)
 
 // faultyPrefix returns the length of the shortest text that has the fault: its last
 // character is where reading stops. The parser gives no better place.
-func faultyPrefix(text []byte, err error) int {
+func faultyPrefix(text []byte, err error, limit int) int {
 	// 1. The parser stops reading a few characters behind the fault.
 	r := bytes.NewReader(text)
 	_, _ = parseFrom(cli.SingleByteReader{In: r}) // fails as before
@@ -154,7 +164,7 @@ func faultyPrefix(text []byte, err error) int {
 	searched := length
 
 	fails := func(length int) bool {
-		if searched >= maxSearch {
+		if searched >= limit {
 			return false
 		}
 		searched += length

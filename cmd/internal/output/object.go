@@ -35,13 +35,15 @@ func MembersOf(doc []byte) ([]Member, error) {
 	}
 
 	all := make([]Member, 0, 16)
+	names := make(map[string]bool, 8)
 	doc = bytes.TrimSpace(doc[1:])
 	for doc[0] != '}' {
 		end := store.ValueEnd(doc)
 		name, _ := Text(doc[:end])
-		if _, twice := Lookup(all, name); twice {
+		if names[name] {
 			return nil, fmt.Errorf("has %q twice", name)
 		}
+		names[name] = true
 
 		doc = bytes.TrimSpace(doc[end:])
 		doc = bytes.TrimSpace(doc[1:]) // behind the colon

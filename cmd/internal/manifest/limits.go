@@ -1,0 +1,66 @@
+package manifest
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/lazy"
+)
+
+const (
+	// maxExpanded limits the files of one command after their aliases and placeholders
+	// are expanded, in bytes. maxInlineExpanded is the same limit for an HTTP request.
+	maxExpanded       = 128 << 20
+	maxInlineExpanded = 32 << 20
+
+	// maxErrors is the number of errors after which a document is not examined further.
+	maxErrors = 100
+)
+
+var tooManyErrors = "stopped after " + strconv.Itoa(maxErrors) + " errors"
+
+// budget limits how far input may expand. Everything that can make the output larger than
+// the input (aliases, merge keys, tags, placeholders) is charged to the one budget of the
+// command or request. It is safe for concurrent use. A nil budget has no limit.
+type budget struct {
+	limit int64
+	used  atomic.Int64
+}
+
+// spend charges n bytes and reports whether they were within the limit.
+func (b *budget) spend(n int) bool { return b == nil || b.used.Add(int64(n)) <= b.limit }
+
+func (b *budget) exhausted() bool { return b != nil && b.used.Load() > b.limit }
+
+// overBudget returns the error for a source that has exhausted its budget. The error has
+// no position, because no single place is the cause.
+func (s *source) overBudget() []cli.Fault {
+	message := fmt.Sprintf("the input is larger than %d MiB after aliases and placeholders are expanded", s.budget.limit>>20)
+	return []cli.Fault{{File: s.name, Message: message}}
+}
+
+var (
+	tagDirective = lazy.Regexp(`%TAG[ \t]+![^ \t\n]*[ \t]+[^ \t\n]+`)
+
+	errTagDirectives = fmt.Errorf("the %%TAG directives expand to more than %d MiB", maxBorrowed>>20)
+)
+
+// checkTagDirectives rejects YAML whose %TAG directives could expand beyond maxBorrowed.
+// The parser copies a directive's prefix into every tag that uses it, so this must be
+// checked before parsing.
+func checkTagDirectives(text []byte) error {
+	if !bytes.Contains(text, []byte("%TAG")) {
+		return nil
+	}
+	var size int64
+	for _, directive := range tagDirective().FindAll(text, -1) {
+		size += int64(len(directive))
+	}
+	if size*int64(bytes.Count(text, []byte("!"))) > maxBorrowed {
+		return errTagDirectives
+	}
+	return nil
+}

@@ -1,0 +1,179 @@
+package manifest
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/growth"
+)
+
+// numbered repeats a format n times, with the number of the repetition as its argument.
+func numbered(n int, format string) string {
+	var b strings.Builder
+	for i := range n {
+		fmt.Fprintf(&b, format, i)
+	}
+	return b.String()
+}
+
+// aliasTree returns YAML in which a leaf is repeated 8^levels times. list formats a level
+// from its aliases.
+func aliasTree(leaf, list string, levels int) string {
+	text := "a0: &a0 " + leaf + "\n"
+	for i := range levels {
+		level := fmt.Sprintf(list, strings.Repeat(fmt.Sprintf("*a%d,", i), 8))
+		text += fmt.Sprintf("a%d: &a%[1]d %s\n", i+1, level)
+	}
+	return text
+}
+
+func TestParseRejectsInputThatExpands(t *testing.T) {
+	const overBudget = "larger than 32 MiB after aliases and placeholders are expanded"
+	long := strings.Repeat("x", 200_000)
+	for name, c := range map[string]struct{ text, want string }{
+		"aliases as keys":       {"a: &a " + long + "\nb: [" + strings.Repeat("{*a : 1},", 2000) + "]", overBudget},
+		"a long key in anchors": {"a: &a {? " + long + " : 1}\nb: [" + strings.Repeat("*a,", 2000) + "]", overBudget},
+		"a long tag in anchors": {"a: &a !" + long + " 1\nb: [" + strings.Repeat("*a,", 2000) + "]", overBudget},
+		"merged values":         {"a: &a {k: " + long + "}\nb: [" + strings.Repeat("{<<: *a},", 2000) + "]", overBudget},
+		"merges in many parts":  {strings.Repeat(aliasTree("{k: 1}", "{<<: [%s]}", 5)+"---\n", 20), overBudget},
+		"a tag directive":       {"%TAG !a! tag:" + long + "\n---\n[" + strings.Repeat("!a!b c,", 2000) + "]", "%TAG directives expand to more than 16 MiB"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var err error
+			allocated := growth.Allocated(func() { _, err = Parse("body", []byte(c.text)) })
+			if err == nil || !strings.Contains(err.Error(), c.want) {
+				t.Errorf("got %.200v, want %q", err, c.want)
+			}
+			if allocated > 10*maxInlineExpanded {
+				t.Errorf("allocated %d bytes", allocated)
+			}
+		})
+	}
+}
+
+func TestParseAcceptsOrdinaryAliasesAndTags(t *testing.T) {
+	text := "%TAG !y! tag:yaml.org,2002:\n---\n- &base {kind: scope, name: !y!str 1, description: " + strings.Repeat("x", 1000) + "}\n" +
+		numbered(4000, "- {<<: *base, name: s%d}\n")
+	docs, err := Parse("body", []byte(text))
+	if err != nil || len(docs) != 4001 || docs[0].Ref.Name != "1" || docs[4000].Ref.Name != "s3999" {
+		t.Errorf("%d documents, %v", len(docs), err)
+	}
+}
+
+func TestValuesThatExpandAreRejected(t *testing.T) {
+	values := "A: " + strings.Repeat("x", 60_000)
+	for name, manifest := range map[string]string{
+		"in one string":   `a: "` + strings.Repeat("${A}", 2000) + `"`,
+		"in many strings": "a: [" + strings.Repeat("'${A}',", 2000) + "]",
+	} {
+		var err error
+		allocated := growth.Allocated(func() { _, _, err = filled(t, manifest, values) })
+		if got := report(err); !strings.Contains(got, "larger than 1 MiB after --values are filled in") || allocated > 32<<20 {
+			t.Errorf("%s: allocated %d bytes: %.200s", name, allocated, got)
+		}
+	}
+
+	if doc, _, err := filled(t, `a: "`+strings.Repeat("${A}", 17)+`"`, values); err != nil || len(doc) < 17*60_000 {
+		t.Errorf("just below the limit: %d bytes, %v", len(doc), err)
+	}
+}
+
+func TestValuesShareOneLimitAcrossFiles(t *testing.T) {
+	env := &cli.Env{}
+	values, err := ReadValues(env, []string{filepath.Join(files(t, map[string]string{"v": "A: " + strings.Repeat("x", 1_000_000)}), "v")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	half := strings.Repeat("a: ${A}\n---\n", 70)
+	_, err = ReadWith(env, []string{files(t, map[string]string{"a.yaml": half, "b.yaml": half})}, values, Limits{})
+	if err == nil || !strings.Contains(err.Error(), "b.yaml: the input is larger than 128 MiB") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestSecretFilesThatExpandAreRejected(t *testing.T) {
+	path := filepath.Join(files(t, map[string]string{"s": strings.Repeat("x", 8000)}), "s")
+	for references, rejected := range map[int]bool{8: false, 9: true} {
+		settings := "{" + numbered(references, `"k%d":{"secret_file":"`+path+`"},`) + `"a":1}`
+		_, err := ReadSettingSecret(&cli.Env{}, json.RawMessage(settings))
+		if (err != nil) != rejected || rejected && !strings.Contains(err.Error(), "larger than 64 KiB") {
+			t.Errorf("%d references: %v", references, err)
+		}
+	}
+}
+
+func TestErrorsOfOneDocumentAreCapped(t *testing.T) {
+	_, aliased := Parse("body", []byte(aliasTree(".inf", "[%s]", 4)))
+	_, _, unclosed := filled(t, `{"a":"`+strings.Repeat("${", 1000)+`"}`, "A: 1")
+	_, _, missing := filled(t, `{"a":"`+numbered(1000, "${B%d}")+`"}`, "A: 1")
+	for _, err := range []error{aliased, unclosed, missing} {
+		var list *cli.FaultList
+		if !errors.As(err, &list) || len(list.Faults) != maxErrors+1 || list.Faults[maxErrors].Message != "stopped after 100 errors" {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestReadingIsLinear(t *testing.T) {
+	nested := func(n int, open, inner, end string) string {
+		return strings.Repeat(open, n) + inner + strings.Repeat(end, n)
+	}
+	for name, input := range map[string]func(n int) (manifest, values string){
+		"JSON that never ends": func(n int) (string, string) { return strings.Repeat("{\"a\":\n", 4*n), "A: 1" },
+		"a deep placeholder": func(n int) (string, string) {
+			return `{"a":` + nested(n, "[", `"${A}`+strings.Repeat("x", 10*n)+`"`, "]") + "}", "A: 1"
+		},
+		"a deep secret file": func(n int) (string, string) {
+			return `{"settings":` + nested(n, `{"a":`, `{"secret_file":"s"}`, "}") + "}", "A: 1"
+		},
+		"a long key above a list": func(n int) (string, string) {
+			return `{"` + strings.Repeat("k", 10*n) + `":[` + strings.Repeat("1,", n) + `"${A}"]}`, "A: 1"
+		},
+		"aliases in the values": func(n int) (string, string) {
+			return "a: 1", "A: &a " + strings.Repeat("x", 100*n) + "\n" + numbered(n, "B%d: *a\n")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			growth.WantLinear(t, 500, func(n int) func() {
+				manifest, values := input(n)
+				return func() { filled(t, manifest, values) } // only the work matters
+			})
+		})
+	}
+}
+
+func TestLocatingErrorsIsLinear(t *testing.T) {
+	for name, input := range map[string]func(n int) string{
+		"many fields":    func(n int) string { return numbered(n, "k%d: ${A}\n") },
+		"many documents": func(n int) string { return numbered(n, "k%d: ${A}\n---\n") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			growth.WantLinear(t, 500, func(n int) func() {
+				docs, err := Parse("body", []byte(input(n)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				var refusals []Refusal
+				for i := range n {
+					err := store.Invalid("it", []store.Field{{Path: fmt.Sprint("k", i), Message: "unknown field"}})
+					refusals = append(refusals, Refusal{Document: docs[i%len(docs)], Err: err})
+				}
+				return func() {
+					var list *cli.FaultList
+					if !errors.As(LocateAll(refusals), &list) {
+						t.Fatal("no list of errors")
+					}
+					if last := list.Faults[n-1]; last.Line < n || last.Hint != "to fill ${A}: --values FILE" {
+						t.Errorf("the last error is %+v", last)
+					}
+				}
+			})
+		})
+	}
+}

@@ -108,6 +108,9 @@ func secretIn(path string) (string, error) {
 
 // saveSecret writes a secret into a file of its own.
 func saveSecret(path, secret string) error {
+	if err := cli.CheckOutput(path); err != nil { // before directories are created
+		return err
+	}
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return cli.Usagef("%s", cli.FileReason(filepath.Dir(path), err))
 	}

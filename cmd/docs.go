@@ -26,6 +26,9 @@ func newDocs() *cobra.Command {
 
 			for _, f := range files {
 				path := filepath.Join(args[0], f.name)
+				if err := cli.CheckOutput(path); err != nil {
+					return err
+				}
 				if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 					return err
 				}

@@ -115,6 +115,10 @@ func (w *watch) readState() error {
 	if w.stateFile == "" {
 		return nil
 	}
+	if err := cli.CheckOutput(w.stateFile); err != nil {
+		return err
+	}
+
 	b, err := os.ReadFile(w.stateFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -71,6 +71,9 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 		return nil, store.Errorf(store.CodeRefused, "a private key is not written to stdout").
 			WithHint("pass --out FILE, or --fd N with N of 3 or more")
 	}
+	if err := CheckOutput(path); err != nil {
+		return nil, err
+	}
 
 	st, err := os.Lstat(path)
 	switch {

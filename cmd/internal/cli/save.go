@@ -21,9 +21,22 @@ type PendingFile struct {
 	Done   bool
 }
 
+// CheckOutput returns a usage error if an output file or directory belongs to a node. See
+// [savefile.CheckOutput].
+func CheckOutput(path string) error {
+	if err := savefile.CheckOutput(path); err != nil {
+		return Usagef("%s", FileReason(path, err))
+	}
+	return nil
+}
+
 // BeginFile creates the temporary file for a path. It is called before a command whose
 // result must not be lost, to check that the file can be written.
 func BeginFile(path string) (*PendingFile, error) {
+	if err := CheckOutput(path); err != nil {
+		return nil, err
+	}
+
 	st, err := os.Stat(path)
 	switch {
 	case err == nil && st.IsDir():
@@ -46,6 +59,9 @@ func BeginFile(path string) (*PendingFile, error) {
 // BeginNewFile is BeginFile for a path that must not exist. An existing file may be an
 // unused token, of which there is no copy.
 func BeginNewFile(path string) (*PendingFile, error) {
+	if err := CheckOutput(path); err != nil { // first, or the hint would be to remove a node's file
+		return nil, err
+	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {
 		return nil, store.Errorf(store.CodeExists, "%s exists already, and is not written over", path).WithHint("name another file, or remove it first")
 	}

@@ -1,0 +1,109 @@
+package savefile
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+)
+
+// nodeEntries are the files and directories that a node creates in its data directory. Other
+// names there are free, because in a container it may be the only writable volume.
+var nodeEntries = []string{
+	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir",
+	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json",
+	"tls", "raft", "data", "restore.tmp", "audit", "history", "before", "deleted",
+}
+
+// nodePrefixes begin the names of further entries, such as tls.new and raft.before-2.
+var nodePrefixes = []string{"tls.", "raft.", Unsaved}
+
+// maxLinks ends the resolution of a loop of symbolic links, through which nothing can be written.
+const maxLinks = 255
+
+// CheckOutput returns an *os.PathError if path is one of a node's own files or directories, or
+// is below one. It follows symbolic links, and the path need not exist. Every command calls it
+// before it writes to a path that the user chose; [Save] does so itself.
+//
+// A node is recognized by its files, so the rule also covers stopped nodes, and nodes other than
+// the one that the command talks to.
+func CheckOutput(path string) error {
+	if runtime.GOOS == "windows" { // no nodes, and other path syntax
+		return nil
+	}
+
+	full := path
+	if !filepath.IsAbs(path) {
+		cwd, err := os.Getwd()
+		if err != nil {
+			return err
+		}
+		full = cwd + "/" + path // not Join, which would remove ".." after a link
+	}
+
+	links := maxLinks
+	if _, node := resolve(full, &links); node != "" {
+		return &os.PathError{Op: "write", Path: path, Err: fmt.Errorf("it belongs to the node in %s; choose another path", node)}
+	}
+	return nil
+}
+
+// resolve follows an absolute path as the kernel would. It returns the real path, and the directory
+// of the node through whose entries the path leads, or "". Checking the real path alone would
+// miss entries that are links themselves, such as a raft directory on another disk.
+func resolve(path string, links *int) (real, node string) {
+	real = "/"
+	for name := range strings.SplitSeq(path, "/") {
+		if name == ".." {
+			real, node = resolve(filepath.Dir(real), links)
+			continue
+		}
+		if isNodeEntry(real, name) {
+			node = cmp.Or(node, real)
+		}
+
+		dir := real
+		real = filepath.Join(dir, name)
+		target, err := os.Readlink(real)
+		if err != nil || *links == 0 {
+			continue
+		}
+		*links--
+		if !filepath.IsAbs(target) {
+			target = dir + "/" + target
+		}
+		var targetNode string
+		real, targetNode = resolve(target, links)
+		node = cmp.Or(node, targetNode)
+	}
+	return real, node
+}
+
+// isNodeEntry reports whether dir is the data directory or the --files-dir of a node, and name
+// is reserved in it.
+func isNodeEntry(dir, name string) bool {
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+	if !slices.Contains(nodeEntries, name) && !slices.ContainsFunc(nodePrefixes, hasPrefix) {
+		return false
+	}
+
+	exists := func(name string) bool {
+		_, err := os.Lstat(filepath.Join(dir, name))
+		return err == nil
+	}
+	if (name == "data" || name == "restore.tmp") && exists("data/.applied") {
+		return true
+	}
+
+	// Any one of these may be lost, or may be an unrelated file or a backup copy.
+	markers := 0
+	for _, marker := range []string{"node.json", "cluster.key", "raft"} {
+		if exists(marker) {
+			markers++
+		}
+	}
+	return markers >= 2
+}

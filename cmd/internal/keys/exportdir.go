@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
-	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -37,15 +37,16 @@ type checkedAt struct {
 	kid  string
 }
 
-// ownNames is the file with the names of the files that are the command's. It never touches others.
-const ownNames = ".cpctl-keys"
-
 func (d *keyDir) tenant() string      { return "" }
 func (d *keyDir) ends(err error) bool { return !passes(err) }
 func (d *keyDir) keeps() string       { return d.path + " is not up to date" }
 
 // begin makes the directory if it does not exist.
 func (d *keyDir) begin() error {
+	if err := cli.CheckOutput(d.path); err != nil {
+		return err
+	}
+
 	err := os.Mkdir(d.path, 0o700)
 	if errors.Is(err, fs.ErrExist) {
 		return nil
@@ -63,9 +64,9 @@ func (d *keyDir) begin() error {
 // discard removes the directory that begin has made, unless there are keys in it.
 func (d *keyDir) discard() {
 	left, err := os.ReadDir(d.path)
-	others := slices.ContainsFunc(left, func(file fs.DirEntry) bool { return file.Name() != ownNames })
+	others := slices.ContainsFunc(left, func(file fs.DirEntry) bool { return file.Name() != recordName })
 	if d.made && err == nil && !others {
-		os.Remove(d.file(ownNames))
+		os.Remove(d.file(recordName))
 		os.Remove(d.path)
 	}
 }
@@ -77,15 +78,16 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 	if !d.due.all && len(d.due.owners) == 0 {
 		return false, nil
 	}
-	keys, err := d.read(ctx)
+	clusterID, keys, err := d.read(ctx)
 	if err != nil {
 		return false, err
 	}
-	own, err := d.own()
+	record, err := d.readRecord()
 	if err != nil {
 		return false, err
 	}
 
+	own := d.ownFiles(record, clusterID, keys)
 	wanted := fileNames(keys)
 	kept, err := d.clean(own, wanted, keys)
 	if err != nil {
@@ -98,15 +100,23 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 			kept = append(kept, name)
 		}
 	}
-	if err := d.setOwn(own, kept); err != nil { // first, so that every file will be removed some day
+	if err := d.saveRecord(record, d.nextRecord(record, clusterID, kept)); err != nil { // first, so that every file will be removed some day
 		return fresh, err
+	}
+
+	if others := len(record) - len(own); others > 0 && d.due.all {
+		d.env.Note("%s: %s from another cluster left unchanged", d.path, output.Plural(others, "key file"))
 	}
 
 	d.due = keyChanges{}
 	var failed []error
 	for _, name := range foreign {
 		d.due.owners = append(d.due.owners, wanted[name].Tenant)
-		failed = append(failed, passingError{store.Errorf(store.CodeExists, "%s has another key, and is not from this command", d.file(name)).
+		source := "is not from this command"
+		if _, recorded := record[name]; recorded {
+			source = "was exported from another cluster"
+		}
+		failed = append(failed, passingError{store.Errorf(store.CodeExists, "%s has another key, and %s", d.file(name), source).
 			WithHint("remove it, or name another --out-dir")})
 	}
 	exported, err := d.export(ctx, wanted, missing)
@@ -143,12 +153,18 @@ func (d *keyDir) missing(own []string, wanted map[string]Item) (missing, foreign
 	return missing, foreign
 }
 
-// read returns the keys of the tenants that are due. The state of the node is enough: it is as new
-// as its files, and there without a leader.
-func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
+// read returns the id of the cluster and the keys of the tenants that are due. The state of the node is
+// enough: it is as new as its files, and there without a leader.
+func (d *keyDir) read(ctx context.Context) (clusterID string, keys map[string][]Item, err error) {
 	keys = map[string][]Item{}
 	read := cluster.ReadOptions{Stale: true}
 	err = d.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		status, err := c.Status(ctx) // every time: under --follow, the node may be replaced
+		if err != nil {
+			return err
+		}
+		clusterID = status.ClusterID
+
 		if d.due.all {
 			all, _, err := readAllKeys(ctx, c, &reading.Flags{ReadOptions: read})
 			for _, k := range all {
@@ -166,7 +182,7 @@ func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
 		}
 		return nil
 	})
-	return keys, err
+	return clusterID, keys, err
 }
 
 // fileNames returns the active keys by the names of their files: acme.jwk for the default
@@ -279,36 +295,5 @@ func (d *keyDir) remove(name string) error {
 		return fmt.Errorf("remove a key that may not sign any more: %w", err)
 	}
 	d.env.Note("%s removed: its key may not sign any more", d.file(name))
-	return nil
-}
-
-// own returns the names of the files that are the command's.
-func (d *keyDir) own() (names []string, err error) {
-	b, err := os.ReadFile(d.file(ownNames))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Usagef("--out-dir: %s", cli.FileReason(d.file(ownNames), err))
-	}
-	for _, name := range strings.Fields(string(b)) {
-		if filepath.Base(name) == name {
-			names = append(names, name)
-		}
-	}
-	return names, nil
-}
-
-// setOwn notes these names, if they are others than before.
-func (d *keyDir) setOwn(before, names []string) error {
-	slices.Sort(names)
-	names = slices.Compact(names)
-	if slices.Equal(before, names) {
-		return nil
-	}
-	err := savefile.Save(d.file(ownNames), []byte(strings.Join(names, "\n")+"\n"))
-	if err == nil {
-		err = os.Chmod(d.file(ownNames), 0o644) // another user may export the next time
-	}
-	if err != nil {
-		return cli.Usagef("--out-dir: %s", cli.FileReason(d.path, err))
-	}
 	return nil
 }

@@ -219,7 +219,29 @@ func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster
 	if applied.Changes() && !applied.Published {
 		a.env.Note("committed; the files of this node do not show it yet")
 	}
-	return showObjects(a.env, applied, func() error { return a.show(applied) })
+	err = showObjects(a.env, applied, func() error { return a.show(applied) })
+	noteDeletedTenants(a.env, applied)
+	return err
+}
+
+// deletedTenants returns the slugs of the tenants that an apply deletes.
+func deletedTenants(applied *cluster.Applied) (slugs []string) {
+	for _, o := range applied.Objects {
+		if slug, ok := strings.CutPrefix(o.Name, "tenant/"); ok && o.Action == plan.Delete {
+			slugs = append(slugs, slug)
+		}
+	}
+	return slugs
+}
+
+// noteDeletedTenants reports the archive of the tenants that an apply has deleted, if any.
+func noteDeletedTenants(e *cli.Env, applied *cluster.Applied) {
+	switch slugs := deletedTenants(applied); {
+	case len(slugs) == 1:
+		writing.NoteTenantArchive(e, slugs[0], applied.Saved, applied.NotSaved)
+	case len(slugs) > 1 || applied.Saved != nil: // a repeated request lists no objects
+		writing.NoteTenantArchive(e, "SLUG", applied.Saved, applied.NotSaved)
+	}
 }
 
 // show prints what was done.
@@ -262,7 +284,17 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, seen *cluster.Applied) 
 	if more := len(names) - maxNamed; more > 0 {
 		gone += fmt.Sprintf(" and %d more", more)
 	}
-	return a.env.Confirm(ctx, false, "delete "+output.Plural(seen.Deleted, "object"), "these will be gone: "+gone, "")
+	what, warning := "delete "+output.Plural(seen.Deleted, "object"), "these will be gone: "+gone
+	if err := a.env.CanConfirm(false, what); err != nil {
+		return err
+	}
+	slugs := deletedTenants(seen)
+	for _, slug := range slugs[:min(len(slugs), maxNamed)] {
+		if counts, err := countTenant(ctx, a.env, slug); err == nil {
+			warning += fmt.Sprintf("\nwith tenant/%s go %s", slug, contentsText(counts))
+		}
+	}
+	return a.env.Confirm(ctx, false, what, warning, "")
 }
 
 // waitForAllNodes returns when the files of every member show a log index.

@@ -3,6 +3,7 @@
 package cmd
 
 import (
+	"context"
 	"fmt"
 
 	"golang.org/x/sys/unix"
@@ -38,25 +39,27 @@ type foundedFrom struct {
 	Counts        store.Counts `json:"counts"`
 	DryRun        bool         `json:"dry_run"`
 	Next          string       `json:"next"`
+
+	Authenticity snapshot.Authenticity `json:"authenticity"`
 }
 
-func restoreOffline(e *cli.Env, file string, f *offlineFlags, dryRun bool) error {
+func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlags, origin *archived.Origin, dryRun bool) error {
 	dir, err := e.DataDir()
 	if err != nil {
 		return err
 	}
 
-	keys, err := readClusterKeys(e, f.keyFile)
-	if err != nil {
-		return err
-	}
 	return archived.WithFile(e, file, func(path string) error {
 		c, err := archived.Read(path)
 		if err != nil {
 			return fmt.Errorf("%s: %w", file, err)
 		}
+		checked, err := origin.Check(ctx, file, c.Proof)
+		if err != nil {
+			return err
+		}
 
-		o := node.Offline{Dir: dir, Name: f.name, Keys: keys, Archive: c, Now: e.CurrentTime()}
+		o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Archive: c, Now: e.CurrentTime()}
 		do := o.Found
 		if dryRun {
 			do = o.Check
@@ -69,17 +72,17 @@ func restoreOffline(e *cli.Env, file string, f *offlineFlags, dryRun bool) error
 		}
 		if !dryRun {
 			recovery.RecordOffline(e, o.Dir, r.Name, audit.Event{Type: "restore", Target: "cluster", Revision: r.Revision,
-				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s", c.Manifest.ClusterID, c.SHA256)})
+				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 		}
 
 		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
-			Counts: c.Image.Counts(), DryRun: dryRun, Next: "cpctl node --data-dir " + store.ShellWord(o.Dir)}
-		return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out) })
+			Counts: c.Image.Counts(), DryRun: dryRun, Next: "cpctl node --data-dir " + store.ShellWord(o.Dir), Authenticity: checked.Authenticity}
+		return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
 	})
 }
 
-func showFounded(e *cli.Env, f *foundedFrom) error {
+func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 	line := fmt.Sprintf("cluster/%s founded from %s", f.ClusterID, f.Archive)
 	if f.DryRun {
 		line = fmt.Sprintf("a cluster would be founded from %s (dry run)", f.Archive)
@@ -94,6 +97,7 @@ func showFounded(e *cli.Env, f *foundedFrom) error {
 		{"contents", countText(f.Counts)},
 		{"revision", f.Revision},
 		{"cluster key", f.KeyID},
+		{"archive", origin},
 	}
 	if f.DryRun {
 		return e.Pairs(lines)

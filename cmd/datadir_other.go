@@ -3,8 +3,11 @@
 package cmd
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
+	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -30,7 +33,7 @@ func newRecover(*cli.Env) *cobra.Command {
 	return onLinux("recover", "Recover a cluster that has lost its majority for good")
 }
 
-func restoreOffline(*cli.Env, string, *offlineFlags, bool) error {
+func restoreOffline(context.Context, *cli.Env, string, *offlineFlags, *archived.Origin, bool) error {
 	return cli.NeedsLinux("cpctl restore --offline")
 }
 

@@ -2,13 +2,16 @@ package cmd
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/keys"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -20,7 +23,9 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 	}
 	if n.kind == "tenant" {
 		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates of people that are\n" +
-			"bound to it stay good, also for a new tenant of that name: cpctl cert revoke ends them."
+			"bound to it stay good, also for a new tenant of that name: cpctl cert revoke ends them.\n\n" +
+			"The leader first saves an archive of the state, and the command prints how to restore the tenant\n" +
+			"from it. If the archive cannot be written, the tenant is still deleted, and the command says so."
 	}
 
 	w := writing.NewFlags(cmd, true)
@@ -62,7 +67,12 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 				if err != nil {
 					return reading.Suggest(ctx, c, ref, err)
 				}
-				return writing.ShowDeleted(env, ans)
+				err = writing.ShowDeleted(env, ans)
+				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
+				if ref.Kind == "tenant" && deletedNow || ans.Saved != nil {
+					writing.NoteTenantArchive(env, ref.Name, (*cluster.Saved)(ans.Saved), ans.NotSaved)
+				}
+				return err
 			})
 		})
 		if first == nil {
@@ -81,9 +91,41 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 // objects, the slug must be typed.
 func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.Ref) error {
 	yes := w.Yes || w.DryRun
-	if ref.Kind == "tenant" {
-		return e.Confirm(ctx, yes, "delete tenant "+string(output.Quoted(ref.Name)),
-			"all its clients, scopes and keys go with it", ref.Name)
+	if ref.Kind != "tenant" {
+		return e.Confirm(ctx, yes, "delete "+describeRef(ref), "", "")
 	}
-	return e.Confirm(ctx, yes, "delete "+describeRef(ref), "", "")
+
+	what := "delete tenant " + string(output.Quoted(ref.Name))
+	if err := e.CanConfirm(yes, what); err != nil || yes {
+		return err
+	}
+
+	// If counting fails, ask anyway: the deletion itself reports the error, or ignores it.
+	warning := "all its clients, scopes and keys go with it"
+	if counts, err := countTenant(ctx, e, ref.Name); err == nil {
+		warning += ": " + contentsText(counts)
+	}
+	return e.Confirm(ctx, false, what, warning, ref.Name)
+}
+
+// countTenant counts the clients, scopes and keys of a tenant, with calls that all versions support.
+func countTenant(ctx context.Context, e *cli.Env, slug string) (counts store.Counts, err error) {
+	err = e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		clients, err := c.List(ctx, cluster.ListRequest{Kind: "client", Tenant: slug})
+		if err != nil {
+			return err
+		}
+		scopes, err := c.List(ctx, cluster.ListRequest{Kind: "scope", Tenant: slug})
+		if err != nil {
+			return err
+		}
+		counts.Clients, counts.Scopes = len(clients.Items), len(scopes.Items)
+		counts.Keys, err = keys.Count(ctx, c, slug)
+		return err
+	})
+	return counts, err
+}
+
+func contentsText(c store.Counts) string {
+	return fmt.Sprintf("%s, %s, %s", output.Plural(c.Clients, "client"), output.Plural(c.Scopes, "scope"), output.Plural(c.Keys, "key"))
 }

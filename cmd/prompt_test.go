@@ -18,9 +18,10 @@ func TestPrompts(t *testing.T) {
 		asked             int // requests
 	}{
 		{"a tenant by its slug", "tenant delete acme", "acme\n", 0, "tenant/acme deleted\n",
-			"all its clients, scopes and keys go with it\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: ", 1},
+			"all its clients, scopes and keys go with it: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: " +
+				"no archive is known: a node runs an earlier version\n", 1},
 		{"yes is no slug", "tenant delete acme", "yes\n", 2, "",
-			"all its clients, scopes and keys go with it\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: cpctl: not confirmed; nothing was changed\n", 0},
+			"all its clients, scopes and keys go with it: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: cpctl: not confirmed; nothing was changed\n", 0},
 		{"a client by yes", "client delete web -t acme", "y\n", 0, "client/acme/web deleted\n", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] ", 1},
 		{"nothing is no", "client delete web -t acme", "\n", 2, "", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] cpctl: not confirmed; nothing was changed\n", 0},
 		{"the end of input is no", "client delete web -t acme", "", 2, "", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] cpctl: not confirmed; nothing was changed\n", 0},
@@ -58,7 +59,8 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 	w.restores = &cluster.RestoreAnswer{ChangedTotal: 43, Revision: 4711, Difference: &cluster.Difference{Added: 31, Changed: 1, Removed: 11}, Breakdown: &cluster.Breakdown{
 		Tenants:      []cluster.TenantDifference{{Tenant: "globex", Whole: "removed", Removed: 9}, {Tenant: "acme", Changed: 1, Removed: 2}, {Tenant: "hooli", Whole: "added", Added: 31}},
 		TenantsTotal: 4, Gone: []string{"tenant/globex", "key/acme/k1", "client/acme/web"}, GoneTotal: 7}}
-	w.run("restore", path).want(t, 2, "", "the cluster now holds 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
+	w.run("restore", path).want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
+		"the cluster now holds 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
 		"tenant globex     removed with all it has: 9 documents\n"+
 		"tenant acme       1 changed, 2 removed\n"+

@@ -35,7 +35,7 @@ func TestRecoveriesOnTheCommandLine(t *testing.T) {
 		"restore " + whole + " --offline --data-dir /etc/passwd":           {2, "/etc/passwd is not a directory"},
 		"restore " + whole + " --offline --data-dir /etc/passwd/n1":        {2, "/etc/passwd is not a directory"},
 		"restore " + whole + " --offline --dry-run --data-dir /etc/passwd": {2, "/etc/passwd is not a directory"},
-		"restore x.tgz --cluster-key-file k":                               {2, "--cluster-key-file goes with --offline only"},
+		"restore x.tgz --cluster-key-file k":                               {2, "k: no such file"},
 		"restore x.tgz --name n1":                                          {2, "--name goes with --offline only"},
 		"restore x.tgz --offline --cluster-key-file /no":                   {2, "/no: no such file"},
 	} {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strconv"
 	"strings"
 
@@ -40,7 +39,7 @@ func newRestore(env *cli.Env) *cobra.Command {
 			"The signing keys in an archive open with the cluster.key that they were sealed under, so\n" +
 			"that of another cluster is refused (exit 11). With --without-keys its tenants, clients and\n" +
 			"scopes are restored: a tenant that is there keeps the keys that it has in this cluster, and\n" +
-			"one that comes back gets new ones, if it had any.\n\n" + offlineHelp,
+			"one that comes back gets new ones, if it had any.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp,
 		Example: "  cpctl restore friday.tgz client/acme/web\n  cpctl restore friday.tgz -t acme --dry-run\n" +
 			"  cpctl restore backup.tgz --dry-run\n  cpctl restore backup.tgz --expect-revision 4711\n" + offlineExample,
 		Args: cli.SeveralArgs("FILE"),
@@ -56,6 +55,7 @@ func newRestore(env *cli.Env) *cobra.Command {
 	fs.BoolVarP(&yes, "yes", "y", false, "do not ask")
 	only := addParts(cmd)
 	offline := addOffline(cmd)
+	origin := archived.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if err := offline.check(cmd); err != nil {
 			return err
@@ -64,8 +64,12 @@ func newRestore(env *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		origin.Connected, origin.Offline = !offline.on, offline.on
+		if err := origin.ReadKeys(); err != nil {
+			return err
+		}
 		if offline.on {
-			return restoreOffline(env, files[0], offline, args.DryRun)
+			return restoreOffline(cmd.Context(), env, files[0], offline, origin, args.DryRun)
 		}
 		if cmd.Flags().Changed("expect-revision") {
 			args.ExpectRevision = &expect
@@ -74,7 +78,7 @@ func newRestore(env *cli.Env) *cobra.Command {
 			return err
 		}
 		if some {
-			return restoreParts(cmd.Context(), env, files[0], parts, cluster.ApplyRequest{
+			return restoreParts(cmd.Context(), env, files[0], origin, parts, cluster.ApplyRequest{
 				RequestID:  args.RequestID,
 				DryRun:     args.DryRun,
 				Restore:    true,
@@ -84,14 +88,19 @@ func newRestore(env *cli.Env) *cobra.Command {
 		}
 
 		return archived.WithFile(env, files[0], func(path string) error {
-			if _, err := snapshot.Verify(path); err != nil {
+			info, err := snapshot.Verify(path)
+			if err != nil {
 				return fmt.Errorf("%s: %w", files[0], err)
 			}
-			if err := confirmRestore(cmd.Context(), env, path, files[0], args, yes || args.DryRun); err != nil {
+			if err := origin.Accept(cmd.Context(), files[0], info.Proof); err != nil {
+				return err
+			}
+			file := archived.Verified{Path: path, SHA256: info.SHA256}
+			if err := confirmRestore(cmd.Context(), env, file, files[0], args, yes || args.DryRun); err != nil {
 				return err
 			}
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-				return restoreArchive(ctx, env, c, path, files[0], args)
+				return restoreArchive(ctx, env, c, file, files[0], args)
 			})
 		})
 	}
@@ -101,7 +110,7 @@ func newRestore(env *cli.Env) *cobra.Command {
 // confirmRestore shows what a restore would change and asks for the name of the context, or of
 // the leader without one, so that the user notices a wrong cluster. It does not ask if an earlier attempt has
 // already succeeded.
-func confirmRestore(ctx context.Context, e *cli.Env, path, name string, args cluster.RestoreRequest, yes bool) error {
+func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, name string, args cluster.RestoreRequest, yes bool) error {
 	what := "restore " + name + " over the whole state"
 	if args.WithoutKeys {
 		what = "restore " + name + " over all tenants, clients and scopes"
@@ -126,7 +135,7 @@ func confirmRestore(ctx context.Context, e *cli.Env, path, name string, args clu
 		e.Note("the cluster now holds %s", countText(st.Counts))
 		trial := args
 		trial.DryRun = true
-		effect, err = sendArchive(ctx, e, c, path, "comparing", trial)
+		effect, err = sendArchive(ctx, e, c, file, "comparing", trial)
 		return err
 	})
 	if err != nil || effect.Replayed {
@@ -141,8 +150,8 @@ func confirmRestore(ctx context.Context, e *cli.Env, path, name string, args clu
 }
 
 // sendArchive restores an archive from a file, or compares it for a dry run.
-func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, path, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
-	f, err := os.Open(path)
+func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
+	f, err := file.Open()
 	if err != nil {
 		return nil, err
 	}
@@ -153,8 +162,8 @@ func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, path, doing str
 	return c.Restore(ctx, rewindableArchive{io.TeeReader(f, sent), f, sent}, args)
 }
 
-func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, path, name string, args cluster.RestoreRequest) error {
-	r, err := sendArchive(ctx, e, c, path, "restoring", args)
+func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, name string, args cluster.RestoreRequest) error {
+	r, err := sendArchive(ctx, e, c, file, "restoring", args)
 	if err != nil {
 		return writing.AddRetryHint(e, err, args.RequestID)
 	}

@@ -49,6 +49,7 @@ func TestASavedArchiveSaysThatItNeedsTheClusterKey(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			w := newWorld()
 			w.fake.archive, w.manifest.Counts.Keys = archive(t), tt.keys
+			w.manifest.HMAC = "set"
 			args := append(strings.Fields(tt.args), "snapshot", "save", t.TempDir()+"/b.tgz")
 			if r := w.run(args...); r.code != 0 || r.err != tt.err {
 				t.Errorf("exit %d, stderr %q, want %q", r.code, r.err, tt.err)

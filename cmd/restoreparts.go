@@ -73,9 +73,12 @@ func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts
 }
 
 // restoreParts brings some documents of an archive back, while others continue to work.
-func restoreParts(ctx context.Context, e *cli.Env, file string, parts archived.Parts, args cluster.ApplyRequest, yes bool) error {
+func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived.Origin, parts archived.Parts, args cluster.ApplyRequest, yes bool) error {
 	var wanted []plan.Wanted
 	err := reading.WithState(e, file, func(s *archived.State) (err error) {
+		if err := origin.AcceptState(ctx, file, s); err != nil {
+			return err
+		}
 		wanted, err = s.Wanted(parts)
 		return err
 	})

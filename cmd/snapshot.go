@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
-	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -24,7 +25,7 @@ func newSnapshot(env *cli.Env) *cobra.Command {
 		Use: "snapshot", Aliases: []string{"snapshots"}, Short: "Save and check archives of the whole state",
 		Long: "Archives of the whole state, one .tgz each: the format that the cluster itself uses.\n" +
 			"inspect and verify need no server.",
-	}, newSnapshotSave(env), newSnapshotInspect(env), newSnapshotVerify(env), newSnapshotDiff(env), newRestore(env))
+	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotInspect(env), newSnapshotVerify(env), newSnapshotDiff(env), newRestore(env))
 }
 
 func newSnapshotSave(env *cli.Env) *cobra.Command {
@@ -73,6 +74,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	}
 
 	e.Note("snapshot saved: index %d, revision %d", m.Index, m.Revision)
+	noteMissingHMAC(e, m)
 	noteClusterKey(e, m.Counts)
 	return nil
 }
@@ -128,8 +130,16 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	err = e.Show(info, f.Path, func() error {
 		return e.Line(fmt.Sprintf("%s saved: index %d, %s", f.Path, m.Index, output.Size(to.N.Load())))
 	})
+	noteMissingHMAC(e, m)
 	noteClusterKey(e, m.Counts)
 	return err
+}
+
+// noteMissingHMAC warns now about an archive that --require-authentic will reject when it is needed.
+func noteMissingHMAC(e *cli.Env, m *snapshot.Manifest) {
+	if m.HMAC == "" {
+		e.Note("the archive has no HMAC: the node runs an earlier version, or lacks the current cluster key")
+	}
 }
 
 // noteClusterKey notes that an archive with signing keys also needs the cluster key,
@@ -153,13 +163,22 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 	e.Note("its signing keys open only with cluster.key, which is not in it; keep a copy: %s", where)
 }
 
+// originKeyHelp says where verify and inspect get the cluster key.
+const originKeyHelp = "\nThe key comes from --cluster-key-file; with --require-authentic alone, the cluster is asked."
+
 func newSnapshotInspect(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Show what an archive holds", Args: cli.ExactArgs("FILE"),
-		RunE: func(_ *cobra.Command, args []string) error {
-			return archived.WithFile(env, args[0], func(path string) error { return inspectArchive(env, path, args[0]) })
-		},
+		Long: "Show what an archive holds, whether it is intact, and its origin.\n\n" + archived.OriginHelp + originKeyHelp,
 	}
+	origin := archived.NewOrigin(env, cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := origin.ReadKeys(); err != nil {
+			return err
+		}
+		return archived.WithFile(env, args[0], func(path string) error { return inspectArchive(cmd.Context(), env, path, args[0], origin) })
+	}
+	return cmd
 }
 
 func newSnapshotVerify(env *cli.Env) *cobra.Command {
@@ -168,39 +187,44 @@ func newSnapshotVerify(env *cli.Env) *cobra.Command {
 		Long: "Verify the checksums, the digests and every document of an archive. Exit 0 if it is intact,\n" +
 			"11 if it is damaged, 12 if it was made by a newer version.\n\n" +
 			"The signing keys in an archive open only with the cluster.key that they were sealed under.\n" +
-			"With a copy of that file every one of them is opened: only then is the archive a backup.",
-		Example: "  cpctl snapshot verify backup.tgz --cluster-key-file /safe/cluster.key",
+			"With a copy of that file every one of them is opened: only then is the archive a backup.\n\n" +
+			archived.OriginHelp + originKeyHelp,
+		Example: "  cpctl snapshot verify backup.tgz --cluster-key-file /safe/cluster.key --require-authentic",
 		Args:    cli.ExactArgs("FILE"),
 	}
-	keyFile := cmd.Flags().String("cluster-key-file", "", "also open every signing key with a copy of the cluster.key in `FILE`")
-	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		keys, err := readClusterKeys(env, *keyFile)
-		if err != nil {
+	origin := archived.NewOrigin(env, cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := origin.ReadKeys(); err != nil {
 			return err
 		}
-		return archived.WithFile(env, args[0], func(path string) error { return verifyArchive(env, path, args[0], keys) })
+		return archived.WithFile(env, args[0], func(path string) error { return verifyArchive(cmd.Context(), env, path, args[0], origin) })
 	}
 	return cmd
 }
 
-// verifiedArchive is the JSON of "snapshot verify".
+// verifiedArchive is the JSON of "snapshot verify" and "snapshot inspect".
 type verifiedArchive struct {
 	*snapshot.Info
-	KeysOpen *int `json:"keys_open,omitempty"` // signing keys that the given cluster key has opened
+	KeysOpen     *int                  `json:"keys_open,omitempty"`    // signing keys that the given cluster key has opened
+	Authenticity snapshot.Authenticity `json:"authenticity,omitempty"` // empty for a damaged archive
 }
 
-// verifyArchive checks an archive, and with cluster keys also that they open its signing
-// keys.
-func verifyArchive(e *cli.Env, path, name string, keys *pki.Keyring) error {
+// verifyArchive checks an archive and its origin, and with cluster keys also that they open its
+// signing keys.
+func verifyArchive(ctx context.Context, e *cli.Env, path, name string, origin *archived.Origin) error {
 	archive, err := archived.Read(path)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
+	checked, err := origin.Check(ctx, name, archive.Proof)
+	if err != nil {
+		return err
+	}
 
-	verified := verifiedArchive{Info: archive.Info(name)}
+	verified := verifiedArchive{Info: archive.Info(name), Authenticity: checked.Authenticity}
 	line := name + ": intact"
-	if keys != nil {
-		if err := openSealed(archive, keys); err != nil {
+	if origin.Keys != nil {
+		if err := openSealed(archive, origin.Keys); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
 		opened := 0
@@ -210,12 +234,17 @@ func verifyArchive(e *cli.Env, path, name string, keys *pki.Keyring) error {
 		verified.KeysOpen = &opened
 		line += fmt.Sprintf(", and the cluster key opens its %s", output.Plural(opened, "signing key"))
 	}
-	return e.View(verified, name, func() error { return e.Line(line) })
+	return e.View(verified, name, func() error {
+		if err := e.Line(line); err != nil {
+			return err
+		}
+		return e.Line(name + ": " + archived.OriginText(checked))
+	})
 }
 
-// inspectArchive describes an archive. For a damaged one it prints the readable part and
-// returns an error.
-func inspectArchive(e *cli.Env, path, name string) error {
+// inspectArchive describes an archive. For a damaged or rejected one it prints the readable part
+// and returns an error.
+func inspectArchive(ctx context.Context, e *cli.Env, path, name string, origin *archived.Origin) error {
 	info, err := snapshot.Inspect(path)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", name, err)
@@ -225,7 +254,16 @@ func inspectArchive(e *cli.Env, path, name string) error {
 	}
 
 	info.File = name
-	shown := e.View(info, name, func() error { return e.Pairs(infoLines(e, info)) })
+	doc, lines := verifiedArchive{Info: info}, infoLines(e, info)
+	if err == nil {
+		var checked *cluster.Origin
+		if checked, err = origin.Check(ctx, name, info.Proof); checked != nil {
+			doc.Authenticity = checked.Authenticity
+			lines = slices.Insert(lines, 1, output.Pair{"origin", archived.OriginText(checked)})
+		}
+	}
+
+	shown := e.View(doc, name, func() error { return e.Pairs(lines) })
 	if err != nil {
 		return err
 	}
@@ -260,6 +298,5 @@ func infoLines(e *cli.Env, i *snapshot.Info) []output.Pair {
 
 // countText returns counts in words: 128 tenants, 1 client, 512 scopes, 256 keys.
 func countText(c store.Counts) string {
-	return fmt.Sprintf("%s, %s, %s, %s", output.Plural(c.Tenants, "tenant"), output.Plural(c.Clients, "client"),
-		output.Plural(c.Scopes, "scope"), output.Plural(c.Keys, "key"))
+	return fmt.Sprintf("%s, %s", output.Plural(c.Tenants, "tenant"), contentsText(c))
 }

@@ -33,20 +33,20 @@ func TestSnapshotSave(t *testing.T) {
 			t.Fatal(err)
 		}
 		w := newWorld()
-		w.fake.archive, w.manifest.Index = good, 9800
+		w.fake.archive, w.manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
 		w.run("snapshot", "save", path).want(t, 0, path+" saved: index 9800, "+output.Size(int64(len(good)))+"\n", "")
 		wantFile(t, path, string(good))
 	})
 	t.Run("under the name of its index", func(t *testing.T) {
 		t.Chdir(t.TempDir())
 		w := newWorld()
-		w.fake.archive, w.manifest.Index = good, 9800
+		w.fake.archive, w.manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
 		w.run("snapshot", "save", "-o", "name").want(t, 0, "cpctl-9800.tgz\n", "")
 		wantFile(t, "cpctl-9800.tgz", string(good))
 	})
 	t.Run("to stdout", func(t *testing.T) {
 		w := newWorld()
-		w.fake.archive, w.manifest.Index = good, 9800
+		w.fake.archive, w.manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
 		w.run("snapshot", "save", "-").want(t, 0, string(good), "snapshot saved: index 9800, revision 0\n")
 	})
 	t.Run("not to a terminal", func(t *testing.T) {
@@ -107,9 +107,9 @@ func TestSnapshotInspect(t *testing.T) {
 		t.Fatal(err)
 	}
 	size := output.Size(int64(len(good)))
-	const rest = "index      0 (term 0)\ncreated    -\ncontents   0 tenants, 0 clients, 0 scopes, 0 keys\n"
+	const rest = "origin     unauthenticated (it has no HMAC)\nindex      0 (term 0)\ncreated    -\ncontents   0 tenants, 0 clients, 0 scopes, 0 keys\n"
 	newWorld().run("snapshot", "inspect", path).want(t, 0, "file       "+path+", "+size+", intact\n"+rest, "")
-	newWorld().run("snapshot", "verify", path).want(t, 0, path+": intact\n", "")
+	newWorld().run("snapshot", "verify", path).want(t, 0, path+": intact\n"+path+": unauthenticated (it has no HMAC)\n", "")
 	w := newWorld()
 	w.stdin = string(good)
 	w.run("snapshot", "inspect", "-").want(t, 0, "file       -, "+size+", intact\n"+rest, "")
@@ -131,28 +131,29 @@ func TestRestore(t *testing.T) {
 	if err := os.WriteFile(path, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	label := path + " is unauthenticated: it has no HMAC\n"
 	const counts = "          BEFORE   AFTER\ntenants        1      12\nclients        3    1904\nscopes         0       0\nkeys           0       0\n"
 	w := newWorld()
-	w.run("restore", path, "-y", "--request-id", "r1").want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, "")
+	w.run("restore", path, "-y", "--request-id", "r1").want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)
 	if !bytes.Equal(w.restored, good) || w.restore.RequestID != "r1" || w.restore.DryRun {
 		t.Errorf("sent %d bytes, %+v", len(w.restored), w.restore)
 	}
 	w.run("snapshot", "restore", path, "--dry-run").want(t, 0,
 		"+ client/acme/web\n- scope/acme/admin\n"+path+" would be restored: 1 added, 0 changed, 1 removed (dry run)\n"+counts,
-		"compared with revision 4711; to restore over that one only: --expect-revision 4711\n")
+		"compared with revision 4711; to restore over that one only: --expect-revision 4711\n"+label)
 	if !w.restore.DryRun || w.restore.RequestID == "" || w.restore.ExpectRevision != nil {
 		t.Errorf("%+v", w.restore)
 	}
 	w.restores = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true}
-	w.run("restore", path, "-y").want(t, 0, path+" unchanged: the state is that of the archive already\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), "")
+	w.run("restore", path, "-y").want(t, 0, path+" unchanged: the state is that of the archive already\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
 	w.restores = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true}
-	w.run("restore", path, "-y").want(t, 0, path+" restored by an earlier attempt, at revision 4711: 7 documents changed\n", "")
+	w.run("restore", path, "-y").want(t, 0, path+" restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
 	if r := w.run("restore", path, "-y", "-o", "json"); strings.Contains(r.out, "before") || strings.Contains(r.out, "added") || !strings.Contains(r.out, `"changed_total": 7`) {
 		t.Errorf("what an earlier attempt did: %s", r.out)
 	}
 	w.restores = nil
 	for _, n := range []uint64{0, 4711} {
-		w.run("restore", path, "-y", "--expect-revision", fmt.Sprint(n)).want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, "")
+		w.run("restore", path, "-y", "--expect-revision", fmt.Sprint(n)).want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)
 		if got := w.restore.ExpectRevision; got == nil || *got != n {
 			t.Errorf("expects %v, want %d", got, n)
 		}

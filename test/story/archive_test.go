@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
 // archive is
@@ -19,11 +21,13 @@ import (
 //	archive alter IN OUT      one bit of a document flipped, packed again
 //	archive level IN OUT      of a level that no release has reached yet
 //	archive format IN OUT     of a format that no release has reached yet
+//	archive forge IN OUT      with another cluster id in the manifest
+//	archive strip IN OUT      without its HMAC
 //
-// The last two are whole: their sums are those of their content.
+// The last four are whole: their sums are those of their content.
 func archive(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
-		ts.Fatalf("usage: archive truncate|alter|level|format IN OUT")
+		ts.Fatalf("usage: archive truncate|alter|level|format|forge|strip IN OUT")
 	}
 	b, err := os.ReadFile(ts.MkAbs(args[1]))
 	ts.Check(err)
@@ -35,7 +39,19 @@ func archive(ts *testscript.TestScript, neg bool, args []string) {
 	case "level":
 		b = repack(ts, b, `"level": 1`, `"level": 9`, true)
 	case "format":
-		b = repack(ts, b, `"format_version": "1.0"`, `"format_version": "9.0"`, true)
+		b = repack(ts, b, `"format_version": "1.1"`, `"format_version": "9.0"`, true)
+	case "forge", "strip":
+		c, err := snapshot.Read(bytes.NewReader(b), snapshot.Limits{})
+		ts.Check(err)
+		if args[0] == "forge" {
+			const field = `"cluster_id": "`
+			id := c.Manifest.ClusterID
+			b = repack(ts, b, field+id+"\",\n  \"index\"", field+"x"+id[1:]+"\",\n  \"index\"", true)
+			break
+		}
+		var stripped bytes.Buffer
+		ts.Check(snapshot.Write(&stripped, c.Image, c.Manifest.ClusterID))
+		b = stripped.Bytes()
 	default:
 		ts.Fatalf("archive %s: unknown", args[0])
 	}

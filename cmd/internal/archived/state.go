@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -15,6 +16,8 @@ import (
 type State struct {
 	Image *store.Image
 	Now   store.Time // by which differences are made
+
+	Proof *snapshot.Proof // of the archive that it was read from; nil for a data directory
 }
 
 func (s *State) info() cluster.ReadInfo {

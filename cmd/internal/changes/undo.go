@@ -34,7 +34,8 @@ is named. Other fields stay as they are. It is also exit 5 if the object or its 
 replaced by another one with the same name.
 
 A secret or a signing key that has ended never comes back. A client that was deleted comes
-back without its secrets, and a deleted tenant only from an archive: cpctl restore.`,
+back without its secrets, and a deleted tenant only from an archive: undo prints the
+command that restores it from the one that was kept when it was deleted.`,
 		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
 		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -60,12 +61,13 @@ back without its secrets, and a deleted tenant only from an archive: cpctl resto
 
 // undo takes a change back.
 type undo struct {
-	env    *cli.Env
-	args   cluster.ApplyRequest
-	wanted []plan.Wanted
-	newest map[string]uint64 // revision of the last change of each object
-	notes  []string          // of what does not come back, or not for long
-	by     string            // who made the change
+	env     *cli.Env
+	args    cluster.ApplyRequest
+	wanted  []plan.Wanted
+	newest  map[string]uint64 // revision of the last change of each object
+	notes   []string          // of what does not come back, or not for long
+	by      string            // who made the change
+	restore string            // how to restore the tenants that the change deleted
 }
 
 func (u *undo) run(ctx context.Context, yes bool) error {
@@ -143,6 +145,7 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 		return gone(revision, f.oldest)
 	}
 	u.by = f.changes[0].Actor
+	u.restore = restoreHint(ctx, c, f.changes)
 
 	later := map[string][]history.Change{}
 	if err := u.findLater(ctx, c, f.changes, later); err != nil {
@@ -217,7 +220,7 @@ func (u *undo) takeBack(c *history.Change, later []history.Change, expect *plan.
 		return nil
 	case ref.Kind == "tenant" && c.After == nil:
 		return store.Errorf(store.CodeRefused, "tenant %q was deleted with all that it had, and comes back only from an archive; nothing was changed", ref.Tenant).
-			WithHint("cpctl restore FILE -t %s", ref.Tenant)
+			WithHint("%s", u.restore)
 	case ref.Kind == "tenant" && c.Before == nil:
 		return store.Errorf(store.CodeRefused, "tenant %q was created, and undo deletes no tenant; nothing was changed", ref.Tenant).
 			WithHint("cpctl tenant delete %s", ref.Tenant)

@@ -81,6 +81,15 @@ func readKeyset(ctx context.Context, c Getter, slug string, read cluster.ReadOpt
 	return keys, r.ReadInfo, err
 }
 
+// Count returns the number of keys of a tenant, in any state.
+func Count(ctx context.Context, c Getter, slug string) (int, error) {
+	keys, _, err := readKeyset(ctx, c, slug, cluster.ReadOptions{})
+	if errors.Is(err, store.ErrNotFound) {
+		return 0, nil
+	}
+	return len(keys), err
+}
+
 // keysOf returns the keys in a keyset, each with its exports.
 func keysOf(slug string, keyset json.RawMessage, exports []mutation.Exported) ([]Item, error) {
 	var set struct {

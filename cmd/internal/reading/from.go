@@ -86,6 +86,6 @@ func WithState(e *cli.Env, path string, work func(*archived.State) error) error 
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
-		return work(&archived.State{Image: c.Image, Now: now})
+		return work(&archived.State{Image: c.Image, Now: now, Proof: &c.Proof})
 	})
 }

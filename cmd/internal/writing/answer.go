@@ -70,11 +70,23 @@ type Deletion struct {
 	Revision      uint64   `json:"revision"`
 	Index         uint64   `json:"index"`
 	Replayed      bool     `json:"replayed"`
+
+	Saved    *mutation.Saved `json:"saved,omitempty"`     // the archive of a deleted tenant
+	NotSaved string          `json:"not_saved,omitempty"` // why there is none
 }
 
 // ShowDeleted prints the answer to a delete.
 func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
-	d := Deletion{store.FormatVersion, "deletion", ans.Deleted, 0, ans.Revision, ans.Index, ans.Replayed}
+	d := Deletion{
+		FormatVersion: store.FormatVersion,
+		Kind:          "deletion",
+		Deleted:       ans.Deleted,
+		Revision:      ans.Revision,
+		Index:         ans.Index,
+		Replayed:      ans.Replayed,
+		Saved:         ans.Saved,
+		NotSaved:      ans.NotSaved,
+	}
 	if ans.DeletedTotal > len(ans.Deleted) {
 		d.DeletedTotal = ans.DeletedTotal
 	}

@@ -52,6 +52,9 @@ func (o *Offline) Check() (*FoundedFrom, error) {
 	if err := records.CheckNodeName(o.Name); err != nil {
 		return nil, err
 	}
+	if o.Keys != nil && snapshot.Check(o.Archive.Proof, o.Keys.Keys()) == snapshot.Forged {
+		return nil, o.Archive.Proof.ForgedError()
+	}
 	if err := o.CheckKeys(); err != nil {
 		return nil, err
 	}

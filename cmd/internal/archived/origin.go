@@ -1,0 +1,166 @@
+package archived
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/text"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// OriginHelp describes the check for the help of the commands that make it.
+const OriginHelp = `An archive is authentic if its HMAC proves that a holder of the cluster key wrote it, and forged
+if the HMAC does not match (exit 11). Without an HMAC or without its key, it is unauthenticated:
+the command says so and continues, unless --require-authentic is given (exit 11).`
+
+// maxClusterKey is the maximum size of cluster.key in bytes. It has at most two lines
+// of 80 bytes.
+const maxClusterKey = 1 << 10
+
+// Origin checks the origin of the archives that a command reads.
+//
+// The client makes this decision, because it alone reads the archive in a partial restore or a
+// diff, and because an older leader would ignore an option in the request.
+type Origin struct {
+	// Connected is set if the command uses a cluster anyway, so that it can also ask it for the key.
+	// Other commands ask only with --require-authentic and without a key file.
+	Connected bool
+
+	// Offline is set if the command must never contact a cluster.
+	Offline bool
+
+	// Keys are those of --cluster-key-file after ReadKeys, and nil without the flag.
+	Keys *pki.Keyring
+
+	env     *cli.Env
+	keyFile string
+	require bool
+	labels []string // of unauthenticated archives, not printed yet
+}
+
+// NewOrigin adds --cluster-key-file and --require-authentic to a command.
+func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
+	o := &Origin{env: env}
+	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key under which the archive was saved")
+	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive whose origin cannot be proved with the cluster key")
+	cmd.PostRun = func(*cobra.Command, []string) { o.PrintLabels() }
+	return o
+}
+
+// ReadKeys reads the file of --cluster-key-file, if there is one.
+func (o *Origin) ReadKeys() error {
+	if o.keyFile == "" {
+		return nil
+	}
+
+	b, err := o.env.ReadText(o.keyFile, maxClusterKey)
+	if err != nil {
+		return err
+	}
+
+	ring, err := pki.ParseKeyring(bytes.TrimSpace(text.Lines(b)))
+	clear(b)
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.keyFile, err)
+	}
+	o.Keys = &ring
+	return nil
+}
+
+// Check returns the origin of the archive with this name. It also returns an error if the archive
+// must be rejected. If the cluster cannot be asked, there is only the error.
+func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (*cluster.Origin, error) {
+	origin, err := o.find(ctx, proof)
+	switch {
+	case err != nil:
+		return nil, err
+	case origin.Authenticity == snapshot.Forged:
+		return origin, fmt.Errorf("%s: %w", name, proof.ForgedError())
+	case origin.Authenticity == snapshot.Authentic || !o.require:
+		return origin, nil
+	}
+
+	hint := "an earlier version wrote it, or its HMAC was removed; if you trust it, omit --require-authentic"
+	if proof.KeyID != "" {
+		hint = fmt.Sprintf("pass a copy of the cluster.key with id %s: --cluster-key-file FILE", proof.KeyID)
+	}
+	return origin, store.Errorf(store.CodeIntegrity, "%s is unauthenticated: %s", name, origin.Reason).WithHint("%s", hint)
+}
+
+// Accept is Check for a command whose result is not about the origin: it labels an unauthenticated
+// archive on stderr. At a terminal it does so at once, before any prompt. Otherwise it waits until
+// the command has succeeded, because scripts expect nothing but the error on stderr after a failure.
+func (o *Origin) Accept(ctx context.Context, name string, proof snapshot.Proof) error {
+	origin, err := o.Check(ctx, name, proof)
+	if err != nil || origin.Authenticity == snapshot.Authentic {
+		return err
+	}
+
+	o.labels = append(o.labels, fmt.Sprintf("%s is unauthenticated: %s", name, origin.Reason))
+	if o.env.InTerminal && o.env.ErrTerminal {
+		o.PrintLabels()
+	}
+	return nil
+}
+
+// PrintLabels prints the labels that Accept has deferred. Only a command that succeeds with a
+// nonzero exit code needs to call it.
+func (o *Origin) PrintLabels() {
+	for _, label := range o.labels {
+		o.env.Note("%s", label)
+	}
+	o.labels = nil
+}
+
+// AcceptState is Accept for a state, which may also come from the data directory of a stopped node.
+func (o *Origin) AcceptState(ctx context.Context, name string, s *State) error {
+	if s.Proof != nil {
+		return o.Accept(ctx, name, *s.Proof)
+	}
+	if o.require {
+		return store.Errorf(store.CodeIntegrity, "%s is unauthenticated: a data directory has no HMAC", name).
+			WithHint("if you trust it, omit --require-authentic")
+	}
+	return nil
+}
+
+// find checks a proof with the key file, and then with the keys of the cluster.
+func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
+	if proof.KeyID == "" {
+		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil
+	}
+
+	reason := fmt.Sprintf("checking it requires --cluster-key-file with the key %s", proof.KeyID)
+	if o.Keys != nil {
+		if result := snapshot.Check(proof, o.Keys.Keys()); result != snapshot.Unauthenticated {
+			return &cluster.Origin{Authenticity: result}, nil
+		}
+		reason = fmt.Sprintf("it was saved under the cluster key %s, and the key file has %s", proof.KeyID, o.Keys.IDs())
+	}
+
+	origin := &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: reason}
+	onlySource := o.require && o.Keys == nil
+	if o.Offline || !o.Connected && !onlySource {
+		return origin, nil
+	}
+	err := o.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
+		origin, err = c.(cli.ArchiveCalls).AuthenticateArchive(ctx, proof)
+		return err
+	})
+	return origin, err
+}
+
+// OriginText describes an origin for people.
+func OriginText(origin *cluster.Origin) string {
+	if origin.Reason == "" {
+		return string(origin.Authenticity)
+	}
+	return fmt.Sprintf("%s (%s)", origin.Authenticity, origin.Reason)
+}

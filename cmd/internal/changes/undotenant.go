@@ -1,0 +1,63 @@
+package changes
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+// maxRestoreCommands is the number of tenants for which a hint has the restore command.
+const maxRestoreCommands = 10
+
+// restoreHint returns the commands that restore the tenants which the changes of one request
+// deleted, or "" if they deleted none.
+func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) string {
+	var slugs []string
+	for i := range changes {
+		if ref := changes[i].Ref(); ref.Kind == "tenant" && changes[i].After == nil {
+			slugs = append(slugs, ref.Tenant)
+		}
+	}
+	if len(slugs) == 0 {
+		return ""
+	}
+
+	saved := findArchive(ctx, c, &changes[0])
+	if saved == nil {
+		return fmt.Sprintf("cpctl restore FILE -t %s\nno archive of this deletion was found; for others, see: cpctl snapshot list", slugs[0])
+	}
+
+	var lines []string
+	for _, slug := range slugs[:min(len(slugs), maxRestoreCommands)] {
+		lines = append(lines, writing.RestoreTenantCommand(*saved, slug))
+	}
+	if more := len(slugs) - len(lines); more > 0 {
+		lines = append(lines, fmt.Sprintf("the same archive has the other %d", more))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// findArchive returns the archive that the leader kept before a change. It returns nil if there is
+// none, or if the cluster cannot list it for this caller.
+func findArchive(ctx context.Context, c cli.Cluster, change *history.Change) *cluster.Saved {
+	if change.RequestID == "" {
+		return nil
+	}
+	list, err := c.(cli.ArchiveCalls).Archives(ctx, cluster.ArchivesRequest{RequestID: change.RequestID})
+	if err != nil {
+		return nil
+	}
+
+	// The list is newest first. A request id can be used again after it has expired.
+	i := slices.IndexFunc(list.Items, func(a cluster.Archive) bool { return a.Revision < change.Revision })
+	if i < 0 {
+		return nil
+	}
+	return &cluster.Saved{Node: list.Items[i].Node, Path: list.Items[i].Path}
+}

@@ -215,6 +215,9 @@ func (f *fake) State(ctx context.Context, a cluster.StateRequest) (*cluster.Stat
 func (f *fake) Status(context.Context) (*cluster.Status, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.status == nil {
+		return &cluster.Status{}, f.fail
+	}
 	return f.status, f.fail
 }
 
@@ -249,6 +252,10 @@ func (f *fake) Promote(_ context.Context, a cluster.MemberRef) (*cluster.Promote
 
 func (f *fake) Leave(context.Context, cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
 	return &cluster.RemoveAnswer{Removed: cluster.MemberName{Name: "n1"}, Votes: f.votes(3)}, f.fail
+}
+
+func (f *fake) Policy(context.Context, cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
+	return &cluster.PolicyAnswer{Policy: cluster.Policy{KeyImport: cluster.KeyImportOperators}}, nil
 }
 
 func (f *fake) SetAutoremove(_ context.Context, a cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {

@@ -40,7 +40,7 @@ func (h host) Authorize(by access.Actor, do access.Action, tenant string) error 
 }
 
 func (h host) Propose(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-	return h.proposer.Propose(ctx, build)
+	return h.writer.ProposeRecordingMaxAge(ctx, h.proposer, build)
 }
 
 func (h host) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {

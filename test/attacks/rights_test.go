@@ -75,6 +75,7 @@ func admins() []attempt {
 		{"to have a node leave", "Cluster.Leave", rpc.LeaveArgs{RequestID: "evil-leaves"}},
 		{"to give a member a vote", "Cluster.Promote", rpc.MemberRef{Name: "n2"}},
 		{"lost members removed", "Cluster.SetAutoremove", rpc.AutoremoveArgs{Set: &rpc.Autoremove{}}},
+		{"to change the policy", "Cluster.Policy", cluster.PolicyRequest{RequestID: "policy", Set: &cluster.Policy{KeyImport: cluster.KeyImportOperators}}},
 		{"to hand leadership over", "Cluster.Transfer", rpc.TransferArgs{Name: "n2"}},
 		{"to enrol a node", "Cluster.Enrol", rpc.EnrolArgs{NodeID: "evil", Name: "evil", CSR: []byte("x")}},
 		{"to admit a node", "Cluster.Admit", rpc.AdmitArgs{NodeID: "evil", Address: "127.0.0.1:1"}},

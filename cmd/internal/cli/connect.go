@@ -37,6 +37,7 @@ type Cluster interface {
 	Promote(context.Context, cluster.MemberRef) (*cluster.PromoteAnswer, error)
 	Leave(context.Context, cluster.LeaveRequest) (*cluster.RemoveAnswer, error)
 	SetAutoremove(context.Context, cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error)
+	Policy(context.Context, cluster.PolicyRequest) (*cluster.PolicyAnswer, error)
 	Transfer(context.Context, cluster.TransferRequest) (*cluster.Transferred, error)
 
 	Certs(context.Context, cluster.ReadOptions) (*cluster.CertList, error)

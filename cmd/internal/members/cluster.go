@@ -15,7 +15,7 @@ func NewCluster(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "cluster", Short: "The members of the cluster and their state"},
 		newClusterStatus(env), newClusterMembers(env), newClusterHealth(env), newClusterCheck(env),
 		newClusterRemove(env), newClusterPromote(env), newClusterLeave(env), newClusterAutoremove(env),
-		newClusterTransfer(env), newClusterRekey(env), newRotateCA(env))
+		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newRotateCA(env))
 }
 
 // recoverHint is the hint for a majority that is lost for good.

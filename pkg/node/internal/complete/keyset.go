@@ -49,6 +49,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	}
 	tenant := img.Get(store.TenantPath(owner))
 	policy := KeyPolicy(tenant)
+	cached := CachedKeySetsOf(img).For(owner)
 	r.taken = 0
 	r.sealingKey, err = r.completer.Keys.SealingKey(img)
 	if err != nil {
@@ -67,9 +68,9 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	DropExpired(ks, min(now, r.completer.Clock()))
 	switch {
 	case r.automatic:
-		err = r.tendKeys(ks, policy, now)
+		err = r.tendKeys(ks, policy, cached, now)
 	case r.Request.Op == mutation.OpKeyRotate:
-		err = r.rotateKeys(c, ks, policy, now)
+		err = r.rotateKeys(c, ks, policy, cached, now)
 	case r.Request.Op == mutation.OpKeyImport:
 		err = r.importKey(c, ks, policy, now)
 	default:
@@ -85,7 +86,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	for _, k := range ks.All() { // earlier versions kept strange certificates, which made jwks.json unusable
 		k.X5C = chainOf(k.PublicJWK, k.X5C)
 	}
-	settleRotation(ks, policy)
+	settleRotation(ks, policy, cached)
 	sortKeys(ks)
 	return r.update(c, doc, ks, &ks.Meta, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: owner}, now)
 }

@@ -13,14 +13,14 @@ import (
 
 // rotateKeys completes key.rotate. A safe rotation waits until relying parties can know the
 // next keys; it is carried out as any other if they can by now.
-func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
+func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
 	if r.Request.Safe && r.Request.Alg == "" && justMade(ks, now) {
 		c.effectiveAt = now
 		c.note = "the cluster has just made the first keys"
 		return nil
 	}
 
-	known := knownFrom(ks, policy)
+	known := knownFrom(ks, policy, cached)
 	if known > now && r.Request.Safe && !r.OmitNewDefaults {
 		if ks.Rotation == nil {
 			ks.Rotation = &store.Rotation{KID: keyIn(ks.Keys, store.KeyNext).KID, EffectiveAt: known}
@@ -33,8 +33,13 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 	}
 
 	if known > now {
-		age := time.Duration(now-keyIn(ks.Keys, store.KeyNext).PublishedAt) * time.Microsecond
-		c.note = fmt.Sprintf("the new active key was published %s ago; relying parties may hold the old set for up to %s", age.Round(time.Second), policy.JWKSMaxAge)
+		published := keyIn(ks.Keys, store.KeyNext).PublishedAt
+		age := time.Duration(now-published) * time.Microsecond
+		maxAge := policy.JWKSMaxAge
+		if cached.Until > now {
+			maxAge = max(maxAge, cached.MaxAge)
+		}
+		c.note = fmt.Sprintf("the new active key was published %s ago; relying parties may hold the old set for up to %s", age.Round(time.Second), maxAge)
 	}
 	c.effectiveAt = now
 	return r.rotateNow(ks, policy, r.Request.Alg, now)
@@ -73,12 +78,13 @@ func (r *PendingRequest) rotateNow(ks *store.Keyset, policy store.KeyPolicy, alg
 
 // tendKeys carries out rotations that are due: a scheduled one, or one that the policy of the tenant asks
 // for.
-func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
+func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
 	alg := ""
 	switch {
 	case ks.Rotation != nil && ks.Rotation.EffectiveAt <= now:
 		alg = ks.Rotation.Alg
-	case !rotationDue(policy, keyIn(ks.Keys, store.KeyActive).ActivatedAt, keyIn(ks.Keys, store.KeyNext).PublishedAt, now):
+	case !rotationDue(policy, cached, keyIn(ks.Keys, store.KeyActive).ActivatedAt, keyIn(ks.Keys, store.KeyNext).PublishedAt, now),
+		knownFrom(ks, policy, cached) > now: // the next key of another algorithm may be newer
 		return nil
 	}
 	return r.rotateNow(ks, policy, alg, now)
@@ -86,20 +92,21 @@ func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, now 
 
 // rotationDue reports whether a policy asks for a rotation of keys that are active and
 // public since so long. Relying parties know the next key by then.
-func rotationDue(policy store.KeyPolicy, active, next, now store.Time) bool {
-	return policy.Rotates && active.Add(policy.RotationPeriod) <= now && next.Add(max(policy.Prepublish, policy.JWKSMaxAge)) <= now
+func rotationDue(policy store.KeyPolicy, cached CachedKeySet, active, next, now store.Time) bool {
+	known := max(next.Add(policy.Prepublish), cached.knownAt(next, policy))
+	return policy.Rotates && active.Add(policy.RotationPeriod) <= now && known <= now
 }
 
 // KeysDue reports whether the keys of a tenant are due for a change. tenant is nil for the platform's, and
 // keys if there are none yet.
-func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, now store.Time) bool {
+func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, cached CachedKeySet, now store.Time) bool {
 	if keys == nil {
 		return tenant != nil && tenant.KeyPolicy.Rotates
 	}
 	if keys.Rotation != 0 && keys.Rotation <= now {
 		return true
 	}
-	return tenant != nil && (rotationDue(tenant.KeyPolicy, keys.Activated, keys.Published, now) ||
+	return tenant != nil && (rotationDue(tenant.KeyPolicy, cached, keys.Activated, keys.Published, now) ||
 		keys.MoreAlgs != strings.Join(moreAlgs(tenant, keys.Alg), " "))
 }
 
@@ -176,10 +183,10 @@ func (r *PendingRequest) changeLine(ks *store.Keyset, alg string, change func(li
 }
 
 // knownFrom returns when relying parties know every next key.
-func knownFrom(ks *store.Keyset, policy store.KeyPolicy) (known store.Time) {
+func knownFrom(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) (known store.Time) {
 	for _, k := range ks.All() {
 		if k.State == store.KeyNext {
-			known = max(known, k.PublishedAt.Add(policy.JWKSMaxAge))
+			known = max(known, cached.knownAt(k.PublishedAt, policy))
 		}
 	}
 	return known
@@ -187,13 +194,13 @@ func knownFrom(ks *store.Keyset, policy store.KeyPolicy) (known store.Time) {
 
 // settleRotation has a rotation that waits follow the next key, which may be another one by
 // now.
-func settleRotation(ks *store.Keyset, policy store.KeyPolicy) {
+func settleRotation(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) {
 	next := keyIn(ks.Keys, store.KeyNext)
 	if ks.Rotation == nil || ks.Rotation.KID == next.KID {
 		return
 	}
 	ks.Rotation.KID = next.KID
-	ks.Rotation.EffectiveAt = max(ks.Rotation.EffectiveAt, knownFrom(ks, policy))
+	ks.Rotation.EffectiveAt = max(ks.Rotation.EffectiveAt, knownFrom(ks, policy, cached))
 }
 
 // keyIn returns the first key in a state, or an empty one.

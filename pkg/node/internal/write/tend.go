@@ -75,12 +75,13 @@ func (k *KeyKeeper) Tend() {
 func (k *KeyKeeper) findDue(now time.Time) {
 	begun := time.Now()
 	img := k.writer.Node.Image()
+	cached := complete.CachedKeySetsOf(img)
 	look := func(owner string, tenant *store.Tenant) {
 		var keys *store.KeysetHead
 		if doc := img.Get(store.KeysetPath(owner)); doc != nil {
 			keys = doc.Head.(*store.KeysetHead)
 		}
-		if now.Sub(k.failed[owner]) >= tendBackoff && complete.KeysDue(tenant, keys, store.TimeOf(now)) {
+		if now.Sub(k.failed[owner]) >= tendBackoff && complete.KeysDue(tenant, keys, cached.For(owner), store.TimeOf(now)) {
 			k.due = append(k.due, owner)
 		}
 	}

@@ -47,10 +47,15 @@ type Options struct {
 type Writer struct {
 	Options
 	quota *callerQuota
+
+	// settingsLock is held from reading a cluster setting until its new value is committed.
+	settingsLock propose.Mutex
 }
 
 // New returns the writer of a node.
-func New(o Options) *Writer { return &Writer{Options: o, quota: newCallerQuota()} }
+func New(o Options) *Writer {
+	return &Writer{Options: o, quota: newCallerQuota(), settingsLock: propose.NewMutex()}
+}
 
 // Write carries out a request of an actor that was authenticated, if the actor may. Only the
 // leader does; others answer ErrNotLeader. The answer comes when the change is
@@ -203,6 +208,9 @@ func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.P
 		return nil, err
 	}
 	pending.Denied = denied
+	if denied == nil { // Denied still lets the retry of an earlier request get its result
+		pending.Denied = checkPolicy(w.Node.Image(), req, by)
+	}
 	return pending, nil
 }
 

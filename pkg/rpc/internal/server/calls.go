@@ -60,6 +60,9 @@ var Calls = table(
 	changes("Cluster.Leave", may(access.Members), (*Server).leave, ofLeave),
 	leaderAfter("SetAutoremove", handlerChecks, (*Server).setAutoremove, (*Server).setAutoremoveHere, ofAutoremove),
 
+	// The policy of the cluster.
+	leader("Policy", handlerChecks, (*Server).policyHere, ofPolicy),
+
 	// Tokens and certificates.
 	reads("Cluster.ListTokens", may(access.Tokens), (*Server).listTokens),
 	leaderAfter("CreateToken", handlerChecks, (*Server).createToken, ofNode(Node.CreateToken), ofCreateToken),

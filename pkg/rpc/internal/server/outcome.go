@@ -68,6 +68,9 @@ func conclude(e *audit.Event, reply any, err error) {
 		e.Result = resultOf(false, false, v.Changed)
 	case *cluster.AutoremoveAnswer:
 		e.Index = v.Index
+	case *cluster.PolicyAnswer:
+		e.Index = v.Index
+		e.Result = resultOf(false, v.DryRun, v.Changed)
 	case *cluster.Transferred:
 		e.Index = v.Index
 		e.Target = "node/" + v.Leader

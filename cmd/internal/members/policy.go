@@ -1,0 +1,62 @@
+package members
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func newClusterPolicy(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "policy", Short: "Show or set who may import signing keys",
+		Long: "Show the policy of the cluster, or change it. Only admins may change it.\n\n" +
+			"An operator cannot export a private key, but importing one of their own gives them the same\n" +
+			"power: they can sign tokens. --key-import admins denies every \"key import\" by operators,\n" +
+			"in all tenants and including --verify-until. Keys that were imported earlier stay valid.\n" +
+			"It needs level 4, so every node must run a version that enforces it.",
+		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import admins",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	fs := cmd.Flags()
+	keyImport := fs.String("key-import", "", "`WHO` may import signing keys: admins, or operators (as in a new cluster)")
+	dryRun := fs.Bool("dry-run", false, "check the change without making it")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		args := cluster.PolicyRequest{DryRun: *dryRun}
+		switch {
+		case *keyImport == cluster.KeyImportAdmins, *keyImport == cluster.KeyImportOperators:
+			args.Set = &cluster.Policy{KeyImport: *keyImport}
+		case fs.Changed("key-import"):
+			return cli.Usagef("--key-import must be admins or operators")
+		case *dryRun:
+			return cli.Usagef("--dry-run needs --key-import")
+		}
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			return runClusterPolicy(ctx, env, c, args)
+		})
+	}
+	return cmd
+}
+
+func runClusterPolicy(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.PolicyRequest) error {
+	r, err := c.Policy(ctx, args)
+	if err != nil {
+		return err
+	}
+
+	text := "policy key-import " + r.KeyImport
+	if r.DryRun {
+		text += " (dry run)"
+	}
+	if err := e.Show(writing.Document("cluster_policy", r), "policy", func() error { return e.Line(text) }); err != nil {
+		return err
+	}
+
+	for _, note := range (cluster.SideEffects{RaisedLevel: r.RaisedLevel}).LevelNotes(r.DryRun) {
+		e.Note("%s", note)
+	}
+	return nil
+}

@@ -1,0 +1,148 @@
+package write
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxAgeMargin is how long the old jwks_max_age is assumed to be served after it was recorded: the
+// change has yet to be committed and to reach every node.
+const maxAgeMargin = store.Duration(30 * time.Second)
+
+// tenantFile is the suffix of the path of a tenant's document.
+const tenantFile = "/tenant.json"
+
+// errMaxAgeUnrecorded holds back a command until the max-age that it lowers is recorded.
+var errMaxAgeUnrecorded = errors.New("the current jwks_max_age is not recorded")
+
+// ProposeRecordingMaxAge proposes a command with proposer. If the command lowers the jwks_max_age of
+// any tenant, it first commits the current value to [complete.CachedKeySets], where rotations find
+// it. Updates, applies, undos and restores all go through here.
+//
+// The record is a separate command because it is harmless if the change is then rejected, and
+// because a large change leaves no room for it.
+func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.Proposer, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
+	recordable := true
+	for {
+		var unrecorded complete.CachedKeySets
+		outcome := proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
+			command, err := build(now)
+			if err != nil || !recordable {
+				return command, err
+			}
+			unrecorded = unrecordedMaxAges(w.Node.Image(), command)
+			if len(unrecorded) > 0 {
+				return nil, errMaxAgeUnrecorded
+			}
+			return command, nil
+		})
+		if !errors.Is(outcome.Err, errMaxAgeUnrecorded) {
+			return outcome
+		}
+
+		// A cluster that has to stay at level 1 has no settings, but no rotation waits there either.
+		recordable = w.Levels.Raise(ctx, complete.SettingsLevel, "lowering jwks_max_age") == nil
+		if !recordable {
+			continue
+		}
+		err := w.recordMaxAges(ctx, unrecorded)
+		if errors.Is(err, store.ErrUnknown) { // of the record; the change itself was not proposed
+			err = propose.NotProposed("the current jwks_max_age could not be recorded")
+		}
+		if err != nil {
+			return propose.Outcome{Err: err}
+		}
+	}
+}
+
+// recordMaxAges adds entries to the record and drops the expired ones.
+func (w *Writer) recordMaxAges(ctx context.Context, added complete.CachedKeySets) error {
+	if err := w.settingsLock.Lock(ctx, settingsBusy); err != nil {
+		return err
+	}
+	defer w.settingsLock.Unlock()
+
+	now := complete.Real(w.Node.Now(), w.Clock.ForCommand())
+	cached := complete.CachedKeySetsOf(w.Node.Image())
+	maps.DeleteFunc(cached, func(_ string, set complete.CachedKeySet) bool { return set.Until <= now })
+	for slug, set := range added {
+		set.Until = set.Until.Add(maxAgeMargin)
+		cached.Add(slug, set)
+	}
+	_, err := w.putSetting(ctx, "", core.System, complete.CachedKeySetsSetting, cached)
+	return err
+}
+
+// unrecordedMaxAges returns the entries that the record lacks for a command.
+func unrecordedMaxAges(img *store.Image, command *mutation.Command) complete.CachedKeySets {
+	documents := tenantDocuments(img, command)
+	if len(documents) == 0 {
+		return nil
+	}
+
+	recorded := complete.CachedKeySetsOf(img)
+	unrecorded := complete.CachedKeySets{}
+	for _, document := range documents {
+		var tenant struct {
+			Slug      string          `json:"slug"`
+			KeyPolicy store.KeyPolicy `json:"key_policy"`
+		}
+		if json.Unmarshal(document, &tenant) != nil {
+			continue // the applier rejects it
+		}
+		maxAge, lowers := complete.LowersMaxAge(img, tenant.Slug, tenant.KeyPolicy)
+		set := complete.CachedKeySet{MaxAge: maxAge, Until: command.Time.Add(maxAge)}
+		if lowers && !recorded.For(tenant.Slug).Covers(set) {
+			unrecorded[tenant.Slug] = set
+		}
+	}
+	return unrecorded
+}
+
+// tenantDocuments returns the documents with which a command may replace those of tenants.
+func tenantDocuments(img *store.Image, command *mutation.Command) (documents [][]byte) {
+	add := func(path string, document []byte) {
+		ref, err := store.ParsePath(path)
+		if err == nil && ref.Kind == "tenant" && document != nil {
+			documents = append(documents, document)
+		}
+	}
+	addStaged := func() {
+		for staged := range img.StagedDocs() {
+			if staged.Doc != nil && strings.HasSuffix(staged.Path, tenantFile) {
+				add(staged.Path, staged.Doc.Bytes)
+			}
+		}
+	}
+
+	for _, m := range command.Mutations {
+		switch m.Kind {
+		case mutation.TenantUpdate:
+			documents = append(documents, m.Payload)
+		case mutation.SysStageCommit:
+			addStaged()
+		case mutation.SysChange:
+			var change mutation.Change
+			if json.Unmarshal(m.Payload, &change) != nil {
+				continue // the applier rejects it
+			}
+			for _, doc := range change.Docs {
+				add(doc.Path, doc.Bytes)
+			}
+			if change.Stage != "" {
+				addStaged()
+			}
+		}
+	}
+	return documents
+}

@@ -1,0 +1,31 @@
+package server
+
+import (
+	"context"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// policyNode is a [Node] that supports the cluster's policy.
+type policyNode interface {
+	Policy(context.Context, cluster.PolicyRequest, access.Actor) (*cluster.PolicyAnswer, error) // leader only
+}
+
+// policyHere reads or changes the cluster's policy on the leader.
+func (s *Server) policyHere(ctx context.Context, by Caller, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
+	node, ok := s.node.(policyNode)
+	if !ok {
+		return nil, store.Errorf(store.CodeRefused, "node %q does not support a cluster policy", s.node.Name())
+	}
+	return node.Policy(ctx, args, by.Actor)
+}
+
+func ofPolicy(a *cluster.PolicyRequest) audit.Event {
+	if a.Set == nil {
+		return audit.Event{}
+	}
+	return audit.Event{Type: "policy.set", Target: "cluster", RequestID: a.RequestID, Message: "key_import " + a.Set.KeyImport}
+}

@@ -22,7 +22,8 @@ func newAudit(env *cli.Env) *cobra.Command {
 accepted or refused, and every export, snapshot, restore and change of membership. What an
 apply, a restore or the deletion of a tenant has changed is listed by name. Each node logs
 the requests that it received, in audit/ of its data directory. If a member does not
-answer, a note on stderr names it.
+answer, a note on stderr names it. The logs that removed members have handed over are
+included, and a note names every former member whose records are missing.
 
 OBJECT is a name such as client/acme/web or tenant/acme, or web with the tenant of -t. Then
 the whole record is searched, and the answer has the request that changed the object.

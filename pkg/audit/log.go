@@ -21,6 +21,9 @@ import (
 type Log struct {
 	opts Options
 
+	// copyMu serializes changes of the copies of other members' logs. It is never held together with mu.
+	copyMu sync.Mutex
+
 	// mu guards the fields below it, up to syncRound.
 	mu          sync.Mutex
 	dirFD       int       // descriptor of the directory, -1 while it is not open

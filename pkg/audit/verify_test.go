@@ -84,7 +84,8 @@ func forged(b []byte) []byte {
 	if err != nil {
 		panic(err)
 	}
-	e := Event{"operator/eve", l.Serial, l.Source, l.RequestID, l.Type, l.Target, l.Index, l.Revision, l.Result, l.Message, l.Time}
+	e := Event{Actor: "operator/eve", Serial: l.Serial, Source: l.Source, RequestID: l.RequestID, Type: l.Type, Target: l.Target,
+		Index: l.Index, Revision: l.Revision, Result: l.Result, Message: l.Message, Time: l.Time}
 	out, _ := appendLine(nil, l.Seq, l.Time, l.Node, e, l.Prev)
 	return out
 }

@@ -19,12 +19,14 @@ type Query struct {
 
 // Show prints lines of all logs, the oldest first.
 func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
-	nodes, err := members(ctx, c)
+	nodes, former, err := members(ctx, c)
 	if err != nil {
 		return err
 	}
+	former = formerSince(former, q.Since)
+	noteMissing(e, former, maxNamedMissing)
 
-	t, err := openLogs(ctx, e, c, nodes, q)
+	t, err := openLogs(ctx, e, c, nodes, former, q)
 	if err != nil {
 		return err
 	}
@@ -69,24 +71,24 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 	return nil
 }
 
-// members returns the members with their ids and names. A caller who is bound to a tenant may not
+// members returns the current and the former members. A caller who is bound to a tenant may not
 // ask for the status, and nodes of earlier versions only have that.
-func members(ctx context.Context, c cli.Cluster) ([]cluster.MemberName, error) {
+func members(ctx context.Context, c cli.Cluster) ([]cluster.MemberName, []cluster.FormerMember, error) {
 	r, err := c.Audit(ctx, cluster.AuditRequest{End: true})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if len(r.Members) > 0 {
-		return r.Members, nil
+		return r.Members, r.Former, nil
 	}
 
 	st, err := c.Status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	names := make([]cluster.MemberName, len(st.Nodes))
 	for i, n := range st.Nodes {
 		names[i] = cluster.MemberName{Name: n.Name, ID: n.ID}
 	}
-	return names, nil
+	return names, nil, nil
 }

@@ -33,6 +33,7 @@ type memberLogs struct {
 // memberLog is the log of one member, of which one page is in memory.
 type memberLog struct {
 	node       cluster.MemberName
+	holder     string // id of the member that has a copy of the log, if node is a former member
 	cursor     audit.Cursor
 	lines      []string // not shown yet
 	nextTime   time.Time
@@ -51,17 +52,24 @@ const (
 )
 
 // openLogs requests the first page of all members at the same time.
-func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.MemberName, q Query) (*memberLogs, error) {
+func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.MemberName, former []cluster.FormerMember, q Query) (*memberLogs, error) {
 	t := &memberLogs{env: e, c: c, wanted: q.Find, told: map[string]bool{}}
 	if q.Since != nil {
 		t.since = *q.Since
 	}
 
+	for _, n := range nodes {
+		t.logs = append(t.logs, &memberLog{node: n, startAtEnd: q.Since == nil})
+	}
+	for _, f := range former {
+		if f.Holder != nil {
+			t.logs = append(t.logs, &memberLog{node: cluster.MemberName{Name: f.Name, ID: f.ID}, holder: f.Holder.ID})
+		}
+	}
+
 	var asked sync.WaitGroup
-	first := make([]page, len(nodes))
-	for i, n := range nodes {
-		one := &memberLog{node: n, startAtEnd: q.Since == nil}
-		t.logs = append(t.logs, one)
+	first := make([]page, len(t.logs))
+	for i, one := range t.logs {
 		asked.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
 	}
 
@@ -86,6 +94,7 @@ type page struct {
 // a node does not search for long, and one of an earlier version sends all lines.
 func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster.AuditRequest) page {
 	args.Node = one.node.ID
+	args.Holder = one.holder
 	args.Behind = one.cursor
 	args.Since = t.since
 	args.End = one.startAtEnd
@@ -218,7 +227,7 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 		asked.Go(func() { t.followMember(ctx, own, one, pages) })
 	}
 	for _, one := range t.logs {
-		if !one.removed {
+		if !one.removed && one.holder == "" {
 			ask(one)
 		}
 	}
@@ -267,7 +276,7 @@ func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan
 			return
 		}
 
-		nodes, err := members(ctx, c)
+		nodes, _, err := members(ctx, c)
 		if err != nil {
 			continue
 		}

@@ -21,30 +21,52 @@ type verified struct {
 	Node   string `json:"node"`   // name of the node, or the directory
 	Silent string `json:"silent"` // why the member did not answer
 	audit.Report
+
+	// Holder is the name of the member that has the log, if it is the copy of a former member's.
+	Holder string `json:"holder,omitempty"`
 }
 
-// VerifyMembers makes every member verify its own log.
+// VerifyMembers makes every member verify its own log, and the logs of former members from which
+// [Show] reads.
 func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return err
 	}
 
+	_, former, err := members(ctx, c)
+	if err != nil {
+		return err
+	}
+
 	logs := []verified{}
-	p := e.Progress(func() string { return "verifying" })
+	var requests []cluster.AuditCheckRequest
 	for _, n := range st.Nodes {
+		logs = append(logs, verified{Node: n.Name})
+		requests = append(requests, cluster.AuditCheckRequest{Node: n.ID})
+	}
+	for _, f := range former {
+		if f.Holder != nil {
+			logs = append(logs, verified{Node: f.Name, Holder: f.Holder.Name})
+			requests = append(requests, cluster.AuditCheckRequest{Node: f.ID, Holder: f.Holder.ID})
+		}
+	}
+
+	p := e.Progress(func() string { return "verifying" })
+	for i, request := range requests {
 		var reply *cluster.AuditCheckAnswer
-		reply, err = c.AuditCheck(ctx, cluster.AuditCheckRequest{Node: n.ID})
+		reply, err = c.AuditCheck(ctx, request)
 		if err != nil {
 			break
 		}
-		logs = append(logs, verified{n.Name, reply.Silent, reply.Report})
+		logs[i].Silent, logs[i].Report = reply.Silent, reply.Report
 	}
 
 	p.Stop()
 	if err != nil {
 		return err
 	}
+	noteMissing(e, former, len(former))
 	return reportVerified(e, logs)
 }
 
@@ -64,7 +86,7 @@ func VerifyDir(e *cli.Env, dir string) error {
 	if err != nil {
 		return err
 	}
-	return reportVerified(e, []verified{{dir, "", *report}})
+	return reportVerified(e, []verified{{Node: dir, Report: *report}})
 }
 
 // reportVerified prints the results and returns an error if a log is damaged or was not
@@ -109,6 +131,9 @@ func showVerified(e *cli.Env, logs []verified) error {
 			text = fmt.Sprintf("whole: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
 		}
 
+		if l.Holder != "" {
+			text += "; former member, copy on node/" + l.Holder
+		}
 		if l.Recovered > 0 {
 			text += fmt.Sprintf("; cut off after a crash %s", output.Plural(l.Recovered, "time"))
 		}

@@ -48,9 +48,10 @@ func leaveCluster(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		return err
 	}
 
+	backupNodes := nodesWithBackups(ctx, c)
 	r, err := c.Leave(ctx, args)
 	if err != nil {
 		return err
 	}
-	return showRemoved(e, r, "has left")
+	return showRemoved(e, r, "has left", backupNodes)
 }

@@ -21,7 +21,9 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 			"it hears of it. It can join again only with an empty data directory.\n\n" +
 			"The removal is refused (exit 8) if the remaining members that answer are no majority, or if\n" +
 			"the members have changed since the command began. The leader can be removed,\n" +
-			"too: it hands leadership over first.",
+			"too: it hands leadership over first.\n\n" +
+			"If the member is reachable, the others first copy its audit log. That may take up to half\n" +
+			"of --timeout; if it fails, the member is removed anyway and a warning says so.",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}
 	var yes bool
@@ -55,18 +57,35 @@ func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.R
 		args.Members, args.Decided = before.Index, before.Decided
 	}
 
+	backupNodes := nodesWithBackups(ctx, c)
 	r, err := c.Remove(ctx, args)
 	if err != nil {
 		return writing.AddRetryHint(e, err, args.RequestID)
 	}
-	return showRemoved(e, r, "removed")
+	return showRemoved(e, r, "removed", backupNodes)
 }
 
 func has(members []cluster.Member, name string) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == name || m.ID == name })
 }
 
-func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string) error {
+// nodesWithBackups returns the ids of the members that make automatic backups. It ignores errors,
+// because the result is only for a warning.
+func nodesWithBackups(ctx context.Context, c cli.Cluster) (ids []string) {
+	status, err := c.Status(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, n := range status.Nodes {
+		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only the latter
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
+}
+
+// showRemoved prints the result of a removal. backupNodes are the members that made backups before it.
+func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, backupNodes []string) error {
 	name := "node/" + r.Removed.Name
 	if err := e.Show(writing.Document("member_removal", r), name, func() error {
 		if r.Votes == nil { // the leaving node does not know the votes
@@ -79,6 +98,12 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string) error {
 
 	if r.Votes != nil {
 		noteCanLose(e, r.Voters, r.CanLose)
+	}
+	if r.AuditLogMissing != "" {
+		e.Note("warning: the audit log of node %q was not handed over; keep audit/ of its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
+	}
+	if slices.Equal(backupNodes, []string{r.Removed.ID}) {
+		e.Note("warning: node %q was the only one that made backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
 	}
 	return nil
 }

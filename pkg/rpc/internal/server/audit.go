@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,7 +28,7 @@ const (
 // lines.
 func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	within := auditTimeout + waitTime(a.WaitMS)
-	r, silent, err := callMember(ctx, s, a.Node, within, (*Server).auditHere, "Peer.Audit", by, by.Tenant, a)
+	r, silent, err := callMember(ctx, s, cmp.Or(a.Holder, a.Node), within, (*Server).auditHere, "Peer.Audit", by, by.Tenant, a)
 	if silent != "" {
 		r = &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: a.Behind}, Silent: silent}
 	}
@@ -35,13 +36,17 @@ func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (
 		for _, m := range s.node.Members() {
 			r.Members = append(r.Members, cluster.MemberName{Name: m.Name, ID: m.ID})
 		}
+		r.Former = s.formerMembers(ctx, by, r.Copies)
+	}
+	if err == nil {
+		r.Copies = nil // only for other nodes
 	}
 	return r, err
 }
 
 // auditCheck verifies the chain of hashes in a member's audit log.
 func (s *Server) auditCheck(ctx context.Context, by Caller, args cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
-	r, silent, err := callMember(ctx, s, args.Node, auditCheckTimeout, (*Server).auditCheckHere, "Peer.AuditCheck", by, "", args)
+	r, silent, err := callMember(ctx, s, cmp.Or(args.Holder, args.Node), auditCheckTimeout, (*Server).auditCheckHere, "Peer.AuditCheck", by, "", args)
 	if silent != "" {
 		r = &cluster.AuditCheckAnswer{Silent: silent}
 	}
@@ -86,14 +91,30 @@ func waitTime(ms int64) time.Duration {
 	return min(time.Duration(max(ms, 0))*time.Millisecond, maxAuditWait)
 }
 
-// auditHere returns the wanted lines of this node's log. A caller who is bound to a tenant gets
-// only those of that tenant.
+// auditHere returns the wanted lines of this node's log, or of its copy of a former member's. A caller
+// who is bound to a tenant gets only those of that tenant.
 func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	if err := s.checkAuditAccess(ctx, by.Actor, by.Tenant); err != nil {
 		return nil, err
 	}
 	if a.End {
-		return &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}}, nil
+		copies, err := s.heldCopies()
+		if err != nil {
+			s.log.Warn("the audit logs of former members cannot be listed", "error", err)
+		}
+		return &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}, Copies: copies}, nil
+	}
+
+	read := s.record.Read
+	if a.Holder != "" {
+		copies, err := s.copyStore()
+		if err != nil {
+			return nil, err
+		}
+		read = func(c audit.Cursor, since time.Time, maxBytes int) (*audit.Page, error) {
+			return copies.ReadCopy(a.Node, c, since, maxBytes)
+		}
+		a.WaitMS = 0 // a former member writes no more lines
 	}
 
 	tenant, err := s.boundTenant(s.node.Image(), by.Actor)
@@ -109,7 +130,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	searched := time.Now().Add(auditSearchTime)
 	found := &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: a.Behind}}
 	for size := 0; ; {
-		p, err := s.record.Read(found.Next, a.Since, auditPage-size)
+		p, err := read(found.Next, a.Since, auditPage-size)
 		if err != nil {
 			return nil, err
 		}
@@ -158,11 +179,20 @@ func (s *Server) shownLine(line string, wanted *auditlines.Filter, tenant *store
 	return string(b), err == nil
 }
 
-func (s *Server) auditCheckHere(ctx context.Context, by Caller, _ cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
+func (s *Server) auditCheckHere(ctx context.Context, by Caller, args cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
 	if err := s.checkAuditAccess(ctx, by.Actor, ""); err != nil {
 		return nil, err
 	}
-	r, err := s.record.Verify()
+
+	verify := s.record.Verify
+	if args.Holder != "" {
+		copies, err := s.copyStore()
+		if err != nil {
+			return nil, err
+		}
+		verify = func() (*audit.Report, error) { return copies.VerifyCopy(args.Node) }
+	}
+	r, err := verify()
 	if err != nil {
 		return nil, err
 	}

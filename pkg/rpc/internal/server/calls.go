@@ -86,6 +86,7 @@ var Calls = table(
 	reads("Peer.Audit", handlerChecks, (*Server).auditHere),
 	reads("Cluster.AuditCheck", handlerChecks, (*Server).auditCheck),
 	reads("Peer.AuditCheck", handlerChecks, (*Server).auditCheckHere),
+	reads("Peer.CopyAudit", handlerChecks, (*Server).copyAuditLog), // recorded as audit.handover once the member is removed
 )
 
 // The services, which are the first part of a name.

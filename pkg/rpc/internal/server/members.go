@@ -41,7 +41,12 @@ func (s *Server) join(ctx context.Context, by Caller, args cluster.AdmitRequest)
 // remove removes a member from the cluster.
 func (s *Server) remove(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
 	args.Left = false // only leave sets it
-	return s.removeMember(ctx, by, args)
+	missing := s.handOverAuditLog(ctx, by, args.Name)
+	r, err := s.removeMember(ctx, by, args)
+	if err == nil {
+		r.AuditLogMissing = missing
+	}
+	return r, err
 }
 
 func (s *Server) removeMember(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
@@ -171,10 +176,17 @@ func (s *Server) leaveCluster(ctx context.Context, by Caller, args cluster.Leave
 	ask := cluster.RemoveRequest{Name: s.node.ID(), RequestID: args.RequestID, AgeUS: args.AgeUS, NoTime: args.NoTime, Left: true}
 	began := time.Now()
 	var unknown error // of an attempt whose outcome is unknown
+	missing := handoverWithoutLeader
 	for {
+		if missing == handoverWithoutLeader {
+			missing = s.handOverAuditLog(ctx, by, ask.Name)
+		}
 		ask.AgeUS = args.AgeUS + time.Since(began).Microseconds()
 		r, err := s.removeMember(ctx, by, ask)
 		ask.Again = true
+		if err == nil {
+			r.AuditLogMissing = missing
+		}
 		if errors.Is(err, store.ErrUnknown) {
 			unknown = err
 		} else if !errors.Is(err, store.ErrUnavailable) {

@@ -31,6 +31,7 @@ type Server struct {
 
 	socket    net.Listener
 	record    auditRecord
+	followed  followedLogs
 	newcomers *newcomers
 
 	secrets *secretcheck.Checks

@@ -108,6 +108,7 @@ func (s *Server) progress() cluster.Progress {
 		p.Unrecorded = s.record.Failing()
 	}
 	if last := s.lastBackup.Load(); last != nil {
+		p.MakesBackups = true
 		if at := (*last)(); !at.IsZero() {
 			p.LastBackup = store.TimeOf(at)
 		}
@@ -132,6 +133,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 	if p == nil { // use its last report
 		if last, ok := s.node.LastHeard(m.ID); ok {
 			n.Lag, n.LastContactMS = entriesBehind(all, last.Applied), time.Since(last.Seen).Milliseconds()
+			n.MakesBackups = last.MakesBackups || last.LastBackup != 0
 		}
 		return n
 	}
@@ -177,6 +179,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 	n.Version = p.Version
 	n.Level = level(p.Level)
 	n.LastBackup = p.LastBackup
+	n.MakesBackups = p.MakesBackups || p.LastBackup != 0
 	n.Lag = entriesBehind(all, p.Applied)
 	return n
 }

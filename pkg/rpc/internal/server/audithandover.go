@@ -1,0 +1,345 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/parallel"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// A member's audit log is handed over before the member is removed, because nobody talks to it
+// afterwards. The node that receives the removal request tells every other member to pull the log,
+// and the copies that the member holds of earlier members' logs. They use Peer.Audit, which every
+// version answers. Each of them then follows the log until the removal takes effect, and only then
+// marks its copy complete: the removal may still be rejected.
+//
+// A failed handover never blocks a removal, which may be needed because the member is compromised.
+
+const (
+	// reachTimeout is how long a member has to respond before it is treated as unreachable.
+	reachTimeout = 3 * time.Second
+
+	// followTime is how long a member follows the log while it waits for the removal.
+	followTime = time.Minute
+
+	// followInterval is the longest delay between checks for the removal.
+	followInterval = 100 * time.Millisecond
+
+	// maxCopyAge is how long before the removal a copy must have been up to date to count as complete.
+	maxCopyAge = 10 * time.Second
+
+	// copyBatch is the number of bytes that are collected before they are written to a copy.
+	copyBatch = 1 << 20
+)
+
+// handoverWithoutLeader is the reason why a handover is not attempted while no leader is known.
+const handoverWithoutLeader = "there was no leader"
+
+// copyStore is a [Recorder] that can keep the logs of other members. *audit.Log implements it.
+type copyStore interface {
+	Copies() ([]audit.Copy, error)
+	AppendCopy(id, name string, lines []string) error
+	CompleteCopy(id string) (audit.Copy, error)
+	DeleteCopy(id string) error
+	ReadCopy(id string, c audit.Cursor, since time.Time, maxBytes int) (*audit.Page, error)
+	VerifyCopy(id string) (*audit.Report, error)
+}
+
+// copyStore returns where this node keeps the logs of other members.
+func (s *Server) copyStore() (copyStore, error) {
+	copies, ok := s.record.Recorder.(copyStore)
+	if !ok {
+		return nil, store.Errorf(store.CodeUnavailable, "node %q keeps no copies of audit logs", s.node.Name())
+	}
+	return copies, nil
+}
+
+// member returns the current member with a name or an id.
+func (s *Server) member(nameOrID string) (cluster.Member, bool) {
+	members := s.node.Members()
+	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == nameOrID || m.Name == nameOrID })
+	if i < 0 {
+		return cluster.Member{}, false
+	}
+	return members[i], true
+}
+
+// handOverAuditLog makes the other members copy the log of one that is about to be removed. It
+// returns the reason if none of them has succeeded, and otherwise "". It uses at most half of the
+// caller's time, which leaves the rest for the removal.
+func (s *Server) handOverAuditLog(ctx context.Context, by Caller, nameOrID string) (failure string) {
+	source, isMember := s.member(nameOrID)
+	_, hasLeader := s.node.Leader()
+	if _, err := s.copyStore(); err != nil || !isMember || access.Check(by.Actor, access.Members, "") != nil {
+		return ""
+	}
+	if !hasLeader { // the removal fails at once, and the client retries
+		return handoverWithoutLeader
+	}
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+
+	receivers := slices.DeleteFunc(s.node.Members(), func(m cluster.Member) bool { return m.ID == source.ID })
+	args := cluster.AuditCopyRequest{Node: source.ID}
+	errs := make([]error, len(receivers))
+	var calls parallel.Group
+	for i, m := range receivers {
+		calls.Go(func() {
+			if m.ID == s.node.ID() {
+				_, errs[i] = s.copyAuditLog(ctx, by, args)
+				return
+			}
+			reach, cancel := context.WithTimeout(ctx, reachTimeout)
+			defer cancel()
+			_, errs[i] = callPeer[struct{}, struct{}](reach, s.peers, m, "Peer.Ping", nil, struct{}{})
+			if errs[i] == nil {
+				_, errs[i] = callPeer[cluster.AuditCopyRequest, struct{}](ctx, s.peers, m, "Peer.CopyAudit", &by.Actor, args)
+			}
+		})
+	}
+	calls.Wait()
+
+	if slices.Contains(errs, nil) {
+		return ""
+	}
+	for i, m := range receivers {
+		if failure == "" || m.ID == s.node.ID() {
+			failure = errs[i].Error()
+		}
+	}
+	return failure
+}
+
+// copyAuditLog copies the log of a member that is about to be removed, and the logs of former
+// members that it holds.
+func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.AuditCopyRequest) (none struct{}, err error) {
+	if err := s.authorize(ctx, by.Actor, access.Members); err != nil {
+		return none, err
+	}
+	copies, err := s.copyStore()
+	if err != nil {
+		return none, err
+	}
+	source, ok := s.member(args.Node)
+	if !ok || source.ID == s.node.ID() {
+		return none, store.Errorf(store.CodeNotFound, "there is no other member with the id %q", args.Node)
+	}
+
+	h := &handover{server: s, copies: copies, source: source, by: by.Actor}
+	end, err := h.fetch(ctx, reachTimeout, cluster.AuditRequest{End: true})
+	if err != nil {
+		return none, err
+	}
+	existing, err := s.heldCopies()
+	if err != nil {
+		return none, err
+	}
+
+	// The member's own log comes first, because other members have the older ones too.
+	cursor, err := h.resume(ctx, copyOf(existing, source.ID))
+	if err == nil {
+		cursor, err = h.pull(ctx, source.Name, cluster.AuditRequest{Node: source.ID, Behind: cursor})
+	}
+	if err != nil {
+		return none, err
+	}
+	if s.followed.extend(source.ID) {
+		s.running.Go(func() { h.follow(cursor) })
+	}
+
+	for _, theirs := range end.Copies {
+		if err := h.inherit(ctx, theirs, copyOf(existing, theirs.ID)); err != nil {
+			s.log.Warn("the audit log of a former member was not copied", "member", theirs.Name, "from", source.Name, "error", err)
+		}
+	}
+	return none, nil
+}
+
+// copyOf returns the copy of a member's log. Its Last is 0 if there is none.
+func copyOf(copies []audit.Copy, id string) audit.Copy {
+	if i := slices.IndexFunc(copies, func(c audit.Copy) bool { return c.ID == id }); i >= 0 {
+		return copies[i]
+	}
+	return audit.Copy{ID: id}
+}
+
+// handover pulls audit logs from one member.
+type handover struct {
+	server *Server
+	copies copyStore
+	source cluster.Member
+	by     access.Actor // the admin who removes the source
+}
+
+// fetch requests one page from the source.
+func (h *handover) fetch(ctx context.Context, timeout time.Duration, args cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	page, err := callPeer[cluster.AuditRequest, *cluster.AuditAnswer](ctx, h.server.peers, h.source, "Peer.Audit", &h.by, args)
+	if err == nil && page == nil {
+		err = errors.New("the response is empty")
+	}
+	return page, err
+}
+
+// resume returns the position after a copy that an earlier attempt has left. If the source's log no
+// longer continues that copy, it deletes the copy and returns the beginning.
+func (h *handover) resume(ctx context.Context, existing audit.Copy) (audit.Cursor, error) {
+	if existing.Last == 0 {
+		return audit.Cursor{}, nil
+	}
+	page, err := h.fetch(ctx, auditTimeout, cluster.AuditRequest{Behind: audit.Cursor{Seq: existing.Last - 1}})
+	if err != nil {
+		return audit.Cursor{}, err
+	}
+
+	var line audit.Line
+	if len(page.Lines) > 0 && json.Unmarshal([]byte(page.Lines[0]), &line) == nil && line.Hash == existing.Hash {
+		return audit.Cursor{Seq: existing.Last}, nil
+	}
+	return audit.Cursor{}, h.copies.DeleteCopy(existing.ID)
+}
+
+// pull appends the lines after args.Behind to the copy of args.Node, and returns the position after
+// the last line that it has stored.
+func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequest) (audit.Cursor, error) {
+	stored := args.Behind
+	var batch []string
+	size := 0
+	for {
+		page, err := h.fetch(ctx, auditTimeout, args)
+		if err != nil {
+			return stored, err
+		}
+		args.Behind = page.Next
+		for _, line := range page.Lines {
+			batch = append(batch, line)
+			size += len(line)
+		}
+		if page.More && size < copyBatch {
+			continue
+		}
+
+		if len(batch) > 0 {
+			if err := h.copies.AppendCopy(args.Node, name, batch); err != nil {
+				return stored, fmt.Errorf("node %q cannot store it: %w", h.server.node.Name(), err)
+			}
+		}
+		stored, batch, size = page.Next, nil, 0
+		if !page.More {
+			return stored, nil
+		}
+	}
+}
+
+// inherit copies the source's copy of a former member's log, unless this node's own is as good.
+func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
+	_, isMember := h.server.member(theirs.ID)
+	if isMember || ours.Complete || ours.Last > theirs.Last {
+		return nil
+	}
+	_, err := h.pull(ctx, theirs.Name, cluster.AuditRequest{Node: theirs.ID, Holder: h.source.ID, Behind: audit.Cursor{Seq: ours.Last}})
+	if err != nil || !theirs.Complete {
+		return err
+	}
+	return h.complete(theirs.ID)
+}
+
+// follow keeps the copy up to date until the source is removed, and then marks it complete. If the
+// removal does not happen, the copy stays incomplete.
+func (h *handover) follow(cursor audit.Cursor) {
+	s, id := h.server, h.source.ID
+	upToDate := time.Now()
+	for {
+		// Check before pulling, so that the last pull begins after the removal.
+		stopping := s.ctx.Err() != nil
+		members := s.node.Members() // empty if raft cannot tell
+		removed := len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
+		ctx, cancel := context.WithTimeout(s.ctx, followTime)
+		next, err := h.pull(ctx, h.source.Name, cluster.AuditRequest{Node: id, Behind: cursor, WaitMS: followInterval.Milliseconds()})
+		cancel()
+		cursor = next
+		if err == nil {
+			upToDate = time.Now()
+		}
+
+		if removed && time.Since(upToDate) < maxCopyAge {
+			if err := h.complete(id); err != nil {
+				s.log.Warn("the copy of an audit log was not marked complete", "member", h.source.Name, "error", err)
+			}
+		}
+		if s.followed.finish(id, removed || stopping) {
+			return
+		}
+		if err != nil {
+			select {
+			case <-time.After(followInterval):
+			case <-s.ctx.Done():
+			}
+		}
+	}
+}
+
+// complete marks a copy as complete, and writes its last hash to this node's own log.
+func (h *handover) complete(id string) error {
+	c, err := h.copies.CompleteCopy(id)
+	if err != nil || c.Last == 0 {
+		return err
+	}
+	h.server.record.Record(audit.Event{Actor: h.by.String(), Serial: h.by.Serial, Source: h.by.Source,
+		Type: audit.TypeHandover, Target: "node/" + c.Name, Result: audit.OK,
+		Message: fmt.Sprintf("up to line %d, last hash %s, from node/%s", c.Last, c.Hash, h.source.Name)})
+	return nil
+}
+
+// followedLogs tracks the members whose logs this node follows, with one goroutine each.
+type followedLogs struct {
+	mu        sync.Mutex
+	deadlines map[string]time.Time // by node id
+}
+
+// extend restarts the wait for a member's removal. It reports whether the caller has to start following.
+func (f *followedLogs) extend(id string) (start bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.deadlines == nil {
+		f.deadlines = map[string]time.Time{}
+	}
+	_, following := f.deadlines[id]
+	f.deadlines[id] = time.Now().Add(followTime)
+	return !following
+}
+
+// finish stops following if done is true or the deadline has passed, and reports whether it did.
+func (f *followedLogs) finish(id string, done bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !done && time.Now().Before(f.deadlines[id]) {
+		return false
+	}
+	delete(f.deadlines, id)
+	return true
+}
+
+// ids returns the members whose logs are followed now.
+func (f *followedLogs) ids() map[string]bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	ids := map[string]bool{}
+	for id := range f.deadlines {
+		ids[id] = true
+	}
+	return ids
+}

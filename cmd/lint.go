@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -35,6 +36,8 @@ func newLint(env *cli.Env) *cobra.Command {
 			"  alg-without-key     a client that wants an algorithm to sign or encrypt for which there is no key\n" +
 			"  quota-nearly-used   a quota of which more than 90 % is used\n" +
 			"  refused-value       a stored value that a new document could not have, or a secret in a manifest\n\n" +
+			"These rules are warnings, which count for --exit-code only with --strict:\n\n" +
+			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
 			"Manifests say only a part, so the rules that begin with \"no-\" (apart from no-pkce), \"old-\" and\n" +
 			"\"missing-\" are for the cluster. -t SLUG is one tenant of the cluster; with -f it is that of\n" +
 			"manifests that name none.",
@@ -45,7 +48,8 @@ func newLint(env *cli.Env) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "manifests: a file, a directory with its subdirectories, or - for stdin; `PATH` may be repeated")
 	cmd.Flags().StringArrayVar(&values, "values", nil, valuesUsage)
 	from := reading.NewFromFlag(env, cmd)
-	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a finding")
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a finding other than a warning")
+	strict := cmd.Flags().Bool("strict", false, "with --exit-code: count warnings too")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var findings []lint.Finding
 		var err error
@@ -54,6 +58,8 @@ func newLint(env *cli.Env) *cobra.Command {
 			return cli.Usagef("-f and --from exclude each other")
 		case len(values) > 0 && len(files) == 0:
 			return cli.Usagef("--values is for manifests; name them with -f")
+		case *strict && !*exitCode:
+			return cli.Usagef("--strict needs --exit-code")
 		case len(files) > 0:
 			findings, err = lintManifests(env, files, values)
 		default:
@@ -64,7 +70,8 @@ func newLint(env *cli.Env) *cobra.Command {
 		}
 
 		err = showFindings(env, findings)
-		if err == nil && *exitCode && len(findings) > 0 {
+		fails := slices.ContainsFunc(findings, func(f lint.Finding) bool { return *strict || !f.Warning })
+		if err == nil && *exitCode && fails {
 			return cli.Exit(exitDifferent, nil)
 		}
 		return err
@@ -93,12 +100,32 @@ func lintState(e *cli.Env, from *reading.FromFlag) ([]lint.Finding, error) {
 				return err
 			}
 		}
-		return nil
+		if slugs == nil || e.BoundTo() != "" {
+			return nil
+		}
+		return addOtherTenants(ctx, c, &docs)
 	})
 	if err != nil {
 		return nil, err
 	}
 	return lint.Check(docs, e.CurrentTime()), nil
+}
+
+// addOtherTenants adds all tenants for comparison, if the caller may read them.
+func addOtherTenants(ctx context.Context, c reading.Source, docs *lint.Documents) error {
+	all, _, err := reading.ReadState(ctx, c, nil, cluster.ReadOptions{}, "tenant")
+	if errors.Is(err, store.ErrDenied) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, o := range all {
+		if err := appendDocument(&docs.OtherTenants, o.Document); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addDocument adds a document as `get` prints it.
@@ -193,7 +220,11 @@ func showFindings(e *cli.Env, findings []lint.Finding) error {
 		}
 		l.Items = append(l.Items, item)
 		names = append(names, f.Object)
-		t.Rows = append(t.Rows, []string{f.Object, f.Rule, f.Message})
+		rule := f.Rule
+		if f.Warning {
+			rule += " (warning)"
+		}
+		t.Rows = append(t.Rows, []string{f.Object, rule, f.Message})
 	}
 	return e.List(l, "findings", func() []string { return names }, func() output.Table { return t })
 }

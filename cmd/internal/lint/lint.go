@@ -21,6 +21,9 @@ type Documents struct {
 	Clients []*store.Client
 	Keysets []*store.Keyset
 
+	// OtherTenants are not checked themselves, but rules that compare tenants take them into account.
+	OtherTenants []*store.Tenant
+
 	// Manifests says that the documents are as people write them: they have no secrets, and
 	// the cluster may have others.
 	Manifests bool
@@ -32,6 +35,9 @@ type Finding struct {
 	Object  string `json:"object"`         // client/acme/web
 	Message string `json:"message"`        // one sentence: what to do, and why
 	File    string `json:"file,omitempty"` // of a manifest; Check leaves it empty
+
+	// Warning marks a finding that counts for --exit-code only with --strict.
+	Warning bool `json:"warning,omitempty"`
 }
 
 // Check returns the findings of all rules at a time, sorted by object and rule.
@@ -42,6 +48,11 @@ func Check(docs Documents, now time.Time) []Finding {
 		all = slices.Concat(rules, clusterRules)
 	}
 	for _, rule := range all {
+		c.rule = rule.name
+		rule.find(c)
+	}
+	c.warning = true
+	for _, rule := range warningRules {
 		c.rule = rule.name
 		rule.find(c)
 	}
@@ -57,11 +68,12 @@ type check struct {
 	Documents
 	now      time.Time
 	rule     string // that runs
+	warning  bool   // whether that rule is one of warningRules
 	findings []Finding
 }
 
 func (c *check) add(object store.Ref, message string) {
-	c.findings = append(c.findings, Finding{Rule: c.rule, Object: object.String(), Message: message})
+	c.findings = append(c.findings, Finding{Rule: c.rule, Object: object.String(), Message: message, Warning: c.warning})
 }
 
 // days is how long ago a moment is.

@@ -198,6 +198,18 @@ func TestSecretsInManifestsAreNamed(t *testing.T) {
 	}
 }
 
+func TestAnIssuerCollisionIsAWarning(t *testing.T) {
+	docs := Documents{
+		Tenants:      []*store.Tenant{{Slug: "a", Issuer: "https://id.example"}, {Slug: "b", Issuer: "https://id.example/b"}, {Slug: "c"}, {Slug: "d"}},
+		OtherTenants: []*store.Tenant{{Slug: "a", Issuer: "https://id.example"}, {Slug: "other", Issuer: "https://id.example/"}},
+	}
+	warnings := slices.DeleteFunc(Check(docs, now), func(f Finding) bool { return !f.Warning })
+	if len(warnings) != 1 || warnings[0].Rule != "issuer-collision" || warnings[0].Object != "tenant/a" || !strings.Contains(warnings[0].Message, `"other"`) {
+		t.Errorf("got %+v, want one collision of a with other", warnings)
+	}
+}
+
+// New rules belong in warningRules, so this list does not grow.
 func TestNamesOfRulesStay(t *testing.T) {
 	var names []string
 	for _, r := range slices.Concat(rules, clusterRules) {

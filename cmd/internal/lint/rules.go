@@ -38,6 +38,12 @@ var clusterRules = []rule{
 	{"missing-scope", missingRegistrationScopes},
 }
 
+// warningRules apply to the cluster and to manifests. Every new rule belongs here: in the lists
+// above it would make "lint --exit-code" fail in pipelines that pass today.
+var warningRules = []rule{
+	{"issuer-collision", collidingIssuers},
+}
+
 const (
 	longestSecretAge = 365 * 24 * time.Hour
 	highestUse       = 90 // percent of a quota
@@ -244,6 +250,23 @@ func tenantsWithoutIssuer(c *check) {
 		if t.Issuer == "" {
 			c.add(tenantRef(t), fmt.Sprintf("Name the issuer with %q, because tokens and the metadata of an authorization server need it.",
 				"cpctl tenant update "+t.Slug+" --issuer URL"))
+		}
+	}
+}
+
+// collidingIssuers finds tenants whose issuers are served at the same URLs. Earlier versions accepted them.
+func collidingIssuers(c *check) {
+	byAddress := map[string][]*store.Tenant{}
+	for _, t := range slices.Concat(c.Tenants, c.OtherTenants) {
+		if address := store.IssuerAddress(t.Issuer); address != "" {
+			byAddress[address] = append(byAddress[address], t)
+		}
+	}
+	for _, t := range c.Tenants {
+		sharing := byAddress[store.IssuerAddress(t.Issuer)]
+		if i := slices.IndexFunc(sharing, func(other *store.Tenant) bool { return other.Slug != t.Slug }); i >= 0 {
+			c.add(tenantRef(t), fmt.Sprintf("Change this issuer or that of tenant %q, because %s and %s have the same URLs, which serve the keys of only one tenant.",
+				sharing[i].Slug, t.Issuer, sharing[i].Issuer))
 		}
 	}
 }

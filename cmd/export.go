@@ -248,6 +248,9 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 		return err
 	}
 
+	if tree.Inherited > 0 {
+		e.Note("%s from an earlier version had no checksum to detect edits; the old text is kept as FILE.~N~", output.Plural(tree.Inherited, "file"))
+	}
 	return e.Show(done, tree.Dir, func() error { return tellExport(e, done) })
 }
 
@@ -271,7 +274,16 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 		if err != nil {
 			return nil, 0, err
 		}
-		change, err := tree.Compare(o.Ref, doc, func(there []byte) bool { return minimal.Makes(there, o.Document) })
+		change, err := tree.Compare(o.Ref, doc, func(there []byte) bool {
+			// Earlier versions exported self-registered clients without their mark. Such a file gets
+			// the mark now, but a manifest that an operator wrote to adopt the client stays as it is.
+			if minimal.IsRegistered(o.Document) && !minimal.IsRegistered(there) {
+				if exported, _ := tree.IsWritten(path); exported { // Compare has loaded the record, so there is no error
+					return false
+				}
+			}
+			return minimal.Makes(there, o.Document)
+		})
 		if err != nil {
 			return nil, 0, err
 		}

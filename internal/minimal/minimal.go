@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -116,6 +117,28 @@ func IsRegistered(doc []byte) bool {
 	}
 	var fields map[string]json.RawMessage
 	return json.Unmarshal(doc, &fields) == nil && string(fields["registered"]) == "true"
+}
+
+// LooksExported reports whether a manifest has the shape of a result of [Of]: it has its kind, its
+// name and, for a tenant, all policies; its fields are in document order; and none is set by the server.
+func LooksExported(kind string, fields []string) bool {
+	order := []string{}
+	for _, p := range store.Properties(kind) {
+		if !strings.Contains(p.Path, ".") {
+			order = append(order, p.Path)
+		}
+	}
+
+	for _, name := range order {
+		present := len(fields) > 0 && fields[0] == name
+		switch {
+		case present && slices.Contains(serverSet, name), !present && slices.Contains(inFull, name):
+			return false
+		case present:
+			fields = fields[1:]
+		}
+	}
+	return len(fields) == 0
 }
 
 // givenScope returns the members of a scope as every new tenant has it, nil if a document

@@ -30,6 +30,10 @@ type Tree struct {
 	Dir string
 	By  string // the command that writes: export, import; each has a record of its own
 
+	// Inherited counts the files from an export without a record that were replaced or removed.
+	// Each of them has left a copy.
+	Inherited int
+
 	above   string               // the folder of the tenants: "" or "tenants/"
 	sums    map[string]string    // SHA-256 by name, as in the record
 	objects map[string]store.Ref // by the real paths of their files
@@ -194,6 +198,9 @@ func (t *Tree) Write(c *Change) error {
 			return err
 		}
 	}
+	if err := t.copyIfInherited(c.Path, c.old); err != nil {
+		return err
+	}
 
 	target := c.Path
 	if real, err := filepath.EvalSymlinks(target); err == nil {
@@ -204,6 +211,15 @@ func (t *Tree) Write(c *Change) error {
 	}
 	t.note(c.Path, c.text, c.members)
 	return nil
+}
+
+// copyIfInherited keeps a copy of a file that predates the record, because it may contain edits.
+func (t *Tree) copyIfInherited(path string, text []byte) error {
+	if !t.isInherited(path, text) {
+		return nil
+	}
+	t.Inherited++
+	return keepCopy(path, text)
 }
 
 // replaceFile writes a file in one step.
@@ -295,6 +311,11 @@ func (t *Tree) Strays(isKept func(store.Ref) bool) ([]string, error) {
 
 // Remove removes a file, and the directories that are empty without it.
 func (t *Tree) Remove(path string) error {
+	if text, err := os.ReadFile(path); err == nil {
+		if err := t.copyIfInherited(path, text); err != nil {
+			return err
+		}
+	}
 	if err := os.Remove(path); err != nil {
 		return fmt.Errorf("remove %s", cli.FileReason(path, err))
 	}

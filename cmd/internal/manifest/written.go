@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/minimal"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -52,7 +54,49 @@ func (t *Tree) load() error {
 	t.above = t.findLayout(recorded)
 	t.objects = map[string]store.Ref{}
 	t.sums = sums
+	if t.By == "export" && len(recorded) == 0 && (t.above != "" || filepath.Base(t.Dir) == "tenants") {
+		t.inheritFiles()
+	}
 	return nil
+}
+
+// inherited is the suffix of a record entry for a file that predates the record.
+const inherited = "#inherited"
+
+// inheritFiles records the files that an earlier version seems to have exported. Those versions
+// wrote into a folder named tenants and kept no record. An edit that preserves the format cannot be
+// detected, so a copy is kept when such a file is replaced or removed.
+func (t *Tree) inheritFiles() {
+	for _, name := range t.manifestFiles(t.above) {
+		path := filepath.Join(t.Dir, filepath.FromSlash(name))
+		ref, _ := refOfFile(strings.TrimPrefix(name, t.above))
+		if text, err := os.ReadFile(path); err == nil && looksExported(path, text, ref) {
+			t.sums[name+inherited] = sum(text)
+		}
+	}
+}
+
+// looksExported reports whether text is formatted exactly as an export formats the manifest of ref.
+func looksExported(path string, text []byte, ref store.Ref) bool {
+	doc := readOld(path, text, ref.Kind)
+	if doc == nil {
+		return false
+	}
+	var fields []string
+	for _, m := range doc.members {
+		fields = append(fields, m.Name)
+	}
+
+	formatted, err := output.YAML(doc.JSON)
+	if doc.Secret != nil {
+		formatted, err = withSecret(doc.JSON, doc.Secret)
+	}
+	return err == nil && bytes.Equal(formatted, text) && minimal.LooksExported(ref.Kind, fields)
+}
+
+// isInherited reports whether a file is unchanged since inheritFiles recorded it.
+func (t *Tree) isInherited(path string, text []byte) bool {
+	return t.sums[t.name(path)+inherited] == sum(text)
 }
 
 // readRecord reads the record of a command. Lines that it does not know are ignored: their files
@@ -76,6 +120,7 @@ func (t *Tree) readRecord(by string) (map[string]string, error) {
 // note puts a file on record as it was written.
 func (t *Tree) note(path string, text []byte, members []output.Member) {
 	t.sums[t.name(path)] = sum(text)
+	delete(t.sums, t.name(path)+inherited)
 	if t.By != "import" {
 		return
 	}
@@ -108,7 +153,7 @@ func (t *Tree) news(path string, members []output.Member, there *Document) (name
 
 // isWritten reports whether the text of a file is as it was written, without later edits.
 func (t *Tree) isWritten(path string, text []byte) bool {
-	return t.sums[t.name(path)] == sum(text)
+	return t.sums[t.name(path)] == sum(text) || t.isInherited(path, text)
 }
 
 // IsWritten does the same for the file as it is.

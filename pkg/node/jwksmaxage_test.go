@@ -76,8 +76,12 @@ func TestJWKSMaxAgeLoweredByAnyPathDoesNotShortenTheWait(t *testing.T) {
 			if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := c.leader().Restore(c.soon(), &archive, RestoreRequest{ID: uuid.NewString()}, access.Local("0")); err != nil {
+			restored, err := c.leader().Restore(c.soon(), &archive, RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
+			if err != nil {
 				t.Fatal(err)
+			}
+			if restored.RaisedLevel != 2 {
+				t.Errorf("the restore reports the raised level %d, want 2", restored.RaisedLevel)
 			}
 		}},
 		{"update", func(slug string, _ *store.Image) {

@@ -24,6 +24,9 @@ type Completion struct {
 
 	outcome     mutation.Outcome // other than that of the operation; "" if it is that
 	effectiveAt store.Time       // when a rotation takes effect
+
+	// lowersMaxAge is set if the command lowers a jwks_max_age; see [CachedKeySets].
+	lowersMaxAge bool
 }
 
 // Answer returns what the caller gets once the command is applied.

@@ -78,6 +78,9 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 	if err == nil {
 		err = c.checkIssuer(img)
 	}
+	if c.lowersMaxAge && need.Level < SettingsLevel && !r.OmitNewDefaults {
+		need.Level, need.Because = SettingsLevel, "lowering jwks_max_age"
+	}
 	c.Because = need.Because
 	c.Command.Level = need.Level
 	c.Command.Time = now

@@ -38,6 +38,7 @@ func (r *PendingRequest) tenant(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 	next.KeyPolicy.Rotates = next.KeyPolicy.Rotates && !r.OmitNewDefaults
+	_, c.lowersMaxAge = LowersMaxAge(img, slug, next.KeyPolicy)
 	return r.update(c, doc, next, &next.Meta, mutation.Mutation{Kind: mutation.TenantUpdate, Tenant: slug}, now)
 }
 

@@ -128,6 +128,22 @@ func (d *difference) dropsRevocation(live *store.Image) string {
 	return ""
 }
 
+// lowersMaxAge reports whether the restore lowers the jwks_max_age of a tenant.
+func (d *difference) lowersMaxAge(live *store.Image) bool {
+	for _, change := range d.result.Changes {
+		if doc := d.target.Get(change.Path); doc != nil {
+			tenant, isTenant := doc.Head.(*store.Tenant)
+			if !isTenant {
+				continue
+			}
+			if _, lowers := complete.LowersMaxAge(live, tenant.Slug, tenant.KeyPolicy); lowers {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // level returns the lowest level of rules at which the state can have what the restore
 // brings, and what needs it.
 func (d *difference) level() (level uint32, because string) {

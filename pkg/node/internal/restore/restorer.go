@@ -222,16 +222,17 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 }
 
 // reachLevel raises the cluster to the level that the documents of an archive need. If the restore
-// drops a document that lists a revocation, it also tries to reach the level that records it. A dry
-// run only finds out whether that is possible.
+// drops a document that lists a revocation, or lowers a jwks_max_age, it also tries to reach the
+// level that records that. A dry run only finds out whether that is possible.
 func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *difference, dryRun bool) error {
+	raise := r.Levels.Raise
+	if dryRun {
+		raise = r.Levels.Check
+	}
+
 	current := complete.Level(live)
 	if d.result.Archive.Level > current || current < complete.StoredLevel { // otherwise every document fits
 		if level, because := d.level(); level > current {
-			raise := r.Levels.Raise
-			if dryRun {
-				raise = r.Levels.Check
-			}
 			if err := raise(ctx, level, because); err != nil {
 				return err
 			}
@@ -239,6 +240,9 @@ func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *differe
 		}
 	}
 
+	if current < complete.SettingsLevel && d.lowersMaxAge(live) && raise(ctx, complete.SettingsLevel, "lowering jwks_max_age") == nil {
+		d.result.RaisedLevel = complete.SettingsLevel
+	}
 	if current < revocation.Level {
 		if path := d.dropsRevocation(live); path != "" {
 			core.ReachRecord(ctx, r.Levels, path, dryRun, &d.result.SideEffects)

@@ -32,13 +32,12 @@ var errMaxAgeUnrecorded = errors.New("the current jwks_max_age is not recorded")
 // The record is a separate command because it is harmless if the change is then rejected, and
 // because a large change leaves no room for it.
 func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.Proposer, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
-	recordable := true
 	for {
 		var unrecorded complete.CachedKeySets
 		outcome := proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 			command, err := build(now)
-			if err != nil || !recordable {
-				return command, err
+			if err != nil {
+				return nil, err
 			}
 			unrecorded = unrecordedMaxAges(w.Node.Image(), command)
 			if len(unrecorded) > 0 {
@@ -50,11 +49,6 @@ func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.P
 			return outcome
 		}
 
-		// A cluster that has to stay at level 1 has no settings, but no rotation waits there either.
-		recordable = w.Levels.Raise(ctx, complete.SettingsLevel, "lowering jwks_max_age") == nil
-		if !recordable {
-			continue
-		}
 		err := w.recordMaxAges(ctx, unrecorded)
 		if errors.Is(err, store.ErrUnknown) { // of the record; the change itself was not proposed
 			err = propose.NotProposed("the current jwks_max_age could not be recorded")
@@ -85,6 +79,10 @@ func (w *Writer) recordMaxAges(ctx context.Context, added complete.CachedKeySets
 
 // unrecordedMaxAges returns the entries that the record lacks for a command.
 func unrecordedMaxAges(img *store.Image, command *mutation.Command) complete.CachedKeySets {
+	// The request has tried to raise the level. If that failed, no rotation can wait either.
+	if complete.Level(img) < complete.SettingsLevel {
+		return nil
+	}
 	documents := tenantDocuments(img, command)
 	if len(documents) == 0 {
 		return nil

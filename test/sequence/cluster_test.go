@@ -58,8 +58,9 @@ func (c *cluster) restart() {
 		c.transport.CloseIdleConnections()
 		for _, n := range c.Nodes {
 			n.Kill()
-			c.must(os.RemoveAll(n.Dir))
 		}
+		c.Nodes = nil
+		c.must(os.RemoveAll(c.Dir))
 	}
 
 	c.Cluster, c.addresses, c.public, c.writes = live.New(c.t), nil, nil, 0

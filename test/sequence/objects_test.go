@@ -71,9 +71,8 @@ func (w *world) needClient() bool {
 	if _, exists := w.now.clients[w.ref()]; exists {
 		return true
 	}
-	if w.move.client == selfRegistered {
-		return w.register("")
-	}
+	// The step's own choices must not depend on whether the client had to be created.
+	defer func(choices int) { w.move.choices = choices }(w.move.choices)
 	return w.needTenant() && w.createClient()
 }
 

@@ -164,6 +164,13 @@ func search(t *testing.T, tp topic) {
 		}
 	}
 
+	var report string
+	t.Cleanup(func() { // runs last, so that the report follows the logs of the nodes
+		if report != "" {
+			t.Error(report)
+		}
+	})
+
 	var (
 		c                = newCluster(t)
 		urn              = tp.urn()
@@ -182,8 +189,7 @@ func search(t *testing.T, tp topic) {
 
 	defer func() { // rapid.Check does not return after a failure
 		if failed != nil {
-			t.Logf("found after %d steps", steps)
-			t.Error(shrink(c, failed).report())
+			report = fmt.Sprintf("after %d steps, %s", steps, shrink(c, failed).report())
 		}
 	}()
 	rapid.Check(t, func(rt *rapid.T) {
@@ -224,34 +230,34 @@ func search(t *testing.T, tp topic) {
 	}
 }
 
-// shrink removes moves from a failed sequence, first in large chunks and then one by one, as
-// long as the same rule is violated.
+// shrink returns the shortest sequence that it can find with a violation of the same rule.
 func shrink(c *cluster, failed *world) *world {
 	if os.Getenv(mistakes.Variable) != "" {
 		return failed
 	}
 	deadline := time.Now().Add(*shrinkFor)
-
-	// A violation may need a cluster that has not raised its level yet.
-	needsNewCluster := false
-	reproduces := func(moves []move) bool {
-		if needsNewCluster {
-			c.restart()
-		}
-		w := c.replay(moves)
-		if w.violation == nil || w.violation.rule != failed.violation.rule {
-			return false
-		}
-		failed = w
-		return true
+	failed = removeMoves(failed, deadline, c.replay)
+	if c.replay(failed.moves).violates(failed.violation.rule) {
+		return failed
 	}
-	needsNewCluster = !reproduces(failed.moves)
 
+	// The violation may need a cluster that has not raised its level yet.
+	return removeMoves(failed, deadline, func(moves []move) *world {
+		c.restart()
+		return c.replay(moves)
+	})
+}
+
+// removeMoves removes the moves that a violation does not need, first in large chunks and then
+// one by one.
+func removeMoves(failed *world, deadline time.Time, replay func([]move) *world) *world {
 	for size := max(len(failed.moves)/2, 1); size > 0; {
 		length := len(failed.moves)
 		for i := 0; i < len(failed.moves)-1 && time.Now().Before(deadline); {
 			end := min(i+size, len(failed.moves)-1) // the last move has the violation
-			if !reproduces(slices.Concat(failed.moves[:i], failed.moves[end:])) {
+			if w := replay(slices.Concat(failed.moves[:i], failed.moves[end:])); w.violates(failed.violation.rule) {
+				failed = w
+			} else {
 				i = end
 			}
 		}
@@ -261,6 +267,8 @@ func shrink(c *cluster, failed *world) *world {
 	}
 	return failed
 }
+
+func (w *world) violates(r rule) bool { return w.violation != nil && w.violation.rule == r }
 
 // replay runs moves in a new world, up to the first violation.
 func (c *cluster) replay(moves []move) *world {

@@ -106,7 +106,7 @@ func (w *world) createToken(role string) *user {
 	w.check() // notes the users of a tenant that is gone
 	u := &user{role: role, tenant: w.tenant, tenantUID: w.now.tenants[w.tenant].UID}
 	for i := 1; u.name == "" || w.newestUser(func(other *user) bool { return other.name == u.name }) != nil; i++ {
-		u.name = fmt.Sprint("user", i)
+		u.name = fmt.Sprintf("user%d-%s", i, u.tenant)
 	}
 	u.tokenFile, u.config = w.newFile("token"), w.newFile("config")
 

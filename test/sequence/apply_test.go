@@ -5,7 +5,9 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 var applySteps = []step{
@@ -26,6 +28,7 @@ var applySteps = []step{
 		return w.applied(w.write("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
 	}},
 	{"POST /v1/apply", weights{secrets: 2, undo: 1}, (*world).applyOverHTTP},
+	{"POST /v1/apply with unwritable files", weights{undo: 1}, (*world).applyUnpublished},
 	{"export", weights{secrets: 3, undo: 1, registration: 2}, (*world).export},
 	{"apply an export", weights{secrets: 4, undo: 1, access: 1, registration: 2}, func(w *world) bool {
 		if len(w.exports) == 0 && !w.export() {
@@ -52,7 +55,8 @@ func (w *world) applyOverHTTP() bool {
 	if !w.needTenant() {
 		return false
 	}
-	body := fmt.Sprintf(`{"kind": "client", "tenant": "%s", "client_id": "%s", "redirect_uris": ["https://app.example/cb"], "client_secret": "%s"}`,
+	body := fmt.Sprintf(`{"kind": "client", "tenant": "%s", "client_id": "%s", "client_secret": "%s", `+
+		`"redirect_uris": ["https://app.example/cb", "https://app.example/cb2"]}`,
 		w.tenant, w.client, w.pickSecret().variable)
 	if pick(w, true, false, false) {
 		body = strings.ReplaceAll(body, " ", "")
@@ -64,11 +68,8 @@ func (w *world) applyOverHTTP() bool {
 	if !w.applied(first, w.ref()) {
 		return false
 	}
-	changed := len(changedPaths(w.before, w.now)) > 0
-	if changed && decode[struct{ Published *bool }](w, first).Published == nil {
-		w.violate(publishedField, `the response has no "published": %s`, first)
-	}
 
+	changed := len(changedPaths(w.before, w.now)) > 0
 	w.node = (w.node + 1) % clusterSize
 	again := w.mutate(post)
 	if !again.ok() || len(changedPaths(w.before, w.now)) > 0 || changed && !decode[struct{ Replayed bool }](w, again).Replayed {
@@ -77,10 +78,39 @@ func (w *world) applyOverHTTP() bool {
 	return true
 }
 
+// applyUnpublished applies a scope at a follower that cannot write its files for a moment, because
+// a file is in the place of its work directory.
+func (w *world) applyUnpublished() bool {
+	if !w.needTenant() {
+		return false
+	}
+	w.node = clusterSize - 1
+	body := fmt.Sprintf(`{"kind": "scope", "tenant": "%s", "name": "orders", "description": "%s"}`, w.tenant, w.unique("Text"))
+	r := w.mutate(func() result {
+		workDir := filepath.Join(w.Nodes[w.node].Dir, "restore.tmp")
+		w.record(fmt.Sprintf("rm -rf $D/%s/restore.tmp; touch $D/%[1]s/restore.tmp", w.Nodes[w.node].Name), result{})
+		defer w.record(fmt.Sprintf("rm -f $D/%s/restore.tmp", w.Nodes[w.node].Name), result{})
+
+		// The node may recreate the directory at any time. The apply is then published as usual.
+		if os.RemoveAll(workDir) == nil && os.WriteFile(workDir, nil, 0o600) == nil {
+			defer syscall.Unlink(workDir)
+		}
+		return w.api(http.MethodPost, "/v1/apply", body)
+	})
+	if !r.ok() {
+		return false
+	}
+	published := decode[struct{ Published *bool }](w, r).Published
+	if published == nil {
+		w.violate(publishedField, `the response has no "published": %s`, r)
+	}
+	return published != nil && !*published
+}
+
 // export writes the manifests of all tenants to a new folder.
 func (w *world) export() bool {
 	dir := w.newFile("export")
-	if !w.needClient() || !w.read("export --secret-hashes --out %s", dir).ok() {
+	if !w.needClient() || !w.read("export --out %s %s", dir, pick(w, "--secret-hashes", "--secret-hashes", "")).ok() {
 		return false
 	}
 	w.exports = append(w.exports, dir)
@@ -88,7 +118,7 @@ func (w *world) export() bool {
 	for ref, c := range w.now.clients {
 		files, err := fs.Glob(os.DirFS(w.expand(dir)), ref.tenant+"/clients/"+ref.id+".*")
 		w.must(err)
-		if r := w.registrationOf(ref); c.Registered && r != nil && !r.adopted && len(files) > 0 {
+		if c.Registered && len(files) > 0 {
 			w.violate(registeredMark, "the export has the self-registered %s", ref)
 		}
 	}

@@ -1,5 +1,7 @@
 package sequence
 
+import "os"
+
 // objectSteps create, change and delete tenants, clients and scopes.
 var objectSteps = []step{
 	{"tenant create", weights{secrets: 1, keys: 1, undo: 3, access: 4, registration: 1}, (*world).createTenant},
@@ -44,6 +46,15 @@ var objectSteps = []step{
 	}},
 	{"client delete", weights{secrets: 3, undo: 4, access: 1, registration: 3}, func(w *world) bool {
 		return w.needClient() && w.write("client delete %s -t %s --yes", w.client, w.tenant).ok()
+	}},
+	{"client get, delete and create -f", weights{undo: 1, registration: 1}, func(w *world) bool {
+		if !w.needClient() {
+			return false
+		}
+		document := w.read("client get %s -t %s -o yaml", w.client, w.tenant)
+		file := w.capture("client")
+		w.must(os.WriteFile(w.expand(file), []byte(document.stdout), 0o600))
+		return w.write("client delete %s -t %s --yes", w.client, w.tenant).ok() && w.writeWithSecret("client create -f %s", file).ok()
 	}},
 
 	{"scope create", weights{undo: 2}, func(w *world) bool {

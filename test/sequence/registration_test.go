@@ -12,8 +12,8 @@ type registered struct {
 	ref       clientRef
 	id, token string // shell variables; a public client has no token
 
-	adopted bool   // an operator has applied a manifest for it
-	endedAt uint64 // the revision at which its token ended for good, or 0
+	idReused bool   // an operator has created an ordinary client with its id
+	endedAt  uint64 // the revision at which its token ended for good, or 0
 }
 
 const (
@@ -139,13 +139,10 @@ func (w *world) endRegistration(ref clientRef) {
 // adoptRegistration notes that an operator has applied a manifest for a client. If the client
 // had been deleted, the manifest has created a new one, and nothing is revoked.
 func (w *world) adoptRegistration(ref clientRef) {
-	r := w.registrationOf(ref)
-	if r == nil {
-		return
-	}
-	r.adopted = true
 	if w.before.clients[ref].Registered {
 		w.endRegistration(ref)
+	} else if r := w.registrationOf(ref); r != nil {
+		r.idReused = true
 	}
 }
 
@@ -184,7 +181,7 @@ func (w *world) checkRegistrations() {
 		if !exists {
 			continue
 		}
-		if !c.Registered && !r.adopted {
+		if !c.Registered && !r.idReused {
 			w.violate(registeredMark, "%s is no longer marked as self-registered", r.ref)
 		}
 		if r.token != "" && w.whyBlocked(r) != "" {

@@ -13,10 +13,13 @@ import (
 // nodeEntries are the files and directories that a node creates in its data directory. Other
 // names there are free, because in a container it may be the only writable volume.
 var nodeEntries = []string{
-	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir",
+	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json",
 	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json",
-	"tls", "raft", "data", "restore.tmp", "audit", "history", "before", "deleted",
+	"tls", "raft", "audit", "history", "before", "deleted",
 }
+
+// publishedEntries are created in the data directory too, or in the --files-dir.
+var publishedEntries = []string{"data", "data.changes", "restore.tmp"}
 
 // nodePrefixes begin the names of further entries, such as tls.new and raft.before-2.
 var nodePrefixes = []string{"tls.", "raft.", Unsaved}
@@ -86,7 +89,8 @@ func resolve(path string, links *int) (real, node string) {
 // is reserved in it.
 func isNodeEntry(dir, name string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
-	if !slices.Contains(nodeEntries, name) && !slices.ContainsFunc(nodePrefixes, hasPrefix) {
+	published := slices.Contains(publishedEntries, name)
+	if !published && !slices.Contains(nodeEntries, name) && !slices.ContainsFunc(nodePrefixes, hasPrefix) {
 		return false
 	}
 
@@ -94,7 +98,7 @@ func isNodeEntry(dir, name string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		return err == nil
 	}
-	if (name == "data" || name == "restore.tmp") && exists("data/.applied") {
+	if published && exists("data/.applied") {
 		return true
 	}
 

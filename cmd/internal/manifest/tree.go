@@ -190,6 +190,9 @@ func (t *Tree) claim(path string, ref store.Ref) error {
 // export can be repeated. If the file was edited, the old text stays in a file such as
 // web.yaml.~1~.
 func (t *Tree) Write(c *Change) error {
+	if err := cli.CheckOutput(c.Path); err != nil {
+		return err
+	}
 	if err := os.MkdirAll(filepath.Dir(c.Path), 0o777); err != nil {
 		return cli.Usagef("%s", cli.FileReason(filepath.Dir(c.Path), err))
 	}
@@ -224,6 +227,10 @@ func (t *Tree) copyIfInherited(path string, text []byte) error {
 
 // replaceFile writes a file in one step.
 func replaceFile(path string, text []byte) error {
+	if err := cli.CheckOutput(path); err != nil {
+		return err
+	}
+
 	unfinished := filepath.Join(filepath.Dir(path), fmt.Sprintf(".cpctl-%d", os.Getpid()))
 	err := os.WriteFile(unfinished, text, 0o666)
 	if err == nil {

@@ -317,6 +317,14 @@ func (f *fake) Snapshot(_ context.Context, w io.Writer) (*snapshot.Manifest, err
 	return &f.manifest, f.fail
 }
 
+func (f *fake) AuthenticateArchive(context.Context, snapshot.Proof) (*cluster.Origin, error) {
+	return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the fake has no key"}, f.fail
+}
+
+func (f *fake) Archives(context.Context, cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	return &cluster.ArchiveList{}, f.fail
+}
+
 func (f *fake) Restore(_ context.Context, r io.Reader, a cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	f.restore = a
 	b, err := io.ReadAll(r)

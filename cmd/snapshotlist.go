@@ -28,7 +28,7 @@ do not respond are named on stderr. The command needs no leader.`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-				list, err := c.(cli.ArchiveCalls).Archives(ctx, cluster.ArchivesRequest{})
+				list, err := c.Archives(ctx, cluster.ArchivesRequest{})
 				if err != nil {
 					return err
 				}

@@ -103,6 +103,12 @@ func TestANodeSavesItsStateByItself(t *testing.T) {
 	if err != nil || !info.Intact {
 		t.Errorf("%s: %+v, %v", files[0], info, err)
 	}
+
+	c.Must(n.Server(), "snapshot", "verify", files[0], "--require-authentic")
+	listed := c.Must(n.Server(), "snapshot", "list", "-o", "name").Stdout
+	if want := filepath.Join(dir, filepath.Base(files[0])) + "\n"; string(listed) != want {
+		t.Errorf("snapshot list prints %q, want %q", listed, want)
+	}
 }
 
 // A node whose backups have nowhere to go, and whose monitor has no port, runs, says so, and tries

@@ -137,7 +137,7 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil
 	}
 
-	reason := fmt.Sprintf("checking it requires --cluster-key-file with the key %s", proof.KeyID)
+	reason := "checking it requires --cluster-key-file"
 	if o.Keys != nil {
 		if result := snapshot.Check(proof, o.Keys.Keys()); result != snapshot.Unauthenticated {
 			return &cluster.Origin{Authenticity: result}, nil
@@ -151,7 +151,7 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 		return origin, nil
 	}
 	err := o.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
-		origin, err = c.(cli.ArchiveCalls).AuthenticateArchive(ctx, proof)
+		origin, err = c.AuthenticateArchive(ctx, proof)
 		return err
 	})
 	return origin, err

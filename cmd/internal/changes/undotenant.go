@@ -49,7 +49,7 @@ func findArchive(ctx context.Context, c cli.Cluster, change *history.Change) *cl
 	if change.RequestID == "" {
 		return nil
 	}
-	list, err := c.(cli.ArchiveCalls).Archives(ctx, cluster.ArchivesRequest{RequestID: change.RequestID})
+	list, err := c.Archives(ctx, cluster.ArchivesRequest{RequestID: change.RequestID})
 	if err != nil {
 		return nil
 	}

@@ -54,6 +54,8 @@ type Cluster interface {
 	AuditCheck(context.Context, cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error)
 	Snapshot(context.Context, io.Writer) (*snapshot.Manifest, error)
 	Restore(context.Context, io.Reader, cluster.RestoreRequest) (*cluster.RestoreAnswer, error)
+	AuthenticateArchive(context.Context, snapshot.Proof) (*cluster.Origin, error)
+	Archives(context.Context, cluster.ArchivesRequest) (*cluster.ArchiveList, error)
 	Close() error
 }
 

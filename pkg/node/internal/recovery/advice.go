@@ -7,8 +7,8 @@ func Advice(name, dir string, others int) string {
 	alone := "if cluster.key is missing, put your copy of it back; if tls/ is,\n" +
 		"cpctl recover run --dir " + dir + " replaces it, and the cluster continues with all that is here; else keep\n" +
 		"this directory, and restore your newest archive as a new cluster in an empty one, with your copy of cluster.key\n" +
-		"(cpctl restore FILE --offline --data-dir DIR --cluster-key-file cluster.key); without that key the private keys\n" +
-		"in the archive stay closed"
+		"(cpctl restore FILE --offline --data-dir DIR --cluster-key-file cluster.key --require-authentic); without that key\n" +
+		"the private keys in the archive stay closed"
 	rejoin := "to bring this node back: stop it, remove it at another member (cpctl cluster remove " + name + "),\n" +
 		"empty its data directory and join it again"
 

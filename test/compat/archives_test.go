@@ -1,0 +1,58 @@
+package compat
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/long"
+)
+
+// Earlier versions restore archives that have an HMAC, and cannot weaken --require-authentic.
+func TestArchivesInAClusterOfTwoVersions(t *testing.T) {
+	long.Test(t)
+	for _, old := range earlierVersions(t) {
+		t.Run(old.name, func(t *testing.T) {
+			t.Parallel()
+			const earlier, current = 0, 1
+			p := foundPair(t, []version{old, today})
+			p.lead(earlier)
+			signed, bare := filepath.Join(p.Dir, "signed.tgz"), filepath.Join(p.Dir, "bare.tgz")
+			p.must(earlier, "tenant", "create", "acme")
+			p.must(current, "snapshot", "save", signed)
+			p.must(earlier, "snapshot", "save", bare)
+
+			// 1. The earlier leader keeps no archive of a tenant, and restores a new archive.
+			if r := p.must(current, "tenant", "delete", "acme", "--yes"); !strings.Contains(r.Stderr, "no archive is known") {
+				t.Errorf("tenant delete says %q", r.Stderr)
+			}
+			p.must(earlier, "snapshot", "verify", signed)
+			p.must(earlier, "restore", signed, "--yes")
+			p.must(earlier, "tenant", "get", "acme")
+
+			// 2. The flag holds, whichever node is asked.
+			keyFile := filepath.Join(p.Nodes[earlier].Dir, "cluster.key")
+			for _, tt := range []struct {
+				asked int
+				args  []string
+				exit  int
+			}{
+				{current, []string{signed}, 0},
+				{current, []string{bare}, 11},
+				{earlier, []string{bare}, 11},
+				{earlier, []string{signed}, 11},
+				{earlier, []string{signed, "--cluster-key-file", keyFile}, 0},
+			} {
+				args := append([]string{"restore", "--yes", "--require-authentic"}, tt.args...)
+				if _, err := today.command(p.Cluster, p.Nodes[tt.asked].Server(), args...); tt.exit == 0 && err != nil || tt.exit != 0 && exitOf(err) != tt.exit {
+					t.Errorf("%q at %s: %v, want exit %d", tt.args, p.versions[tt.asked].name, err, tt.exit)
+				}
+			}
+
+			// 3. The list says whose archives it lacks.
+			if r := p.must(current, "snapshot", "list"); !strings.Contains(r.Stderr, "it runs an earlier version") {
+				t.Errorf("snapshot list says %q", r.Stderr)
+			}
+		})
+	}
+}

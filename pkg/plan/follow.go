@@ -198,6 +198,9 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 		default:
 			o.Action = Update
 		}
+		if err := p.recordOperatorChange(doc, next); err != nil {
+			return err
+		}
 	} else {
 		// 2. A new one gets an id.
 		o.Action = Create
@@ -241,6 +244,20 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	}
 	p.plan.Objects = append(p.plan.Objects, o)
 	return nil
+}
+
+// recordOperatorChange limits the registration access token of a client that changes from doc to
+// next. A manifest adopts the client, which revokes the token. An undo locks the fields that it changes.
+func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
+	client, ok := next.whole.(*store.Client)
+	if !ok || client.RegistrationTokenHash == "" {
+		return nil
+	}
+	before, err := store.Stored[store.Client](doc)
+	if err != nil {
+		return err
+	}
+	return client.RecordOperatorChange(before, p.img.Counters().Level >= 4)
 }
 
 // addSystemScopes adds the scopes with which a new tenant begins. Manifests may change

@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/lazy"
+	"github.com/cpctl/cpctl/internal/minimal"
 	"github.com/cpctl/cpctl/internal/parallel"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -111,7 +112,10 @@ func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []c
 		for i := from; i < to; i++ {
 			docs[i].source = s
 			docs[i].index = i
-			docs[i].JSON, unfilled[i] = s.values.fill(docs[i].JSON, s.budget)
+			// The text of a self-registered client comes from an untrusted caller and has no placeholders.
+			if s.values != nil && !minimal.IsRegistered(docs[i].JSON) {
+				docs[i].JSON, unfilled[i] = s.values.fill(docs[i].JSON, s.budget)
+			}
 			if len(unfilled[i]) == 0 {
 				wrong[i] = docs[i].open()
 			}

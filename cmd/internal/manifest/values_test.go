@@ -38,6 +38,8 @@ func filled(t *testing.T, manifest string, values ...string) (doc, notes string,
 func TestPlaceholdersAreFilled(t *testing.T) {
 	for _, c := range []struct{ manifest, values, want string }{
 		{"a: https://${HOST}/cb", "HOST: app.example", `{"a":"https://app.example/cb"}`},
+		{"a: ${HOST} ${NONE}\nregistered: true", "HOST: app.example", `{"a":"${HOST} ${NONE}","registered":true}`},
+		{"a: ${HOST}\nsettings: {registered: true}", "HOST: app.example", `{"a":"app.example","settings":{"registered":true}}`},
 		{"a: [https://${HOST}/cb, {b: ${HOST}}]", "HOST: app.example", `{"a":["https://app.example/cb",{"b":"app.example"}]}`},
 		{`{"a": "${HOST}:${PORT}", "b": "\u0024{PORT}"}`, `{"HOST": "h", "PORT": 80}`, `{"a":"h:80","b":80}`},
 		{"a: ${N}\nb: ${N}s\nc: ${ON}\nd: ${ON}!", "N: 900\nON: false", `{"a":900,"b":"900s","c":false,"d":"false!"}`},

@@ -1,4 +1,4 @@
-# A cluster of one node, which docs/service.md takes to three. Set the image and the storage.
+# A cluster of one node, which docs/operations.md takes to three. Set the image and the storage.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,13 +26,20 @@ metadata:
 spec:
   serviceName: cpctl
   replicas: 1
+  podManagementPolicy: Parallel # no pod is ready without a majority, so none may wait for another
   selector: {matchLabels: {app: cpctl}}
   template:
     metadata:
       labels: {app: cpctl}
     spec:
       terminationGracePeriodSeconds: 90
-      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch}
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 65532
+        runAsGroup: 65532
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:

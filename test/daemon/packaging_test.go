@@ -88,3 +88,14 @@ func TestTheAlertsOfPrometheus(t *testing.T) {
 	run(t, "../../packaging/prometheus", promtool, "check", "rules", "cpctl.rules.yml")
 	run(t, "../../packaging/prometheus", promtool, "test", "rules", "cpctl.rules.test.yml")
 }
+
+// No node is ready without a majority. With the default policy, Kubernetes would never create the
+// second pod after all pods were stopped.
+func TestTheStatefulSetStartsItsPodsTogether(t *testing.T) {
+	_, set, _ := strings.Cut(read(t, "../../packaging/kubernetes/cpctl.yaml"), "kind: StatefulSet\n")
+	for _, want := range []string{"\n  podManagementPolicy: Parallel", "\n        seccompProfile: {type: RuntimeDefault}\n"} {
+		if !strings.Contains(set, want) {
+			t.Errorf("the StatefulSet lacks %q", want)
+		}
+	}
+}

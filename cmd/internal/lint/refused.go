@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/cpctl/cpctl/internal/jsontree"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -75,6 +76,15 @@ func (c *check) addRefused(object store.Ref, err error) {
 // withoutSealed returns settings without the secrets in them, which a new document cannot take
 // over from another one.
 func withoutSealed(settings map[string]json.RawMessage) map[string]json.RawMessage {
+	return withoutSealedToDepth(settings, jsontree.MaxDepth)
+}
+
+// withoutSealedToDepth implements withoutSealed. Each level parses its text again, so it
+// stops at the depth from which a document is invalid anyway.
+func withoutSealedToDepth(settings map[string]json.RawMessage, depth int) map[string]json.RawMessage {
+	if depth == 0 {
+		return settings
+	}
 	rest := map[string]json.RawMessage{}
 	for name, raw := range settings {
 		var in map[string]json.RawMessage
@@ -85,7 +95,7 @@ func withoutSealed(settings map[string]json.RawMessage) map[string]json.RawMessa
 		if in["sealed"] != nil {
 			continue
 		}
-		object, err := json.Marshal(withoutSealed(in))
+		object, err := json.Marshal(withoutSealedToDepth(in, depth-1))
 		if err == nil {
 			rest[name] = object
 		}

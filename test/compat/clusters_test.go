@@ -41,6 +41,8 @@ func TestNodesOfTwoVersionsMakeOneCluster(t *testing.T) {
 				p.lead(0)
 				p.giveASnapshot(1)
 				p.Identical()
+
+				p.revokeWithOldMembers(old)
 			})
 		}
 	}

@@ -19,6 +19,9 @@ func TestADataDirectoryOfAnEarlierVersionOpensWhole(t *testing.T) {
 		files := live.Tree(t, filepath.Join(r.Dir, "node", "data"))
 		n := r.start("node")
 
+		if got, want := r.Status().Level, r.level(); got != want {
+			t.Errorf("the cluster is at level %d, want %d", got, want)
+		}
 		live.SameTree(t, "the files", live.Tree(t, n.Data()), files)
 		for _, line := range r.lines("writes") {
 			r.repeated(n, line)

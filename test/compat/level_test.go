@@ -19,38 +19,37 @@ import (
 // until the last node is upgraded, and then goes through.
 func TestAClusterTakesTheNextLevelWithItsLastNode(t *testing.T) {
 	long.Test(t)
-	for _, old := range earlierVersions(t) {
-		for _, c := range []struct {
-			fact     string
-			versions []version
-		}{
-			{"founded by " + old.name, []version{old, today, old}},
-			{"joined by " + old.name, []version{today, old, old}},
-		} {
-			t.Run(c.fact, func(t *testing.T) {
-				t.Parallel()
-				p := foundPair(t, c.versions)
-				first := p.must(0, "tenant", "create", "acme", "--request-id", "made-at-level-1", "-o", "json")
+	old := build(t, "d98ca37") // knows only level 1
+	for _, c := range []struct {
+		fact     string
+		versions []version
+	}{
+		{"founded by " + old.name, []version{old, today, old}},
+		{"joined by " + old.name, []version{today, old, old}},
+	} {
+		t.Run(c.fact, func(t *testing.T) {
+			t.Parallel()
+			p := foundPair(t, c.versions)
+			first := p.must(0, "tenant", "create", "acme", "--request-id", "made-at-level-1", "-o", "json")
 
-				p.isRefused(old)
-				p.rotatesAsBefore()
-				p.restoresNothingInPart()
-				p.isReadBy(old)
-				p.upgrade()
+			p.isRefused(old)
+			p.rotatesAsBefore()
+			p.restoresNothingInPart()
+			p.isReadBy(old)
+			p.upgrade()
 
-				p.must(1, protect...)
-				if st := p.Settled(); st.Level != 2 {
-					t.Errorf("the cluster is at level %d, want 2", st.Level)
-				}
-				p.Identical()
-				again := live.Decode[live.Written](t, p.must(2, "tenant", "create", "acme", "--request-id", "made-at-level-1", "-o", "json"))
-				if made := live.Decode[live.Written](t, first); !again.Replayed || again.Revision != made.Revision {
-					t.Errorf("a request of level 1 was answered with revision %d, and at level 2 with %d (replayed: %v)", made.Revision, again.Revision, again.Replayed)
-				}
+			p.must(1, protect...)
+			if st := p.Settled(); st.Level != 2 {
+				t.Errorf("the cluster is at level %d, want 2", st.Level)
+			}
+			p.Identical()
+			again := live.Decode[live.Written](t, p.must(2, "tenant", "create", "acme", "--request-id", "made-at-level-1", "-o", "json"))
+			if made := live.Decode[live.Written](t, first); !again.Replayed || again.Revision != made.Revision {
+				t.Errorf("a request of level 1 was answered with revision %d, and at level 2 with %d (replayed: %v)", made.Revision, again.Revision, again.Replayed)
+			}
 
-				p.keepsOut(old)
-			})
-		}
+			p.keepsOut(old)
+		})
 	}
 }
 
@@ -182,13 +181,20 @@ func (p *pair) upgrade() {
 			p.t.Errorf("before %s is upgraded: %v, want exit 8", n.Name, err)
 		}
 
-		n.Stop()
-		today.runs(n)
-		n.Start()
-		p.Await(n)
-		p.Voting()
-		p.versions[i] = today
+		p.upgradeNode(i)
 	}
+}
+
+// upgradeNode restarts a node with the current version.
+func (p *pair) upgradeNode(i int) {
+	p.t.Helper()
+	n := p.Nodes[i]
+	n.Stop()
+	today.runs(n)
+	n.Start()
+	p.Await(n)
+	p.Voting()
+	p.versions[i] = today
 }
 
 // keepsOut checks that an old version can neither join nor come back at level 2, and that
@@ -258,7 +264,7 @@ func exitOf(err error) int {
 // its place again.
 func TestANodeKeepsTheWayBackToAnOlderVersion(t *testing.T) {
 	long.Test(t)
-	old := earlierVersions(t)[0]
+	old := build(t, "d98ca37")
 	c := live.New(t)
 	n := c.Add("--max-level", "1")
 	c.Found()

@@ -24,8 +24,12 @@ import (
 // test. The script says what there is.
 type recorded struct {
 	*live.Cluster
-	t testing.TB
+	t       testing.TB
+	version string
 }
+
+// level returns the level of the recorded data.
+func (r *recorded) level() uint32 { return levels[r.version] }
 
 // eachRecorded runs a test with what was kept of every version.
 func eachRecorded(t *testing.T, test func(t *testing.T, r *recorded)) {
@@ -35,9 +39,10 @@ func eachRecorded(t *testing.T, test func(t *testing.T, r *recorded)) {
 		t.Fatalf("no data of earlier versions: %v", err)
 	}
 	for _, archive := range archives {
-		t.Run(strings.TrimSuffix(filepath.Base(archive), ".tgz"), func(t *testing.T) {
+		version := strings.TrimSuffix(filepath.Base(archive), ".tgz")
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			r := &recorded{live.New(t), t}
+			r := &recorded{live.New(t), t, version}
 			if err := unpack(archive, r.Dir); err != nil {
 				t.Fatal(err)
 			}
@@ -176,6 +181,9 @@ func (r *recorded) repeated(n *live.Node, then said) {
 		r.t.Errorf("cpctl %s was done again: %v", strings.Join(then.args, " "), is)
 	}
 	delete(was, "client_secret")
+	if is["effective_at"] == nil { // no version repeats it for a rotation that has taken effect
+		delete(was, "effective_at")
+	}
 	if was["updated_at"] == nil || is["updated_at"] != nil {
 		r.compare(then, now)
 	}
@@ -193,7 +201,8 @@ func (r *recorded) compare(then said, now any) {
 		if strings.HasPrefix(what, "is expired, ") { // tokens and certificates are, by the clock of today
 			continue
 		}
-		if then.args[0] == "version" && path == "/level" { // it knows more
+		ofProgram := then.args[0] == "version" || strings.HasPrefix(path, "/nodes/") || slices.Equal(then.args, []string{"cluster", "members"})
+		if ofProgram && filepath.Base(path) == "level" && what != "is gone" { // it knows more levels
 			continue
 		}
 		if what == "is gone" || !slices.Contains(moves, filepath.Base(path)) {

@@ -61,7 +61,7 @@ var Calls = table(
 	leaderAfter("SetAutoremove", handlerChecks, (*Server).setAutoremove, (*Server).setAutoremoveHere, ofAutoremove),
 
 	// The policy of the cluster.
-	leader("Policy", handlerChecks, (*Server).policyHere, ofPolicy),
+	leaderAfter("Policy", handlerChecks, (*Server).policy, (*Server).policyHere, ofPolicy),
 
 	// Tokens and certificates.
 	reads("Cluster.ListTokens", may(access.Tokens), (*Server).listTokens),

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -12,6 +13,16 @@ import (
 // policyNode is a [Node] that supports the cluster's policy.
 type policyNode interface {
 	Policy(context.Context, cluster.PolicyRequest, access.Actor) (*cluster.PolicyAnswer, error) // leader only
+}
+
+// policy forwards a request about the cluster's policy to the leader.
+func (s *Server) policy(ctx context.Context, by Caller, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
+	r, err := onLeader(ctx, s, by, "Peer.Policy", (*Server).policyHere, args)
+	if err != nil && strings.Contains(err.Error(), "can't find method") { // net/rpc sends only the text
+		return nil, store.Errorf(store.CodeRefused, "the leader runs an earlier version, which has no cluster policy: operators may import keys").
+			WithHint("upgrade every node first; see: cpctl cluster status")
+	}
+	return r, err
 }
 
 // policyHere reads or changes the cluster's policy on the leader.

@@ -27,6 +27,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(` /\S+/cluster\.key$`), " FILE"},
 	{regexp.MustCompile(`^cluster key +[0-9a-f]{16}$`), "cluster key ID"},
 	{regexp.MustCompile(` /\S+/before/revision-\d+\.tgz$`), " ARCHIVE"},
+	{regexp.MustCompile(` /\S+/deleted/revision-\S+\.tgz `), " ARCHIVE "},
 	// Any of the three may lead, and be heard of at another time.
 	{regexp.MustCompile(`\bleader n\d\b`), "leader NAME"},
 	{regexp.MustCompile(`^node n\d is ready`), "node NAME is ready"},

@@ -42,7 +42,7 @@ type Origin struct {
 	env     *cli.Env
 	keyFile string
 	require bool
-	labels []string // of unauthenticated archives, not printed yet
+	labels  []string // of unauthenticated archives, not printed yet
 }
 
 // NewOrigin adds --cluster-key-file and --require-authentic to a command.

@@ -104,7 +104,9 @@ func (l *Leader) PutRecord(kind mutation.Kind, value any) {
 // Write carries out a request of an operator. The test fails if it is refused.
 func (l *Leader) Write(req mutation.Request) {
 	l.t.Helper()
-	req.ID = uuid.NewString()
+	if req.ID == "" {
+		req.ID = uuid.NewString()
+	}
 	completer := complete.Completer{Keys: l.CompleterKeys(), Clock: func() store.Time { return store.TimeOf(l.Clock()) }}
 	pending, err := completer.Begin(l.Image(), l.Now(), &req, access.Local("0").String())
 	if err != nil {

@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -23,6 +25,25 @@ type Deletions struct {
 	Keeper *Keeper // not the one for restores, so that each has its own retention
 	Node   func() string
 	Log    *slog.Logger
+
+	mu   sync.Mutex // held during Save; guards last
+	last keptDeletion
+}
+
+// keptDeletion is a request for which an archive was kept.
+type keptDeletion struct {
+	requestID string
+	before    uint64 // revision of the state before the request
+	archived  uint64 // revision of the state in the archive
+	label     string
+}
+
+// isOnlyChange reports whether the request has deleted one tenant, and nothing else has changed
+// since. Its archive then has all remaining tenants exactly as they are in img.
+func (k keptDeletion) isOnlyChange(img *store.Image) bool {
+	record := img.Request(k.requestID)
+	deleted := record != nil && record.Op == string(mutation.OpTenantDelete) && record.Refusal == nil && len(record.Names) > 0
+	return deleted && record.Revision == k.before+1 && record.Revision == img.Revision()
 }
 
 // Save writes an archive of the state before a request deletes the tenants with these slugs.
@@ -37,7 +58,7 @@ func (d *Deletions) Save(img *store.Image, requestID string, slugs []string) (sa
 	if len(slugs) > 1 {
 		label += fmt.Sprintf("+%d", len(slugs)-1)
 	}
-	path, err := d.Keeper.save(img, label+requestTag(requestID), keptDeletions)
+	path, err := d.keep(img, requestID, label+requestTag(requestID))
 	if path == "" {
 		d.Log.Warn("no archive is kept of deleted tenants", "tenant", slugs[0], "tenants", len(slugs), "error", err)
 		cause, _, _ := strings.Cut(shortCause(err).Error(), "\n") // the first of joined errors
@@ -47,6 +68,26 @@ func (d *Deletions) Save(img *store.Image, requestID string, slugs []string) (sa
 		d.Log.Warn("old archives of deleted tenants cannot be removed", "error", err)
 	}
 	return &cluster.Saved{Node: d.Node(), Path: path}, ""
+}
+
+// keep writes the archive of a request. Consecutive deletions share one archive by hard links.
+// Otherwise "tenant delete" with many names would write the whole state for each, run into its
+// timeout, and evict its own first archives.
+func (d *Deletions) keep(img *store.Image, requestID, label string) (path string, err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+
+	if d.last.isOnlyChange(img) {
+		if path, err := d.Keeper.link(d.last.archived, d.last.label, label); err == nil {
+			d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: d.last.archived, label: label}
+			return path, nil
+		}
+		// The file is gone, or the file system has no hard links.
+	}
+
+	path, err = d.Keeper.save(img, label, keptDeletions)
+	d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: img.Revision(), label: label}
+	return path, err
 }
 
 // List returns the archives of one request, or all of them if requestID is empty.

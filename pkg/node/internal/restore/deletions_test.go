@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
 func newDeletions(t *testing.T) *Deletions {
@@ -28,6 +30,40 @@ func TestDeletionsKeepOneArchivePerRequest(t *testing.T) {
 	}
 	if found := d.Find("third"); found != nil {
 		t.Errorf("found %v for an unknown request", found)
+	}
+}
+
+func TestDeletionsInARowShareAnArchive(t *testing.T) {
+	w, d := newWorld(t, "a"), newDeletions(t)
+	for _, slug := range []string{"b", "c", "d"} {
+		w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: slug})
+	}
+	deleteTenant := func(slug string) os.FileInfo {
+		t.Helper()
+		saved, reason := d.Save(w.Image(), "delete-"+slug, []string{slug})
+		if saved == nil || *saved != *d.Find("delete-" + slug) {
+			t.Fatalf("%s: saved %v, reason %q", slug, saved, reason)
+		}
+		w.Write(mutation.Request{ID: "delete-" + slug, Op: mutation.OpTenantDelete, Name: slug})
+		file, err := os.Stat(saved.Path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+
+	a, b, c := deleteTenant("a"), deleteTenant("b"), deleteTenant("c")
+	if !os.SameFile(a, b) || !os.SameFile(a, c) {
+		t.Error("consecutive deletions have separate archives")
+	}
+	w.Write(mutation.Request{Op: mutation.OpScopeCreate, Tenant: "d", Name: "orders:read"})
+	if os.SameFile(a, deleteTenant("d")) {
+		t.Error("a tenant that has changed since shares the older archive")
+	}
+
+	// The three names count as one archive.
+	if _, err := d.Keeper.save(w.Image(), "-last", retention{count: 3}); err != nil || len(namesIn(t, d.Keeper.Dir)) != 5 {
+		t.Errorf("archives are %q, error %v", namesIn(t, d.Keeper.Dir), err)
 	}
 }
 

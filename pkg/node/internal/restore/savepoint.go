@@ -27,6 +27,10 @@ const (
 	suffix     = ".tgz"
 )
 
+func archiveName(revision uint64, label string) string {
+	return prefix + strconv.FormatUint(revision, 10) + label + suffix
+}
+
 // keptRestores is the number of archives that are kept from before restores.
 const keptRestores = 3
 
@@ -64,7 +68,7 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 	defer k.saving.Unlock()
 
 	// 1. An earlier attempt at the same request may have saved the state already.
-	name := prefix + strconv.FormatUint(img.Revision(), 10) + label + suffix
+	name := archiveName(img.Revision(), label)
 	path, err = filepath.Abs(filepath.Join(k.Dir, name)) // it is shown elsewhere
 	if err != nil {
 		return "", err
@@ -98,6 +102,27 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 
 	// 3. Remove the oldest ones.
 	return path, k.prune(dir, name, label, keep)
+}
+
+// link gives the archive of a revision a further name with another label, and returns its path.
+// Names of one archive count once for the retention.
+func (k *Keeper) link(revision uint64, label, newLabel string) (path string, err error) {
+	k.saving.Lock()
+	defer k.saving.Unlock()
+
+	name := archiveName(revision, newLabel)
+	dir, err := disk.Open(k.Dir)
+	if err != nil {
+		return "", err
+	}
+	defer unix.Close(dir)
+	if err := unix.Linkat(dir, archiveName(revision, label), dir, name, 0); err != nil {
+		return "", err
+	}
+	if err := disk.SyncNames(k.FS, dir); err != nil {
+		return "", err
+	}
+	return filepath.Abs(filepath.Join(k.Dir, name))
 }
 
 // errNoRoom ends an archive that would take the room of the log.
@@ -165,7 +190,7 @@ func (k *Keeper) files() ([]keptFile, error) {
 		digits, _, _ := strings.Cut(middle, "-")
 		label := middle[len(digits):]
 		revision, err := strconv.ParseUint(digits, 10, 64)
-		if err != nil || e.Name() != prefix+strconv.FormatUint(revision, 10)+label+suffix {
+		if err != nil || e.Name() != archiveName(revision, label) {
 			continue
 		}
 		if info, err := e.Info(); err == nil { // it may just have been removed
@@ -187,12 +212,14 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 
 	var count int
 	var size int64
+	counted := map[uint64]bool{} // by revision
 	for _, f := range files {
 		if (f.label == "") != (label == "") { // somebody else's, such as revision-9-copy.tgz
 			continue
 		}
 		superseded := label != "" && f.label == label && f.Name() != newest
-		if !superseded {
+		if !superseded && !counted[f.revision] {
+			counted[f.revision] = true
 			count++
 			size += f.Size()
 		}

@@ -87,8 +87,9 @@ type request struct {
 
 	timeSet *store.Doc // on record when the request came
 
-	boundUID string     // of the tenant to which the caller is bound, when the request came
-	tenants  tenantUIDs // of the newest plan
+	boundUID string          // of the tenant to which the caller is bound, when the request came
+	tenants  tenantUIDs      // of the newest plan
+	replaced map[string]bool // slugs of the tenants that the newest plan replaces
 }
 
 // Apply brings the state to what manifests want. Only the leader does it.
@@ -275,6 +276,8 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	answer.Checked = r.DryRun && r.Check
 	answer.Index = img.Index
 	answer.Revision = img.Revision()
+	r.replaced = r.replacedTenants(img)
+	answer.SetLists(nil, nil, r.revokedAccess(img, a.Clock()).Fields())
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
 		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the difference is another one by now than the one that was shown; nothing was changed").
 			WithHint("look at it again with cpctl diff, and make a new plan if you had one"))

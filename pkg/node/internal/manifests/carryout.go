@@ -61,7 +61,8 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 	for _, d := range docs {
 		size += len(d.Bytes) + len(d.Path)
 	}
-	if size <= maxInline && (r.Restore || judgedAlike(docs)) {
+	// Replacing a tenant closes the gate, which only the holder of the stage's turn may do.
+	if size <= maxInline && len(r.replaced) == 0 && (r.Restore || judgedAlike(docs)) {
 		change, err := changeOf(img, docs, "")
 		if err != nil {
 			return none, err
@@ -146,7 +147,16 @@ func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutat
 		}
 		command := r.command(img, now)
 		command.Mutations = []mutation.Mutation{change}
-		return command, nil
+		return command, r.revokedAccess(img, now).Revoke(command)
+	}
+
+	// A write that was checked against the former tenant must not follow its replacement in the log.
+	if len(r.replaced) > 0 {
+		if err := a.Gate.Close(ctx); err != nil {
+			return propose.Outcome{Err: err}
+		}
+		defer a.Gate.Open()
+		return a.Node.Propose(context.WithoutCancel(ctx), build)
 	}
 	return a.Gate.Pass(ctx, issuers.Addresses(), func(ctx context.Context) propose.Outcome { return a.Node.Propose(ctx, build) })
 }

@@ -1,8 +1,12 @@
 package manifests
 
 import (
+	"encoding/json"
+
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -33,4 +37,34 @@ func (uids tenantUIDs) match(img *store.Image) bool {
 		}
 	}
 	return true
+}
+
+// replacedTenants returns the slugs of the tenants that a restore replaces with archived ones that
+// have another uid.
+func (r *request) replacedTenants(img *store.Image) map[string]bool {
+	if !r.Restore {
+		return nil
+	}
+
+	replaced := map[string]bool{}
+	for i := range r.wanted {
+		w := &r.wanted[i]
+		current := img.TenantUID(w.Tenant)
+		if w.Kind != "tenant" || current == "" || w.Archived == nil || w.Archived.IfGone {
+			continue
+		}
+		var archived plan.Identity
+		if json.Unmarshal(w.Manifest, &archived) == nil && archived.UID != current {
+			replaced[w.Tenant] = true
+		}
+	}
+	return replaced
+}
+
+// revokedAccess returns the certificates and tokens that the request revokes by replacing their tenants.
+func (r *request) revokedAccess(img *store.Image, now store.Time) records.Bindings {
+	if len(r.replaced) == 0 {
+		return records.Bindings{}
+	}
+	return records.BindingsOf(img, now, func(slug string) bool { return r.replaced[slug] })
 }

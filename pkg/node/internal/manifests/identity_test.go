@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
@@ -130,5 +131,27 @@ func TestApplyDigestIgnoresWhitespace(t *testing.T) {
 	})
 	if got, err := apply("earlier", spaced); err != nil || !got.Replayed {
 		t.Errorf("a request from before the upgrade: %+v, %v; want a replay", got, err)
+	}
+}
+
+func TestPartialRestoreRevokesTheTokensOfAReplacedTenant(t *testing.T) {
+	for _, level := range []uint32{3, 4} {
+		a, leader := newRacingApplier(t)
+		leader.PutRecord(mutation.SysLevel, mutation.Raise{Level: level})
+		archived := leader.Image().Get(store.TenantPath("acme"))
+		uid := leader.Image().TenantUID("acme")
+		leader.recreateAcme()
+		leader.PutRecord(mutation.SysToken, mutation.Token{ID: "t1", Role: "reader", Name: "ci", Tenant: "acme", ExpiresAt: leader.Now().Add(store.DefaultOverlap)})
+
+		wanted := []plan.Wanted{{Kind: "tenant", Tenant: "acme", Manifest: archived.Bytes, Archived: &plan.Archived{TenantUID: uid}}}
+		req := &cluster.ApplyRequest{RequestID: uuid.NewString(), Restore: true, Options: plan.Options{Owner: "restore", Replace: true}}
+		answer, err := a.Apply(t.Context(), req, wanted, access.Local("0"))
+		if err != nil || len(answer.RevokedAccess) != 1 {
+			t.Fatalf("level %d: %+v, %v; want one revoked token", level, answer, err)
+		}
+		var token mutation.TokenRecord
+		if !leader.Image().System(applier.TokenPath("t1"), &token) || token.RevokedAt == 0 {
+			t.Errorf("level %d: the token is not revoked: %+v", level, token)
+		}
 	}
 }

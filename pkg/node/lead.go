@@ -125,6 +125,7 @@ func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 	}
 
 	n.proposer.Resume(n.Image().Counters().Time)
+	n.revokeOrphanedBindings()
 	close(l.ready)
 	n.askSoon() // what it knew of the others' disks as a follower is older than the last leader's writes
 	n.cfg.Log.Info("this node leads", "term", n.raft().CurrentTerm())

@@ -58,20 +58,28 @@ func (b Bindings) Revoke(command *mutation.Command) error {
 		return nil
 	}
 
+	changes, err := b.Revocations(command.Actor)
+	command.Mutations = append(command.Mutations, changes...)
+	return err
+}
+
+// Revocations returns mutations that revoke the bindings at any level.
+func (b Bindings) Revocations(actor string) ([]mutation.Mutation, error) {
+	var changes []mutation.Mutation
 	for _, c := range b.certificates {
-		why := "tenant " + c.Tenant + " was deleted by " + command.Actor
+		why := "tenant " + c.Tenant + " was deleted by " + actor
 		m, err := Change(mutation.SysRevoke, mutation.Revoke{Name: c.Name, Line: c.LineOf(), Why: why})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		command.Mutations = append(command.Mutations, m)
+		changes = append(changes, m)
 	}
 	for _, t := range b.tokens {
 		m, err := Change(mutation.SysTokenRevoke, mutation.TokenRevoke{ID: t.ID})
 		if err != nil {
-			return err
+			return nil, err
 		}
-		command.Mutations = append(command.Mutations, m)
+		changes = append(changes, m)
 	}
-	return nil
+	return changes, nil
 }

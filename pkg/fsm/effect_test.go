@@ -48,8 +48,21 @@ func TestEveryChangeOfADocumentIsTold(t *testing.T) {
 			}
 			for _, path := range o.published {
 				d := history.Document{Path: path, Old: before.Get(path), New: after.Get(path)}
-				if d.Changed() && !strings.HasSuffix(path, "/jwks.json") && told[path] != d {
-					t.Errorf("level %d, entry %d: what became of %s is told as %v", level, e.Index, path, told[path])
+				if !d.Changed() || strings.HasSuffix(path, "/jwks.json") {
+					continue
+				}
+				got := told[path]
+				if got.Old != d.Old || got.New != d.New {
+					t.Errorf("level %d, entry %d: what became of %s is told as %v", level, e.Index, path, got)
+				}
+				if ref, _ := store.ParsePath(path); len(o.told) == 1 {
+					uids := []string{got.TenantUID, got.FormerTenantUID}
+					if want := after.TenantUID(ref.Tenant); want != "" && got.TenantUID != want {
+						t.Errorf("level %d, entry %d: %s has the tenant uids %q, want %s first", level, e.Index, path, uids, want)
+					}
+					if want := before.TenantUID(ref.Tenant); want != "" && got.TenantUID != want && got.FormerTenantUID != want {
+						t.Errorf("level %d, entry %d: %s has the tenant uids %q, without %s", level, e.Index, path, uids, want)
+					}
 				}
 			}
 		}

@@ -141,7 +141,7 @@ func TestARepeatedApplyTakesEffectOnce(t *testing.T) {
 	t.Parallel()
 	c := live.Found(t, 2)
 	manifest := func(name string) string {
-		return fmt.Sprintf(`[{"kind":"tenant","slug":"acme","display_name":%q}]`, name)
+		return fmt.Sprintf(`[{"kind": "tenant", "slug": "acme", "display_name": %q, "labels": {"team": "a"}}]`, name)
 	}
 	for _, n := range c.Nodes { // one of them passes it on
 		node := socket(t, n)
@@ -153,6 +153,9 @@ func TestARepeatedApplyTakesEffectOnce(t *testing.T) {
 		again := node.want(200, `"replayed": true`, "POST", "/v1/apply", manifest(n.Name), key...)
 		if first.member(t, "revision") != again.member(t, "revision") {
 			t.Errorf("it took effect again:\n%s\n%s", first.body, again.body)
+		}
+		for _, other := range c.Nodes {
+			socket(t, other).want(200, `"replayed": true`, "POST", "/v1/apply", manifest(n.Name), key...)
 		}
 		node.want(409, "request_id_reused", "POST", "/v1/apply", manifest("another"), key...)
 	}

@@ -1,0 +1,27 @@
+package difference
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func TestPublishedIsReportedForEveryChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		applied cluster.Applied
+		want    any
+	}{
+		"published":   {cluster.Applied{Created: 1, Published: true}, true},
+		"unpublished": {cluster.Applied{Created: 1}, false},
+		"replayed":    {cluster.Applied{Replayed: true, Total: 1}, false},
+		"dry run":     {cluster.Applied{Created: 1, DryRun: true}, nil},
+		"unchanged":   {cluster.Applied{Unchanged: 1}, nil},
+	} {
+		b, err := json.Marshal(New(&c.applied))
+		var fields map[string]any
+		if err != nil || json.Unmarshal(b, &fields) != nil || fields["published"] != c.want {
+			t.Errorf("%s: %s, %v; want published: %v", name, b, err, c.want)
+		}
+	}
+}

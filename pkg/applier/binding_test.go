@@ -1,0 +1,60 @@
+package applier
+
+import (
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func TestBindingsGetTheTenantUIDAtLevel4(t *testing.T) {
+	w := populated(t)
+	w.must(w.system(mutation.SysLevel, mutation.Raise{Level: 3}))
+	uid := w.tx.TenantUID("acme")
+	want := func(when string, uids map[string]string) {
+		t.Helper()
+		for path, uid := range uids {
+			var record struct {
+				TenantUID string `json:"tenant_uid"`
+			}
+			if !w.tx.System(path, &record) || record.TenantUID != uid {
+				t.Errorf("%s: %s has tenant uid %q, want %q", when, path, record.TenantUID, uid)
+			}
+		}
+	}
+
+	w.must(w.system(mutation.SysCert, person("c1", "ana")))
+	w.must(w.system(mutation.SysCert, person("c2", "bob")))
+	w.must(w.system(mutation.SysRevoke, mutation.Revoke{Line: "c2", Why: "lost"}))
+	w.must(w.system(mutation.SysToken, bound(oneUse("t1", "reader", "ci"), "acme")))
+	w.must(w.system(mutation.SysToken, oneUse("t2", "reader", "unbound")))
+	want("at level 3", map[string]string{CertPath("c1"): "", TokenPath("t1"): ""})
+
+	// This command was proposed before the level rose, and is applied afterwards.
+	late := w.command(w.system(mutation.SysToken, bound(oneUse("t3", "reader", "late"), "acme")))
+	w.must(w.system(mutation.SysLevel, mutation.Raise{Level: 4}))
+	w.apply(late)
+	w.must(w.system(mutation.SysCert, person("c3", "eve")))
+	want("at level 4", map[string]string{
+		CertPath("c1"): uid, CertPath("c2"): "", CertPath("c3"): uid,
+		TokenPath("t1"): uid, TokenPath("t2"): "", TokenPath("t3"): uid,
+	})
+}
+
+func TestBindingsOfAFormerTenantGiveNoCertificate(t *testing.T) {
+	w := populated(t)
+	w.must(w.system(mutation.SysLevel, mutation.Raise{Level: 4}))
+	const former = "01900000-0000-7000-8000-00000000f00d"
+	old := person("c1", "ana")
+	old.TenantUID = former
+	w.fatal(w.tx.PutSystem(CertPath("c1"), old))
+	w.fatal(w.tx.PutSystem(TokenPath("t1"), mutation.TokenRecord{Token: bound(oneUse("t1", "reader", "ci"), "acme"), TenantUID: former}))
+
+	renewed := person("c2", "ana")
+	renewed.Line = "c1"
+	for _, m := range []mutation.Mutation{w.system(mutation.SysCert, renewed), w.system(mutation.SysEnrol, use("t1", "key", "c3", "reader", "ci"))} {
+		if refusal := w.do(m).Refusal; refusal == nil || refusal.Code != store.CodeDenied {
+			t.Errorf("%s: %v, want denied", m.Kind, refusal)
+		}
+	}
+}

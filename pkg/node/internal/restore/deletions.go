@@ -77,7 +77,8 @@ func (d *Deletions) keep(img *store.Image, requestID, label string) (path string
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	if d.last.isOnlyChange(img) {
+	sameState := img.Revision() == d.last.before // as for concurrent requests
+	if sameState || d.last.isOnlyChange(img) {
 		if path, err := d.Keeper.link(d.last.archived, d.last.label, label); err == nil {
 			d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: d.last.archived, label: label}
 			return path, nil

@@ -2,10 +2,17 @@ package sequence
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 )
 
 // prelude starts a cluster like that of the test.
@@ -100,4 +107,42 @@ func quote(words ...string) string {
 		}
 	}
 	return strings.Join(quoted, " ")
+}
+
+// TestScriptRepeatsTheSequence runs every kind of step, and then the printed script. Each command
+// of the script must exit as it did in the test.
+func TestScriptRepeatsTheSequence(t *testing.T) {
+	long.Test(t)
+	for _, tool := range []string{"bash", "curl", "jq", "openssl"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("needs %s in PATH", tool)
+		}
+	}
+
+	var moves []move
+	for _, s := range slices.Compact(mixed.urn()) {
+		moves = append(moves, move{step: s})
+	}
+	c := newCluster(t)
+	w := c.replay(moves)
+	if w.violation != nil {
+		t.Fatal(w.report())
+	}
+
+	script := "trap 'echo \"exit $? in line $LINENO\" >&3' ERR; exec 3>&1 >/dev/null\n" + w.script() + "wait\n"
+	var want strings.Builder
+	for i, text := range strings.Split(script, "\n") {
+		if _, code, failed := strings.Cut(text, "  # "); failed && !strings.HasPrefix(text, "curl") {
+			fmt.Fprintf(&want, "exit %s in line %d\n", code, i+1)
+		}
+	}
+
+	c.must(os.Symlink(live.Self(), filepath.Join(c.Dir, "cpctl")))
+	host := fmt.Sprintf("127.%d.%d.1", 64+rand.IntN(128), rand.IntN(256)) // the script has fixed ports
+	var stderr strings.Builder
+	bash := exec.Command("bash", "-c", script)
+	bash.Env, bash.Stderr = live.Environ(c.Dir, "PATH="+c.Dir+":"+os.Getenv("PATH"), "H="+host), &stderr
+	if got, err := bash.Output(); err != nil || string(got) != want.String() {
+		t.Errorf("err = %v\ngot:\n%swant:\n%s\n%s\n%s", err, got, &want, script, &stderr)
+	}
 }

@@ -66,7 +66,7 @@ func (w *world) writeWithSecret(format string, args ...any) result {
 	}
 	file := w.newFile("secret")
 	r := w.write("%s --secret-out %s", command, file)
-	if r.ok() {
+	if r.ok() && len(w.now.clients[w.ref()].Secrets) > 0 { // a public client gets none
 		w.addSecret(w.ref(), file, w.readFile(file))
 	}
 	return r

@@ -117,7 +117,7 @@ func (w *world) checkRestoredSecrets(a archive, r result) {
 	for ref, c := range a.clients {
 		archived, valid := w.validSecrets(a.state, ref), w.validSecrets(w.now, ref)
 		for _, s := range archived {
-			if !s.revoked && !slices.Contains(valid, s) {
+			if !s.revoked && !s.dropped && !slices.Contains(valid, s) {
 				w.violate(restoreComplete, "%s lacks %s, which is in the archive and was not revoked", ref, s.file)
 			}
 		}

@@ -16,6 +16,7 @@ type secret struct {
 	file     string
 	variable string
 	revoked  bool // or replaced, or expired
+	dropped  bool // when its client became public; the cluster may treat that as a revocation
 }
 
 var secretSteps = []step{
@@ -141,6 +142,11 @@ func (w *world) revokeReplacedSecrets() {
 // checkSecrets checks that no client can authenticate with a revoked secret.
 func (w *world) checkSecrets() {
 	for ref, c := range w.now.clients {
+		if c.AuthMethod == "none" {
+			for _, s := range w.validSecrets(w.before, ref) {
+				s.dropped = true
+			}
+		}
 		valid := w.validSecrets(w.now, ref)
 		for _, stored := range c.Secrets {
 			if s := w.identify(ref, stored.Hash); s != nil && stored.expired() && !slices.Contains(valid, s) {

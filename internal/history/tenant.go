@@ -23,7 +23,10 @@ type Baseline struct {
 // after it and before the record: an earlier version may have run again in between. A tenant that
 // a restore brings back from before the upgrade inherits nothing. A nil baseline excludes no tenant.
 func (b *Baseline) Inherits(t *store.Tenant, written time.Time) bool {
-	if b == nil || b.Tenants[t.Slug] == t.UID {
+	if b == nil {
+		return true
+	}
+	if uid, existed := b.Tenants[t.Slug]; existed && uid == t.UID {
 		return true
 	}
 	created := t.CreatedAt.Std()

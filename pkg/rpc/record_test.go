@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -124,6 +125,9 @@ func TestEveryWriteIsOnRecordWithWhatCameOfIt(t *testing.T) {
 		w.req.ID = "req-" + w.fact
 		c.Write(soon(t), &w.req)
 		w.want.Actor, w.want.Source, w.want.RequestID = "unix/"+uid(), "unix", w.req.ID
+		if w.want.Type != "sys.epoch" {
+			w.want.TenantUID = history.UnknownTenant // the fake's state has no tenant acme
+		}
 		if got := n.last(); got != w.want {
 			t.Errorf("%s:\ngot  %+v\nwant %+v", w.fact, got, w.want)
 		}

@@ -32,7 +32,7 @@ func (s *Server) baseline() *history.Baseline {
 }
 
 // boundTenant returns the tenant to which a caller is bound in img, or nil for a caller without a
-// binding.
+// binding. If img lacks the tenant, the result has no uid, and so matches no record that has one.
 func (s *Server) boundTenant(img *store.Image, by access.Actor) (*store.Tenant, error) {
 	if by.Tenant == "" {
 		return nil, nil
@@ -45,7 +45,7 @@ func (s *Server) boundTenant(img *store.Image, by access.Actor) (*store.Tenant, 
 	}
 	doc := img.Get(store.TenantPath(by.Tenant))
 	if doc == nil {
-		return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: by.Tenant})
+		return &store.Tenant{Slug: by.Tenant}, nil
 	}
 	return doc.Head.(*store.Tenant), nil
 }
@@ -106,12 +106,12 @@ func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) er
 // hadSlug reports whether the tenant that has the slug in img also had it at the revision of a
 // request that is still in the request table.
 func (s *Server) hadSlug(ctx context.Context, img *store.Image, slug string, revision uint64) bool {
+	if revision >= img.Revision() {
+		return true
+	}
 	doc := img.Get(store.TenantPath(slug))
 	if doc == nil {
 		return false
-	}
-	if revision >= img.Revision() {
-		return true
 	}
 
 	if next, known := s.nextTenantChange(ctx, img, slug, revision); known {

@@ -75,6 +75,8 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 		}
 
+		e.Note("an offline restore cannot know about revocations after the archive was saved (%s); revoke those keys and secrets again", c.Manifest.CreatedAt)
+
 		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
 			Counts: c.Image.Counts(), DryRun: dryRun, Next: "cpctl node --data-dir " + store.ShellWord(o.Dir), Authenticity: checked.Authenticity}

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -148,6 +149,7 @@ func (m *manifestFlags) showLook(seen *cluster.Applied, refusal error) error {
 
 // showObjects shows a difference, or what was done.
 func showObjects(e *cli.Env, a *cluster.Applied, people func() error) error {
+	defer writing.NoteSideEffects(e, a.SideEffects, a.DryRun)
 	return e.ShowObjects(a.DryRun || !a.Changes(), difference.New(a), difference.Summary(a), difference.Names(a), people)
 }
 

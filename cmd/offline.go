@@ -18,7 +18,8 @@ empty --data-dir, which "cpctl node" then starts. It has the tenants, clients, s
 keys of the archive, and continues from its revision. Its id, its authority and its members
 are new, so people and nodes get new certificates (cpctl token create). The signing keys
 in the archive are sealed: --cluster-key-file names a copy of the cluster.key that the
-archive was made under. If it is cut short, run it again. Exit 8 if the directory is not
+archive was made under. Keys and secrets that were revoked after the archive was saved are
+valid in the new cluster. If it is cut short, run it again. Exit 8 if the directory is not
 empty, 11 if the key is another one.`
 	offlineExample = "  cpctl restore backup.tgz --offline --data-dir /srv/n1 --cluster-key-file cluster.key --require-authentic --name n1"
 )
@@ -35,7 +36,7 @@ func addOffline(cmd *cobra.Command) *offlineFlags {
 func (f *offlineFlags) check(cmd *cobra.Command) error {
 	apart, why := []string{"name"}, "goes with --offline only"
 	if f.on {
-		apart, why = []string{"request-id", "expect-revision", "without-keys", "server", "context", "tenant", "ca", "cert", "key"}, "does not go with --offline, which asks no cluster"
+		apart, why = []string{"request-id", "expect-revision", "without-keys", "reinstate-revoked", "server", "context", "tenant", "ca", "cert", "key"}, "does not go with --offline, which asks no cluster"
 	}
 
 	for _, name := range apart {

@@ -31,6 +31,9 @@ func newRestore(env *cli.Env) *cobra.Command {
 			"identity stay. Unless --yes is given, the leader compares the archive with the state first;\n" +
 			"the command says what would be gone, and asks for the name of the context (without one, of\n" +
 			"the leader).\n\n" +
+			"Keys, secrets and registration tokens that were revoked since stay revoked, and are listed.\n" +
+			"The only exception is --reinstate-revoked, which the audit log records. Certificates and\n" +
+			"tokens that are bound to a tenant are revoked if the restore removes or replaces the tenant.\n\n" +
 			"Others may change the state until the archive takes its place, and what they change is\n" +
 			"lost with the rest. --expect-revision N restores only over the state that --dry-run has\n" +
 			"compared with the archive; over any other it is exit 5, with nothing changed. At most\n" +
@@ -52,6 +55,7 @@ func newRestore(env *cli.Env) *cobra.Command {
 	fs.Var((*cli.Count)(&expect), "expect-revision", "only if the state is at revision `N`")
 	fs.StringVar(&args.RequestID, "request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
 	fs.BoolVar(&args.WithoutKeys, "without-keys", false, "tenants, clients and scopes only; the signing keys of this cluster stay")
+	fs.BoolVar(&args.ReinstateRevoked, "reinstate-revoked", false, "restore the whole archive exactly, making keys and secrets valid again that were revoked since")
 	fs.BoolVarP(&yes, "yes", "y", false, "do not ask")
 	only := addParts(cmd)
 	offline := addOffline(cmd)
@@ -186,6 +190,10 @@ func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archive
 	}
 
 	err = e.ShowUnless(r.DryRun, r, name, func() error { return showRestored(e, r, name) })
+	writing.NoteSideEffects(e, r.SideEffects, r.DryRun)
+	if !r.RevocationsChecked {
+		e.Note("%s", revocationsUnchecked)
+	}
 	noteSaved(e, r.Saved)
 	return err
 }
@@ -218,6 +226,9 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 	line := fmt.Sprintf("%s %s: %d added, %d changed, %d removed", name, did, r.Added, r.Changed, r.Removed)
 	if r.ChangedTotal == 0 {
 		line = name + " unchanged: the state is that of the archive already"
+		if len(r.StillRevoked) > 0 {
+			line += ", except for what was revoked"
+		}
 	}
 	if r.DryRun {
 		line += " (dry run)"

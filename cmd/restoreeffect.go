@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -84,5 +85,17 @@ func restoreWarning(r *cluster.RestoreAnswer) string {
 		return fmt.Sprintf("nothing would change: revision %d is the state of the archive", r.Revision)
 	}
 	totals := fmt.Sprintf("compared with revision %d: %d added, %d changed, %d removed\n", r.Revision, r.Added, r.Changed, r.Removed)
-	return totals + output.Aligned(effectLines(r, shownTenants), 0)
+	warning := totals + output.Aligned(effectLines(r, shownTenants), 0)
+
+	lines := difference.SideEffects(r.SideEffects, true)
+	if !r.RevocationsChecked {
+		lines = append(lines, revocationsUnchecked)
+	}
+	for _, line := range lines {
+		warning = strings.TrimSuffix(warning, "\n") + "\n" + line
+	}
+	return warning
 }
+
+// revocationsUnchecked is the warning for a restore that a node of an earlier version has handled.
+const revocationsUnchecked = "a node runs an earlier version, which may restore keys and secrets that were revoked since the archive was saved"

@@ -41,7 +41,7 @@ func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts
 		}
 		return parts, false, nil
 	}
-	for _, name := range []string{"expect-revision", "without-keys", "offline"} {
+	for _, name := range []string{"expect-revision", "without-keys", "reinstate-revoked", "offline"} {
 		if cmd.Flags().Changed(name) {
 			return parts, true, cli.Usagef("--%s is for a whole archive", name)
 		}
@@ -104,6 +104,8 @@ func restoredSummary(a *cluster.Applied) string {
 	switch {
 	case a.Replayed:
 		return fmt.Sprintf("restored by an earlier attempt, at revision %d: %s", a.Revision, output.Plural(a.Total, "object"))
+	case !a.Changes() && len(a.StillRevoked) > 0:
+		return "unchanged: the cluster has all of it, except for what was revoked"
 	case !a.Changes():
 		return "unchanged: the cluster has all of it"
 	}

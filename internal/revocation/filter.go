@@ -1,7 +1,6 @@
 package revocation
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -30,6 +29,9 @@ type Withheld struct {
 	// Remedy says which credential takes its place, or how to create one. It is empty if the
 	// archive has another one.
 	Remedy string
+
+	// state and alg describe the role that a key had in the archive. alg is as for keyOf.
+	state, alg string
 }
 
 // Field returns the credential as a line of a restore's report.
@@ -111,9 +113,42 @@ func (k *Known) keepEndedSecrets(c, current *store.Client) {
 	}
 }
 
-// FilterKeyset marks the revoked keys of an archived keyset as revoked and returns them. If the
-// keyset's tenant is the one that exists now (sameTenant), its current active and next keys take
-// the place of revoked ones. Otherwise the archived next key replaces a revoked active key.
+// MarkRevoked marks the keys of an archived keyset that were revoked since as revoked, and returns
+// them. A key that the tenant has as a valid key now is left alone.
+func (k *Known) MarkRevoked(ks *store.Keyset) ([]Withheld, error) {
+	current, err := decode[store.Keyset](k.img.Get(store.KeysetPath(ks.Tenant)))
+	if err != nil {
+		return nil, err
+	}
+
+	var withheld []Withheld
+	for i, key := range ks.All() {
+		if key.State == store.KeyRevoked || hasValidKey(current, key) {
+			continue
+		}
+		e := k.key(ks.Tenant, key)
+		if e == nil {
+			continue
+		}
+
+		w := Withheld{Object: "keyset/" + ks.Tenant, Path: "key " + key.KID, Reason: e.describe(), state: key.State}
+		if i >= len(ks.Keys) {
+			w.alg = key.Alg
+		}
+		withheld = append(withheld, w)
+
+		reason := ""
+		if listed := findKey(current, key.KID); listed != nil {
+			reason = listed.RevokeReason
+		}
+		RevokeKey(key, e.At, reason)
+	}
+	return withheld, nil
+}
+
+// FilterKeyset is [Known.MarkRevoked] for a keyset that replaces the current one. If the keyset's
+// tenant is the one that exists now (sameTenant), its current active and next keys take the place
+// of revoked ones. Otherwise the archived next key replaces a revoked active key.
 //
 // usable is false if no active key is left. Such a keyset cannot be stored.
 func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []Withheld, usable bool, err error) {
@@ -127,44 +162,22 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 	}
 
 	// 1. Revoke.
-	type vacancy struct {
-		withheld   int // index
-		state, alg string
-	}
-	var vacancies []vacancy
-	for i, key := range ks.All() {
-		if key.State == store.KeyRevoked || hasValidKey(current, key) {
-			continue
-		}
-		e := k.key(ks.Tenant, key)
-		if e == nil {
-			continue
-		}
-
-		if key.State != store.KeyRetiring {
-			v := vacancy{withheld: len(withheld), state: key.State}
-			if i >= len(ks.Keys) {
-				v.alg = key.Alg
-			}
-			vacancies = append(vacancies, v)
-		}
-		withheld = append(withheld, Withheld{Object: "keyset/" + ks.Tenant, Path: "key " + key.KID, Reason: e.describe()})
-
-		reason := ""
-		if listed := findKey(current, key.KID); listed != nil {
-			reason = listed.RevokeReason
-		}
-		RevokeKey(key, e.At, reason)
+	withheld, err = k.MarkRevoked(ks)
+	if err != nil {
+		return nil, false, err
 	}
 
-	// 2. Fill the vacancies, the active keys first.
-	slices.SortStableFunc(vacancies, func(a, b vacancy) int { return cmp.Compare(keyOrder[a.state], keyOrder[b.state]) })
-	for _, v := range vacancies {
-		if v.state == store.KeyActive {
-			withheld[v.withheld].Remedy = k.replaceActive(ks, replacements, v.alg)
+	// 2. Replace active keys, and then next keys.
+	for i, w := range withheld {
+		if w.state == store.KeyActive {
+			withheld[i].Remedy = k.replaceActive(ks, replacements, w.alg)
 		}
-		if next := keyOf(replacements, store.KeyNext, v.alg); next != nil && keyOf(ks, store.KeyNext, v.alg) == nil && findKey(ks, next.KID) == nil {
-			putKey(ks, *next, v.alg)
+	}
+	for _, w := range withheld {
+		next := keyOf(replacements, store.KeyNext, w.alg)
+		vacant := w.state != store.KeyRetiring && keyOf(ks, store.KeyNext, w.alg) == nil
+		if vacant && next != nil && findKey(ks, next.KID) == nil {
+			putKey(ks, *next, w.alg)
 		}
 	}
 	if next := keyOf(ks, store.KeyNext, ""); ks.Rotation != nil && (next == nil || next.KID != ks.Rotation.KID) {

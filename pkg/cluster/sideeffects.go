@@ -56,7 +56,7 @@ func (s SideEffects) LevelNotes(dryRun bool) []string {
 		notes = append(notes, fmt.Sprintf("this %s the cluster to level %d, which rules out a downgrade to versions that support only level %d", verb, s.RaisedLevel, s.RaisedLevel-1))
 	}
 	if s.RevocationUnrecorded {
-		notes = append(notes, "not every node is ready for level 4, so a revocation is forgotten when its client or tenant is deleted; see: cpctl cluster status")
+		notes = append(notes, "not every node is ready for level 4, so revocations cannot be recorded permanently and a restore may revert them; see: cpctl cluster status")
 	}
 	return notes
 }

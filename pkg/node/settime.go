@@ -26,7 +26,11 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 	problem := fmt.Sprintf("the time of the cluster is %s, and its clocks say %s: one was wrong before",
 		state.Std().Format(time.RFC3339), n.clock.ForCommand().Std().Format(time.RFC3339))
 	if repair {
+		level := n.level()
 		err := n.setTimeBack(ctx)
+		if raised := n.level(); raised > level {
+			problem += "; " + cluster.SideEffects{RaisedLevel: raised}.LevelNotes(false)[0]
+		}
 		if err == nil {
 			result.Add(check.TimeFault, true, "%s", problem)
 			return

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -94,6 +95,13 @@ func (p *planner) archivedSecrets(c, current *store.Client) error {
 	if current != nil && current.UID != c.UID && !p.Replace {
 		return store.Errorf(store.CodeInvalid, "was deleted and created again since; to put the archived one in its place: --replace")
 	}
+
+	withheld, err := p.revoked.FilterClient(c)
+	if err != nil {
+		return err
+	}
+	p.noteWithheld(withheld)
+
 	if current != nil && current.UID == c.UID {
 		c.Secrets = current.Secrets
 		c.EndedSecrets = current.EndedSecrets
@@ -105,6 +113,12 @@ func (p *planner) archivedSecrets(c, current *store.Client) error {
 	return nil
 }
 
+func (p *planner) noteWithheld(withheld []revocation.Withheld) {
+	for _, w := range withheld {
+		p.plan.StillRevoked = append(p.plan.StillRevoked, w.Field())
+	}
+}
+
 // archivedKeys merges a keyset with the current one. No current key is dropped. A key that
 // is only in the archive was revoked or has expired, unless the tenant was created again:
 // then the old keys verify for a while the tokens that they have signed.
@@ -114,8 +128,20 @@ func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
 		return nil, err
 	}
 	if doc == nil {
+		withheld, usable, err := p.revoked.FilterKeyset(archived, false)
+		p.noteWithheld(withheld)
+		if err != nil || !usable {
+			return nil, err
+		}
 		return &document{whole: archived, applied: &archived.Applied, meta: &archived.Meta}, nil
 	}
+
+	// The current keys stay, so revoked ones need no replacement.
+	withheld, err := p.revoked.MarkRevoked(archived)
+	if err != nil {
+		return nil, err
+	}
+	p.noteWithheld(withheld)
 
 	current, err := store.Stored[store.Keyset](doc)
 	if err != nil || !p.Replace {
@@ -126,12 +152,13 @@ func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
 	added := false
 	for _, k := range archived.Keys {
 		signed := k.State == store.KeyActive || k.State == store.KeyRetiring && k.VerifyUntil > now
-		if !signed || slices.ContainsFunc(current.Keys, func(other store.Key) bool { return other.KID == k.KID }) {
+		if !signed || slices.ContainsFunc(current.All(), func(other *store.Key) bool { return other.KID == k.KID }) {
 			continue
 		}
 		if k.State == store.KeyActive {
 			k.State = store.KeyRetiring
 			k.RetiringAt = now
+			k.PrivateKey = nil
 			k.VerifyUntil = now.Add(p.verificationTTL(current.Tenant))
 		}
 		current.Keys = append(current.Keys, k)

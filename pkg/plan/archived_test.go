@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -146,7 +147,7 @@ func TestArchivedKeysAreMerged(t *testing.T) {
 	} {
 		w := newWorld(t)
 		w.apply(mine, acme)
-		p := &planner{Options: Options{Replace: c.replace}, img: w.img, source: w.source}
+		p := &planner{Options: Options{Replace: c.replace}, img: w.img, source: w.source, revoked: revocation.In(w.img, 0)}
 		next, err := p.archivedKeys(c.archived, c.now)
 		if err != nil {
 			t.Errorf("%s: %v", c.fact, err)

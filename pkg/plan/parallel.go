@@ -34,6 +34,7 @@ func (p *planner) followAll(paths []string) error {
 		}
 		p.plan.Objects = append(p.plan.Objects, planners[i].plan.Objects...)
 		p.plan.Unchanged += planners[i].plan.Unchanged
+		p.plan.StillRevoked = append(p.plan.StillRevoked, planners[i].plan.StillRevoked...)
 		p.faults = append(p.faults, planners[i].faults...)
 	}
 	p.faults = p.faults[:min(len(p.faults), maxFaults)]

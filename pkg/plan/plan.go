@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -131,6 +132,10 @@ type Plan struct {
 	// counts all of them.
 	Left      []string
 	LeftTotal int
+
+	// StillRevoked lists the credentials in archived documents that are left out because they
+	// were revoked since.
+	StillRevoked []store.Field
 }
 
 // Named returns the objects without the system scopes that come with a new tenant.
@@ -173,6 +178,7 @@ type planner struct {
 	Options
 	img     *store.Image
 	source  Source
+	revoked *revocation.Known
 	wanted  map[string]*Wanted   // by path
 	initial map[string]store.Doc // the system scopes of new tenants, by path
 	plan    *Plan
@@ -189,6 +195,7 @@ const (
 // documents, and comes with the plan of the others, by which these can be judged, too.
 func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, error) {
 	p := &planner{Options: o, img: img, source: source, plan: &Plan{}, wanted: make(map[string]*Wanted, len(wanted))}
+	p.revoked = revocation.In(img, source.Meta().UpdatedAt)
 	if o.Owner != "" {
 		if err := store.CheckOwner(o.Owner); err != nil {
 			return nil, err

@@ -124,6 +124,7 @@ func (u *undo) show(a *cluster.Applied) error {
 		}
 		return u.env.Line(difference.Summary(a))
 	})
+	writing.NoteSideEffects(u.env, a.SideEffects, a.DryRun)
 	for _, note := range u.notes {
 		u.env.Note("%s", note)
 	}

@@ -41,6 +41,9 @@ func Markdown(a *cluster.Applied, refusal string) string {
 		return b.String()
 	}
 
+	for _, note := range a.LevelNotes(a.DryRun) {
+		fmt.Fprintf(&b, "\nNote: %s\n", note)
+	}
 	if len(a.Objects) > 0 {
 		text, shown := diffLines(a.Objects, maxComment-b.Len())
 		writeFenced(&b, "diff", text)

@@ -56,6 +56,9 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 		if err := difference.Write(&text, output.Painter{}, seen.Objects); err != nil {
 			return err
 		}
+		for _, line := range difference.SideEffects(seen.SideEffects, true) {
+			text.WriteString(line + "\n")
+		}
 		if err := r.Env.Confirm(ctx, false, r.What(seen), text.String(), ""); err != nil {
 			return err
 		}

@@ -85,11 +85,18 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 	client.UID = r.generated.uid(0)
 	switch {
 	case client.UsesSecret():
-		secret, err := r.newSecret()
+		if existing == nil { // otherwise the error is that the client exists
+			if err := r.checkImportedSecret(img, c.Ref, now); err != nil {
+				return nil, err
+			}
+		}
+		secret, err := r.newSecret(c.Ref)
 		if err != nil {
 			return nil, err
 		}
-		client.Secrets = []store.Secret{{ID: "s1", State: "active", Hint: secret.hint, Hash: secret.hash, CreatedAt: now}}
+		if err := client.AddSecret(secret.stored(r.level), now, 0); err != nil {
+			return nil, err
+		}
 		c.secret = secret.plain
 		if otherSecrets(patch, nil) {
 			c.note = "the secrets in the document have no effect: this client has a new one"

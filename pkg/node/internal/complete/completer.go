@@ -49,6 +49,7 @@ func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request
 	r := &PendingRequest{
 		Request:   req,
 		completer: c,
+		key:       key,
 		actor:     actor,
 		digest:    digestOf(req, key),
 		level:     Level(img),

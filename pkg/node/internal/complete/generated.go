@@ -25,6 +25,19 @@ type clientSecret struct {
 	plain string // "" if it was imported
 	hint  string
 	hash  string
+	mark  string // "" if the hash is fast to verify
+}
+
+// markLevel is the level from which a secret may have a mark.
+const markLevel = 2
+
+// stored returns the secret as a client's document has it at a level, without its id and state.
+func (s *clientSecret) stored(level uint32) store.Secret {
+	secret := store.Secret{Hint: s.hint, Hash: s.hash}
+	if level >= markLevel {
+		secret.Mark = s.mark
+	}
+	return secret
 }
 
 // MaxImportedSecret is how many bytes a secret has at most that was made elsewhere.
@@ -58,19 +71,21 @@ func (g *generated) newClientID() string {
 // newSecret hashes the imported secret of the request, or derives one from the seed.
 // The caller keeps the seed, so that a retry shows the same secret and nothing is stored
 // in clear.
-func (r *PendingRequest) newSecret() (*clientSecret, error) {
+func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
 	if r.generated.secret != nil {
 		return r.generated.secret, nil
 	}
 
-	var salt [16]byte
-	rand.Read(salt[:]) // never fails
 	if r.Request.Secret != nil {
 		plain := *r.Request.Secret
 		if plain == "" || len(plain) > MaxImportedSecret {
 			return nil, store.Errorf(store.CodeInvalid, "an imported client secret has 1 to %d bytes", MaxImportedSecret)
 		}
-		r.generated.secret = &clientSecret{hint: pki.SecretHint(plain), hash: pki.HashImported(plain, salt)}
+		mark := r.key.SecretMark(client.Tenant, client.Name, plain)
+		r.generated.secret = &clientSecret{hint: pki.SecretHint(plain), hash: pki.HashImported(plain, SaltOf(mark))}
+		if !pki.IsGenerated(plain) {
+			r.generated.secret.mark = mark
+		}
 		return r.generated.secret, nil
 	}
 
@@ -79,6 +94,7 @@ func (r *PendingRequest) newSecret() (*clientSecret, error) {
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
+	salt := SaltOf(r.key.SecretMark(client.Tenant, client.Name, plain))
 	r.generated.secret = &clientSecret{plain: plain, hint: pki.SecretHint(plain), hash: pki.HashSecret(plain, salt)}
 	return r.generated.secret, nil
 }

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // importKey adds a key of another server to a keyset. As the active key it takes the place of
 // that one, which retires; as the next key that of one that has signed nothing.
-func (r *PendingRequest) importKey(c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
+func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	imported := r.Request.Key
 	if imported == nil {
 		return store.Errorf(store.CodeInvalid, "the request has no key")
@@ -37,6 +38,9 @@ func (r *PendingRequest) importKey(c *Completion, ks *store.Keyset, policy store
 		PublishedAt: now,
 		Imported:    imported.KID != thumbprint,
 		X5C:         chain,
+	}
+	if err := revocation.In(img, now).CheckKey(ks.Tenant, &k); err != nil {
+		return err
 	}
 	if k.State == store.KeyRetiring {
 		k.RetiringAt = now

@@ -5,13 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// keepRevoked is how many revoked keys a keyset remembers, the newest.
-const keepRevoked = 32
 
 // platformPolicy is for the platform's own keys, which belong to no tenant: the
 // defaults of a tenant's key_policy.
@@ -56,7 +54,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 	if doc == nil {
-		return r.createKeyset(c, tenant, now)
+		return r.createKeyset(img, c, tenant, now)
 	}
 
 	// 2. Change it.
@@ -72,7 +70,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	case r.Request.Op == mutation.OpKeyRotate:
 		err = r.rotateKeys(c, ks, policy, cached, now)
 	case r.Request.Op == mutation.OpKeyImport:
-		err = r.importKey(c, ks, policy, now)
+		err = r.importKey(img, c, ks, policy, now)
 	default:
 		err = r.revokeKey(ks, policy, now)
 	}
@@ -87,12 +85,12 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		k.X5C = chainOf(k.PublicJWK, k.X5C)
 	}
 	settleRotation(ks, policy, cached)
-	sortKeys(ks)
+	revocation.SortKeys(ks)
 	return r.update(c, doc, ks, &ks.Meta, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: owner}, now)
 }
 
 // createKeyset completes the first key.rotate or key.import of an owner that has no keys.
-func (r *PendingRequest) createKeyset(c *Completion, tenant *store.Doc, now store.Time) (*Completion, error) {
+func (r *PendingRequest) createKeyset(img *store.Image, c *Completion, tenant *store.Doc, now store.Time) (*Completion, error) {
 	if r.Request.Op == mutation.OpKeyRevoke {
 		return nil, store.NotFound(c.Ref)
 	}
@@ -108,7 +106,7 @@ func (r *PendingRequest) createKeyset(c *Completion, tenant *store.Doc, now stor
 	policy := KeyPolicy(tenant)
 	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: "keyset", Tenant: c.Ref.Tenant, Meta: r.newMeta(now)}
 	if r.Request.Op == mutation.OpKeyImport {
-		err = r.importKey(c, ks, policy, now)
+		err = r.importKey(img, c, ks, policy, now)
 	} else {
 		err = r.addMissingKeys(&ks.Keys, ks.Tenant, cmp.Or(r.Request.Alg, policy.Alg), now)
 		c.effectiveAt = now
@@ -120,13 +118,12 @@ func (r *PendingRequest) createKeyset(c *Completion, tenant *store.Doc, now stor
 		return nil, err
 	}
 
-	sortKeys(ks)
+	revocation.SortKeys(ks)
 	c.Command = r.Command(now, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: c.Ref.Tenant, Payload: store.Encode(ks)})
 	return c, nil
 }
 
-// revokeKey takes a key out of use at once. If it was the active one, the next key
-// becomes active.
+// revokeKey revokes the requested key, and any copy of it that was imported under another kid.
 func (r *PendingRequest) revokeKey(ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	all := ks.All()
 	i := slices.IndexFunc(all, func(k *store.Key) bool { return k.KID == r.Request.KID })
@@ -134,19 +131,26 @@ func (r *PendingRequest) revokeKey(ks *store.Keyset, policy store.KeyPolicy, now
 		return store.Errorf(store.CodeNotFound, "key %q not found among the keys of %q", r.Request.KID, ks.Tenant).WithHint("see: cpctl key list -t %s", ks.Tenant)
 	}
 
-	k := all[i]
-	if k.State == store.KeyRevoked {
-		return nil
+	thumbprint := revocation.Thumbprint(all[i])
+	for {
+		i := slices.IndexFunc(ks.All(), func(k *store.Key) bool {
+			return k.State != store.KeyRevoked && revocation.Thumbprint(k) == thumbprint
+		})
+		if i < 0 {
+			return nil
+		}
+		if err := r.revokeKeyAt(ks, i, policy, now); err != nil {
+			return err
+		}
 	}
+}
 
-	// Its record stays, so that the kid never returns and the reason is known.
+// revokeKeyAt revokes the key at index i of ks.All. If it was the active one, the next key becomes
+// active. The revoked key stays in the keyset, so that its kid is not reused and the reason is known.
+func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPolicy, now store.Time) error {
+	k := ks.All()[i]
 	wasActive := k.State == store.KeyActive
-	k.State = store.KeyRevoked
-	k.RevokedAt = now
-	k.RevokeReason = r.Request.Reason
-	k.VerifyUntil = 0
-	k.PrivateKey = nil
-	k.PublicJWK = nil
+	revocation.RevokeKey(k, now, r.Request.Reason)
 
 	if i >= len(ks.Keys) { // it is of a further algorithm
 		return r.changeLine(ks, k.Alg, func(line *[]store.Key) error {
@@ -203,25 +207,4 @@ func DropExpired(ks *store.Keyset, now store.Time) {
 	expired := func(k store.Key) bool { return k.State == store.KeyRetiring && k.VerifyUntil <= now }
 	ks.Keys = slices.DeleteFunc(ks.Keys, expired)
 	ks.More = slices.DeleteFunc(ks.More, expired)
-}
-
-// sortKeys puts the keys into the order of their use: active, next, retiring, revoked,
-// the newest of these first. It forgets the oldest revoked keys beyond keepRevoked.
-func sortKeys(ks *store.Keyset) {
-	order := map[string]int{store.KeyActive: 0, store.KeyNext: 1, store.KeyRetiring: 2, store.KeyRevoked: 3}
-	byUse := func(a, b store.Key) int {
-		return cmp.Or(cmp.Compare(order[a.State], order[b.State]), -cmp.Compare(max(a.RetiringAt, a.RevokedAt), max(b.RetiringAt, b.RevokedAt)))
-	}
-	slices.SortStableFunc(ks.Keys, byUse)
-	slices.SortStableFunc(ks.More, func(a, b store.Key) int { return cmp.Or(cmp.Compare(a.Alg, b.Alg), byUse(a, b)) })
-
-	for _, keys := range []*[]store.Key{&ks.Keys, &ks.More} {
-		revoked := 0
-		*keys = slices.DeleteFunc(*keys, func(k store.Key) bool {
-			if k.State == store.KeyRevoked {
-				revoked++
-			}
-			return revoked > keepRevoked
-		})
-	}
 }

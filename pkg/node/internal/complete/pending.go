@@ -24,7 +24,15 @@ type PendingRequest struct {
 	// cluster that cannot be raised.
 	OmitNewDefaults bool
 
+	// RaisedLevel is the level to which the cluster was raised for this request, or 0.
+	RaisedLevel uint32
+
+	// Unrecorded is set if the request needs the revocation record and the cluster cannot be
+	// raised to its level.
+	Unrecorded bool
+
 	completer Completer
+	key       pki.RequestKey // for the marks of secrets
 	actor     string
 	digest    store.RequestDigest
 	asked     store.Time // when the caller first made it; 0 if that is unknown

@@ -2,8 +2,10 @@ package complete
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -59,20 +61,22 @@ func (r *PendingRequest) rememberEnded(client *store.Client, before []store.Secr
 
 // rotateSecret puts a new secret first. The old one stays good for the overlap.
 func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *store.Client, now store.Time) error {
-	if r.Request.Secret != nil {
-		key, err := r.completer.Keys.RequestKey(img)
-		if err != nil {
-			return err
-		}
-		err = client.CheckEnded(now, func(s store.Secret) bool { return hasSecret(key, c.Ref, s, *r.Request.Secret) })
-		if err != nil {
-			return err
-		}
+	if err := r.checkImportedSecret(img, c.Ref, now); err != nil {
+		return err
 	}
-
-	secret, err := r.newSecret()
+	secret, err := r.newSecret(c.Ref)
 	if err != nil {
 		return err
+	}
+
+	// If the client already has this secret, its hash may have another salt. Reusing that hash
+	// makes AddSecret replace the entry instead of adding a second one.
+	next := secret.stored(r.level)
+	if r.Request.Secret != nil {
+		if i := slices.IndexFunc(client.Secrets, r.isImportedSecret(c.Ref)); i >= 0 {
+			next = store.Secret{Hint: secret.hint, Hash: client.Secrets[i].Hash, Mark: client.Secrets[i].Mark}
+			c.note = fmt.Sprintf("client %q already had this secret as %s, and it stays valid", client.ClientID, client.Secrets[i].ID)
+		}
 	}
 
 	overlap := store.DefaultOverlap
@@ -80,7 +84,7 @@ func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *s
 		overlap = *r.Request.Overlap
 	}
 
-	err = client.AddSecret(store.Secret{Hint: secret.hint, Hash: secret.hash}, now, overlap)
+	err = client.AddSecret(next, now, overlap)
 	if err != nil {
 		return err
 	}
@@ -110,11 +114,23 @@ func (r *PendingRequest) revokeSecret(client *store.Client) error {
 	return nil
 }
 
-// hasSecret reports whether a stored secret of a client is this one. By its mark that is known at
-// once; a secret without one is compared by its hash.
-func hasSecret(key pki.RequestKey, client store.Ref, stored store.Secret, plain string) bool {
-	if stored.Mark != "" {
-		return stored.Mark == key.SecretMark(client.Tenant, client.Name, plain)
+// checkImportedSecret rejects an imported secret that was revoked for a client, or has expired.
+func (r *PendingRequest) checkImportedSecret(img *store.Image, client store.Ref, now store.Time) error {
+	if r.Request.Secret == nil {
+		return nil
 	}
-	return pki.VerifySecret(stored.Hash, plain)
+	return revocation.In(img, now).CheckSecret(client, r.isImportedSecret(client))
+}
+
+// isImportedSecret returns a function that reports whether a stored secret of a client is the one
+// in the request. It compares marks, and verifies the hash of a secret that has no mark.
+func (r *PendingRequest) isImportedSecret(client store.Ref) func(store.Secret) bool {
+	plain := *r.Request.Secret
+	mark := r.key.SecretMark(client.Tenant, client.Name, plain)
+	return func(stored store.Secret) bool {
+		if stored.Mark != "" {
+			return stored.Mark == mark
+		}
+		return pki.VerifySecret(stored.Hash, plain)
+	}
 }

@@ -85,6 +85,9 @@ type request struct {
 
 	forgets bool // the cluster cannot take the level at which it remembers secrets that have ended
 
+	// effects describes what the request has done to the level of the cluster, over all its plans.
+	effects cluster.SideEffects
+
 	timeSet *store.Doc // on record when the request came
 
 	boundUID string          // of the tenant to which the caller is bound, when the request came
@@ -277,7 +280,8 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	answer.Index = img.Index
 	answer.Revision = img.Revision()
 	r.replaced = r.replacedTenants(img)
-	answer.SetLists(nil, nil, r.revokedAccess(img, a.Clock()).Fields())
+	answer.SetLists(p.StillRevoked, nil, r.revokedAccess(img, a.Clock()).Fields())
+	answer.RevocationsChecked = r.Restore
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
 		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the difference is another one by now than the one that was shown; nothing was changed").
 			WithHint("look at it again with cpctl diff, and make a new plan if you had one"))
@@ -288,7 +292,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	err = a.check(img, r, p, command)
 	if r.DryRun && r.Check {
 		if err == nil {
-			err = a.checkCluster(ctx, r, img)
+			err = a.checkCluster(ctx, r, p, img)
 		}
 		if ctx.Err() == nil && errors.As(err, &answer.Refused) { // the caller still sees the difference
 			err = nil
@@ -297,15 +301,17 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	if err != nil {
 		return nil, false, a.refuse(ctx, r, err)
 	}
+	answer.RaisedLevel, answer.RevocationUnrecorded = r.effects.RaisedLevel, r.effects.RevocationUnrecorded
 	if r.DryRun {
 		return answer, false, nil
 	}
 
 	// 3. What a higher level of rules has is planned at that level.
-	raised, err := a.reachLevel(ctx, r, img)
+	raised, err := a.reachLevel(ctx, r, p, img)
 	if err != nil || raised {
 		return nil, raised, err
 	}
+	answer.RevocationUnrecorded = r.effects.RevocationUnrecorded
 
 	// 4. All at once.
 	if r.Planned != nil {

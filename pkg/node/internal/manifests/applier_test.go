@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -100,11 +101,14 @@ func TestEachSecretIsHashedOnce(t *testing.T) {
 		}
 	}
 
-	// 3. A secret that was typed has no mark. It is compared with its hash, once.
+	// 3. A secret that arrived as a hash has no mark. It is compared with that hash, once.
 	typed := "a secret that was typed"
 	patch := json.RawMessage(`{"grant_types":["client_credentials"]}`)
-	leader.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "typed", Secret: &typed, Patch: patch})
-	wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: "acme", Name: "typed", Secret: &typed, Manifest: patch})
+	wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: "acme", Name: "typed", SecretHashes: []string{pki.HashImported(typed, [16]byte{1})}, Manifest: patch})
+	if _, err := apply(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	wanted[len(wanted)-1] = plan.Wanted{Kind: "client", Tenant: "acme", Name: "typed", Secret: &typed, Manifest: patch}
 	for range 2 {
 		if _, err := apply(t.Context()); err != nil || hashed.Load() != clients || verified.Load() != 1 {
 			t.Errorf("%v, with %d hashes and %d checks; want no further hash and one check", err, hashed.Load(), verified.Load())

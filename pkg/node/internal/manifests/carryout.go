@@ -15,39 +15,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reachLevel raises the cluster to the level that the documents of a plan need, before any of them
-// gets into the log: versions that do not know the level judge them differently. To remember a
-// secret that ends, it raises the cluster if it can.
-func (a *Applier) reachLevel(ctx context.Context, r *request, img *store.Image) (raised bool, err error) {
-	enough := r.need.Level <= complete.Level(img)
-	if enough && (r.need.Ends == "" || r.forgets) {
-		return false, nil
-	}
-	if err := a.HasRoom(); err != nil {
-		return false, err
-	}
-	if enough {
-		r.forgets = a.Levels.Raise(ctx, complete.EndedLevel, "ended_secrets of "+r.need.Ends) != nil
-		return !r.forgets, nil
-	}
-	if err := a.Levels.Raise(ctx, r.need.Level, r.need.Because); err != nil {
-		return false, a.refuse(ctx, r, err)
-	}
-	return true, nil
-}
-
-// checkCluster returns the error with which the cluster itself would refuse a plan: its disks are
-// full, or a member does not know the level of rules that the documents need.
-func (a *Applier) checkCluster(ctx context.Context, r *request, img *store.Image) error {
-	if err := a.HasRoom(); err != nil {
-		return err
-	}
-	if r.need.Level <= complete.Level(img) {
-		return nil
-	}
-	return a.Levels.Check(ctx, r.need.Level, r.need.Because)
-}
-
 // carryOut puts the change into the log.
 func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome

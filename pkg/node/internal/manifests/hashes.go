@@ -2,11 +2,11 @@ package manifests
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"runtime"
 	"strings"
 
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -42,8 +42,7 @@ func newHashes() *hashes {
 
 // of returns a hash of a secret, the same one for the same mark.
 func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err error) {
-	var salt [16]byte
-	rand.Read(salt[:]) // never fails
+	salt := complete.SaltOf(mark)
 	if pki.IsGenerated(secret) {
 		return pki.HashImported(secret, salt), nil // fast
 	}

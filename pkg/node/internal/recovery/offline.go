@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -320,7 +321,7 @@ func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*ini
 	}, nil
 }
 
-// image returns the tenants and keys of the archive. Requests from before the archive
+// image returns the tenants, keys and revocation record of the archive. Requests from before the archive
 // count as too old to be known: it may hold what became of them.
 func (o *Offline) image() *store.Image {
 	tx := store.NewImage().Begin()
@@ -328,6 +329,9 @@ func (o *Offline) image() *store.Image {
 		for doc := range o.Archive.Image.Scan(prefix) {
 			tx.LoadDoc(doc)
 		}
+	}
+	for doc := range o.Archive.Image.Scan(revocation.Prefix) {
+		_ = tx.Load(doc.Path, doc.Bytes) // reading the archive has loaded it in the same way
 	}
 
 	// Its time may be ahead, because a clock was wrong.

@@ -48,8 +48,8 @@ func (g *goal) update() (err error) {
 // bindings returns the certificates and tokens of the tenants that the restore removes or replaces.
 func (g *goal) bindings(live *store.Image, now store.Time) records.Bindings {
 	return records.BindingsOf(live, now, func(slug string) bool {
-		was := tenantUID(live, slug)
-		return was != "" && was != tenantUID(g.target, slug)
+		was := live.TenantUID(slug)
+		return was != "" && was != g.target.TenantUID(slug)
 	})
 }
 

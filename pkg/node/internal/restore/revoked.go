@@ -95,7 +95,7 @@ func (f *revokedFilter) examine(path string, known *revocation.Known, wanted, li
 		}
 		filtered = keyset
 		var usable bool
-		e.withheld, usable, err = known.FilterKeyset(keyset, tenantUID(live, ref.Tenant) == tenantUID(wanted, ref.Tenant))
+		e.withheld, usable, err = known.FilterKeyset(keyset, live.TenantUID(ref.Tenant) == wanted.TenantUID(ref.Tenant))
 		if err != nil {
 			return err
 		}
@@ -115,15 +115,6 @@ func (f *revokedFilter) examine(path string, known *revocation.Known, wanted, li
 	e.doc, err = store.NewDoc(path, b)
 	f.edits[path] = e
 	return err
-}
-
-// tenantUID returns the uid of a tenant, or "" if the state has no such tenant.
-func tenantUID(img *store.Image, slug string) string {
-	doc := img.Get(store.TenantPath(slug))
-	if doc == nil {
-		return ""
-	}
-	return doc.Head.(*store.Tenant).UID
 }
 
 // apply returns the wanted state with the edits.

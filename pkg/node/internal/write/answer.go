@@ -51,15 +51,12 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 		return nil, propose.NotProposed("the state changed while the request was checked")
 	}
 
-	if completed.Command.Level > complete.Level(img) {
-		err := w.Levels.Check(ctx, completed.Command.Level, completed.Because)
-		if err != nil && !pending.OmitNewDefaults {
-			pending.OmitNewDefaults = true
-			return w.answerFromState(ctx, pending)
-		}
-		if err != nil {
-			return nil, err
-		}
+	again, err := w.reachLevel(ctx, pending, completed, img)
+	if err != nil {
+		return nil, err
+	}
+	if again {
+		return w.answerFromState(ctx, pending)
 	}
 
 	answer, err := completed.Answer(img, img.Index, result)
@@ -69,6 +66,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 
 	answer.DryRun = true
 	answer.Secret = ""
+	noteLevel(answer, pending)
 	return answer, nil
 }
 

@@ -114,13 +114,12 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	}
 
 	// 3. Where the cluster has to take a higher level first, complete it again for that.
-	if completed.Command.Level > complete.Level(img) {
-		err := w.Levels.Raise(ctx, completed.Command.Level, completed.Because)
-		if err != nil && pending.OmitNewDefaults {
-			answer, err = w.recordAnswer(ctx, pending, nil, err)
-			return answer, false, err
-		}
-		pending.OmitNewDefaults = err != nil
+	again, err := w.reachLevel(ctx, pending, completed, img)
+	if err != nil {
+		answer, err = w.recordAnswer(ctx, pending, nil, err)
+		return answer, false, err
+	}
+	if again {
 		return nil, true, nil
 	}
 
@@ -173,6 +172,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		answer, err = completed.Answer(w.Node.Image(), outcome.Index, outcome.Result)
 		if err == nil {
 			answer.Saved, answer.NotSaved = (*mutation.Saved)(saved), notSaved
+			noteLevel(answer, pending)
 		}
 	}
 

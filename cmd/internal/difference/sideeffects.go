@@ -1,0 +1,28 @@
+package difference
+
+import (
+	"fmt"
+
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+// SideEffects returns one line for each side effect of an apply or a restore.
+func SideEffects(s cluster.SideEffects, dryRun bool) []string {
+	var lines []string
+	add := func(format string, args ...any) { lines = append(lines, output.Clean(fmt.Sprintf(format, args...))) }
+
+	for _, f := range s.StillRevoked {
+		add("stays revoked: %s of %s %s", f.Path, f.Object, f.Message)
+	}
+	for _, f := range s.Reinstated {
+		add("becomes valid again: %s of %s, which %s", f.Path, f.Object, f.Message)
+	}
+	for _, f := range s.RevokedAccess {
+		add("loses access: %s, because %s is removed or replaced (%s)", f.Message, f.Object, f.Path)
+	}
+	if s.Unlisted > 0 {
+		add("and %d more", s.Unlisted)
+	}
+	return append(lines, s.LevelNotes(dryRun)...)
+}

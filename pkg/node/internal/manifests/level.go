@@ -1,0 +1,61 @@
+package manifests
+
+import (
+	"context"
+
+	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// reachLevel raises the cluster to the level that the documents of a plan need, before any of them
+// gets into the log: versions that do not know the level validate them differently. If the plan
+// revokes something, it also raises the cluster as far as it can toward the level that records
+// that. A dry run only checks. The result is stored in r.effects.
+func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (raised bool, err error) {
+	current := complete.Level(img)
+	revoking := ""
+	if !r.effects.RevocationUnrecorded {
+		revoking = complete.NeedsRecord(img, p.Documents(), revocation.Change{Time: r.made.now, Actor: r.by.String(), Restore: r.Restore})
+	}
+	remembersSecret := r.need.Ends != "" && !r.forgets
+	if r.need.Level <= current && revoking == "" && !remembersSecret {
+		return false, nil
+	}
+	if err := a.HasRoom(); err != nil {
+		return false, err
+	}
+
+	raise := a.Levels.Raise
+	if r.DryRun {
+		raise = a.Levels.Check
+	}
+	if revoking != "" && core.ReachRecord(ctx, a.Levels, revoking, r.DryRun, &r.effects) {
+		return true, nil
+	}
+	if r.need.Level > current {
+		if err := raise(ctx, r.need.Level, r.need.Because); err != nil {
+			return false, a.refuse(ctx, r, err)
+		}
+		r.effects.RaisedLevel, raised = r.need.Level, true
+	}
+	if remembersSecret {
+		r.forgets = raise(ctx, complete.EndedLevel, "ended_secrets of "+r.need.Ends) != nil
+		if !r.forgets {
+			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, complete.EndedLevel), true
+		}
+	}
+	return raised, nil
+}
+
+// checkCluster returns the error with which the cluster itself would reject the plan of a dry run:
+// its disks are full, or a member does not know the level that the documents need.
+func (a *Applier) checkCluster(ctx context.Context, r *request, p *plan.Plan, img *store.Image) error {
+	if err := a.HasRoom(); err != nil {
+		return err
+	}
+	_, err := a.reachLevel(ctx, r, p, img)
+	return err
+}

@@ -1,0 +1,209 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	leakedSecret = "kX7vPq2mWz9TbR4nYc8sLd3fGh6jAe1u"
+	goodSecret   = "Zt5yHn8cVb2mXq7wRk4pDs9fLg3jEa6u"
+)
+
+// newWorldAt returns a world at a level, with the client acme/batch and leakedSecret.
+func newWorldAt(t *testing.T, level uint32) *world {
+	w := newWorld(t, "acme")
+	w.PutRecord(mutation.SysLevel, mutation.Raise{Level: level})
+	w.Write(mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "batch", Secret: new(leakedSecret),
+		Patch: json.RawMessage(`{"grant_types": ["client_credentials"]}`)})
+	return w
+}
+
+func (w *world) rotateSecret(overlap time.Duration) {
+	w.Write(mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "batch", Secret: new(goodSecret), Overlap: new(store.Duration(overlap))})
+}
+
+func (w *world) accepts(t *testing.T, secret string) bool {
+	t.Helper()
+	client, err := store.Stored[store.Client](w.Image().Get(store.ClientPath("acme", "batch")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(client.Secrets, func(s store.Secret) bool {
+		return pki.VerifySecret(s.Hash, secret) && (s.ExpiresAt == 0 || s.ExpiresAt > w.Now())
+	})
+}
+
+// kids returns the kids of the active and the next key of acme.
+func (w *world) kids(t *testing.T) (active, next string) {
+	t.Helper()
+	ks, err := store.Stored[store.Keyset](w.Image().Get(store.KeysetPath("acme")))
+	if err == nil {
+		err = store.CheckKeyset(ks)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return ks.Keys[0].KID, ks.Keys[1].KID
+}
+
+func (w *world) revokeKey(kid string) {
+	w.Write(mutation.Request{Op: mutation.OpKeyRevoke, Tenant: "acme", KID: kid})
+}
+
+func (w *world) publishes(kid string) bool {
+	jwks := w.Image().Get(store.JWKSPath("acme"))
+	return jwks != nil && bytes.Contains(jwks.Bytes, []byte(kid))
+}
+
+func (w *world) mustRestore(t *testing.T, archive []byte, id string) *cluster.Restored {
+	t.Helper()
+	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: id}, admin)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+func TestRestoreHonorsRevocationsDuringTheUpload(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{3, 4} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			w := newWorldAt(t, level)
+			kid, _ := w.kids(t)
+			archive := w.archive(t)
+			w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "later"})
+
+			// Save is called after the comparison and before the upload.
+			w.restorer.Save = func(*store.Image) (*cluster.Saved, error) {
+				w.revokeKey(kid)
+				w.rotateSecret(0)
+				return nil, nil
+			}
+			result := w.mustRestore(t, archive, "r")
+
+			if w.publishes(kid) || w.accepts(t, leakedSecret) || !w.accepts(t, goodSecret) {
+				t.Error("the restore reverted a revocation")
+			}
+			if len(result.StillRevoked) != 2 || w.Image().Get(store.TenantPath("later")) != nil {
+				t.Errorf("want the state of the archive and two revocations, got %+v", result.StillRevoked)
+			}
+			w.kids(t)
+		})
+	}
+}
+
+func TestRestoreDoesNotReviveAnExpiredSecret(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []bool{false, true} {
+		w := newWorldAt(t, 4)
+		archive := w.archive(t)
+		w.rotateSecret(time.Second)
+		w.ClockOffset.Store(int64(2 * time.Second))
+		if deleted {
+			w.Write(mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "batch"})
+		}
+
+		result := w.mustRestore(t, archive, "r")
+		if w.accepts(t, leakedSecret) || len(result.StillRevoked) != 1 || !strings.HasPrefix(result.StillRevoked[0].Message, "expired at") {
+			t.Errorf("client deleted: %t; the secret is back, or is not reported: %+v", deleted, result.StillRevoked)
+		}
+	}
+}
+
+func TestRestoreDropsAKeysetWithoutAValidKey(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, 4)
+	active, next := w.kids(t)
+	archive := w.archive(t)
+	w.revokeKey(active)
+	w.revokeKey(next)
+	w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+
+	// The keys of another tenant with the same slug are no replacement.
+	w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+	w.Write(mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+
+	result := w.mustRestore(t, archive, "r")
+	if w.Image().Get(store.KeysetPath("acme")) != nil || w.Image().Get(store.JWKSPath("acme")) != nil {
+		t.Error("the tenant has keys")
+	}
+	if len(result.StillRevoked) != 2 || !strings.HasSuffix(result.StillRevoked[0].Message, "cpctl key rotate -t acme") {
+		t.Errorf("the report does not say how to create a key: %+v", result.StillRevoked)
+	}
+}
+
+// TestApplierRejectsARevokedSecretFromLevel4 bypasses the leader's checks, as a race between two
+// requests would. Below level 4 the same entry must have the effect that it has on older nodes.
+func TestApplierRejectsARevokedSecretFromLevel4(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{3, 4} {
+		w := newWorldAt(t, level)
+		path := store.ClientPath("acme", "batch")
+		client, err := store.Stored[store.Client](w.Image().Get(path))
+		if err != nil {
+			t.Fatal(err)
+		}
+		client.CreateRevision, client.Revision = 0, 0
+		w.rotateSecret(0)
+		w.Write(mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "batch"})
+
+		outcome := w.Propose(context.Background(), func(now store.Time) (*mutation.Command, error) {
+			create := mutation.Mutation{Kind: mutation.ClientCreate, Tenant: "acme", Name: "batch", Payload: store.Encode(client)}
+			return &mutation.Command{Op: "client.create", Time: now, Level: level, Mutations: []mutation.Mutation{create}}, nil
+		})
+		rejected := outcome.Result.Refusal != nil && errors.Is(outcome.Result.Refusal, store.ErrRefused)
+		recorded := len(slices.Collect(w.Image().Scan(revocation.Prefix))) > 0
+		if want := level == 4; rejected != want || recorded != want || (w.Image().Get(path) == nil) != want {
+			t.Errorf("level %d: result %v, record %t", level, outcome.Result.Refusal, recorded)
+		}
+	}
+}
+
+func TestRestoreRevokesTheBindingsOfEndedTenants(t *testing.T) {
+	t.Parallel()
+	for _, level := range []uint32{1, 4} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			w := newWorldAt(t, level)
+			w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "replaced"})
+			archive := w.archive(t)
+			w.Write(mutation.Request{Op: mutation.OpTenantDelete, Name: "replaced"})
+			w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "replaced"})
+			w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "removed"})
+
+			tomorrow := w.Now().Add(store.Duration(24 * time.Hour))
+			slugs := []string{"acme", "replaced", "removed"}
+			for _, slug := range slugs {
+				w.PutRecord(mutation.SysToken, mutation.Token{ID: slug, Role: "operator", Name: slug, Tenant: slug, ExpiresAt: tomorrow})
+				w.PutRecord(mutation.SysCert, mutation.Certificate{Serial: slug, Role: "operator", Name: slug, Tenant: slug, NotAfter: tomorrow})
+			}
+
+			if result := w.mustRestore(t, archive, "r"); len(result.RevokedAccess) != 4 {
+				t.Errorf("the report lists %+v, want two certificates and two tokens", result.RevokedAccess)
+			}
+			for _, slug := range slugs {
+				var certificate mutation.Certificate
+				var token mutation.TokenRecord
+				w.Image().System(applier.CertPath(slug), &certificate)
+				w.Image().System(applier.TokenPath(slug), &token)
+				if want := slug != "acme"; certificate.Revoked != want || (token.RevokedAt != 0) != want {
+					t.Errorf("%s: %+v, %+v, want revoked: %t", slug, certificate, token, want)
+				}
+			}
+		})
+	}
+}

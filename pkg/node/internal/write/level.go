@@ -1,0 +1,63 @@
+package write
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/complete"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// reachLevel raises the cluster to the level that a completed request needs or benefits from. A
+// dry run only checks that it could. again reports that the request must be completed again,
+// either for the new level or without the defaults that needed it.
+func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingRequest, completed *complete.Completion, img *store.Image) (again bool, err error) {
+	dryRun := pending.Request.DryRun
+
+	// 1. The revocation record is optional. A self-registered client cannot ask for it, because
+	// raising the level is the operators' decision.
+	if !pending.Unrecorded && pending.Request.Registration == nil {
+		if object := completed.NeedsRecord(img); object != "" {
+			var effects cluster.SideEffects
+			if core.ReachRecord(ctx, w.Levels, object, dryRun, &effects) {
+				pending.RaisedLevel = effects.RaisedLevel
+				return !dryRun, nil
+			}
+			pending.Unrecorded = true
+		}
+	}
+
+	// 2. The level of the documents is required, unless only their defaults need it.
+	level := completed.Command.Level
+	if level <= complete.Level(img) {
+		return false, nil
+	}
+	raise := w.Levels.Raise
+	if dryRun {
+		raise = w.Levels.Check
+	}
+	err = raise(ctx, level, completed.Because)
+	switch {
+	case err == nil:
+		pending.RaisedLevel, pending.OmitNewDefaults = level, false
+		return !dryRun, nil
+	case pending.OmitNewDefaults:
+		return false, err
+	}
+	pending.OmitNewDefaults = true
+	return true, nil
+}
+
+// noteLevel adds to an answer's note what the request has done to the level of the cluster.
+func noteLevel(answer *mutation.Answer, pending *complete.PendingRequest) {
+	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
+	notes := effects.LevelNotes(answer.DryRun)
+	if answer.Note != "" {
+		notes = slices.Insert(notes, 0, answer.Note)
+	}
+	answer.Note = strings.Join(notes, "; ")
+}

@@ -37,15 +37,6 @@ var rules = []rule{
 	getRevision,
 }
 
-// pendingRules are not enforced by the product yet. They are checked only if -rules names them.
-var pendingRules = []rule{
-	revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept, keyImportPolicy, keySetCache, undoUID,
-	tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField, getRevision,
-}
-
-// pendingSteps cannot succeed yet.
-var pendingSteps = []string{"restore --reinstate-revoked", "cluster policy"}
-
 type violation struct {
 	rule    rule
 	message string
@@ -53,7 +44,7 @@ type violation struct {
 
 // violate ends the sequence, unless the rule is switched off.
 func (w *world) violate(r rule, format string, args ...any) {
-	if *onlyRules == "" && !slices.Contains(pendingRules, r) || slices.Contains(strings.Split(*onlyRules, ","), string(r)) {
+	if *onlyRules == "" || slices.Contains(strings.Split(*onlyRules, ","), string(r)) {
 		panic(&violation{r, fmt.Sprintf(format, args...)})
 	}
 }

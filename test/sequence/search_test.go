@@ -223,7 +223,7 @@ func search(t *testing.T, tp topic) {
 	}
 	if thorough && tp != mixed && *program == "" {
 		for _, s := range slices.Compact(urn) {
-			if succeeded[s.name] == 0 && !slices.Contains(pendingSteps, s.name) {
+			if succeeded[s.name] == 0 {
 				t.Errorf("step %q never succeeded", s.name)
 			}
 		}

@@ -43,6 +43,7 @@ func TestNodesOfTwoVersionsMakeOneCluster(t *testing.T) {
 				p.Identical()
 
 				p.revokeWithOldMembers(old)
+				p.revokeAfterUpgrade()
 			})
 		}
 	}

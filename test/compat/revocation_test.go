@@ -37,6 +37,10 @@ func TestRevocationsOfAnEarlierVersionSurviveARestore(t *testing.T) {
 		if r.level() >= endedSecretsLevel && acceptsSecret(t, n, "acme", "leaky", secret) {
 			t.Error("the restore made the revoked secret valid")
 		}
+		imported := r.Cpctl(n.Server(), nil, "key", "import", filepath.Join(r.Dir, "revoked", "key"), "-t", "acme", "--kid", "again", "--active")
+		if imported.Exit == 0 || !strings.Contains(imported.Stderr, "revoked") {
+			t.Errorf("import of the revoked key: exit %d\n%s", imported.Exit, imported.Stderr)
+		}
 	})
 }
 
@@ -139,4 +143,30 @@ func (p *pair) revokeWithOldMembers(old version) {
 	if got := p.Settled().Level; got > levels[old.name] {
 		p.t.Errorf("the cluster is at level %d, and %s knows only %d", got, old.name, levels[old.name])
 	}
+}
+
+// revokeAfterUpgrade upgrades the old nodes, and checks that the first revocation
+// announces level 4 and raises the cluster to it.
+func (p *pair) revokeAfterUpgrade() {
+	p.t.Helper()
+	l := p.prepareLeak(slices.Index(p.versions, today), "upgraded")
+	for i, v := range p.versions {
+		if v != today {
+			p.upgradeNode(i)
+		}
+	}
+
+	dryRun := p.must(0, append(l.revokeSecret(), "--dry-run")...)
+	if level := p.Settled().Level; level >= 4 || !strings.Contains(dryRun.Stderr, "would raise the cluster to level 4") {
+		p.t.Errorf("after a dry run the level is %d, and it printed:\n%s", level, dryRun.Stderr)
+	}
+	revoked := p.must(0, l.revokeSecret()...)
+	if level := p.Settled().Level; level != 4 || !strings.Contains(revoked.Stderr, "raised the cluster to level 4") {
+		p.t.Errorf("after a revocation the level is %d, and it printed:\n%s", level, revoked.Stderr)
+	}
+
+	p.must(1, l.revokeKey()...)
+	p.must(1, "tenant", "delete", l.tenant, "--yes") // only the record knows of the revocations now
+	p.must(2, "restore", l.archive, "--yes")
+	p.wantRevoked("after a restore at level 4", l, true)
 }

@@ -20,6 +20,10 @@ type PendingRequest struct {
 	// caller may still learn that nothing has to.
 	Denied error
 
+	// BoundSlug and BoundUID identify the tenant to which the caller is bound, if any. The request
+	// is denied once the slug belongs to another tenant.
+	BoundSlug, BoundUID string
+
 	// OmitNewDefaults leaves out defaults that the cluster's level does not know yet. It is for a
 	// cluster that cannot be raised.
 	OmitNewDefaults bool
@@ -71,6 +75,9 @@ func (r *PendingRequest) Command(now store.Time, changes ...mutation.Mutation) *
 func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion, error) {
 	if img.Get(applier.TimePath) != r.timeSet {
 		return nil, store.Errorf(store.CodeUnavailable, "nothing was changed: the time of the cluster was set back in the meantime")
+	}
+	if r.BoundSlug != "" && img.TenantUID(r.BoundSlug) != r.BoundUID {
+		return nil, applier.FormerTenant(r.actor, r.BoundSlug)
 	}
 
 	r.level = Level(img)

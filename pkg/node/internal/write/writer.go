@@ -126,20 +126,23 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	// 4. Propose the command. If a later one was faster into the queue, the request is
 	// completed again for a new time.
 	saved, notSaved := w.Deletions.Save(img, pending.Request.ID, deletedTenants(pending.Request))
-	checked := completed.Command
+	checked, slug := completed.Command, completed.Ref.Tenant
 	addresses := completed.Issuers().Addresses()
 	if len(addresses) > 0 {
 		checked = nil // check the issuer again once its address is reserved
 	}
 	var refused error // by a later completion
 	build := func(now store.Time) (*mutation.Command, error) {
+		newest := w.Node.Image()
+		if newest.TenantUID(slug) != img.TenantUID(slug) {
+			checked = nil // a restore replaced the tenant while the request waited at the gate
+		}
 		if checked != nil {
 			command := checked
 			checked = nil
 			return command, nil
 		}
 
-		newest := w.Node.Image()
 		completed, refused = pending.Complete(newest, now)
 		if refused == nil && completed.Command == nil {
 			refused = errNothingLeft
@@ -196,6 +199,7 @@ func wouldRefuse(img *store.Image, command *mutation.Command) bool {
 
 // newRequest checks what can be checked of a request before it is completed.
 func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.PendingRequest, error) {
+	boundUID := w.Node.Image().TenantUID(by.Tenant) // before the authorization, which then covers this tenant
 	action, tenant := access.OfRequest(req)
 	denied := w.Node.Authorize(by, action, tenant)
 	if denied != nil && !w.mayBeUnchanged(req, by) {
@@ -208,6 +212,7 @@ func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.P
 		return nil, err
 	}
 	pending.Denied = denied
+	pending.BoundSlug, pending.BoundUID = by.Tenant, boundUID
 	if denied == nil { // Denied still lets the retry of an earlier request get its result
 		pending.Denied = checkPolicy(w.Node.Image(), req, by)
 	}

@@ -37,28 +37,39 @@ func Changes(e *history.Effect) []audit.Event {
 	}
 	var groups []*group
 	newest := map[string]*group{} // by action and tenant
-	for _, d := range e.Documents {
-		ref, err := store.ParsePath(d.Path)
-		if err != nil || ref.Kind == "jwks" { // that follows from the keyset
-			continue
-		}
-		action := ref.Kind + verb(d.Old != nil, d.New != nil)
+	add := func(ref store.Ref, verb, tenantUID string) {
+		action := ref.Kind + verb
 		if action == c.Op {
-			continue
+			return
 		}
 
 		name, key := ref.String(), action+" "+ref.Tenant
 		g := newest[key]
 		if g == nil || g.size+len(name) > maxNames {
-			g = &group{action: action, all: ref.Kind + "/" + ref.Tenant + "/*", tenantUID: d.TenantUID}
-			if d.New == nil && d.FormerTenantUID != "" {
-				g.tenantUID = d.FormerTenantUID
-			}
+			g = &group{action: action, all: ref.Kind + "/" + ref.Tenant + "/*", tenantUID: tenantUID}
 			newest[key] = g
 			groups = append(groups, g)
 		}
 		g.names = append(g.names, name)
 		g.size += len(name) + 1
+	}
+	for _, d := range e.Documents {
+		ref, err := store.ParsePath(d.Path)
+		if err != nil || ref.Kind == "jwks" { // that follows from the keyset
+			continue
+		}
+		if d.FormerTenantUID == "" {
+			add(ref, verb(d.Old != nil, d.New != nil), d.TenantUID)
+			continue
+		}
+
+		// The tenant was replaced. An update would tell it that the former one had the same name.
+		if d.Old != nil {
+			add(ref, ".delete", d.FormerTenantUID)
+		}
+		if d.New != nil {
+			add(ref, ".create", d.TenantUID)
+		}
 	}
 
 	events := make([]audit.Event, len(groups))

@@ -28,7 +28,7 @@ func TestWhatALeaderDoesOfItsOwnAccordIsOnRecord(t *testing.T) {
 	c.clock.Store(int64(26 * time.Hour))
 	want := []audit.Event{
 		{Actor: "system", Type: "member.promote", Target: "node/n2", Result: "ok"},
-		{Actor: "system", Type: "key.retire", Target: "keyset/acme", Index: 1, Revision: 1, Result: "ok"},
+		{Actor: "system", Type: "key.retire", Target: "keyset/acme", Index: 1, Revision: 1, Result: "ok", TenantUID: c.leader().Image().TenantUID("acme")},
 	}
 	c.until("both are on record", func() error {
 		c.mu.Lock()

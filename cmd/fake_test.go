@@ -325,6 +325,9 @@ func (f *fake) Archives(context.Context, cluster.ArchivesRequest) (*cluster.Arch
 	return &cluster.ArchiveList{}, f.fail
 }
 
+// checked marks the answer to a restore as that of a current node.
+var checked = cluster.SideEffects{RevocationsChecked: true}
+
 func (f *fake) Restore(_ context.Context, r io.Reader, a cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	f.restore = a
 	b, err := io.ReadAll(r)
@@ -337,7 +340,7 @@ func (f *fake) Restore(_ context.Context, r io.Reader, a cluster.RestoreRequest)
 	if f.restores != nil {
 		return f.restores, err
 	}
-	return &cluster.RestoreAnswer{FormatVersion: "1.0", Kind: "restore", ChangedTotal: 2,
+	return &cluster.RestoreAnswer{FormatVersion: "1.0", Kind: "restore", ChangedTotal: 2, SideEffects: checked,
 		Difference: &cluster.Difference{Added: 1, Removed: 1, Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 12, Clients: 1904}},
 		Changes:    []cluster.Change{{Op: "+", Name: "client/acme/web"}, {Op: "-", Name: "scope/acme/admin"}},
 		Revision:   4711, Published: true, DryRun: a.DryRun}, err

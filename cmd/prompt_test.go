@@ -59,6 +59,7 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 	w.restores = &cluster.RestoreAnswer{ChangedTotal: 43, Revision: 4711, Difference: &cluster.Difference{Added: 31, Changed: 1, Removed: 11}, Breakdown: &cluster.Breakdown{
 		Tenants:      []cluster.TenantDifference{{Tenant: "globex", Whole: "removed", Removed: 9}, {Tenant: "acme", Changed: 1, Removed: 2}, {Tenant: "hooli", Whole: "added", Added: 31}},
 		TenantsTotal: 4, Gone: []string{"tenant/globex", "key/acme/k1", "client/acme/web"}, GoneTotal: 7}}
+	w.restores.RevokedAccess = []store.Field{{Object: "tenant/globex", Path: "token t1", Message: "operator/bob"}}
 	w.run("restore", path).want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
 		"the cluster now holds 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
@@ -67,6 +68,8 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 		"tenant hooli      added: 31 documents\n"+
 		"and               1 more tenant\n"+
 		"gone afterwards   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
+		"loses access: operator/bob, because tenant/globex is removed or replaced (token t1)\n"+
+		revocationsUnchecked+"\n"+
 		"on the local node (cluster of 2 nodes): restore "+path+" over the whole state? type n1, the name of the leader, to confirm: cpctl: not confirmed; nothing was changed\n")
 	if w.restored != nil {
 		t.Error("restored all the same")

@@ -144,9 +144,9 @@ func TestRestore(t *testing.T) {
 	if !w.restore.DryRun || w.restore.RequestID == "" || w.restore.ExpectRevision != nil {
 		t.Errorf("%+v", w.restore)
 	}
-	w.restores = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true}
+	w.restores = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true, SideEffects: checked}
 	w.run("restore", path, "-y").want(t, 0, path+" unchanged: the state is that of the archive already\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
-	w.restores = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true}
+	w.restores = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true, SideEffects: checked}
 	w.run("restore", path, "-y").want(t, 0, path+" restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
 	if r := w.run("restore", path, "-y", "-o", "json"); strings.Contains(r.out, "before") || strings.Contains(r.out, "added") || !strings.Contains(r.out, `"changed_total": 7`) {
 		t.Errorf("what an earlier attempt did: %s", r.out)

@@ -57,3 +57,22 @@ func TestRecordEvictsExplicitRevocationsLast(t *testing.T) {
 		})
 	}
 }
+
+// BenchmarkEvict measures the command that makes a full record overflow.
+func BenchmarkEvict(b *testing.B) {
+	entries := make([]Entry, MaxEntries+1)
+	for i := range entries {
+		entries[i] = secretEntry(fmt.Sprint("tenant-", i%100), i, "unix/0")
+	}
+	tx := store.NewImage().Begin()
+	if err := Record(tx, entries[:MaxEntries]); err != nil {
+		b.Fatal(err)
+	}
+	full, _ := tx.Freeze(1, 1)
+
+	for b.Loop() {
+		if err := Record(full.Overlay(), entries[MaxEntries:]); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

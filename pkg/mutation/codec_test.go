@@ -37,7 +37,7 @@ func TestNewerEntriesAreNamed(t *testing.T) {
 		{"an unknown type behind a known one", encode([]Command{good, kind}), `unknown type of mutation "client.merge"`},
 		{"a kind in other letters", encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}), `unknown type of mutation "Tenant.Delete"`},
 		{"no kind", encode([]Command{command("r1", Mutation{})}), `unknown type of mutation ""`},
-		{"a newer level", encode([]Command{level}), "level 4, this build knows levels up to 3"},
+		{"a newer level", encode([]Command{level}), "level 5, this build knows levels up to 4"},
 		{"no level", encode([]Command{none}), "level 0"},
 		{"unknown flags", encode([]Command{flags}), "unknown flags 0x8a"},
 		{"a newer version", append([]byte{3}, encode([]Command{good})[1:]...), "version 3, this build reads up to version 2"},

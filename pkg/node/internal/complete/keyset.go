@@ -64,6 +64,11 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	}
 
 	DropExpired(ks, min(now, r.completer.Clock()))
+	if waitsForCaches := r.automatic || r.Request.Safe; waitsForCaches {
+		if err := r.addNextKeys(ks, policy, now); err != nil {
+			return nil, err
+		}
+	}
 	switch {
 	case r.automatic:
 		err = r.tendKeys(ks, policy, cached, now)

@@ -45,6 +45,18 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 	return r.rotateNow(ks, policy, r.Request.Alg, now)
 }
 
+// addNextKeys generates a next key for each algorithm that has none, which happens when a restore
+// withholds a revoked key. Without one, a rotation would activate a key that was never published.
+func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
+	for _, alg := range algsOf(ks.More) {
+		err := r.changeLine(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
+		if err != nil {
+			return err
+		}
+	}
+	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
+}
+
 // justMade reports whether the cluster itself has made the first keys a moment ago. A request for the
 // first keys then means these.
 func justMade(ks *store.Keyset, now store.Time) bool {

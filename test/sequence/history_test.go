@@ -69,9 +69,10 @@ func (w *world) undo() bool {
 		if w.now.files[path] != w.before.files[path] {
 			w.violate(undoUID, "undo has changed %s, although it or its tenant was replaced after that revision", path)
 		}
-		// Some changes, such as those of keys and secrets, are rejected for another reason first.
+		// Changes of keys, secrets and self-registered clients may be rejected for another reason first.
 		createdOrDeleted := change.before.uid(path) != change.after.uid(path)
-		if len(change.paths) == 1 && createdOrDeleted && r.code != exitConflict {
+		registered := slices.ContainsFunc(w.registrations, func(r *registered) bool { return r.ref.path() == path })
+		if len(change.paths) == 1 && createdOrDeleted && !registered && r.code != exitConflict {
 			w.violate(undoUID, "%s or its tenant was replaced, but undo returns %s", path, r)
 		}
 	}

@@ -32,6 +32,10 @@ var secretSteps = []step{
 		if len(changedPaths(w.before, w.now)) > 0 {
 			w.endRegistration(w.ref())
 		}
+		w.check() // waits for a short overlap to run out
+		for _, s := range w.validSecrets(w.before, w.ref()) {
+			w.probe(func() { w.compareSecretChecks(s) })
+		}
 		return true
 	}},
 	{"client secret revoke", weights{secrets: 3}, func(w *world) bool {

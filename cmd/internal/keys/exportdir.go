@@ -27,6 +27,9 @@ type keyDir struct {
 	group int  // that may read the files; 0 for none
 	made  bool // begin has made the directory
 
+	// clusterID identifies the cluster whose keys were read last.
+	clusterID string
+
 	due     keyChanges           // since the last update, or not exported because of an error
 	checked map[string]checkedAt // files with the right key, by name
 }
@@ -78,46 +81,61 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 	if !d.due.all && len(d.due.owners) == 0 {
 		return false, nil
 	}
-	clusterID, keys, err := d.read(ctx)
+	keys, err := d.read(ctx)
 	if err != nil {
 		return false, err
 	}
-	record, err := d.readRecord()
+	stored, err := d.readRecord()
 	if err != nil {
 		return false, err
 	}
 
-	own := d.ownFiles(record, clusterID, keys)
 	wanted := fileNames(keys)
+	record := d.assignUnmarked(stored, wanted, keys)
+	own := d.ownFiles(record, keys)
 	kept, err := d.clean(own, wanted, keys)
 	if err != nil {
 		return false, err
 	}
 	fresh = len(kept) < len(own)
-	missing, foreign := d.missing(kept, wanted)
+
+	missing, occupied := d.missing(kept, wanted)
+	blocked := map[string]error{}
+	for _, name := range occupied {
+		if _, recorded := record[name]; !recorded {
+			blocked[name] = store.Errorf(store.CodeExists, "%s has another key, and is not from this command", d.file(name)).
+				WithHint("remove it, or name another --out-dir")
+		} else if err := d.setAside(name); err != nil {
+			blocked[name] = err
+		} else {
+			missing, fresh = append(missing, name), true
+		}
+	}
 	for name := range wanted {
-		if !slices.Contains(foreign, name) {
+		if blocked[name] == nil {
 			kept = append(kept, name)
 		}
 	}
-	if err := d.saveRecord(record, d.nextRecord(record, clusterID, kept)); err != nil { // first, so that every file will be removed some day
+	next := d.nextRecord(record, kept)
+	if err := d.saveRecord(stored, next); err != nil { // first, so that every file will be removed some day
 		return fresh, err
 	}
 
-	if others := len(record) - len(own); others > 0 && d.due.all {
+	others := 0
+	for _, from := range next {
+		if from != d.clusterID {
+			others++
+		}
+	}
+	if others > 0 && d.due.all {
 		d.env.Note("%s: %s from another cluster left unchanged", d.path, output.Plural(others, "key file"))
 	}
 
 	d.due = keyChanges{}
 	var failed []error
-	for _, name := range foreign {
+	for _, name := range slices.Sorted(maps.Keys(blocked)) {
 		d.due.owners = append(d.due.owners, wanted[name].Tenant)
-		source := "is not from this command"
-		if _, recorded := record[name]; recorded {
-			source = "was exported from another cluster"
-		}
-		failed = append(failed, passingError{store.Errorf(store.CodeExists, "%s has another key, and %s", d.file(name), source).
-			WithHint("remove it, or name another --out-dir")})
+		failed = append(failed, passingError{blocked[name]})
 	}
 	exported, err := d.export(ctx, wanted, missing)
 	return fresh || exported, errors.Join(append(failed, err)...)
@@ -153,19 +171,21 @@ func (d *keyDir) missing(own []string, wanted map[string]Item) (missing, foreign
 	return missing, foreign
 }
 
-// read returns the id of the cluster and the keys of the tenants that are due. The state of the node is
-// enough: it is as new as its files, and there without a leader.
-func (d *keyDir) read(ctx context.Context) (clusterID string, keys map[string][]Item, err error) {
+// read returns the keys of the tenants that are due, and updates d.clusterID. The state of the node
+// is enough: it is as new as its files, and there without a leader.
+func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
 	keys = map[string][]Item{}
 	read := cluster.ReadOptions{Stale: true}
 	err = d.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-		status, err := c.Status(ctx) // every time: under --follow, the node may be replaced
-		if err != nil {
-			return err
-		}
-		clusterID = status.ClusterID
-
 		if d.due.all {
+			// The status waits for unresponsive members, so it is not requested for single changes.
+			// If the node is replaced under --follow, all keys are due.
+			status, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
+			d.clusterID = status.ClusterID
+
 			all, _, err := readAllKeys(ctx, c, &reading.Flags{ReadOptions: read})
 			for _, k := range all {
 				if k.Tenant != store.GlobalOwner {
@@ -182,7 +202,7 @@ func (d *keyDir) read(ctx context.Context) (clusterID string, keys map[string][]
 		}
 		return nil
 	})
-	return clusterID, keys, err
+	return keys, err
 }
 
 // fileNames returns the active keys by the names of their files: acme.jwk for the default
@@ -246,17 +266,24 @@ func (d *keyDir) isRight(name string, k Item) bool {
 
 // isPrivatePart reports whether a JWK is the export of a key.
 func isPrivatePart(jwk []byte, k Item) bool {
+	kid, alg, thumbprint := identifyPrivateKey(jwk)
+	want, err := store.Thumbprint(k.PublicJWK)
+	return err == nil && kid == k.KID && alg == k.Alg && thumbprint == want
+}
+
+// identifyPrivateKey returns empty strings unless the JWK is one valid private key.
+func identifyPrivateKey(jwk []byte) (kid, alg, thumbprint string) {
 	read, err := pki.ReadSigningKeys(jwk, "")
-	if err != nil || len(read) != 1 || read[0].KID != k.KID || read[0].Alg != k.Alg || read[0].Private == nil {
-		return false
+	if err != nil || len(read) != 1 || read[0].Private == nil {
+		return "", "", ""
 	}
 	defer clear(read[0].Private)
-	_, has, err := pki.CheckImportedKey(&read[0])
+
+	_, thumbprint, err = pki.CheckImportedKey(&read[0])
 	if err != nil {
-		return false
+		return "", "", ""
 	}
-	want, err := store.Thumbprint(k.PublicJWK)
-	return err == nil && has == want
+	return read[0].KID, read[0].Alg, thumbprint
 }
 
 // export exports the missing keys. Those that fail are due again.

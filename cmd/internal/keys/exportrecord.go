@@ -1,7 +1,7 @@
 package keys
 
 import (
-	"encoding/json"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,60 +41,113 @@ func (d *keyDir) readRecord() (keyRecord, error) {
 	return record, nil
 }
 
-// ownFiles returns the recorded files that the command may replace or remove, sorted. keys are
-// those of the cluster, by tenant.
-//
-// A file from another cluster is included only if this cluster has its key too, as after
-// "restore --offline". Earlier versions kept the files of only one cluster in a directory, so if
-// one of their files has a key of this cluster, all of them are from it.
-func (d *keyDir) ownFiles(record keyRecord, clusterID string, keys map[string][]Item) (own []string) {
+// unknownCluster is the id in the record for files of an earlier version that came from another
+// cluster.
+const unknownCluster = "unknown"
+
+// assignUnmarked returns a copy of the record in which the entries of earlier versions have a
+// cluster id. Those versions kept the files of only one cluster in a directory. That is assumed to
+// be this cluster, unless one file proves otherwise and none has a key of this cluster.
+func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys map[string][]Item) keyRecord {
 	var unmarked []string
-	unmarkedAreOwn := false
 	for name, from := range record {
-		switch {
-		case from == clusterID:
-			own = append(own, name)
-		case from == "":
+		if from == "" {
 			unmarked = append(unmarked, name)
-			unmarkedAreOwn = unmarkedAreOwn || d.hasKeyOf(name, keys)
-		case d.hasKeyOf(name, keys):
-			own = append(own, name)
 		}
 	}
-	if unmarkedAreOwn {
-		own = append(own, unmarked...)
+
+	hasOwnKey := func(name string) bool { return d.hasKeyOf(name, keys) }
+	// If the active key is older than the file, an export from this cluster would have written it.
+	newerThanActiveKey := func(name string) bool {
+		active, found := wanted[name]
+		st, err := os.Lstat(d.file(name))
+		return found && err == nil && st.ModTime().After(active.ActivatedAt.Std())
+	}
+	from := d.clusterID
+	if slices.ContainsFunc(unmarked, newerThanActiveKey) && !slices.ContainsFunc(unmarked, hasOwnKey) {
+		from = unknownCluster
+	}
+
+	assigned := maps.Clone(record)
+	for _, name := range unmarked {
+		assigned[name] = from
+	}
+	return assigned
+}
+
+// ownFiles returns the recorded files that the command may replace or remove, sorted. keys are
+// those of the cluster, by tenant. A file from another cluster is included only if this cluster has
+// its key too, as after "restore --offline".
+func (d *keyDir) ownFiles(record keyRecord, keys map[string][]Item) (own []string) {
+	for name, from := range record {
+		if from == d.clusterID || d.hasKeyOf(name, keys) {
+			own = append(own, name)
+		}
 	}
 	slices.Sort(own)
 	return own
 }
 
-// hasKeyOf reports whether a file has one of the keys of its tenant, in any state.
+// hasKeyOf reports whether a file has one of the keys of its tenant, in any state. It compares
+// thumbprints, because different imported keys can have the same kid.
 func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
-	st, err := os.Lstat(d.file(name))
-	if err != nil || !st.Mode().IsRegular() || st.Size() > maxKeyFile {
+	b, err := d.readKeyFile(name)
+	defer clear(b)
+	if err != nil {
 		return false
 	}
-
-	b, err := os.ReadFile(d.file(name))
-	defer clear(b)
-	var file struct{ KID string }
-	if err != nil || json.Unmarshal(b, &file) != nil {
+	_, _, thumbprint := identifyPrivateKey(b)
+	if thumbprint == "" {
 		return false
 	}
 
 	tenant, _, _ := strings.Cut(name, ".")
 	return slices.ContainsFunc(keys[tenant], func(k Item) bool {
-		// A revoked key no longer has a public part to compare.
-		return k.KID == file.KID && (k.State == store.KeyRevoked || isPrivatePart(b, k))
+		if k.State == store.KeyRevoked { // it has no public part, but a generated kid is the thumbprint
+			return k.KID == thumbprint
+		}
+		other, err := store.Thumbprint(k.PublicJWK)
+		return err == nil && other == thumbprint
 	})
+}
+
+// readKeyFile reads a file of the directory if it can be an exported key.
+func (d *keyDir) readKeyFile(name string) ([]byte, error) {
+	st, err := os.Lstat(d.file(name))
+	if err != nil {
+		return nil, err
+	}
+	if !st.Mode().IsRegular() || st.Size() > maxKeyFile {
+		return nil, errors.New("it is not a key file")
+	}
+	return os.ReadFile(d.file(name))
+}
+
+// setAside renames a file of another cluster whose name this cluster needs. The new name depends on
+// the content, so it never replaces a different key. It does not end in .jwk, so signers ignore it.
+func (d *keyDir) setAside(name string) error {
+	b, err := d.readKeyFile(name)
+	defer clear(b)
+	sum := sha256.Sum256(b)
+	aside := fmt.Sprintf("%s.foreign-%x", d.file(name), sum[:8])
+	if err == nil {
+		err = os.Rename(d.file(name), aside)
+	}
+	if err != nil {
+		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", cli.FileReason(d.file(name), err)).
+			WithHint("remove it, or name another --out-dir")
+	}
+
+	d.env.Note("%s came from another cluster and is kept as %s; remove it when it is no longer needed", d.file(name), aside)
+	return nil
 }
 
 // nextRecord returns the record in which the cluster has the files kept. It retains the entries
 // of other clusters while their files exist.
-func (d *keyDir) nextRecord(record keyRecord, clusterID string, kept []string) keyRecord {
+func (d *keyDir) nextRecord(record keyRecord, kept []string) keyRecord {
 	next := keyRecord{}
 	for name, from := range record {
-		if from == clusterID {
+		if from == d.clusterID {
 			continue
 		}
 		if _, err := os.Lstat(d.file(name)); err == nil {
@@ -102,7 +155,7 @@ func (d *keyDir) nextRecord(record keyRecord, clusterID string, kept []string) k
 		}
 	}
 	for _, name := range kept {
-		next[name] = clusterID
+		next[name] = d.clusterID
 	}
 	return next
 }
@@ -115,11 +168,7 @@ func (d *keyDir) saveRecord(old, next keyRecord) error {
 
 	var b []byte
 	for _, name := range slices.Sorted(maps.Keys(next)) {
-		b = append(b, name...)
-		if next[name] != "" {
-			b = fmt.Appendf(b, " cluster/%s", next[name])
-		}
-		b = append(b, '\n')
+		b = fmt.Appendf(b, "%s cluster/%s\n", name, next[name])
 	}
 	err := savefile.Save(d.file(recordName), b)
 	if err == nil {

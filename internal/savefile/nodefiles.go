@@ -15,14 +15,14 @@ import (
 var nodeEntries = []string{
 	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json",
 	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json",
-	"tls", "raft", "audit", "history", "before", "deleted",
+	"tls", "tls.new", "tls.next", "raft", "raft.new", "audit", "history", "before", "deleted",
 }
 
 // publishedEntries are created in the data directory too, or in the --files-dir.
 var publishedEntries = []string{"data", "data.changes", "restore.tmp"}
 
-// nodePrefixes begin the names of further entries, such as tls.new and raft.before-2.
-var nodePrefixes = []string{"tls.", "raft.", Unsaved}
+// nodePrefixes begin the names of further entries, such as raft.before-2.
+var nodePrefixes = []string{"raft.before-", Unsaved}
 
 // maxLinks ends the resolution of a loop of symbolic links, through which nothing can be written.
 const maxLinks = 255

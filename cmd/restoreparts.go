@@ -2,7 +2,9 @@ package cmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,7 +99,58 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 			return showObjects(e, a, func() error { return showRestoredParts(e, a) })
 		},
 	}
-	return r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
+	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
+
+	// If the leader cannot open the sealed values, it suggests a whole restore, which would revert
+	// all other tenants. Only the hint distinguishes this error from others with its code.
+	var rejected *store.Error
+	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && strings.Contains(rejected.Hint, "--without-keys") {
+		rejected.Hint = "nothing was changed; a running cluster opens only what its own key has sealed, even with --cluster-key-file\n" +
+			withoutSealedHint(file, origin, parts, args.Options.Replace, wanted)
+	}
+	return err
+}
+
+// withoutSealedHint explains how to restore the same parts without their signing keys and without
+// the secrets in their settings.
+func withoutSealedHint(file string, origin *archived.Origin, parts archived.Parts, replace bool, wanted []plan.Wanted) string {
+	tenant := "SLUG"
+	if !slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.Ref().Tenant != wanted[0].Ref().Tenant }) {
+		tenant = wanted[0].Ref().Tenant
+	}
+	newKeys := "create new signing keys:\n  cpctl key rotate -t " + tenant
+
+	var kinds []string
+	for _, w := range wanted {
+		if len(store.SettingSecrets(w.Manifest)) > 0 {
+			return fmt.Sprintf("%s has secrets in its settings; export it, replace each \"sealed: true\" with \"secret_file: PATH\", and apply it:\n"+
+				"  cpctl export --from %s -t %s --secret-hashes --out DIR\n  cpctl apply -f DIR\nthen %s", w.Ref(), store.ShellWord(file), tenant, newKeys)
+		}
+		if w.Kind != "keyset" && (len(parts.Kinds) == 0 || slices.Contains(parts.Kinds, w.Kind)) {
+			kinds = append(kinds, w.Kind+"s")
+		}
+	}
+	if len(kinds) == 0 {
+		return newKeys
+	}
+	kinds = slices.DeleteFunc([]string{"tenants", "clients", "scopes"}, func(kind string) bool { return !slices.Contains(kinds, kind) })
+
+	words := []string{"cpctl", "restore", file}
+	for _, ref := range parts.Objects {
+		words = append(words, ref.String())
+	}
+	if parts.Tenant != "" {
+		words = append(words, "-t", parts.Tenant)
+	}
+	words = append(words, "--only", strings.Join(kinds, ","))
+	if replace {
+		words = append(words, "--replace")
+	}
+	words = append(words, origin.Flags()...)
+	for i := range words {
+		words[i] = store.ShellWord(words[i])
+	}
+	return fmt.Sprintf("restore everything but the signing keys:\n  %s\nif the tenant has none then, %s", strings.Join(words, " "), newKeys)
 }
 
 func restoredSummary(a *cluster.Applied) string {

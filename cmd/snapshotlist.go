@@ -40,7 +40,7 @@ do not respond are named on stderr. The command needs no leader.`,
 
 func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
 	for _, node := range slices.Sorted(maps.Keys(list.Unlisted)) {
-		e.Note("archives of node %q may be missing: %s", node, list.Unlisted[node])
+		e.Note("cannot list all archives of node %q: %s", node, list.Unlisted[node])
 	}
 	if list.Omitted > 0 {
 		e.Note("not listed: %s", output.Plural(list.Omitted, "older archive"))

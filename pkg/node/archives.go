@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"io"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -51,13 +52,14 @@ func (n *Node) AuthenticateArchive(proof snapshot.Proof) snapshot.Authenticity {
 	return n.keys.Authenticate(proof)
 }
 
-// Archives returns the archives that this node wrote before restores and deletions of tenants.
+// Archives returns the archives that this node wrote before restores and deletions of tenants. If a
+// directory cannot be read, it returns the archives in the other one together with the error.
 func (n *Node) Archives(req cluster.ArchivesRequest) ([]cluster.Archive, error) {
 	deletions, err := n.archives.deletions.List(req.RequestID)
-	if err != nil || req.RequestID != "" {
+	if req.RequestID != "" {
 		return deletions, err
 	}
 
-	restores, err := n.archives.restores.List(n.Name(), cluster.ArchiveRestore)
-	return append(deletions, restores...), err
+	restores, restoresErr := n.archives.restores.List(n.Name(), cluster.ArchiveRestore)
+	return append(deletions, restores...), errors.Join(err, restoresErr)
 }

@@ -54,6 +54,17 @@ func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
 	return o
 }
 
+// Flags returns the flags of [NewOrigin] as they were given, for a command in a hint.
+func (o *Origin) Flags() (words []string) {
+	if o.require {
+		words = append(words, "--require-authentic")
+	}
+	if o.keyFile != "" {
+		words = append(words, "--cluster-key-file", o.keyFile)
+	}
+	return words
+}
+
 // ReadKeys reads the file of --cluster-key-file, if there is one.
 func (o *Origin) ReadKeys() error {
 	if o.keyFile == "" {

@@ -30,7 +30,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 
 	saved := findArchive(ctx, c, &changes[0])
 	if saved == nil {
-		return fmt.Sprintf("cpctl restore FILE -t %s\nno archive of this deletion was found; for others, see: cpctl snapshot list", slugs[0])
+		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; for others, see: cpctl snapshot list", slugs[0])
 	}
 
 	var lines []string

@@ -39,12 +39,12 @@ func (s nodeServer) Progress() cluster.Progress {
 // Archives adds the scheduled backups to the archives in the data directory.
 func (s nodeServer) Archives(r cluster.ArchivesRequest) ([]cluster.Archive, error) {
 	kept, err := s.Node.Archives(r)
-	if err != nil || s.tasks.backups == nil || r.RequestID != "" {
+	if s.tasks.backups == nil || r.RequestID != "" {
 		return kept, err
 	}
 
-	backups, err := s.tasks.backups.List()
-	return append(kept, backups...), err
+	backups, backupsErr := s.tasks.backups.List()
+	return append(kept, backups...), errors.Join(err, backupsErr)
 }
 
 func (s nodeServer) Remove(ctx context.Context, r cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {

@@ -48,10 +48,10 @@ func leaveCluster(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		return err
 	}
 
-	backupNodes := nodesWithBackups(ctx, c)
+	archives := findLocalArchives(ctx, c, "")
 	r, err := c.Leave(ctx, args)
 	if err != nil {
 		return err
 	}
-	return showRemoved(e, r, "has left", backupNodes)
+	return showRemoved(e, r, "has left", archives)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -57,35 +58,65 @@ func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.R
 		args.Members, args.Decided = before.Index, before.Decided
 	}
 
-	backupNodes := nodesWithBackups(ctx, c)
+	archives := findLocalArchives(ctx, c, args.Name)
 	r, err := c.Remove(ctx, args)
 	if err != nil {
 		return writing.AddRetryHint(e, err, args.RequestID)
 	}
-	return showRemoved(e, r, "removed", backupNodes)
+	return showRemoved(e, r, "removed", archives)
 }
 
 func has(members []cluster.Member, name string) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == name || m.ID == name })
 }
 
-// nodesWithBackups returns the ids of the members that make automatic backups. It ignores errors,
-// because the result is only for a warning.
-func nodesWithBackups(ctx context.Context, c cli.Cluster) (ids []string) {
-	status, err := c.Status(ctx)
-	if err != nil {
-		return nil
-	}
-	for _, n := range status.Nodes {
-		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only the latter
-			ids = append(ids, n.ID)
-		}
-	}
-	return ids
+// localArchives describes the archives that would leave the cluster with a member.
+type localArchives struct {
+	backupNodes []string       // ids of the members that make automatic backups
+	deletions   map[string]int // number of archives of deleted tenants, by member name
 }
 
-// showRemoved prints the result of a removal. backupNodes are the members that made backups before it.
-func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, backupNodes []string) error {
+// findLocalArchives is called before a member is removed. leaving is its name or id, if known. It
+// ignores errors, because the result is only for warnings.
+func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (found localArchives) {
+	status, err := c.Status(ctx)
+	if err != nil {
+		return found
+	}
+	reachable := true
+	for _, n := range status.Nodes {
+		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only the latter
+			found.backupNodes = append(found.backupNodes, n.ID)
+		}
+		if n.Name == leaving || n.ID == leaving {
+			reachable = n.State != "lost"
+		}
+	}
+	if !reachable {
+		return found
+	}
+
+	// The list waits for unresponsive members. Leave enough time for the removal.
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	list, err := c.Archives(ctx, cluster.ArchivesRequest{})
+	if err != nil {
+		return found
+	}
+	found.deletions = map[string]int{}
+	for _, a := range list.Items {
+		if a.Kind == cluster.ArchiveDelete {
+			found.deletions[a.Node]++
+		}
+	}
+	return found
+}
+
+// showRemoved prints the result of a removal.
+func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, archives localArchives) error {
 	name := "node/" + r.Removed.Name
 	if err := e.Show(writing.Document("member_removal", r), name, func() error {
 		if r.Votes == nil { // the leaving node does not know the votes
@@ -102,8 +133,11 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, backupNodes []
 	if r.AuditLogMissing != "" {
 		e.Note("warning: the audit log of node %q was not handed over; keep audit/ of its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
 	}
-	if slices.Equal(backupNodes, []string{r.Removed.ID}) {
+	if slices.Equal(archives.backupNodes, []string{r.Removed.ID}) {
 		e.Note("warning: node %q was the only one that made backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
+	}
+	if n := archives.deletions[r.Removed.Name]; n > 0 {
+		e.Note("warning: node %q has %s of deleted tenants that no other node has; keep deleted/ of its data directory", r.Removed.Name, output.Plural(n, "archive"))
 	}
 	return nil
 }

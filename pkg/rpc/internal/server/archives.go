@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/parallel"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -78,6 +79,8 @@ func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesReq
 			}
 		case strings.HasSuffix(err.Error(), "can't find method Peer.Archives"): // the text of net/rpc
 			all.Unlisted[name] = "it runs an earlier version"
+		case silenceReason(err) == wire.NoAnswer:
+			all.Unlisted[name] = "it does not respond"
 		default:
 			all.Unlisted[name] = silenceReason(err)
 		}
@@ -100,7 +103,7 @@ func (s *Server) archivesHere(ctx context.Context, _ Caller, req cluster.Archive
 		items, err := read(ctx)
 		list := &cluster.ArchiveList{Items: items}
 		if err != nil {
-			list.Unlisted = map[string]string{s.node.Name(): err.Error()}
+			list.Unlisted = map[string]string{s.node.Name(): strings.ReplaceAll(err.Error(), "\n", "; ")}
 		}
 		sortArchives(list)
 		done <- list

@@ -10,6 +10,10 @@ import (
 	"syscall"
 )
 
+// slowStep names a step after which a node needs ten seconds to recover. search runs it only once
+// in longSteps steps, and not in a short run.
+const slowStep = "POST /v1/apply with unwritable files"
+
 var applySteps = []step{
 	{"apply", weights{secrets: 3, undo: 2, registration: 2}, func(w *world) bool {
 		if !w.needTenant() {
@@ -28,7 +32,7 @@ var applySteps = []step{
 		return w.applied(w.write("apply -f %s %s --max-deletes 100 --yes", w.writeFile("manifest", ".yaml", manifest), flags))
 	}},
 	{"POST /v1/apply", weights{secrets: 2, undo: 1}, (*world).applyOverHTTP},
-	{"POST /v1/apply with unwritable files", weights{undo: 1}, (*world).applyUnpublished},
+	{slowStep, weights{undo: 1}, (*world).applyUnpublished},
 	{"export", weights{secrets: 3, undo: 1, registration: 2}, (*world).export},
 	{"apply an export", weights{secrets: 4, undo: 1, access: 1, registration: 2}, func(w *world) bool {
 		if len(w.exports) == 0 && !w.export() {

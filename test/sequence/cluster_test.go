@@ -25,7 +25,7 @@ const (
 	// writesPerCluster is how many writes a cluster takes before it is replaced. Its records
 	// of requests and certificates grow and slow down every save. A new cluster also starts
 	// at the lowest level again.
-	writesPerCluster = 400
+	writesPerCluster = 250
 
 	// commandTimeout ends a command that retries forever.
 	commandTimeout = "30s"

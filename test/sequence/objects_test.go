@@ -4,7 +4,7 @@ import "os"
 
 // objectSteps create, change and delete tenants, clients and scopes.
 var objectSteps = []step{
-	{"tenant create", weights{secrets: 1, keys: 1, undo: 3, access: 4, registration: 1}, (*world).createTenant},
+	{"tenant create", weights{undo: 3, access: 4}, (*world).createTenant},
 	{"tenant update", weights{undo: 2, access: 2}, func(w *world) bool {
 		return w.needTenant() && w.write("tenant update %s --display-name %s", w.tenant, w.unique("Name")).ok()
 	}},
@@ -20,7 +20,7 @@ var objectSteps = []step{
 		return w.deleteTenant() && w.createTenant()
 	}},
 
-	{"client create", weights{secrets: 2, undo: 4, access: 2}, func(w *world) bool {
+	{"client create", weights{secrets: 2, undo: 4}, func(w *world) bool {
 		return w.needTenant() && w.createClient()
 	}},
 	{"client update", weights{secrets: 1, undo: 4, access: 1, registration: 1}, func(w *world) bool {

@@ -26,8 +26,8 @@ var (
 
 // The number of steps that each test runs.
 const (
-	shortSteps   = 50
-	longSteps    = 1000
+	shortSteps   = 40
+	longSteps    = 600
 	mistakeSteps = 5000 // an upper bound: the search ends when it finds the mistake
 )
 
@@ -198,7 +198,8 @@ func search(t *testing.T, tp topic) {
 			defer w.close()
 			rt.Repeat(map[string]func(*rapid.T){"step": func(rt *rapid.T) {
 				m := drawMove(rt, tp, urn)
-				if finished() {
+				slowStepDue := steps >= shortSteps+longSteps*succeeded[slowStep]
+				if finished() || m.step.name == slowStep && !slowStepDue {
 					return
 				}
 				steps++

@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -21,7 +20,7 @@ func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) 
 	const method = "Cluster.AuthenticateArchive"
 	attempt := func(ctx context.Context, conn *wire.Conn) (*cluster.Origin, error) {
 		origin, err := wire.Do[snapshot.Proof, *cluster.Origin](ctx, conn, method, nil, proof)
-		if err != nil && strings.HasSuffix(err.Error(), "can't find method "+method) {
+		if wire.IsUnknownMethod(err, method) {
 			return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the node runs an earlier version, which cannot check it"}, nil
 		}
 		return origin, err

@@ -56,7 +56,7 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method string, a
 	}
 	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (R, error) {
 		r, err := wire.Do[A, R](ctx, conn, method, nil, args())
-		if err != nil && strings.HasSuffix(err.Error(), "can't find method "+method) {
+		if wire.IsUnknownMethod(err, method) {
 			err = errEarlier
 		}
 		return r, err

@@ -77,7 +77,7 @@ func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesReq
 			if reason := lists[i].Unlisted[name]; reason != "" {
 				all.Unlisted[name] = reason
 			}
-		case strings.HasSuffix(err.Error(), "can't find method Peer.Archives"): // the text of net/rpc
+		case wire.IsUnknownMethod(err, "Peer.Archives"):
 			all.Unlisted[name] = "it runs an earlier version"
 		case silenceReason(err) == wire.NoAnswer:
 			all.Unlisted[name] = "it does not respond"

@@ -2,11 +2,11 @@ package server
 
 import (
 	"context"
-	"strings"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -18,7 +18,7 @@ type policyNode interface {
 // policy forwards a request about the cluster's policy to the leader.
 func (s *Server) policy(ctx context.Context, by Caller, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
 	r, err := onLeader(ctx, s, by, "Peer.Policy", (*Server).policyHere, args)
-	if err != nil && strings.Contains(err.Error(), "can't find method") { // net/rpc sends only the text
+	if wire.IsUnknownMethod(err, "Peer.Policy") {
 		return nil, store.Errorf(store.CodeRefused, "the leader runs an earlier version, which has no cluster policy: operators may import keys").
 			WithHint("upgrade every node first; see: cpctl cluster status")
 	}

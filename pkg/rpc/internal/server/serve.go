@@ -158,7 +158,7 @@ func find(service, name string) (Call, error) {
 	}
 	c := Calls[name]
 	if c == nil {
-		return nil, errors.New("rpc: can't find method " + name)
+		return nil, errors.New(wire.UnknownMethod + name)
 	}
 	return c, nil
 }

@@ -48,6 +48,12 @@ func runClusterPolicy(ctx context.Context, e *cli.Env, c cli.Cluster, args clust
 	}
 
 	text := "policy key-import " + r.KeyImport
+	switch {
+	case r.Changed:
+		text = "policy key-import set to " + r.KeyImport
+	case args.Set != nil:
+		text += " unchanged"
+	}
 	if r.DryRun {
 		text += " (dry run)"
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,6 +38,56 @@ var nodeIDPattern = lazy.Regexp(`^[0-9A-Za-z][0-9A-Za-z_-]{0,63}$`)
 type copyInfo struct {
 	Name     string `json:"name"`
 	Complete bool   `json:"complete"`
+
+	// Last and Hash identify the last line that was stored. The hash chain alone does not reveal
+	// that its end was cut off.
+	Last uint64 `json:"last,omitempty"`
+	Hash string `json:"hash,omitempty"`
+
+	// Sizes has the size of each file by name, which reveals missing lines without reading the files.
+	Sizes map[string]int64 `json:"sizes,omitempty"`
+}
+
+// storedCopy is a copy as it was found on disk.
+type storedCopy struct {
+	Copy
+	info  copyInfo
+	files []oldFile
+	fault *Fault // why the copy is damaged
+}
+
+// compareWithInfo returns the first difference between the files and copy.json, or nil. An
+// incomplete copy may be ahead of copy.json, because lines are written first.
+func (c *storedCopy) compareWithInfo() *Fault {
+	if c.info.Last == 0 {
+		return nil
+	}
+	fault := func(format string, args ...any) *Fault {
+		return &Fault{File: copyInfoFile, Line: 1, Problem: fmt.Sprintf(format, args...)}
+	}
+
+	switch {
+	case c.Last < c.info.Last, c.Last > c.info.Last && c.info.Complete:
+		return fault("the copy should end with line %d but ends with line %d", c.info.Last, c.Last)
+	case c.Last == c.info.Last && c.Hash != c.info.Hash:
+		return fault("line %d should have the hash %s", c.Last, c.info.Hash)
+	}
+	sizes := c.fileSizes()
+	for _, name := range slices.Sorted(maps.Keys(c.info.Sizes)) {
+		if sizes[name] < c.info.Sizes[name] {
+			return fault("%s should have %d bytes but has %d", name, c.info.Sizes[name], sizes[name])
+		}
+	}
+	return nil
+}
+
+// fileSizes returns the size of each file by name.
+func (c *storedCopy) fileSizes() map[string]int64 {
+	sizes := map[string]int64{}
+	for _, f := range c.files {
+		sizes[oldName(f.firstSeq)] = f.size
+	}
+	return sizes
 }
 
 // copyDir returns the directory of the copy of a node's log.
@@ -50,46 +101,64 @@ func (l *Log) copyDir(id string) (string, error) {
 // Copies lists the logs of other members that this node has.
 func (l *Log) Copies() ([]Copy, error) {
 	return openForReader(l, func() (copies []Copy, err error) {
+		l.copyMu.Lock()
+		defer l.copyMu.Unlock()
+
 		entries, err := os.ReadDir(filepath.Join(l.opts.Dir, copiesDir))
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
 		}
 		for _, entry := range entries {
-			if c, _, err := l.loadCopy(entry.Name()); err == nil && c.Last > 0 {
-				copies = append(copies, c)
+			if c, err := l.loadCopy(entry.Name()); err == nil && (c.Last > 0 || c.Damaged) {
+				copies = append(copies, c.Copy)
 			}
 		}
 		return copies, err
 	})
 }
 
-// loadCopy describes a copy and lists its files. Last is 0 if there is no such copy.
-func (l *Log) loadCopy(id string) (Copy, []oldFile, error) {
-	c := Copy{ID: id}
+// loadCopy describes a copy. Last is 0 if it has no files. The caller holds copyMu.
+func (l *Log) loadCopy(id string) (*storedCopy, error) {
 	dir, err := l.copyDir(id)
 	if err != nil {
-		return c, nil, err
+		return nil, err
 	}
 	files, err := listOld(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return c, nil, err
+		return nil, err
 	}
-	if len(files) == 0 {
-		return c, nil, nil
-	}
+	c := &storedCopy{Copy: Copy{ID: id}, info: readCopyInfo(dir), files: files}
 
+	if len(files) > 0 {
+		// A copy with a damaged last line is still listed, so that verifying it reports the damage.
+		newest := files[len(files)-1]
+		c.Last = newest.firstSeq
+		if line, err := readLastLine(filepath.Join(dir, oldName(newest.firstSeq)), newest.size); err == nil {
+			c.Last, c.Hash, c.Until = line.Seq, line.Hash, line.Time
+		}
+	}
+	c.fault = c.compareWithInfo()
+	c.Name, c.Damaged = c.info.Name, c.fault != nil
+	c.Complete = c.info.Complete && !c.Damaged
+	return c, nil
+}
+
+// loadIntactCopy is loadCopy for callers that update copy.json, which would hide any damage.
+func (l *Log) loadIntactCopy(id string) (*storedCopy, error) {
+	c, err := l.loadCopy(id)
+	if err == nil && c.Damaged {
+		return nil, fmt.Errorf("the copy of the log of node %q is damaged: %s", c.Name, c.fault.Problem)
+	}
+	return c, err
+}
+
+// readCopyInfo reads copy.json. If that fails, the copy counts as incomplete.
+func readCopyInfo(dir string) copyInfo {
 	var info copyInfo
-	if b, err := os.ReadFile(filepath.Join(dir, copyInfoFile)); err == nil && json.Unmarshal(b, &info) == nil {
-		c.Name, c.Complete = info.Name, info.Complete
+	if b, err := os.ReadFile(filepath.Join(dir, copyInfoFile)); err != nil || json.Unmarshal(b, &info) != nil {
+		return copyInfo{}
 	}
-
-	// A copy with a damaged last line is still listed, so that verifying it reports the damage.
-	newest := files[len(files)-1]
-	c.Last = newest.firstSeq
-	if line, err := readLastLine(filepath.Join(dir, oldName(newest.firstSeq)), newest.size); err == nil {
-		c.Last, c.Hash, c.Until = line.Seq, line.Hash, line.Time
-	}
-	return c, files, nil
+	return info
 }
 
 // readLastLine decodes the line that ends at an offset of a file.
@@ -115,7 +184,7 @@ func (l *Log) AppendCopy(id, name string, lines []string) error {
 	l.copyMu.Lock()
 	defer l.copyMu.Unlock()
 
-	c, files, err := l.loadCopy(id)
+	c, err := l.loadIntactCopy(id)
 	if err != nil {
 		return err
 	}
@@ -145,16 +214,14 @@ func (l *Log) AppendCopy(id, name string, lines []string) error {
 		return errNoRoom
 	}
 	fileLimit, totalLimit := l.opts.limits(diskSize)
-	if len(files) == 0 {
-		if err := l.saveCopyInfo(id, copyInfo{Name: name}); err != nil {
-			return err
-		}
+	dir, _ := l.copyDir(id) // loadCopy has checked the id
+	if err := disk.MakeAll(l.opts.Disk, dir); err != nil {
+		return err
 	}
 
-	dir, _ := l.copyDir(id) // loadCopy has checked the id
 	path := filepath.Join(dir, oldName(first))
-	if n := len(files); n > 0 && files[n-1].size < min(fileLimit, copyFileBytes) {
-		path = filepath.Join(dir, oldName(files[n-1].firstSeq))
+	if n := len(c.files); n > 0 && c.files[n-1].size < min(fileLimit, copyFileBytes) {
+		path = filepath.Join(dir, oldName(c.files[n-1].firstSeq))
 		existing, err := os.ReadFile(path)
 		if err != nil {
 			return err
@@ -167,17 +234,20 @@ func (l *Log) AppendCopy(id, name string, lines []string) error {
 	if err := os.Chtimes(path, time.Time{}, c.Until); err != nil {
 		return err
 	}
-	return l.trimCopies(totalLimit, path)
-}
 
-func (l *Log) saveCopyInfo(id string, info copyInfo) error {
-	dir, err := l.copyDir(id)
+	last, err := readLastLine(path, int64(len(content)))
 	if err != nil {
 		return err
 	}
-	if err := disk.MakeAll(l.opts.Disk, dir); err != nil {
+	info := copyInfo{Name: name, Complete: c.Complete, Last: last.Seq, Hash: last.Hash, Sizes: c.fileSizes()}
+	info.Sizes[filepath.Base(path)] = int64(len(content))
+	if err := l.saveCopyInfo(dir, info); err != nil {
 		return err
 	}
+	return l.trimCopies(totalLimit, path)
+}
+
+func (l *Log) saveCopyInfo(dir string, info copyInfo) error {
 	b, err := json.Marshal(info)
 	if err != nil {
 		return err
@@ -222,7 +292,7 @@ func (l *Log) trimCopies(maxBytes int64, keep string) error {
 		if f.path == keep {
 			continue
 		}
-		if err := os.Remove(f.path); err != nil {
+		if err := l.removeCopyFile(f.path); err != nil {
 			return err
 		}
 		total -= f.size
@@ -230,17 +300,33 @@ func (l *Log) trimCopies(maxBytes int64, keep string) error {
 	return nil
 }
 
+// removeCopyFile deletes the oldest file of a copy. It updates copy.json first, so that the copy
+// does not look damaged after a crash.
+func (l *Log) removeCopyFile(path string) error {
+	dir := filepath.Dir(path)
+	info := readCopyInfo(dir)
+	delete(info.Sizes, filepath.Base(path))
+	if len(info.Sizes) == 0 {
+		info = copyInfo{Name: info.Name}
+	}
+	if err := l.saveCopyInfo(dir, info); err != nil {
+		return err
+	}
+	return os.Remove(path)
+}
+
 // CompleteCopy marks a copy as complete and returns its description.
 func (l *Log) CompleteCopy(id string) (Copy, error) {
 	l.copyMu.Lock()
 	defer l.copyMu.Unlock()
 
-	c, _, err := l.loadCopy(id)
+	c, err := l.loadIntactCopy(id)
 	if err != nil || c.Last == 0 {
-		return c, err
+		return Copy{ID: id}, err
 	}
 	c.Complete = true
-	return c, l.saveCopyInfo(id, copyInfo{Name: c.Name, Complete: true})
+	dir, _ := l.copyDir(id) // loadCopy has checked the id
+	return c.Copy, l.saveCopyInfo(dir, copyInfo{Name: c.Name, Complete: true, Last: c.Last, Hash: c.Hash, Sizes: c.fileSizes()})
 }
 
 // DeleteCopy deletes the copy of a member's log, if there is one.
@@ -285,11 +371,23 @@ func (l *Log) ReadCopy(id string, c Cursor, since time.Time, maxBytes int) (*Pag
 	return p, nil
 }
 
-// VerifyCopy checks the hash chain in the copy of a member's log.
+// VerifyCopy checks the hash chain in the copy of a member's log, and that none of the lines that
+// were stored is missing.
 func (l *Log) VerifyCopy(id string) (*Report, error) {
-	dir, err := l.copyDir(id)
+	l.copyMu.Lock()
+	c, err := l.loadCopy(id)
+	l.copyMu.Unlock()
 	if err != nil {
 		return nil, err
 	}
-	return Verify(dir)
+	if c.Damaged && len(c.files) == 0 {
+		return &Report{Fault: c.fault}, nil
+	}
+
+	dir, _ := l.copyDir(id) // loadCopy has checked the id
+	report, err := Verify(dir)
+	if err == nil && report.Fault == nil {
+		report.Fault = c.fault
+	}
+	return report, err
 }

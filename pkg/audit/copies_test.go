@@ -3,6 +3,7 @@
 package audit
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -75,6 +76,55 @@ func TestCopyOfALogWithAGapDoesNotVerify(t *testing.T) {
 	}
 }
 
+func TestCopyThatLostLinesIsDamaged(t *testing.T) {
+	t.Parallel()
+	lines := rawLines(t, 51, Options{})
+	dropLastLine := func(path string) error {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return os.Truncate(path, int64(strings.LastIndexByte(string(b[:len(b)-1]), '\n')+1))
+	}
+	for name, damage := range map[string]func(files []string) error{
+		"last file cut after a line":  func(files []string) error { return dropLastLine(files[len(files)-1]) },
+		"last file cut within a line": func(files []string) error { return os.Truncate(files[len(files)-1], 10) },
+		"first file cut":              func(files []string) error { return dropLastLine(files[0]) },
+		"first file deleted":          func(files []string) error { return os.Remove(files[0]) },
+		"all files deleted": func(files []string) error {
+			for _, path := range files {
+				if err := os.Remove(path); err != nil {
+					return err
+				}
+			}
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := openHolder(t, 0)
+			appendCopy(t, l, "id1", lines[:50])
+			if _, err := l.CompleteCopy("id1"); err != nil {
+				t.Fatal(err)
+			}
+			files, _ := filepath.Glob(filepath.Join(l.opts.Dir, copiesDir, "id1", "*.jsonl"))
+			if err := damage(files); err != nil {
+				t.Fatal(err)
+			}
+
+			if _, err := l.CompleteCopy("id1"); err == nil || l.AppendCopy("id1", "n1", lines[50:]) == nil {
+				t.Error("the damaged copy was updated")
+			}
+			if copies, err := l.Copies(); err != nil || len(copies) != 1 || copies[0].Complete || !copies[0].Damaged {
+				t.Errorf("copies %+v, error %v; want one that is damaged and incomplete", copies, err)
+			}
+			if report, err := l.VerifyCopy("id1"); err != nil || report.Fault == nil {
+				t.Errorf("report %+v, error %v; want a fault", report, err)
+			}
+		})
+	}
+}
+
 func TestCopyRejectsInvalidInput(t *testing.T) {
 	t.Parallel()
 	var diskFull atomic.Bool
@@ -111,6 +161,9 @@ func TestCopiesBeyondTheLimitLoseTheirOldestFiles(t *testing.T) {
 		dir := filepath.Join(l.opts.Dir, copiesDir, id)
 		if report := whole(t, dir); report.Last != 60 || (report.First > 1) != trimmed {
 			t.Errorf("the %s copy has lines %d to %d", id, report.First, report.Last)
+		}
+		if report, err := l.VerifyCopy(id); err != nil || report.Fault != nil {
+			t.Errorf("the %s copy: report %+v, error %v; want no fault", id, report, err)
 		}
 		files, _ := listOld(dir)
 		for _, f := range files {

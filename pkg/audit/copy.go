@@ -18,6 +18,9 @@ type Copy struct {
 	Hash  string    `json:"hash"`
 	Until time.Time `json:"until"`
 
-	// Complete reports that the copy was up to date when the member was removed.
+	// Complete reports that the copy was up to date when the member was removed, and is not damaged.
 	Complete bool `json:"complete"`
+
+	// Damaged reports that the files no longer match what was stored, for example after a truncation.
+	Damaged bool `json:"damaged,omitempty"`
 }

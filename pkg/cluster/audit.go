@@ -20,6 +20,12 @@ type AuditRequest struct {
 
 	// Holder is set if Node is a former member. It is the id of a member that has a copy of its log.
 	Holder string `json:"holder,omitempty"`
+
+	// AllCopies, with End, makes [FormerMember.Holders] include every reachable member with a copy.
+	AllCopies bool `json:"all_copies,omitempty"`
+
+	// Removals, with End, requests [AuditAnswer.Removals].
+	Removals bool `json:"removals,omitempty"`
 }
 
 // AuditAnswer is a page of it.
@@ -37,6 +43,10 @@ type AuditAnswer struct {
 	// Copies lists the logs of other members that a node has. Nodes send it to each other in
 	// response to End.
 	Copies []audit.Copy `json:"copies,omitempty"`
+
+	// Removals has the times at which former members were removed, by node id, as far as a node's
+	// logs show them. Nodes send it to each other.
+	Removals map[string]time.Time `json:"removals,omitempty"`
 }
 
 // FormerMember is a node that has left the cluster, and the best copy of its audit log.
@@ -48,7 +58,17 @@ type FormerMember struct {
 	// Expires is when the node's last certificate expires. The node cannot have been a member later.
 	Expires time.Time `json:"expires,omitzero"`
 
-	// Holder is the member that has the copy. It is nil if no reachable member has one.
+	// Removed is when the node was removed. It is zero if no reachable member has logged that, and
+	// may be zero if no records are missing.
+	Removed time.Time `json:"removed,omitzero"`
+
+	// Holders lists the members that are known to have a copy, including damaged ones.
+	Holders []MemberName `json:"holders,omitempty"`
+
+	// Damaged reports that even the best copy is damaged.
+	Damaged bool `json:"damaged,omitempty"`
+
+	// Holder is the member that has the best copy. It is nil if no reachable member has one.
 	Holder *MemberName `json:"holder,omitempty"`
 
 	// MissingAfter is the time of the copy's last line if the copy is incomplete.

@@ -246,6 +246,7 @@ func TestALostVoterIsReplaced(t *testing.T) {
 	c.Await(next)
 	live.Until(t, "the lost one is removed", func() bool { return len(c.StatusAt(next).Nodes) == 3 })
 	c.want(0, "member.remove", c.Leader().Server(), "audit")
+	c.wantMissingUntilNow(next, lost.Name, "removed by system")
 	c.want(0, "autoremove", c.without(lost), "cluster", "status", "-o", "wide")
 	lost.Start()
 	lost.Ends(1)

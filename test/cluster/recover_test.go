@@ -142,6 +142,7 @@ func TestALostMajorityIsRecovered(t *testing.T) {
 	if r := alone.Must(n3.Server(), "audit", "--verify"); !strings.Contains(string(alone.Must(n3.Server(), "audit", "-o", "json").Stdout), "generation 2, recovery ") {
 		t.Errorf("the audit log does not tell of the recovery\n%s", r.Stdout)
 	}
+	alone.wantMissingUntilNow(n3, n1.Name, "the cluster was recovered from node n3")
 	c.offline(0, "tenant", "list", "--context", "prod")
 	c.offline(0, "tenant", "create", "globex", "--context", "prod")
 

@@ -18,11 +18,14 @@ func formerSince(former []cluster.FormerMember, since *time.Time) []cluster.Form
 	return slices.DeleteFunc(former, func(f cluster.FormerMember) bool { return since == nil || f.Expires.Before(*since) })
 }
 
-// noteMissing reports the former members whose records are missing, at most limit of them by name.
-func noteMissing(e *cli.Env, former []cluster.FormerMember, limit int) {
+// noteMissing reports the former members whose records since a time are missing, at most limit of
+// them by name. A nil time means all records.
+func noteMissing(e *cli.Env, former []cluster.FormerMember, since *time.Time, limit int) {
 	missing := 0
 	for _, f := range former {
-		if f.Holder != nil && f.MissingAfter.IsZero() {
+		complete := f.Holder != nil && f.MissingAfter.IsZero() && !f.Damaged
+		removedEarlier := since != nil && !f.Removed.IsZero() && f.Removed.Before(*since)
+		if complete || removedEarlier {
 			continue
 		}
 		missing++
@@ -34,9 +37,12 @@ func noteMissing(e *cli.Env, former []cluster.FormerMember, limit int) {
 		if f.Why != "" {
 			why = " (" + f.Why + ")"
 		}
-		if f.Holder == nil {
+		switch {
+		case f.Holder == nil:
 			e.Note("the records of former member %q are missing: no reachable member has a copy of its audit log%s", f.Name, why)
-		} else {
+		case f.Damaged:
+			e.Note("some records of former member %q are missing: the copy of its audit log on node %q is damaged; see: cpctl audit --verify", f.Name, f.Holder.Name)
+		default:
 			e.Note("the records of former member %q after %s are missing: the copy of its audit log is incomplete%s", f.Name, f.MissingAfter.UTC().Format(time.RFC3339), why)
 		}
 	}

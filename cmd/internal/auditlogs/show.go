@@ -24,7 +24,7 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 		return err
 	}
 	former = formerSince(former, q.Since)
-	noteMissing(e, former, maxNamedMissing)
+	noteMissing(e, former, q.Since, maxNamedMissing)
 
 	t, err := openLogs(ctx, e, c, nodes, former, q)
 	if err != nil {

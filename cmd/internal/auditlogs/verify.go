@@ -26,15 +26,14 @@ type verified struct {
 	Holder string `json:"holder,omitempty"`
 }
 
-// VerifyMembers makes every member verify its own log, and the logs of former members from which
-// [Show] reads.
+// VerifyMembers makes every member verify its own log, and its copies of former members' logs.
 func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	st, err := c.Status(ctx)
 	if err != nil {
 		return err
 	}
 
-	_, former, err := members(ctx, c)
+	end, err := c.Audit(ctx, cluster.AuditRequest{End: true, AllCopies: true})
 	if err != nil {
 		return err
 	}
@@ -45,10 +44,10 @@ func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		logs = append(logs, verified{Node: n.Name})
 		requests = append(requests, cluster.AuditCheckRequest{Node: n.ID})
 	}
-	for _, f := range former {
-		if f.Holder != nil {
-			logs = append(logs, verified{Node: f.Name, Holder: f.Holder.Name})
-			requests = append(requests, cluster.AuditCheckRequest{Node: f.ID, Holder: f.Holder.ID})
+	for _, f := range end.Former {
+		for _, holder := range f.Holders {
+			logs = append(logs, verified{Node: f.Name, Holder: holder.Name})
+			requests = append(requests, cluster.AuditCheckRequest{Node: f.ID, Holder: holder.ID})
 		}
 	}
 
@@ -66,7 +65,7 @@ func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	if err != nil {
 		return err
 	}
-	noteMissing(e, former, len(former))
+	noteMissing(e, end.Former, nil, len(end.Former))
 	return reportVerified(e, logs)
 }
 
@@ -97,6 +96,9 @@ func reportVerified(e *cli.Env, logs []verified) error {
 		switch {
 		case l.Silent != "":
 			silent = store.Errorf(store.CodeUnavailable, "the audit log of node %q was not verified", l.Node).WithHint("see: cpctl cluster status")
+		case l.Fault != nil && broken == nil && l.Holder != "":
+			broken = store.Errorf(store.CodeIntegrity, "the copy of the audit log of %s on node %q is broken: %s line %d: %s", l.Node, l.Holder, l.Fault.File, l.Fault.Line, l.Fault.Problem).
+				WithHint("replace its directory in audit/members/ with an intact copy from another member")
 		case l.Fault != nil && broken == nil:
 			broken = store.Errorf(store.CodeIntegrity, "the audit log of %s is broken: %s line %d: %s", l.Node, l.Fault.File, l.Fault.Line, l.Fault.Problem).
 				WithHint("compare it with lines that were sent elsewhere; what stands before that line is whole")

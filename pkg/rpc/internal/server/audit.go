@@ -36,10 +36,10 @@ func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (
 		for _, m := range s.node.Members() {
 			r.Members = append(r.Members, cluster.MemberName{Name: m.Name, ID: m.ID})
 		}
-		r.Former = s.formerMembers(ctx, by, r.Copies)
+		r.Former = s.formerMembers(ctx, by, r.Copies, a.AllCopies)
 	}
 	if err == nil {
-		r.Copies = nil // only for other nodes
+		r.Copies, r.Removals = nil, nil // only for other nodes
 	}
 	return r, err
 }
@@ -102,7 +102,11 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		if err != nil {
 			s.log.Warn("the audit logs of former members cannot be listed", "error", err)
 		}
-		return &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}, Copies: copies}, nil
+		end := &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}, Copies: copies}
+		if a.Removals {
+			end.Removals = s.removalTimes(s.removedNodes(s.node.Members()), copies)
+		}
+		return end, nil
 	}
 
 	read := s.record.Read

@@ -24,60 +24,83 @@ func (s *Server) heldCopies() ([]audit.Copy, error) {
 	followed := s.followed.ids() // first, because following ends after the copy is marked
 	held, err := copies.Copies()
 	for i := range held {
-		held[i].Complete = held[i].Complete || followed[held[i].ID]
+		held[i].Complete = held[i].Complete || (followed[held[i].ID] && !held[i].Damaged)
 	}
 	return held, err
 }
 
-// formerMembers lists the nodes that were removed, each with the member that has
-// the longest copy of its audit log. own are the copies that this node has.
-func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy) []cluster.FormerMember {
+// formerMembers lists the nodes that were removed, each with the member that has the best copy of
+// its audit log. own are the copies that this node has. Unless askAll is set, the other members are
+// asked only if necessary, because one that is down delays the response.
+func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy, askAll bool) []cluster.FormerMember {
 	members := s.node.Members()
-	former := s.removedNodes(members)
+	removed := s.removedNodes(members)
 
-	// Ask the others only if necessary, because one that is down delays the response.
-	held := make([][]audit.Copy, len(members))
-	lacksCopy := slices.ContainsFunc(former, func(f cluster.FormerMember) bool { return !copyOf(own, f.ID).Complete })
+	answers := make([]cluster.AuditAnswer, len(members))
+	lacksCopy := slices.ContainsFunc(removed, func(c mutation.Certificate) bool { return !copyOf(own, c.NodeID).Complete })
 	var calls parallel.Group
 	for i, m := range members {
 		switch {
 		case m.ID == s.node.ID():
-			held[i] = own
-		case lacksCopy:
+			calls.Go(func() { answers[i] = cluster.AuditAnswer{Copies: own, Removals: s.removalTimes(removed, own)} })
+		case lacksCopy || (askAll && len(removed) > 0):
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 				defer cancel()
-				r, err := callPeer[cluster.AuditRequest, *cluster.AuditAnswer](ctx, s.peers, m, "Peer.Audit", &by.Actor, cluster.AuditRequest{End: true})
+				args := cluster.AuditRequest{End: true, Removals: true}
+				r, err := callPeer[cluster.AuditRequest, *cluster.AuditAnswer](ctx, s.peers, m, "Peer.Audit", &by.Actor, args)
 				if err == nil && r != nil {
-					held[i] = r.Copies
+					answers[i] = *r
 				}
 			})
 		}
 	}
 	calls.Wait()
 
-	for i := range former {
-		f := &former[i]
+	var former []cluster.FormerMember
+	for _, node := range removed {
+		f := cluster.FormerMember{ID: node.NodeID, Name: node.Name, Expires: node.NotAfter.Std()}
+		if by.Tenant == "" { // the reason names an admin
+			f.Why = node.Why
+		}
+
 		var best audit.Copy
-		for j, m := range members {
-			c := copyOf(held[j], f.ID)
-			if c.Last > best.Last || c.Last == best.Last && c.Complete {
-				best, f.Holder = c, &cluster.MemberName{Name: m.Name, ID: m.ID}
+		for i, m := range members {
+			if at, ok := answers[i].Removals[f.ID]; ok && (f.Removed.IsZero() || at.Before(f.Removed)) {
+				f.Removed = at
+			}
+			c := copyOf(answers[i].Copies, f.ID)
+			if c.Last == 0 && !c.Damaged {
+				continue
+			}
+			holder := cluster.MemberName{Name: m.Name, ID: m.ID}
+			f.Holders = append(f.Holders, holder)
+			if f.Holder == nil || isBetterCopy(c, best) {
+				best, f.Holder = c, &holder
 			}
 		}
 		if !best.Complete {
-			f.MissingAfter = best.Until
+			f.MissingAfter, f.Damaged = best.Until, best.Damaged
 		}
-		if by.Tenant != "" { // the reason names an admin
-			f.Why = ""
-		}
+		former = append(former, f)
 	}
 	return former
 }
 
+// isBetterCopy prefers intact copies, then complete ones, then longer ones.
+func isBetterCopy(c, than audit.Copy) bool {
+	switch {
+	case c.Damaged != than.Damaged:
+		return than.Damaged
+	case c.Complete != than.Complete:
+		return c.Complete
+	}
+	return c.Last > than.Last
+}
+
 // removedNodes lists the nodes that are no longer members, by their last certificates, the newest
 // first. The state keeps the last certificate of every node forever.
-func (s *Server) removedNodes(members []cluster.Member) []cluster.FormerMember {
+func (s *Server) removedNodes(members []cluster.Member) []mutation.Certificate {
 	img := s.node.Image()
 	newest := map[string]mutation.Certificate{}
 	for doc := range img.Scan(applier.CertsPrefix) {
@@ -92,14 +115,14 @@ func (s *Server) removedNodes(members []cluster.Member) []cluster.FormerMember {
 
 	var leaving mutation.LeavingNodes
 	img.System(applier.LeavingPath, &leaving)
-	var removed []cluster.FormerMember
+	var removed []mutation.Certificate
 	for _, c := range slices.SortedFunc(maps.Values(newest), func(a, b mutation.Certificate) int { return cmp.Compare(b.IssuedAt, a.IssuedAt) }) {
 		if decision := leaving.Of(c.NodeID); decision != nil {
 			c.Why = decision.Why
 		} else if !c.Removed() { // it is still joining
 			continue
 		}
-		removed = append(removed, cluster.FormerMember{ID: c.NodeID, Name: c.Name, Why: c.Why, Expires: c.NotAfter.Std()})
+		removed = append(removed, c)
 	}
 	return removed
 }

@@ -194,9 +194,12 @@ func (h *handover) fetch(ctx context.Context, timeout time.Duration, args cluste
 	return page, err
 }
 
-// resume returns the position after a copy that an earlier attempt has left. If the source's log no
-// longer continues that copy, it deletes the copy and returns the beginning.
+// resume returns the position after a copy that an earlier attempt has left. If that copy is damaged
+// or the source's log no longer continues it, it deletes the copy and returns the beginning.
 func (h *handover) resume(ctx context.Context, existing audit.Copy) (audit.Cursor, error) {
+	if existing.Damaged {
+		return audit.Cursor{}, h.copies.DeleteCopy(existing.ID)
+	}
 	if existing.Last == 0 {
 		return audit.Cursor{}, nil
 	}
@@ -247,8 +250,14 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 // inherit copies the source's copy of a former member's log, unless this node's own is as good.
 func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
 	_, isMember := h.server.member(theirs.ID)
-	if isMember || ours.Complete || ours.Last > theirs.Last {
+	if isMember || ours.Complete || ours.Last > theirs.Last || (ours.Damaged && theirs.Damaged) {
 		return nil
+	}
+	if ours.Damaged {
+		if err := h.copies.DeleteCopy(ours.ID); err != nil {
+			return err
+		}
+		ours.Last = 0
 	}
 	_, err := h.pull(ctx, theirs.Name, cluster.AuditRequest{Node: theirs.ID, Holder: h.source.ID, Behind: audit.Cursor{Seq: ours.Last}})
 	if err != nil || !theirs.Complete {

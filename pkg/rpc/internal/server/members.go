@@ -67,7 +67,9 @@ func (s *Server) removeHere(ctx context.Context, by Caller, args cluster.RemoveR
 	if err != nil {
 		return nil, err
 	}
-	return &cluster.RemoveAnswer{Removed: memberName(r.Gone), Votes: &cluster.Votes{Voters: r.Voters, CanLose: r.CanLose}}, nil
+	answer := &cluster.RemoveAnswer{Removed: memberName(r.Gone), Votes: &cluster.Votes{Voters: r.Voters, CanLose: r.CanLose}}
+	s.recordSelfRemoval(by, args, answer)
+	return answer, nil
 }
 
 // memberName returns the name, id and address of a member.

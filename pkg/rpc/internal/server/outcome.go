@@ -79,7 +79,7 @@ func conclude(e *audit.Event, reply any, err error) {
 			e.Result, e.Message = audit.Unchanged, ""
 		}
 	case *cluster.RemoveAnswer:
-		e.Target = "node/" + v.Removed.Name
+		e.Target, e.Message = "node/"+v.Removed.Name, removedIDPrefix+v.Removed.ID
 	}
 }
 

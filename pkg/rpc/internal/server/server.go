@@ -32,6 +32,7 @@ type Server struct {
 	socket    net.Listener
 	record    auditRecord
 	followed  followedLogs
+	removals  removalSearches
 	newcomers *newcomers
 
 	secrets *secretcheck.Checks

@@ -1,0 +1,122 @@
+package server
+
+import (
+	"encoding/json"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+)
+
+// The replicated state does not record when a node was removed, so each member looks for the
+// removal in the audit logs that it has.
+
+// removedIDPrefix precedes the node id in the message of member.remove and member.leave. Lines of
+// automatic removals and of earlier versions have only the name.
+const removedIDPrefix = "node id "
+
+// removalSearches remembers the progress of the searches, so that each reads a line only once.
+type removalSearches struct {
+	mu     sync.Mutex
+	byNode map[string]*removalSearch
+}
+
+// removalSearch is the search for one node's removal.
+type removalSearch struct {
+	found   time.Time
+	cursors map[string]audit.Cursor // by the id of the node that wrote the log
+}
+
+// removalTimes returns when former members were removed, by node id. It skips those of which this
+// node has a complete copy. It stops after auditSearchTime, and the next call continues from there.
+func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy) map[string]time.Time {
+	deadline := time.Now().Add(auditSearchTime)
+	s.removals.mu.Lock()
+	defer s.removals.mu.Unlock()
+	if s.removals.byNode == nil {
+		s.removals.byNode = map[string]*removalSearch{}
+	}
+
+	times := map[string]time.Time{}
+	for _, node := range removed {
+		if copyOf(held, node.NodeID).Complete {
+			continue
+		}
+		search := s.removals.byNode[node.NodeID]
+		if search == nil {
+			search = &removalSearch{cursors: map[string]audit.Cursor{}}
+			s.removals.byNode[node.NodeID] = search
+		}
+
+		search.scan(node, s.node.ID(), s.record.Read, deadline)
+		if copies, err := s.copyStore(); err == nil {
+			for _, c := range held {
+				read := func(after audit.Cursor, since time.Time, maxBytes int) (*audit.Page, error) {
+					return copies.ReadCopy(c.ID, after, since, maxBytes)
+				}
+				search.scan(node, c.ID, read, deadline)
+			}
+		}
+		if !search.found.IsZero() {
+			times[node.NodeID] = search.found
+		}
+	}
+	return times
+}
+
+// scan continues the search in one log. It ignores lines from before the node's last certificate,
+// which may be about an earlier node with the same name.
+func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
+	for r.found.IsZero() && time.Now().Before(deadline) {
+		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage)
+		if err != nil {
+			return // reported when the caller reads that log
+		}
+		r.cursors[logID] = page.Next
+		for _, text := range page.Lines {
+			candidate := strings.Contains(text, `"target":"node/`) // much faster than decoding
+			var line audit.Line
+			if candidate && json.Unmarshal([]byte(text), &line) == nil && removesNode(&line, node) {
+				r.found = line.Time
+				return
+			}
+		}
+		if !page.More {
+			return
+		}
+	}
+}
+
+// removesNode reports whether a line records the end of a node's membership.
+func removesNode(line *audit.Line, node mutation.Certificate) bool {
+	if line.Result != audit.OK {
+		return false
+	}
+	isTarget := line.Target == "node/"+node.Name
+	switch line.Type {
+	case "member.remove", "member.leave":
+		id, hasID := strings.CutPrefix(line.Message, removedIDPrefix)
+		return isTarget && (!hasID || id == node.NodeID)
+	case "recover": // removes every node except its target
+		return !isTarget
+	}
+	return false
+}
+
+// recordSelfRemoval logs a removal that the removed node itself has forwarded to this leader. That
+// node logs the result too, but usually too late for the other members to copy the line.
+func (s *Server) recordSelfRemoval(by Caller, args cluster.RemoveRequest, answer *cluster.RemoveAnswer) {
+	if !by.Forwarded || by.Conn.NodeID != answer.Removed.ID || !s.hasAuditLog() {
+		return
+	}
+	e := ofRemove(&args)
+	if args.Left {
+		e = ofLeave(&cluster.LeaveRequest{RequestID: args.RequestID})
+	}
+	e.Actor, e.Serial, e.Source = by.String(), by.Serial, by.Source
+	conclude(&e, answer, nil)
+	s.record.Record(e)
+}

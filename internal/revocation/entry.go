@@ -119,31 +119,34 @@ func endedInClient(old, next *store.Client, by Change) []Entry {
 		}
 	}
 
-	if hash := old.RegistrationTokenHash; isUpdate && hash != "" && hash != next.RegistrationTokenHash {
-		entries = append(entries, Entry{Kind: kindToken, Tenant: old.Tenant, Client: old.ClientID, Hash: hash, At: by.Time, By: by.Actor})
+	// An earlier version left the hash of the token in a client that an operator took over.
+	if hash := old.RegistrationTokenHash; hash != "" && hash != next.RegistrationTokenHash {
+		token := Entry{Kind: kindToken, Tenant: old.Tenant, Client: old.ClientID, Hash: hash, At: old.UpdatedAt}
+		if isUpdate {
+			token.At, token.By = by.Time, by.Actor
+		}
+		if isUpdate || old.TakenOver() {
+			entries = append(entries, token)
+		}
 	}
 	return entries
 }
 
 func endedInKeyset(old, next *store.Keyset, by Change) []Entry {
 	var entries []Entry
-	for _, was := range old.All() {
-		is := findKey(next, was.KID)
-		wasRevoked := was.State == store.KeyRevoked
-		isRevoked := is != nil && is.State == store.KeyRevoked
-		if wasRevoked == isRevoked {
+	for _, key := range old.All() {
+		successor := findKey(next, key.KID)
+		remains := successor != nil && sameKey(key, successor)
+		newlyRevoked := key.State != store.KeyRevoked && remains && successor.State == store.KeyRevoked
+		forgotten := key.State == store.KeyRevoked && !remains
+		if !newlyRevoked && !forgotten {
 			continue
 		}
 
-		e := Entry{Kind: kindKey, Tenant: old.Tenant, ID: was.KID, Thumbprint: Thumbprint(was),
-			VerifyOnly: was.ActivatedAt == 0 && was.RetiringAt != 0, At: was.RevokedAt}
-		switch {
-		case isRevoked && !sameKey(was, is):
-			continue // a restore brought another key with this kid
-		case isRevoked:
-			e.At, e.By = is.RevokedAt, by.Actor
-		case is != nil && sameKey(was, is):
-			continue // reinstated
+		e := Entry{Kind: kindKey, Tenant: old.Tenant, ID: key.KID, Thumbprint: Thumbprint(key),
+			VerifyOnly: key.ActivatedAt == 0 && key.RetiringAt != 0, At: key.RevokedAt}
+		if newlyRevoked {
+			e.At, e.By = successor.RevokedAt, by.Actor
 		}
 		entries = append(entries, e)
 	}

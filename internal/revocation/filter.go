@@ -77,13 +77,19 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 	if lostActive && sameClient && len(current.Secrets) > 0 {
 		c.Secrets = current.Secrets
 	}
+	if lostActive && len(c.Secrets) == 1 && c.Secrets[0].State == store.SecretRetiring && !expired(c.Secrets[0], k.now) {
+		last := &withheld[len(withheld)-1]
+		last.Remedy = fmt.Sprintf("its only secret, %s, expires at %s; %s", c.Secrets[0].ID, c.Secrets[0].ExpiresAt, last.Remedy)
+	}
 	if len(withheld) > 0 || k.keepInDocuments() {
 		k.keepEndedSecrets(c, current)
 	}
 
 	// 2. The registration access token. A client never gets a second one, so if the same client
 	// no longer has it, it was revoked.
-	if hash := c.RegistrationTokenHash; hash != "" && hash != current.RegistrationTokenHash {
+	hash := c.RegistrationTokenHash
+	stillValid := hash == current.RegistrationTokenHash && !current.TakenOver()
+	if hash != "" && !stillValid && !c.TakenOver() {
 		reason := "was revoked"
 		i := slices.IndexFunc(entries, func(e Entry) bool { return e.isToken(hash) })
 		if i >= 0 {

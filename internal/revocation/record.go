@@ -207,7 +207,9 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 		if err != nil {
 			return nil, err
 		}
-		return slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(before, 0) || !e.validIn(after, now) }), nil
+		// The leader's clock decides whether a secret that the client already has is expired.
+		const ignoreExpiry = 0
+		return slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(before, ignoreExpiry) || !e.validIn(after, now) }), nil
 
 	case "keyset":
 		before, after, err := decodeBoth[store.Keyset](old, next)
@@ -227,6 +229,6 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 
 // validIn reports whether a client has the entry's secret or token, unexpired at now.
 func (e Entry) validIn(c *store.Client, now store.Time) bool {
-	return e.isToken(c.RegistrationTokenHash) ||
-		slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return e.isSecret(s) && !expired(s, now) })
+	hasToken := e.isToken(c.RegistrationTokenHash) && !c.TakenOver()
+	return hasToken || slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return e.isSecret(s) && !expired(s, now) })
 }

@@ -20,7 +20,12 @@ type SideEffects struct {
 	// or replaces their tenant.
 	RevokedAccess []store.Field `json:"revoked_access,omitempty"`
 
-	// Unlisted is the number of entries that did not fit into these lists.
+	// Inherited lists the tenants that a partial restore, or one without keys, replaces by another
+	// tenant with the same slug. They keep their current signing keys. After a partial restore they
+	// also keep their other objects.
+	Inherited []string `json:"inherited,omitempty"`
+
+	// Unlisted is the number of entries that did not fit into the first three lists.
 	Unlisted int `json:"unlisted,omitempty"`
 
 	// RaisedLevel is the level to which the request raises the cluster, or 0.
@@ -44,6 +49,9 @@ func (s *SideEffects) SetLists(stillRevoked, reinstated, revokedAccess []store.F
 	}
 	s.StillRevoked, s.Reinstated, s.RevokedAccess = limit(stillRevoked), limit(reinstated), limit(revokedAccess)
 }
+
+// SetInherited sets Inherited, up to the limit.
+func (s *SideEffects) SetInherited(slugs []string) { s.Inherited = slugs[:min(len(slugs), MaxChanges)] }
 
 // LevelNotes returns the messages for RaisedLevel and RevocationUnrecorded.
 func (s SideEffects) LevelNotes(dryRun bool) []string {

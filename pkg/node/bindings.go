@@ -1,6 +1,8 @@
 package node
 
 import (
+	"slices"
+
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 )
@@ -17,8 +19,10 @@ func (n *Node) revokeOrphanedBindings() {
 	}
 
 	changes, err := orphans.Revocations(core.System)
-	if err == nil {
-		_, _, err = n.system(n.alive, "", core.System, changes...)
+	for batch := range slices.Chunk(changes, records.MaxRevocations) {
+		if _, _, err = n.system(n.alive, "", core.System, batch...); err != nil {
+			break
+		}
 	}
 	if err != nil {
 		n.cfg.Log.Warn("cannot revoke the certificates and tokens of tenants that no longer exist", "error", err)

@@ -105,7 +105,10 @@ func (p *planner) archivedSecrets(c, current *store.Client) error {
 	if current != nil && current.UID == c.UID {
 		c.Secrets = current.Secrets
 		c.EndedSecrets = current.EndedSecrets
-		return nil
+		if c.RegistrationTokenHash != "" {
+			c.LockedFields = current.LockedFields
+		}
+		return c.RecordOperatorChange(current, p.canLockFields())
 	}
 
 	now := p.source.Meta().UpdatedAt

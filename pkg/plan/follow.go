@@ -128,6 +128,9 @@ type document struct {
 	meta        *store.Meta
 	needsSecret bool
 	secretNote  string // what the difference says of a secret that becomes active
+
+	// revokesToken is set if the change revokes the client's registration access token.
+	revokesToken bool
 }
 
 // complete makes the whole document of a patch.
@@ -241,6 +244,9 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 		if next.secretNote != "" && exists {
 			o.Fields = append(o.Fields, Field{Path: "client_secret", Note: next.secretNote})
 		}
+		if next.revokesToken {
+			o.Fields = append(o.Fields, Field{Path: "registration_access_token", Note: "is revoked"})
+		}
 	}
 	p.plan.Objects = append(p.plan.Objects, o)
 	return nil
@@ -257,8 +263,13 @@ func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
 	if err != nil {
 		return err
 	}
-	return client.RecordOperatorChange(before, p.img.Counters().Level >= 4)
+	err = client.RecordOperatorChange(before, p.canLockFields())
+	next.revokesToken = client.RegistrationTokenHash == ""
+	return err
 }
+
+// canLockFields reports whether the cluster is at level 4, which has [store.Client.LockedFields].
+func (p *planner) canLockFields() bool { return p.img.Counters().Level >= 4 }
 
 // addSystemScopes adds the scopes with which a new tenant begins. Manifests may change
 // them at once.

@@ -33,12 +33,12 @@ func RegistrationFields() []string { return slices.Clone(registrationFields) }
 // AcceptsRegistrationToken reports whether the client's registration access token (RFC 7592) may be
 // used now. t is the client's tenant.
 func (c *Client) AcceptsRegistrationToken(t *Tenant) bool {
-	return c.RegistrationTokenHash != "" && c.Enabled && t.State == TenantActive && !c.takenOver()
+	return c.RegistrationTokenHash != "" && c.Enabled && t.State == TenantActive && !c.TakenOver()
 }
 
-// takenOver reports whether an operator has adopted a self-registered client or rotated its secret.
+// TakenOver reports whether an operator has adopted a self-registered client or rotated its secret.
 // Earlier versions left the token's hash in such a client.
-func (c *Client) takenOver() bool {
+func (c *Client) TakenOver() bool {
 	rotated := slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.ID != "s1" })
 	return c.Applied != nil || c.FirstParty || rotated
 }
@@ -70,7 +70,7 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 
 	sameSecrets := slices.EqualFunc(before.Secrets, c.Secrets, func(a, b Secret) bool { return a.Hash == b.Hash })
 	unprotected := len(locked) > len(c.LockedFields) && !canLock
-	if before.takenOver() || c.takenOver() || !sameSecrets || unprotected {
+	if before.TakenOver() || c.TakenOver() || !sameSecrets || unprotected {
 		c.RegistrationTokenHash = ""
 		locked = nil
 	}

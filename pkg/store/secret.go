@@ -126,10 +126,10 @@ func (c *Client) CheckEnded(now Time, is func(Secret) bool) error {
 		}
 		how := "expired at " + s.EndedAt.String()
 		if s.EndedBy != "" {
-			how = fmt.Sprintf("was ended at %s by %s", s.EndedAt, s.EndedBy)
+			how = fmt.Sprintf("was revoked at %s by %s", s.EndedAt, s.EndedBy)
 		}
 		return Invalid(documentName("client", c.Tenant, c.ClientID), []Field{{Path: "client_secret",
-			Message: fmt.Sprintf("is %s, which %s; give the one that is good now, or leave it out to keep that", s.ID, how)}})
+			Message: fmt.Sprintf("is %s, which %s; use another secret, or leave it out to keep the current one", s.ID, how)}})
 	}
 	return nil
 }

@@ -20,8 +20,8 @@ func TestAnEndedSecretIsKnownAgain(t *testing.T) {
 		is   func(Secret) bool
 		says string // "": it is not known
 	}{
-		{func(s Secret) bool { return s.Mark == "m2" }, "was ended at 1970-01-01T00:00:00.0001Z by unix/0"},
-		{func(s Secret) bool { return s.Hash == "h2" }, "was ended at 1970-01-01T00:00:00.0001Z by unix/0"},
+		{func(s Secret) bool { return s.Mark == "m2" }, "was revoked at 1970-01-01T00:00:00.0001Z by unix/0"},
+		{func(s Secret) bool { return s.Hash == "h2" }, "was revoked at 1970-01-01T00:00:00.0001Z by unix/0"},
 		{func(s Secret) bool { return s.Hash == "h1" }, "expired at 1970-01-01T00:00:00.00005Z"},
 		{func(s Secret) bool { return s.Hash == "h3" }, ""},
 	} {

@@ -24,8 +24,8 @@ type Tx struct {
 // one. A rollback does not call it. Observe(nil) removes the function.
 func (t *Tx) Observe(f func(old, next *Doc)) { t.observer = f }
 
-// Begin returns a copy of the image to which log entries can be applied. It must be
-// called only once for an image.
+// Begin returns a copy of the image to which log entries can be applied. It must not be
+// called concurrently for the same image.
 func (m *Image) Begin() *Tx { return &Tx{state: m.state.fork()} }
 
 // fork copies the state in constant time. Only the goroutine that owns s may call it,

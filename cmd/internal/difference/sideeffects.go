@@ -2,6 +2,7 @@ package difference
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -23,6 +24,10 @@ func SideEffects(s cluster.SideEffects, dryRun bool) []string {
 	}
 	if s.Unlisted > 0 {
 		add("and %d more", s.Unlisted)
+	}
+	if len(s.Inherited) > 0 {
+		add("replaced by another tenant with the same slug: %s. The current signing keys stay, as does anything else that is not restored; "+
+			"if they belong to another customer, delete the tenant before you restore it", strings.Join(s.Inherited, ", "))
 	}
 	return append(lines, s.LevelNotes(dryRun)...)
 }

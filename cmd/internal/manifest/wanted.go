@@ -34,7 +34,7 @@ func Parse(name string, b []byte) ([]*Document, error) {
 		marks += bytes.Count(b, []byte(c))
 	}
 	if marks > maxInlineMarks {
-		return nil, cli.Usagef("%s has too many values for one request", name)
+		return nil, cli.Usagef("%s has too many values for one request: at most %d commas, colons, line breaks and opening brackets", name, maxInlineMarks)
 	}
 
 	s := &source{name: name, text: text.Lines(b), inline: true, budget: &budget{limit: maxInlineExpanded}}

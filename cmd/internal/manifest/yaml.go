@@ -221,7 +221,7 @@ func (c *converter) value(n *yaml.Node, lines bool) {
 func (c *converter) borrow(n *yaml.Node, size int) bool {
 	c.borrowed += size
 	if c.borrowed > maxBorrowed {
-		c.trap(n, "the aliases stand for more than "+output.Size(maxBorrowed))
+		c.trap(n, fmt.Sprintf("the aliases stand for more than %d MiB", maxBorrowed>>20))
 		c.stopped = true
 	}
 	return !c.stopped

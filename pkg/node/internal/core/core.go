@@ -79,6 +79,14 @@ type Levels interface {
 	Check(ctx context.Context, to uint32, because string) error
 }
 
+// Reach raises the cluster to a level. A dry run only checks that it could.
+func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
+	if dryRun {
+		return levels.Check(ctx, to, because)
+	}
+	return levels.Raise(ctx, to, because)
+}
+
 // ReachRecord raises the cluster to the level that has the revocation record, and reports the
 // result in effects. A dry run only checks that it could. It returns no error, because a
 // revocation takes effect at every level. because names the object with the revocation.
@@ -90,11 +98,7 @@ func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool
 		defer cancel()
 	}
 
-	raise := levels.Raise
-	if dryRun {
-		raise = levels.Check
-	}
-	if raise(ctx, revocation.Level, "recording a revocation of "+because) != nil {
+	if Reach(ctx, levels, revocation.Level, "recording a revocation of "+because, dryRun) != nil {
 		effects.RevocationUnrecorded = true
 		return false
 	}

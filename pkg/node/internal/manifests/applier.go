@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -282,6 +283,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	r.replaced = r.replacedTenants(img)
 	answer.SetLists(p.StillRevoked, nil, r.revokedAccess(img, a.Clock()).Fields())
 	answer.RevocationsChecked = r.Restore
+	answer.SetInherited(slices.Sorted(maps.Keys(r.replaced)))
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
 		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the difference is another one by now than the one that was shown; nothing was changed").
 			WithHint("look at it again with cpctl diff, and make a new plan if you had one"))
@@ -509,6 +511,9 @@ func (r *request) accept(img *store.Image, p *plan.Plan) error {
 	}
 	if r.Restore { // the secrets of a client are kept, or are those of another one
 		need.Ends = ""
+	}
+	if level, because := r.revokedAccess(img, r.made.now).Level(); level > need.Level {
+		need.Level, need.Because = level, because
 	}
 	r.need = need
 	return nil

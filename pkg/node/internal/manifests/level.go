@@ -28,21 +28,17 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 		return false, err
 	}
 
-	raise := a.Levels.Raise
-	if r.DryRun {
-		raise = a.Levels.Check
-	}
 	if revoking != "" && core.ReachRecord(ctx, a.Levels, revoking, r.DryRun, &r.effects) {
 		return true, nil
 	}
 	if r.need.Level > current {
-		if err := raise(ctx, r.need.Level, r.need.Because); err != nil {
+		if err := core.Reach(ctx, a.Levels, r.need.Level, r.need.Because, r.DryRun); err != nil {
 			return false, a.refuse(ctx, r, err)
 		}
 		r.effects.RaisedLevel, raised = r.need.Level, true
 	}
 	if remembersSecret {
-		r.forgets = raise(ctx, complete.EndedLevel, "ended_secrets of "+r.need.Ends) != nil
+		r.forgets = core.Reach(ctx, a.Levels, complete.EndedLevel, "ended_secrets of "+r.need.Ends, r.DryRun) != nil
 		if !r.forgets {
 			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, complete.EndedLevel), true
 		}

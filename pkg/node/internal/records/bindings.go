@@ -1,6 +1,8 @@
 package records
 
 import (
+	"fmt"
+
 	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -51,6 +53,17 @@ func (b Bindings) Fields() []store.Field {
 	return fields
 }
 
+// MaxRevocations is the number of bindings whose mutations fit into a command next to a restore.
+const MaxRevocations = 400
+
+// Level returns the level that a restore needs to revoke the bindings, and the reason.
+func (b Bindings) Level() (level uint32, because string) {
+	if count := len(b.certificates) + len(b.tokens); count > MaxRevocations {
+		return revocation.Level, fmt.Sprintf("revoking %d certificates and tokens in one restore", count)
+	}
+	return mutation.FoundingLevel, ""
+}
+
 // Revoke adds mutations that revoke the bindings to the command of a restore. From level 4 on it
 // adds none: the applier revokes them itself, including any that are created in the meantime.
 func (b Bindings) Revoke(command *mutation.Command) error {
@@ -58,6 +71,9 @@ func (b Bindings) Revoke(command *mutation.Command) error {
 		return nil
 	}
 
+	if level, because := b.Level(); level > command.Level { // they were created during the restore
+		return store.Errorf(store.CodeRefused, "%s needs level %d; nothing was changed", because, level).WithHint("try again")
+	}
 	changes, err := b.Revocations(command.Actor)
 	command.Mutations = append(command.Mutations, changes...)
 	return err

@@ -110,6 +110,14 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 	if d.kept != nil {
 		d.addMissingKeysets()
 		d.result.LostSettings = d.kept.lost
+
+		var replaced []string
+		for owner := range keysets(live) {
+			if uid := d.target.TenantUID(owner); uid != "" && uid != live.TenantUID(owner) {
+				replaced = append(replaced, owner)
+			}
+		}
+		d.result.SetInherited(replaced)
 	}
 
 	d.report(&d.result.SideEffects, d.bindings(live, r.Node.Now()))

@@ -225,23 +225,25 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 // drops a document that lists a revocation, or lowers a jwks_max_age, it also tries to reach the
 // level that records that. A dry run only finds out whether that is possible.
 func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *difference, dryRun bool) error {
-	raise := r.Levels.Raise
-	if dryRun {
-		raise = r.Levels.Check
-	}
-
 	current := complete.Level(live)
-	if d.result.Archive.Level > current || current < complete.StoredLevel { // otherwise every document fits
-		if level, because := d.level(); level > current {
-			if err := raise(ctx, level, because); err != nil {
-				return err
-			}
-			current, d.result.RaisedLevel = level, level
+	level, because := d.bindings(live, r.Node.Now()).Level()
+	allDocumentsFit := d.result.Archive.Level <= current && current >= complete.StoredLevel
+	if !allDocumentsFit {
+		if needed, why := d.level(); needed > level {
+			level, because = needed, why
 		}
 	}
+	if level > current {
+		if err := core.Reach(ctx, r.Levels, level, because, dryRun); err != nil {
+			return err
+		}
+		current, d.result.RaisedLevel = level, level
+	}
 
-	if current < complete.SettingsLevel && d.lowersMaxAge(live) && raise(ctx, complete.SettingsLevel, "lowering jwks_max_age") == nil {
-		d.result.RaisedLevel = complete.SettingsLevel
+	if current < complete.SettingsLevel && d.lowersMaxAge(live) {
+		if core.Reach(ctx, r.Levels, complete.SettingsLevel, "lowering jwks_max_age", dryRun) == nil {
+			d.result.RaisedLevel = complete.SettingsLevel
+		}
 	}
 	if current < revocation.Level {
 		if path := d.dropsRevocation(live); path != "" {

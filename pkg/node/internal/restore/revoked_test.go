@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -205,5 +206,62 @@ func TestRestoreRevokesTheBindingsOfEndedTenants(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestRestoreKeepsATokenRevokedThatAnEarlierVersionLeftInTheClient builds the document that such a
+// version stored when an operator rotated the secret of a self-registered client.
+func TestRestoreKeepsATokenRevokedThatAnEarlierVersionLeftInTheClient(t *testing.T) {
+	t.Parallel()
+	for _, deleted := range []bool{false, true} {
+		w := newWorldAt(t, 4)
+		path := store.ClientPath("acme", "batch")
+		update := func(change func(*store.Client)) {
+			client, err := store.Stored[store.Client](w.Image().Get(path))
+			if err != nil {
+				t.Fatal(err)
+			}
+			base := client.Revision
+			change(client)
+			client.CreateRevision, client.Revision = 0, 0
+			w.Put(mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: "acme", Name: "batch", Base: base, Payload: store.Encode(client)})
+		}
+		update(func(c *store.Client) { c.Registered, c.RegistrationTokenHash = true, strings.Repeat("0a", 32) })
+		archive := w.archive(t)
+		update(func(c *store.Client) { c.Secrets[0].ID = "s2" })
+		if deleted {
+			w.Write(mutation.Request{Op: mutation.OpClientDelete, Tenant: "acme", Name: "batch"})
+		}
+
+		result := w.mustRestore(t, archive, "r")
+		if bytes.Contains(w.Image().Get(path).Bytes, []byte("registration_token_hash")) || len(result.StillRevoked) != 1 {
+			t.Errorf("client deleted: %t; the token is back, or is not reported: %+v", deleted, result.StillRevoked)
+		}
+	}
+}
+
+func TestRestoreNeedsLevel4ForManyBindings(t *testing.T) {
+	t.Parallel()
+	w := newWorldAt(t, 3)
+	archive := w.archive(t)
+	w.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "removed"})
+	for i := range records.MaxRevocations + 1 {
+		id := fmt.Sprint("t", i)
+		w.PutRecord(mutation.SysToken, mutation.Token{ID: id, Role: "operator", Name: id, Tenant: "removed", ExpiresAt: w.Now().Add(store.Duration(time.Hour))})
+	}
+
+	_, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", DryRun: true}, admin)
+	if err == nil || !strings.Contains(err.Error(), "level 4 is needed: revoking 401 certificates and tokens") {
+		t.Errorf("the dry run returned %v", err)
+	}
+}
+
+func TestRestoreWithoutKeysReportsInheritedKeys(t *testing.T) {
+	t.Parallel()
+	archive := newWorld(t, "acme").archive(t)
+	w := newWorld(t, "acme")
+	result, err := w.restorer.Restore(t.Context(), bytes.NewReader(archive), Request{ID: "r", WithoutKeys: true, DryRun: true}, admin)
+	if err != nil || !slices.Equal(result.Inherited, []string{"acme"}) {
+		t.Errorf("%+v, %v", result, err)
 	}
 }

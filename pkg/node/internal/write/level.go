@@ -36,11 +36,7 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	if level <= complete.Level(img) {
 		return false, nil
 	}
-	raise := w.Levels.Raise
-	if dryRun {
-		raise = w.Levels.Check
-	}
-	err = raise(ctx, level, completed.Because)
+	err = core.Reach(ctx, w.Levels, level, completed.Because, dryRun)
 	switch {
 	case err == nil:
 		pending.RaisedLevel, pending.OmitNewDefaults = level, false

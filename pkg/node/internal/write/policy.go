@@ -76,11 +76,7 @@ func (w *Writer) Policy(ctx context.Context, req cluster.PolicyRequest, by acces
 	if complete.Level(img) < policyLevel {
 		answer.RaisedLevel = policyLevel
 	}
-	reachLevel := w.Levels.Raise
-	if req.DryRun {
-		reachLevel = w.Levels.Check
-	}
-	err := reachLevel(ctx, policyLevel, "restricting key imports")
+	err := core.Reach(ctx, w.Levels, policyLevel, "restricting key imports", req.DryRun)
 	if err == nil && !req.DryRun {
 		answer.Index, err = w.putSetting(ctx, req.RequestID, by.String(), keyImportSetting, req.Set.KeyImport)
 	}

@@ -1,0 +1,66 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// newRegisteredWorld returns a state at a level, with the self-registered client acme/web.
+func newRegisteredWorld(t *testing.T, level uint32) *world {
+	w := newWorld(t)
+	w.apply(mine, acme, `client/acme/web {"token_endpoint_auth_method":"none","redirect_uris":["https://good.example/cb"]}`)
+	w.editWeb(level, func(c *store.Client) {
+		c.Applied, c.Registered, c.RegistrationTokenHash = nil, true, strings.Repeat("0a", 32)
+	})
+	return w
+}
+
+// editWeb changes acme/web directly, and sets the level of the state.
+func (w *world) editWeb(level uint32, change func(*store.Client)) {
+	w.t.Helper()
+	c := w.client("acme", "web")
+	change(c)
+	tx := w.img.Begin()
+	if err := tx.Load(store.ClientPath("acme", "web"), store.Encode(c)); err != nil {
+		w.t.Fatal(err)
+	}
+	counters := tx.Counters()
+	counters.Level = level
+	tx.SetCounters(counters)
+	w.img, _ = tx.Freeze(w.img.Index+1, 1)
+}
+
+func TestPartialRestoreLimitsTheRegistrationToken(t *testing.T) {
+	for _, level := range []uint32{3, 4} {
+		w := newRegisteredWorld(t, level)
+		archive := w.img
+		w.editWeb(level, func(c *store.Client) { c.RedirectURIs = []string{"https://bad.example/cb"} })
+
+		p, err := New(w.img, archived(t, archive, false, "client/acme/web"), mine, w.source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		restored, err := store.Stored[store.Client](&store.Doc{Bytes: p.Documents()[0].Bytes})
+		if err != nil {
+			t.Fatal(err)
+		}
+		locked, revoked := slices.Contains(restored.LockedFields, "redirect_uris"), restored.RegistrationTokenHash == ""
+		if locked != (level == 4) || revoked != (level == 3) {
+			t.Errorf("level %d: the field is locked: %t, the token is revoked: %t", level, locked, revoked)
+		}
+	}
+}
+
+func TestAdoptionReportsThatItRevokesTheRegistrationToken(t *testing.T) {
+	w := newRegisteredWorld(t, 4)
+	p, err := New(w.img, wanted(t, `client/acme/web {}`), mine, w.source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(p.Objects[0].Fields, func(f Field) bool { return f.Path == "registration_access_token" }) {
+		t.Errorf("the difference is %+v", p.Objects[0].Fields)
+	}
+}

@@ -55,6 +55,7 @@ type model struct {
 	secrets          map[clientRef][]*secret // all that a client id has ever had
 	secretByHash     map[string]*secret
 	revokedKeys      map[revokedKeyIn]bool
+	reinstatedKeys   map[jwk]bool    // an archive may bring their revocation back
 	verifyOnly       map[string]bool // by kid: keys imported with --verify-until
 	keyFiles         []string        // private keys that can be imported
 	importsForbidden bool
@@ -68,11 +69,12 @@ type model struct {
 
 func newModel() model {
 	return model{
-		secrets:       map[clientRef][]*secret{},
-		secretByHash:  map[string]*secret{},
-		revokedKeys:   map[revokedKeyIn]bool{},
-		verifyOnly:    map[string]bool{},
-		servedKeySets: map[string][]servedSet{},
+		secrets:        map[clientRef][]*secret{},
+		secretByHash:   map[string]*secret{},
+		revokedKeys:    map[revokedKeyIn]bool{},
+		reinstatedKeys: map[jwk]bool{},
+		verifyOnly:     map[string]bool{},
+		servedKeySets:  map[string][]servedSet{},
 	}
 }
 

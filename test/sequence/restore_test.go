@@ -97,7 +97,8 @@ func (w *world) restoreAll(flag string) bool {
 		return false
 	}
 	w.forgetServedSets()
-	if flag == "--reinstate-revoked" {
+	exact := flag == "--reinstate-revoked"
+	if exact {
 		w.reinstate(a)
 	}
 
@@ -106,18 +107,19 @@ func (w *world) restoreAll(flag string) bool {
 			w.violate(restoreComplete, "%s has the uid %q, but %q in the archive", path, w.now.uid(path), a.uid(path))
 		}
 	}
-	w.checkRestoredSecrets(a, r)
+	w.checkRestoredSecrets(a, r, exact)
 	if flag != "--without-keys" {
-		w.checkRestoredKeys(a, r)
+		w.checkRestoredKeys(a, r, exact)
 	}
 	return true
 }
 
-func (w *world) checkRestoredSecrets(a archive, r result) {
+func (w *world) checkRestoredSecrets(a archive, r result, exact bool) {
 	for ref, c := range a.clients {
 		archived, valid := w.validSecrets(a.state, ref), w.validSecrets(w.now, ref)
 		for _, s := range archived {
-			if !s.revoked && !s.dropped && !slices.Contains(valid, s) {
+			expected := exact || !s.revoked && !s.mayBeRevoked
+			if expected && !slices.Contains(valid, s) {
 				w.violate(restoreComplete, "%s lacks %s, which is in the archive and was not revoked", ref, s.file)
 			}
 		}
@@ -133,11 +135,12 @@ func (w *world) checkRestoredSecrets(a archive, r result) {
 	}
 }
 
-func (w *world) checkRestoredKeys(a archive, r result) {
+func (w *world) checkRestoredKeys(a archive, r result, exact bool) {
 	for owner, archived := range a.keysets {
 		restored := w.now.keysets[owner]
 		for _, k := range archived.Keys {
-			if k.State == "active" && !w.isRevoked(k.JWK, owner) && !slices.Contains(restored.public, k.JWK) {
+			expected := exact || !w.isRevoked(k.JWK, owner) && !w.reinstatedKeys[k.JWK]
+			if k.State == "active" && expected && !slices.Contains(restored.public, k.JWK) {
 				w.violate(restoreComplete, "%s lacks the key %s, which signs in the archive and was not revoked", owner, k.KID)
 			}
 		}
@@ -151,6 +154,7 @@ func (w *world) checkRestoredKeys(a archive, r result) {
 func (w *world) reinstate(a archive) {
 	for ref := range a.clients {
 		for _, s := range w.validSecrets(a.state, ref) {
+			s.mayBeRevoked = s.mayBeRevoked || s.revoked
 			s.revoked = false
 		}
 		if r := w.registrationOf(ref); r != nil && r.endedAt > a.revision {
@@ -160,6 +164,7 @@ func (w *world) reinstate(a archive) {
 	for owner, ks := range a.keysets {
 		for _, k := range ks.public {
 			if !slices.Contains(w.before.keysets[owner].public, k) {
+				w.reinstatedKeys[k] = w.reinstatedKeys[k] || w.isRevoked(k, owner)
 				delete(w.revokedKeys, revokedKeyIn{k, ""})
 				delete(w.revokedKeys, revokedKeyIn{k, owner})
 			}

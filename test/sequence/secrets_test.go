@@ -16,7 +16,10 @@ type secret struct {
 	file     string
 	variable string
 	revoked  bool // or replaced, or expired
-	dropped  bool // when its client became public; the cluster may treat that as a revocation
+
+	// mayBeRevoked is set if the cluster is free to treat the secret either way: its client became
+	// public, or it was reinstated and an archive may bring its revocation back.
+	mayBeRevoked bool
 }
 
 var secretSteps = []step{
@@ -148,7 +151,7 @@ func (w *world) checkSecrets() {
 	for ref, c := range w.now.clients {
 		if c.AuthMethod == "none" {
 			for _, s := range w.validSecrets(w.before, ref) {
-				s.dropped = true
+				s.mayBeRevoked = true
 			}
 		}
 		valid := w.validSecrets(w.now, ref)

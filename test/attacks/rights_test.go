@@ -128,6 +128,7 @@ func reads(slug string) []attempt {
 		{"to list tenants after one's own", "Cluster.List", rpc.ListArgs{Kind: "tenant", Tenant: "acme", Continue: "acme"}},
 		{"the members", "Cluster.Status", struct{}{}},
 		{"the members' addresses", "Cluster.Roster", struct{}{}},
+		{"the archives of the nodes", "Cluster.Archives", cluster.ArchivesRequest{}},
 		{"when members are removed", "Cluster.SetAutoremove", rpc.AutoremoveArgs{}},
 		{"to know what became of a request", "Cluster.Request", rpc.RequestArgs{ID: made(slug)}},
 	}
@@ -274,10 +275,10 @@ func element(path string, value json.RawMessage) store.Element {
 	return store.Element{Path: path, Value: value}
 }
 
-// Every call that there is stands in one of the lists above, but the three that
-// are everybody's.
+// Every call that there is stands in one of the lists above, except those that every
+// reader may make. They return nothing about any tenant.
 func TestEveryCallIsTried(t *testing.T) {
-	tried := map[string]bool{"Cluster.Health": true, "Cluster.Ping": true, "Cluster.Renew": true}
+	tried := map[string]bool{"Cluster.Health": true, "Cluster.Ping": true, "Cluster.Renew": true, "Cluster.AuthenticateArchive": true}
 	for _, list := range [][]attempt{writes("acme"), admins(), reads("globex")} {
 		for _, a := range list {
 			tried[a.method] = true

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // What logrotate, an operator or a sync tool does to the newest file while a node
@@ -202,7 +203,7 @@ func TestNothingIsDoneWhileTheNewestFileCannotBeBegunAgain(t *testing.T) {
 	}
 
 	f.Set(nil)
-	until(t, "the log is written again", func() bool { return l.Recordable() == nil })
+	poll.Until(t, patience, "the log is written again", func() bool { return l.Recordable() == nil })
 	if err := l.Ask(context.Background(), event(3)); err != nil {
 		t.Error(err)
 	}
@@ -219,7 +220,7 @@ func TestALineInAFileThatIsRemovedBeforeItsSyncDoesNotCount(t *testing.T) {
 	l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: h, Required: true})
 	asked := make(chan error)
 	go func() { asked <- l.Ask(context.Background(), event(1)) }()
-	until(t, "the sync is under way", func() bool { return h.syncs.Load() == 1 })
+	poll.Until(t, patience, "the sync is under way", func() bool { return h.syncs.Load() == 1 })
 
 	if err := os.Remove(l.Path()); err != nil {
 		t.Fatal(err)
@@ -239,7 +240,7 @@ func TestTheLogNoticesByItselfThatItsFileIsGone(t *testing.T) {
 	if err := os.Remove(l.Path()); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "there is a new file", func() bool {
+	poll.Until(t, patience, "there is a new file", func() bool {
 		_, err := os.Stat(l.Path())
 		return err == nil
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // held is a disk whose syncs wait for a test.
@@ -38,7 +39,7 @@ func TestRecordingWaitsForNoSync(t *testing.T) {
 	h := &held{let: make(chan struct{})}
 	l := Open(Options{Dir: t.TempDir(), Node: "n1", Disk: h})
 	l.Record(event(1))
-	until(t, "the line is on its way to the disk", func() bool { return h.syncs.Load() == 1 })
+	poll.Until(t, patience, "the line is on its way to the disk", func() bool { return h.syncs.Load() == 1 })
 	recorded := make(chan struct{})
 	go func() {
 		defer close(recorded)
@@ -74,7 +75,7 @@ func TestThoseWhoAskAtTheSameTimeShareASync(t *testing.T) {
 			answered.Add(1)
 		})
 	}
-	until(t, "all have written and one sync is under way", func() bool {
+	poll.Until(t, patience, "all have written and one sync is under way", func() bool {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return l.lastSeq == callers && h.syncs.Load() == 1

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // hanging is a disk whose writes do not return before answer is closed.
@@ -52,7 +53,7 @@ func TestADiskThatHangsHoldsUpNobodyAndLosesNoLine(t *testing.T) {
 	}
 
 	close(h.answer)
-	until(t, "all lines are written", func() bool { return l.Failing() == "" && l.End().Seq == 100 })
+	poll.Until(t, patience, "all lines are written", func() bool { return l.Failing() == "" && l.End().Seq == 100 })
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
@@ -76,7 +77,7 @@ func TestWhatMustBeOnRecordIsRefusedWhileTheDiskHangs(t *testing.T) {
 	}
 
 	close(h.answer)
-	until(t, "the disk answers again", func() bool { return l.Ask(context.Background(), event(2)) == nil })
+	poll.Until(t, patience, "the disk answers again", func() bool { return l.Ask(context.Background(), event(2)) == nil })
 	if err := l.Close(); err != nil {
 		t.Error(err)
 	}
@@ -91,7 +92,7 @@ func TestCloseDoesNotWaitForADiskThatHangs(t *testing.T) {
 		t.Errorf("got %v, want %v", err, errHung)
 	}
 	close(h.answer)
-	until(t, "the log is closed", func() bool {
+	poll.Until(t, patience, "the log is closed", func() bool {
 		select {
 		case <-l.syncStopped:
 			return true

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestConcurrentLinesAreOneChainInTheOrderOfTheCalls(t *testing.T) {
@@ -196,7 +198,7 @@ func TestWhoWaitsIsWokenByTheNextLine(t *testing.T) {
 	l.Wait(context.Background(), 0) // it is there already
 	woken := make(chan struct{})
 	go func() { l.Wait(context.Background(), 1); close(woken) }()
-	until(t, "somebody waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.nextLine != nil })
+	poll.Until(t, patience, "somebody waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.nextLine != nil })
 	l.Record(event(2))
 	select {
 	case <-woken:
@@ -205,7 +207,7 @@ func TestWhoWaitsIsWokenByTheNextLine(t *testing.T) {
 	}
 	ended := make(chan struct{})
 	go func() { l.Wait(context.Background(), 2); close(ended) }()
-	until(t, "somebody waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.nextLine != nil })
+	poll.Until(t, patience, "somebody waits", func() bool { l.mu.Lock(); defer l.mu.Unlock(); return l.nextLine != nil })
 	l.Close()
 	select {
 	case <-ended:

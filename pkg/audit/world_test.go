@@ -14,15 +14,6 @@ import (
 // patience bounds every wait of these tests.
 const patience = 30 * time.Second
 
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain until %s", what)
-		}
-	}
-}
-
 func event(i int) Event {
 	return Event{Actor: "operator/ana@acme", Serial: "0a", Source: "10.0.0.7:4242", RequestID: fmt.Sprint("r-", i), Type: "client.create",
 		Target: fmt.Sprint("client/acme/web-", i), Index: uint64(i), Revision: uint64(i), Result: OK}

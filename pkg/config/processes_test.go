@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // adds is in the environment of a process that only adds contexts to the file
@@ -84,7 +85,7 @@ func TestAKilledProcessLeavesAWholeFileAndHoldsNobodyUp(t *testing.T) {
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		until(t, func() bool { // it has begun
+		poll.Until(t, 30*time.Second, "the process has started writing", func() bool {
 			f, err := Read(path)
 			if err != nil {
 				t.Fatalf("round %d: %v", i, err)
@@ -114,15 +115,6 @@ func TestAKilledProcessLeavesAWholeFileAndHoldsNobodyUp(t *testing.T) {
 	}
 	if want := []string{"config.yaml", "config.yaml.lock"}; !slices.Equal(names, want) {
 		t.Errorf("the directory holds %v, want %v", names, want)
-	}
-}
-
-func until(t *testing.T, is func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); !is(); {
-		if time.Now().After(deadline) {
-			t.Fatal("it did not happen in 30 s")
-		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func openMarker(t *testing.T, path string) (*CommittedMarker, Committed, bool) {
@@ -157,7 +158,7 @@ func TestCommittedIsSyncedSoonAfterAWrite(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		until(t, "the writes are synced", func() bool { return syncs.Load() > round })
+		poll.Until(t, patience, "the writes are synced", func() bool { return syncs.Load() > round })
 	}
 	if n := syncs.Load(); n > 10 {
 		t.Errorf("200 writes took %d syncs", n)
@@ -184,7 +185,7 @@ func TestCommittedFailsOnceAndForAll(t *testing.T) {
 		})
 		c.spoil(m)
 		m.Write(Committed{Index: 1})
-		until(t, c.fact+" it is told", func() bool { return told.Load() == 1 })
+		poll.Until(t, patience, c.fact+" it is told", func() bool { return told.Load() == 1 })
 		if err := m.Write(Committed{Index: 2}); !errors.Is(err, unix.EIO) {
 			t.Errorf("%s: the next write: %v, want EIO", c.fact, err)
 		}

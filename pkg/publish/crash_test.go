@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // life is one way for the files to get from one state to the next.
@@ -52,7 +53,7 @@ func TestAKillAtEveryStep(t *testing.T) {
 			img, changed := w.image()
 			was := f.KillAfter(n)
 			l.publish(p, img, changed)
-			until(t, "published or killed", func() bool {
+			poll.Until(t, patience, "published or killed", func() bool {
 				st := p.Status()
 				return st.PublishedIndex == img.Index || st.Degraded
 			})
@@ -133,7 +134,7 @@ func TestAKillDuringVerification(t *testing.T) {
 		p := open(t, dir, via(f), boot("boot-2"))
 		was := f.KillAfter(n)
 		p.Start(img)
-		until(t, "verified or killed", func() bool { st := p.Status(); return st.Ready || st.Degraded })
+		poll.Until(t, patience, "verified or killed", func() bool { st := p.Status(); return st.Ready || st.Degraded })
 		ready := p.Status().Ready
 		p.Close()
 		killed = was()

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // full is a disk on which nothing can be made while it is full.
@@ -52,7 +53,7 @@ func TestDegradedAndRepaired(t *testing.T) {
 		w.tenant("acme", 2, "web")
 		img, changed := w.image()
 		go func() { waiting <- p.Wait(context.Background(), img.Index) }()
-		until(t, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
+		poll.Until(t, patience, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
 		f.set(c.fail)
 		c.publish(p, img, changed)
 		if err := <-waiting; !errors.Is(err, store.ErrUnavailable) {
@@ -78,7 +79,7 @@ func TestDegradedAndRepaired(t *testing.T) {
 		img, changed = w.image()
 		p.Publish(img, changed)
 		f.set(nil)
-		until(t, c.fact+": it recovers", func() bool { return !p.Status().Degraded })
+		poll.Until(t, patience, c.fact+": it recovers", func() bool { return !p.Status().Degraded })
 		wait(t, p, img.Index)
 		wantFiles(t, dir, img)
 		if err := p.Close(); err != nil {
@@ -118,7 +119,7 @@ func TestEveryStepMayFailOnce(t *testing.T) {
 				return nil
 			})
 			l.publish(p, img, changed)
-			until(t, "published", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
+			poll.Until(t, patience, "published", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
 			if faults, err := p.Check(nil, false); err != nil || len(faults) > 0 {
 				t.Errorf("%v, %v", faults, err)
 			}
@@ -156,7 +157,7 @@ func TestNoRoomForASecondTree(t *testing.T) {
 	w.set(store.ClientPath("beta", "x"), 2)
 	img, _ := w.image()
 	p.Replace(img)
-	until(t, "it fits", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
+	poll.Until(t, patience, "it fits", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex == img.Index })
 	wantFiles(t, dir, img)
 }
 
@@ -169,7 +170,7 @@ func TestDegradedAtStart(t *testing.T) {
 	f.set(full)
 	img, _ := w.image()
 	p.Start(img)
-	until(t, "it is degraded", func() bool { return p.Status().Degraded })
+	poll.Until(t, patience, "it is degraded", func() bool { return p.Status().Degraded })
 	if st := p.Status(); st.Ready || st.PublishedIndex != 0 {
 		t.Errorf("status = %+v, want nothing published", st)
 	}
@@ -177,7 +178,7 @@ func TestDegradedAtStart(t *testing.T) {
 		t.Errorf("check: %v, want unavailable", err)
 	}
 	f.set(nil)
-	until(t, "it is ready", func() bool { return p.Status().Ready })
+	poll.Until(t, patience, "it is ready", func() bool { return p.Status().Ready })
 	wait(t, p, img.Index)
 	wantFiles(t, dir, img)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // rigidDisks are the disks on which not everything can be moved. In another boot
@@ -54,7 +55,7 @@ func TestEveryChangeReachesTheFilesWhereDirectoriesCannotBeMoved(t *testing.T) {
 				img, changed := w.image()
 				was := sys.KillAfter(n)
 				l.publish(p, img, changed)
-				until(t, "published or killed", func() bool {
+				poll.Until(t, patience, "published or killed", func() bool {
 					st := p.Status()
 					return st.PublishedIndex == img.Index || st.Degraded
 				})

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestFilesFollowTheImage(t *testing.T) {
@@ -287,7 +288,7 @@ func TestCloseEndsEveryWait(t *testing.T) {
 	p := started(t, t.TempDir(), newWorld(t))
 	done := make(chan error, 1)
 	go func() { done <- p.Wait(context.Background(), 99) }()
-	until(t, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
+	poll.Until(t, patience, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
 	if err := p.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // reader polls files and remembers the newest state that it saw.
@@ -231,7 +232,7 @@ func TestOldTreesGoWhenTheirGraceIsOver(t *testing.T) {
 	}
 	w.drop("acme")
 	img = w.publish(p)
-	until(t, "restore.tmp is gone", func() bool {
+	poll.Until(t, patience, "restore.tmp is gone", func() bool {
 		_, err := os.Lstat(filepath.Join(dir, workDirName))
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -249,7 +250,7 @@ func TestNoMoreThanTwoOldTreesAreKept(t *testing.T) {
 		p.Replace(img)
 		wait(t, p, img.Index)
 	}
-	until(t, "two are left", func() bool { return len(names(t, filepath.Join(dir, workDirName))) == 2 })
+	poll.Until(t, patience, "two are left", func() bool { return len(names(t, filepath.Join(dir, workDirName))) == 2 })
 }
 
 // A stage that is committed, or a first import, is seen at one moment.

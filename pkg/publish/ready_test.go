@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A disk on which nothing can be made at the start, not even data/, is no reason
@@ -31,7 +32,7 @@ func TestAStartOnADiskThatCannotBeWritten(t *testing.T) {
 		p := open(t, dir, via(f))
 		img, _ := w.image()
 		p.Start(img)
-		until(t, c.fact+": it is degraded", func() bool { return p.Status().Degraded })
+		poll.Until(t, patience, c.fact+": it is degraded", func() bool { return p.Status().Degraded })
 		if st := p.Status(); st.Ready || st.PublishedIndex != 0 || st.Reason != c.reason {
 			t.Errorf("%s: status = %+v", c.fact, st)
 		}
@@ -56,7 +57,7 @@ func TestAStopOnADiskThatCannotBeWritten(t *testing.T) {
 	p := open(t, t.TempDir(), via(f))
 	img, _ := w.image()
 	p.Start(img)
-	until(t, "it is degraded", func() bool { return p.Status().Degraded })
+	poll.Until(t, patience, "it is degraded", func() bool { return p.Status().Degraded })
 	if err := p.Close(); err == nil {
 		t.Error("Close is silent about files that could not be written")
 	}
@@ -82,7 +83,7 @@ func TestFilesLeaveTheLogItsPart(t *testing.T) {
 		w.set(store.ClientPath("acme", "web"), img.Index+2)
 		img, changed = w.image()
 		publish(img, changed)
-		until(t, "it is degraded", func() bool { return p.Status().Degraded })
+		poll.Until(t, patience, "it is degraded", func() bool { return p.Status().Degraded })
 		if st := p.Status(); st.Reason != ReasonDiskFull {
 			t.Errorf("status = %+v", st)
 		}
@@ -98,5 +99,5 @@ func TestFilesLeaveTheLogItsPart(t *testing.T) {
 // repaired waits for files that cannot be written yet.
 func repaired(t *testing.T, p *Publisher, index uint64) {
 	t.Helper()
-	until(t, "the files can be written", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex >= index })
+	poll.Until(t, patience, "the files can be written", func() bool { st := p.Status(); return !st.Degraded && st.PublishedIndex >= index })
 }

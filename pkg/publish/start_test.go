@@ -11,6 +11,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // stopped makes a directory with the files of a state and no publisher.
@@ -257,7 +258,7 @@ func TestAnOlderImageWaits(t *testing.T) {
 		p := open(t, dir, boot(id))
 		p.Start(old)
 		if id == thisRun {
-			until(t, "it waits", func() bool {
+			poll.Until(t, patience, "it waits", func() bool {
 				_, err := p.Check(nil, true) // answered when the goroutine had its turn
 				return errors.Is(err, store.ErrUnavailable)
 			})

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 const why = "another state than the others"
@@ -35,12 +36,12 @@ func TestWithdrawnFilesStayAsTheyAre(t *testing.T) {
 	before := files(t, dir)
 	waiting := make(chan error, 1)
 	go func() { waiting <- p.Wait(context.Background(), 1000) }()
-	until(t, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
+	poll.Until(t, patience, "somebody waits", func() bool { p.mu.Lock(); defer p.mu.Unlock(); return len(p.waiters) > 0 })
 	p.Withdraw(why)
 	if err := <-waiting; !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), why) {
 		t.Errorf("who waited got %v", err)
 	}
-	until(t, "the marker says so", func() bool { return withdrawn(t, dir) })
+	poll.Until(t, patience, "the marker says so", func() bool { return withdrawn(t, dir) })
 	w.set(store.ClientPath("acme", "web"), 3)
 	img, changed := w.image()
 	p.Publish(img, changed)
@@ -108,7 +109,7 @@ func TestWithdrawnFilesAreNotTrusted(t *testing.T) {
 	w := acme(t)
 	p := started(t, dir, w)
 	p.Withdraw(why)
-	until(t, "the marker says so", func() bool { return withdrawn(t, dir) })
+	poll.Until(t, patience, "the marker says so", func() bool { return withdrawn(t, dir) })
 	p.Close()
 	w.set(store.ClientPath("acme", "web"), 3)
 	img, _ := w.image()
@@ -138,21 +139,21 @@ func TestFilesAreWithdrawnOnAFailingDisk(t *testing.T) {
 		return nil
 	})
 	p.Withdraw(why)
-	until(t, "it was tried twice", func() bool { return tried.Load() > 1 })
+	poll.Until(t, patience, "it was tried twice", func() bool { return tried.Load() > 1 })
 	if p.Status().Reason != ReasonDrift {
 		t.Errorf("status %+v", p.Status())
 	}
 	f.set(nil)
-	until(t, "the marker says so", func() bool { return withdrawn(t, dir) })
+	poll.Until(t, patience, "the marker says so", func() bool { return withdrawn(t, dir) })
 	f.set(full)
 	old := newWorld(t)
 	old.tenant("other", 7, "app")
 	img, _ := old.image()
 	p.Readmit(img)
-	until(t, "it is degraded", func() bool { return p.Status().Reason == ReasonDiskFull })
+	poll.Until(t, patience, "it is degraded", func() bool { return p.Status().Reason == ReasonDiskFull })
 	f.set(nil)
-	until(t, "it recovers", func() bool { return !p.Status().Degraded })
+	poll.Until(t, patience, "it recovers", func() bool { return !p.Status().Degraded })
 	wait(t, p, img.Index)
-	until(t, "the files are compared", func() bool { _, err := p.Check(nil, false); return err == nil })
+	poll.Until(t, patience, "the files are compared", func() bool { _, err := p.Check(nil, false); return err == nil })
 	check(t, p, dir, img)
 }

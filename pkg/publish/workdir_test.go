@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestTheWorkDirectoryGoesWhenNothingChanges(t *testing.T) {
@@ -23,7 +24,7 @@ func TestTheWorkDirectoryGoesWhenNothingChanges(t *testing.T) {
 	wait(t, p, first.Index)
 	w.set(store.ClientPath("acme", "web"), 2)
 	img := w.publish(p)
-	until(t, "restore.tmp is gone", func() bool {
+	poll.Until(t, patience, "restore.tmp is gone", func() bool {
 		_, err := os.Lstat(filepath.Join(dir, workDirName))
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -44,7 +45,7 @@ func TestADeletedWorkDirectoryIsMadeAgain(t *testing.T) {
 		w.set(store.ClientPath("acme", fmt.Sprint("app", n)), n)
 		img, changed := w.image()
 		p.Publish(img, changed)
-		until(t, "the files hold it", func() bool { return p.Status().PublishedIndex >= img.Index })
+		poll.Until(t, patience, "the files hold it", func() bool { return p.Status().PublishedIndex >= img.Index })
 		wantFiles(t, dir, img)
 		if err := os.RemoveAll(filepath.Join(dir, workDirName)); err != nil {
 			t.Fatal(err)

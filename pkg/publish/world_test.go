@@ -110,28 +110,15 @@ func (w *world) publish(p *Publisher) *store.Image {
 	return img
 }
 
+// patience is how long these tests wait for the publisher.
+const patience = 20 * time.Second
+
 func wait(t testing.TB, p *Publisher, index uint64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if err := p.Wait(ctx, index); err != nil {
 		t.Fatalf("waiting for files of index %d: %v (status %+v)", index, err, p.Status())
-	}
-}
-
-// until waits for a condition.
-func until(t testing.TB, what string, holds func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("never came true: %s", what)
-		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // beside makes changes through the socket of every node in turn, one at a time, until it
@@ -120,7 +121,7 @@ func sockets(t *testing.T, n *live.Node) (count int) {
 func settles(t *testing.T, n *live.Node, before usage) {
 	t.Helper()
 	const spare = 12 // connections between nodes come and go
-	live.Until(t, fmt.Sprintf("node %s has at most %d files and connections open, as before", n.Name, before.open+spare), func() bool {
+	poll.Until(t, live.Patience, fmt.Sprintf("node %s has at most %d files and connections open, as before", n.Name, before.open+spare), func() bool {
 		return usageOf(t, n).open <= before.open+spare
 	})
 }
@@ -129,7 +130,7 @@ func settles(t *testing.T, n *live.Node, before usage) {
 // garbage collector has freed goes back to the system a little later.
 func wantBounded(t *testing.T, n *live.Node, before usage, mib int) {
 	t.Helper()
-	live.Until(t, fmt.Sprintf("the memory of node %s has grown by at most %d MiB", n.Name, mib*slack), func() bool {
+	poll.Until(t, live.Patience, fmt.Sprintf("the memory of node %s has grown by at most %d MiB", n.Name, mib*slack), func() bool {
 		return (usageOf(t, n).rss-before.rss)>>10 <= mib*slack
 	})
 }
@@ -145,7 +146,7 @@ func (c *city) nothingLeft(t *testing.T, b *beside) {
 	n := c.Nodes[0]
 	// A connection whose next call waits for its turn notices a few seconds later that its
 	// peer is gone.
-	live.Until(t, "the node has no sockets but the two at which it listens", func() bool { return sockets(t, n) == 2 })
+	poll.Until(t, live.Patience, "the node has no sockets but the two at which it listens", func() bool { return sockets(t, n) == 2 })
 	if err := syscall.Kill(n.PID(), syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}

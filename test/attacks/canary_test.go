@@ -27,6 +27,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // canaries are what must be nowhere, and what has to be there, or the search
@@ -184,7 +185,7 @@ func TestNoSecretIsAnywhere(t *testing.T) {
 	can.places["an archive"] = unpacked(t, archive.Bytes())
 	can.known["an archive"] = visible
 	c.Settled()
-	live.Until(t, "every node has taken a snapshot of its log", func() bool {
+	poll.Until(t, live.Patience, "every node has taken a snapshot of its log", func() bool {
 		for _, n := range c.Nodes {
 			if found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "*")); err != nil || len(found) == 0 {
 				return false

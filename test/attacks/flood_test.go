@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // idle is how many connections say nothing.
@@ -27,7 +28,7 @@ func TestIdleConnectionsKeepNobodyOut(t *testing.T) {
 	b := c.write(t)
 	before := usageOf(t, n)
 	conns := hold(t, c.at(0), idle)
-	live.Until(t, "idle connections keep no more than 256 open in the node", func() bool { return usageOf(t, n).open <= before.open+256+16 })
+	poll.Until(t, live.Patience, "idle connections keep no more than 256 open in the node", func() bool { return usageOf(t, n).open <= before.open+256+16 })
 	ana := c.client(c.person(access.Operator, "ana", ""), 0)
 	for range 5 {
 		if _, err := ana.Health(t.Context(), false); err != nil {
@@ -104,7 +105,7 @@ func TestOneIdentityDoesNotTakeAllConnections(t *testing.T) {
 	if served != 64 || refused != 36 {
 		t.Errorf("%d connections were served and %d refused, want 64 and 36", served, refused)
 	}
-	live.Until(t, "no more than 64 connections are open", func() bool { return usageOf(t, n).open <= before.open+64+16 })
+	poll.Until(t, live.Patience, "no more than 64 connections are open", func() bool { return usageOf(t, n).open <= before.open+64+16 })
 	if _, err := c.client(c.person(access.Reader, "other", ""), 0).Health(t.Context(), false); err != nil {
 		t.Errorf("another reader: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // wantMissingUntilNow checks that audit reports a former member's records as missing, but not for
@@ -27,7 +28,7 @@ func (c *cluster) wantMissingUntilNow(at *live.Node, name, reason string) {
 func truncateAuditCopy(t *testing.T, n *live.Node) {
 	t.Helper()
 	var path string
-	live.Until(t, "the copy is complete", func() bool {
+	poll.Until(t, live.Patience, "the copy is complete", func() bool {
 		infos, _ := filepath.Glob(filepath.Join(n.Dir, "audit", "members", "*", "copy.json"))
 		if len(infos) != 1 {
 			return false
@@ -52,7 +53,7 @@ func TestAuditCopiesAfterSelfRemovalAndTruncation(t *testing.T) {
 	c.Must(removed.Server(), "tenant", "create", "acme")
 	c.Must(removed.Server(), "cluster", "remove", removed.Name, "--yes")
 	removed.Ends(1)
-	live.Until(t, "the removal is in the audit log", func() bool {
+	poll.Until(t, live.Patience, "the removal is in the audit log", func() bool {
 		r := c.Must(other.Server(), "audit", "--type", "member.remove", "-o", "json")
 		return bytes.Contains(r.Stdout, []byte(`"result":"ok"`))
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A node that was away comes back when the others have no longer the entries
@@ -33,7 +34,7 @@ func TestANodeThatIsFarBehindIsGivenASnapshot(t *testing.T) {
 	const enough, nextSnapshot = 1024 + 100, 64
 	made := 50 + enough + nextSnapshot
 	c.Flood(1, "acme", 50, made)
-	live.Until(t, "the others have dropped what the node lacks", func() bool {
+	poll.Until(t, live.Patience, "the others have dropped what the node lacks", func() bool {
 		for _, n := range c.Nodes {
 			if n.Running() && n.NewestSnapshot() < missing+enough {
 				return false

@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Certificates that live for twelve seconds: every node gets one after the other
@@ -50,7 +51,7 @@ func TestCertificatesRenewThemselvesWhileWritesGoOn(t *testing.T) {
 				return &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: id, Patch: patch}
 			}})
 	}
-	live.Until(t, fmt.Sprintf("every node has renewed %d times", rounds), func() bool {
+	poll.Until(t, live.Patience, fmt.Sprintf("every node has renewed %d times", rounds), func() bool {
 		select {
 		case <-w.Failed():
 			t.FailNow()
@@ -77,7 +78,7 @@ func TestCertificatesRenewThemselvesWhileWritesGoOn(t *testing.T) {
 		}
 		// Each shows the newest that is on record, and takes its first one no more.
 		all := c.certs(n.Name)
-		live.Until(t, n.Name+" shows its newest certificate", func() bool {
+		poll.Until(t, live.Patience, n.Name+" shows its newest certificate", func() bool {
 			conn, err := tls.Dial("tcp", c.address(n), &tls.Config{NextProtos: []string{"cpctl-enrol/1"}, InsecureSkipVerify: true})
 			if err != nil {
 				t.Fatal(err)
@@ -216,7 +217,7 @@ func TestARemovedNodeIsToldWhy(t *testing.T) {
 	c := found(t, 3)
 	extra := c.Add("--non-voter", "--join", c.Nodes[0].Server())
 	extra.Start()
-	live.Until(t, "the fourth is a member", func() bool { return len(c.Status().Nodes) == 4 })
+	poll.Until(t, live.Patience, "the fourth is a member", func() bool { return len(c.Status().Nodes) == 4 })
 	two := c.Followers()
 	runs, sleeps := two[0], two[1]
 	if sleeps == extra {
@@ -228,11 +229,11 @@ func TestARemovedNodeIsToldWhy(t *testing.T) {
 
 	serial := c.certs(extra.Name)[0].Serial
 	c.Must(c.Servers(0), "cert", "revoke", serial, "--yes")
-	live.Until(t, extra.Name+" knows that its certificate was revoked", func() bool {
+	poll.Until(t, live.Patience, extra.Name+" knows that its certificate was revoked", func() bool {
 		log, err := os.ReadFile(extra.Log)
 		return err == nil && strings.Contains(string(log), "certificate "+serial+" was revoked by unix/0")
 	})
-	live.Until(t, "its status says so", func() bool {
+	poll.Until(t, live.Patience, "its status says so", func() bool {
 		for _, m := range c.StatusAt(extra).Nodes {
 			if m.Name == extra.Name {
 				return m.State == "degraded" && m.Reason == "certificate_revoked"
@@ -279,7 +280,7 @@ func TestTheAuthorityIsReplacedUnderWhoeverUsesIt(t *testing.T) {
 	ana := c.login("admin", "ana")
 	early, late := c.token("reader", "early"), c.token("reader", "late")
 	c.Must(c.Servers(0), "cluster", "rotate-ca", "--wait")
-	live.Until(t, "every node has renewed", func() bool {
+	poll.Until(t, live.Patience, "every node has renewed", func() bool {
 		for _, n := range c.Nodes {
 			if len(c.certs(n.Name)) != 2 {
 				return false
@@ -310,10 +311,10 @@ func TestTheAuthorityIsReplacedUnderWhoeverUsesIt(t *testing.T) {
 	if next.KeyPEM, err = pki.EncodeKeyPEM(signer); err != nil {
 		t.Fatal(err)
 	}
-	live.Until(t, "the leader has heard that every node uses its newest", func() bool {
+	poll.Until(t, live.Patience, "the leader has heard that every node uses its newest", func() bool {
 		return c.Cpctl(c.Servers(0), nil, "cluster", "rotate-ca", "--retire").Exit == 0
 	})
-	live.Until(t, "the old authority is gone", func() bool {
+	poll.Until(t, live.Patience, "the old authority is gone", func() bool {
 		for _, n := range c.Nodes {
 			if b, err := os.ReadFile(filepath.Join(n.Dir, "tls", "ca.crt")); err != nil || strings.Count(string(b), "BEGIN CERTIFICATE") != 1 {
 				return false

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Where the clocks of the nodes differ by minutes, they make a cluster and write
@@ -43,7 +44,7 @@ func TestClocksThatDifferByMinutes(t *testing.T) {
 	change("somebody")
 
 	// A leader whose clock is off is no node that is well, and that may be the one.
-	live.Until(t, "every node has published everything", func() bool {
+	poll.Until(t, live.Patience, "every node has published everything", func() bool {
 		st := c.Status()
 		for _, m := range st.Nodes {
 			if m.PublishedIndex != st.CommitIndex {

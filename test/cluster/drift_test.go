@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A node whose disk was changed so that nothing on it is damaged starts with
@@ -32,7 +33,7 @@ func TestANodeWithAnotherStateIsFoundOut(t *testing.T) {
 	c.Settled()
 	odd := c.Followers()[0]
 	sound := c.Leader()
-	live.Until(t, "the node has a snapshot with all voters", func() bool { return odd.NewestSnapshot() > 20 })
+	poll.Until(t, live.Patience, "the node has a snapshot with all voters", func() bool { return odd.NewestSnapshot() > 20 })
 	archive := filepath.Join(c.Dir, "a.tgz")
 	c.Must(sound.Server(), "snapshot", "save", archive)
 	odd.Stop()
@@ -46,11 +47,11 @@ func TestANodeWithAnotherStateIsFoundOut(t *testing.T) {
 		}
 		return false
 	}
-	live.Until(t, "the node has found out", drifted)
+	poll.Until(t, live.Patience, "the node has found out", drifted)
 	c.silent(odd, sound)
 	odd.Kill()
 	odd.Start()
-	live.Until(t, "the node is back", func() bool { return c.Cpctl(odd.Server(), nil, "cluster", "status").Exit == 0 })
+	poll.Until(t, live.Patience, "the node is back", func() bool { return c.Cpctl(odd.Server(), nil, "cluster", "status").Exit == 0 })
 	c.silent(odd, sound)
 
 	r := c.Cpctl(sound.Server(), nil, "cluster", "check", "-o", "json")

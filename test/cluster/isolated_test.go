@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // typed runs a command as an operator types it, with a --timeout.
@@ -53,13 +54,13 @@ func TestALeaderThatIsCutOffAnswersNothingThatMayBeOld(t *testing.T) {
 		t.Errorf("a read with --timeout %s took %s", timeout, took)
 	}
 	var saved *live.Result
-	live.Until(t, "the node says in time why it saves nothing", func() bool { // on a busy machine its answer may come too late
+	poll.Until(t, live.Patience, "the node says in time why it saves nothing", func() bool { // on a busy machine its answer may come too late
 		saved = typed(t, c, timeout, alone.Server(), "snapshot", "save", c.Dir+"/s.tgz")
 		return saved.Exit != 10 || strings.Contains(saved.Stderr, "knows of no leader")
 	})
 	says(t, saved, 10, `node "`+alone.Name+`" knows of no leader`, "see: cpctl cluster status")
 	var late *live.Result
-	live.Until(t, "a write is not cut off in the middle of an attempt", func() bool { // then nobody knows, and exit 9 says so
+	poll.Until(t, live.Patience, "a write is not cut off in the middle of an attempt", func() bool { // then nobody knows, and exit 9 says so
 		late = typed(t, c, timeout, alone.Server(), "tenant", "create", "late")
 		return late.Exit != 9
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // want runs a command and checks how it ends and what it says; what it prints is
@@ -119,7 +120,7 @@ func TestOneOfTwoOperatorsGetsHisWay(t *testing.T) {
 	if (errs[0] == nil) == (errs[1] == nil) || !errors.Is(refused, store.ErrRefused) || !strings.Contains(refused.Error(), "there are 2 voters; without node ") {
 		t.Fatalf("%v; %v", errs[0], errs[1])
 	}
-	live.Until(t, "there are two members", func() bool { return len(c.StatusAt(c.Leader()).Nodes) == 2 })
+	poll.Until(t, live.Patience, "there are two members", func() bool { return len(c.StatusAt(c.Leader()).Nodes) == 2 })
 	for i, n := range two {
 		if errs[i] == nil {
 			n.Ends(1)
@@ -191,11 +192,11 @@ func TestAClusterMovesToOtherAddresses(t *testing.T) {
 			n.Flags = append(n.Flags, "--join", strings.Join(there, ","))
 		}
 		n.Start()
-		live.Until(t, n.Name+" answers", func() bool { return c.Cpctl(n.Server(), nil, "cluster", "members", "-o", "name").Exit == 0 })
+		poll.Until(t, live.Patience, n.Name+" answers", func() bool { return c.Cpctl(n.Server(), nil, "cluster", "members", "-o", "name").Exit == 0 })
 		there = append(there, c.listens(n))
 	}
 	c.Await(c.Nodes...)
-	live.Until(t, "everybody is known where it is", func() bool {
+	poll.Until(t, live.Patience, "everybody is known where it is", func() bool {
 		for _, n := range c.Nodes {
 			for _, m := range c.StatusAt(n).Nodes {
 				for i, other := range c.Nodes {
@@ -215,7 +216,7 @@ func TestAClusterMovesToOtherAddresses(t *testing.T) {
 // listens is where a node said, on its last start, that it is.
 func (c *cluster) listens(n *live.Node) (address string) {
 	c.t.Helper()
-	live.Until(c.t, n.Name+" is ready", func() bool {
+	poll.Until(c.t, live.Patience, n.Name+" is ready", func() bool {
 		b, err := os.ReadFile(n.Log)
 		if err != nil {
 			c.t.Fatal(err)
@@ -244,7 +245,7 @@ func TestALostVoterIsReplaced(t *testing.T) {
 	next := c.Add("--join", c.without(lost))
 	next.Start()
 	c.Await(next)
-	live.Until(t, "the lost one is removed", func() bool { return len(c.StatusAt(next).Nodes) == 3 })
+	poll.Until(t, live.Patience, "the lost one is removed", func() bool { return len(c.StatusAt(next).Nodes) == 3 })
 	c.want(0, "member.remove", c.Leader().Server(), "audit")
 	c.wantMissingUntilNow(next, lost.Name, "removed by system")
 	c.want(0, "autoremove", c.without(lost), "cluster", "status", "-o", "wide")

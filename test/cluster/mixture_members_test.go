@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // join adds a node. Whether it is a voter soon is not waited for.
@@ -55,7 +56,7 @@ func (m *mixture) farewell() {
 	view.Await(view.Nodes...)
 	for n := range m.leaving {
 		var left, decided bool
-		live.Until(m.t, "it is known whether node "+n.Name+" has left", func() bool {
+		poll.Until(m.t, live.Patience, "it is known whether node "+n.Name+" has left", func() bool {
 			st := view.Status()
 			left, decided = true, false // what was decided and is not done yet will be
 			for _, is := range st.Nodes {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A node that can send but not hear, or hear but not send, holds up nobody, and
@@ -64,7 +65,7 @@ func TestALinkThatIsCutOneWayHoldsUpNobody(t *testing.T) {
 // awaitLeader waits until one of these nodes leads, as all of them see it.
 func awaitLeader(t *testing.T, c *live.Cluster, among []*live.Node) (leader *live.Node) {
 	t.Helper()
-	live.Until(t, "one of them leads", func() bool {
+	poll.Until(t, live.Patience, "one of them leads", func() bool {
 		leader = nil
 		names := map[string]bool{}
 		for _, n := range among {

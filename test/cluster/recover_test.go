@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // survivors is what is read here of `recover plan -o json`.
@@ -349,7 +350,7 @@ func TestAnArchiveIsFoundedOffline(t *testing.T) {
 	other.Voting()
 	other.Identical()
 	// Its address was not known before its first start.
-	live.Until(t, "the members know where the first one is", func() bool { return !strings.HasPrefix(other.address(m), "127.0.0.1:") })
+	poll.Until(t, live.Patience, "the members know where the first one is", func() bool { return !strings.HasPrefix(other.address(m), "127.0.0.1:") })
 }
 
 // untouched is every name in a directory with its mode, size and time of change.

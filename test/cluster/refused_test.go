@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A request is on its way to the leader on a line that is slow; its caller asks
@@ -48,7 +49,7 @@ func TestWhatWasRefusedIsNotDoneLater(t *testing.T) {
 	if waited := time.Since(begun); waited > late {
 		t.Skipf("needs a machine on which three requests take less than %s: it was %s", late, waited)
 	}
-	live.Until(t, "the first attempt has arrived", func() bool { return time.Since(begun) > late+500*time.Millisecond })
+	poll.Until(t, live.Patience, "the first attempt has arrived", func() bool { return time.Since(begun) > late+500*time.Millisecond })
 	c.Net.Heal()
 	if is := c.Settled().Nodes[0].Revision; is != gone.Revision {
 		t.Errorf("the cluster is at revision %d, acknowledged was %d: what was refused was done", is, gone.Revision)

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // register is one value that a writer counts up, through whichever node will,
@@ -127,7 +128,7 @@ func (r *register) moves(t *testing.T, when string) {
 func (r *register) more(t *testing.T) {
 	t.Helper()
 	at := r.tried.Load()
-	live.Until(t, "writes go on", func() bool { return r.acked.Load() > at })
+	poll.Until(t, live.Patience, "writes go on", func() bool { return r.acked.Load() > at })
 }
 
 // serves waits until a node answers a linearizable read that begins now.
@@ -135,7 +136,7 @@ func (r *register) serves(t *testing.T, n *live.Node, when string) {
 	t.Helper()
 	began, reads := time.Now(), &r.reads[slices.Index(r.nodes, n)]
 	at := reads.Load()
-	live.Until(t, n.Name+" serves reads "+when, func() bool { return reads.Load() > at+1 })
+	poll.Until(t, live.Patience, n.Name+" serves reads "+when, func() bool { return reads.Load() > at+1 })
 	inTime(t, n.Name+" served reads "+when, began)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 var rekeyedLine = regexp.MustCompile(`^cluster rekeyed: key ([0-9a-f]{16}), [0-9]+ values encrypted with it, old key ([0-9a-f]{16}) retired\n$`)
@@ -76,7 +77,7 @@ func TestAClusterIsRekeyedUnderLoad(t *testing.T) {
 	c.wrongKey(c.Nodes[2])
 	c.Identical()
 	for _, n := range c.Nodes {
-		live.Until(t, "node "+n.Name+" has a snapshot", func() bool {
+		poll.Until(t, live.Patience, "node "+n.Name+" has a snapshot", func() bool {
 			states, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "state.bin"))
 			return err == nil && len(states) > 0
 		})
@@ -131,7 +132,7 @@ func (c *cluster) export(n *live.Node, tenant string) []byte {
 // everything that is sealed in their files.
 func (c *cluster) wantOneKey(id string) {
 	c.t.Helper()
-	live.Until(c.t, "every node has the new key alone", func() bool {
+	poll.Until(c.t, live.Patience, "every node has the new key alone", func() bool {
 		for _, n := range c.Nodes {
 			b, err := os.ReadFile(filepath.Join(n.Dir, "cluster.key"))
 			if err != nil || bytes.Count(b, []byte("\n")) != 1 || !bytes.HasSuffix(b, []byte(":"+id+"\n")) {
@@ -253,7 +254,7 @@ func TestALeaderIsKilledWhileTheClusterIsRekeyed(t *testing.T) {
 			t.Fatalf("exit %d\n%s%s", r.Exit, r.Stdout, r.Stderr)
 		}
 		c.Await(c.Nodes...)
-		live.Until(t, "every node has the new key alone", func() bool {
+		poll.Until(t, live.Patience, "every node has the new key alone", func() bool {
 			for _, n := range c.Nodes {
 				b, err := os.ReadFile(filepath.Join(n.Dir, "cluster.key"))
 				if err != nil || !bytes.HasPrefix(b, []byte("cpctl-cluster-key-1:")) || !bytes.HasSuffix(b, append([]byte(":"), append(m[1], '\n')...)) || bytes.Count(b, []byte("\n")) != 1 {

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/dataset"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // The whole data set goes into the cluster, into an archive, out of the cluster and
@@ -181,7 +182,7 @@ func TestATenantWithTenThousandClientsGoesAndComesBack(t *testing.T) {
 		done <- r
 	}()
 	begun := c.Status().CommitIndex + 3
-	live.Until(t, "the restore has begun", func() bool { return c.Status().CommitIndex >= begun })
+	poll.Until(t, live.Patience, "the restore has begun", func() bool { return c.Status().CommitIndex >= begun })
 	leader.Kill()
 	c.Leader()
 	leader.Start()

@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/test/histories"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Every node is stopped with SIGTERM and started again in turn, twice, under
@@ -78,7 +79,7 @@ const longWait = 30 * time.Second
 // back waits until a node votes and is at most a moment behind.
 func (c *cluster) back(n *live.Node) {
 	c.t.Helper()
-	live.Until(c.t, n.Name+" votes and has caught up", func() bool {
+	poll.Until(c.t, live.Patience, n.Name+" votes and has caught up", func() bool {
 		for _, m := range c.StatusAt(n).Nodes {
 			if m.Name == n.Name {
 				return m.State == "alive" && m.Role != "non-voter" && m.Lag <= 64

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A node whose clock is wrong follows as well as any other. It says so, and does
@@ -22,7 +23,7 @@ func TestANodeWhoseClockIsOffSaysSoAndDoesNotLead(t *testing.T) {
 	c.Await(off)
 
 	var said rpc.NodeStatus
-	live.Until(t, "it says that its clock is off", func() bool {
+	poll.Until(t, live.Patience, "it says that its clock is off", func() bool {
 		for _, m := range c.Status().Nodes {
 			if m.Name == off.Name {
 				said = m

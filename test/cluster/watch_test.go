@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // watched is what is read here of a line of `cpctl watch -o json`.
@@ -115,7 +116,7 @@ func (w *watcher) take(line []byte) error {
 
 // end ends the process, once everything up to a revision was told.
 func (w *watcher) end(t *testing.T, revision uint64) {
-	live.Until(t, fmt.Sprintf("%s is at revision %d", w.name, revision), func() bool {
+	poll.Until(t, live.Patience, fmt.Sprintf("%s is at revision %d", w.name, revision), func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		return w.reached == revision && w.kills == 0

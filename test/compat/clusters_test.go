@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // pair is a cluster of three nodes in which two versions take part: the first
@@ -175,7 +176,7 @@ func (p *pair) giveASnapshot(to int) {
 	for made := 0; p.Status().CommitIndex <= dropped+nextSnapshot; made += 400 {
 		p.Flood(live.FewCallers, "many", made, made+400)
 	}
-	live.Until(p.t, "the leader has dropped what the node lacks", func() bool {
+	poll.Until(p.t, live.Patience, "the leader has dropped what the node lacks", func() bool {
 		return p.Leader().NewestSnapshot() > dropped
 	})
 

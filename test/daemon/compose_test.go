@@ -16,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // container is a node as compose.yaml starts it, with a directory in the place of its volume.
@@ -44,13 +45,13 @@ func TestTheNodesOfComposeAreACluster(t *testing.T) {
 	for _, when := range []string{"up", "down and up"} {
 		for _, c := range all {
 			c.start(t)
-			live.Until(t, when+": "+c.name+" is healthy", func() bool {
+			poll.Until(t, live.Patience, when+": "+c.name+" is healthy", func() bool {
 				check := exec.Command(live.Self(), c.health...)
 				check.Env = c.environ
 				return check.Run() == nil
 			})
 		}
-		live.Until(t, when+": all three vote", func() bool {
+		poll.Until(t, live.Patience, when+": all three vote", func() bool {
 			r, err := live.Run(volumes, nil, "cluster", "status", "-o", "json", "-s", "unix:"+filepath.Join(volumes, "n3", "cpctl.sock"))
 			var status struct {
 				CanLose int `json:"can_lose"`

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // runningDemo is "cpctl demo" as a user of an own home directory sees it.
@@ -73,7 +74,7 @@ func (d *runningDemo) arrivals(line string) {
 // gone waits until nothing is left of a demo in its home directory, but for these files.
 func (d *runningDemo) gone(but ...string) {
 	d.t.Helper()
-	live.Until(d.t, "the files of the demo are removed", func() bool {
+	poll.Until(d.t, live.Patience, "the files of the demo are removed", func() bool {
 		names := []string{}
 		entries, err := os.ReadDir(d.home)
 		if err != nil {
@@ -84,7 +85,7 @@ func (d *runningDemo) gone(but ...string) {
 		}
 		return slices.Equal(names, but)
 	})
-	live.Until(d.t, "its processes have ended", func() bool {
+	poll.Until(d.t, live.Patience, "its processes have ended", func() bool {
 		processes, err := filepath.Glob("/proc/[0-9]*/cmdline")
 		if err != nil {
 			d.t.Fatal(err)

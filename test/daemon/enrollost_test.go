@@ -7,6 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // deaf stands between a newcomer and the port of a member. It passes on all that
@@ -121,7 +122,7 @@ func TestALeaderThatDiesBeforeItsAnswerCostsNoToken(t *testing.T) {
 	d := newDeaf(t, address(t, c, leader))
 	n4 := c.Add("--join", d.address()+","+address(t, c, rest[0])+","+address(t, c, rest[1]), "--token-file", file)
 	n4.Start()
-	live.Until(t, "the token is used and the answer kept", func() bool {
+	poll.Until(t, live.Patience, "the token is used and the answer kept", func() bool {
 		return d.answers() > 0 && state(t, c, rest[0], "n4").State == "used"
 	})
 	leader.Kill()
@@ -153,7 +154,7 @@ func TestANewcomerThatDiesBeforeTheAnswerKeepsItsToken(t *testing.T) {
 	d := newDeaf(t, at)
 	n2 := c.Add("--join", d.address(), "--token-file", file)
 	n2.Start()
-	live.Until(t, "the answer is kept", func() bool { return d.answers() > 0 })
+	poll.Until(t, live.Patience, "the answer is kept", func() bool { return d.answers() > 0 })
 	used := state(t, c, n1, "n2")
 	if used.State != "used" {
 		t.Fatalf("the token is %s", used.State)

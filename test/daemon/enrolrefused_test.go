@@ -9,6 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A node whose token does not let it in ends at once, says why and what to do,
@@ -28,7 +29,7 @@ func TestANodeWithoutAGoodTokenEnds(t *testing.T) {
 	c.Voting()
 
 	expired := token(t, c, n1, "node", "n5", "--ttl", "1ms")
-	live.Until(t, "the token expires", func() bool { return state(t, c, n1, "n5").State == "expired" })
+	poll.Until(t, live.Patience, "the token expires", func() bool { return state(t, c, n1, "n5").State == "expired" })
 	revoked := token(t, c, n1, "node", "n6")
 	c.Must(n1.Server(), "token", "revoke", state(t, c, n1, "n6").ID, "--yes")
 	good := token(t, c, n1, "node", "n7")

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A process that sees nothing but the program and its data, as in the image, does what the
@@ -102,7 +103,7 @@ func TestWhatWorksInTheImage(t *testing.T) {
 	}
 
 	// 4. A backup.
-	live.Until(t, "the log says what --backup-exec needs", func() bool {
+	poll.Until(t, live.Patience, "the log says what --backup-exec needs", func() bool {
 		b, err := os.ReadFile(log.Name())
 		return err == nil && strings.Contains(string(b), "--backup-exec needs a shell")
 	})

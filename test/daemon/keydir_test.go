@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // keyDir is the directory of "key export --all".
@@ -65,7 +66,7 @@ func (d *keyDir) awaitActive(tenant string, names ...string) {
 		d.Fatalf("%s has the active keys %q, want %d", tenant, kids, len(names))
 	}
 	for i, name := range names {
-		live.Until(d.T, name+" has "+kids[i], func() bool { return d.kid(name) == kids[i] })
+		poll.Until(d.T, live.Patience, name+" has "+kids[i], func() bool { return d.kid(name) == kids[i] })
 	}
 }
 
@@ -124,13 +125,13 @@ func TestADirectoryFollowsTheKeysOfAllTenants(t *testing.T) {
 	c.Must(d.server, "key", "rotate", "-t", "umbrella")
 	d.awaitActive("umbrella", "umbrella.jwk")
 	c.Must(d.server, "tenant", "update", "acme", "--add", "more_key_algs=ES256")
-	live.Until(t, "acme has a key for ES256", func() bool { return len(d.active("acme")) == 2 })
+	poll.Until(t, live.Patience, "acme has a key for ES256", func() bool { return len(d.active("acme")) == 2 })
 	d.awaitActive("acme", "acme.jwk", "acme.ES256.jwk")
 	c.Must(d.server, "key", "rotate", "-t", "acme", "--emergency", "--reason", "test")
 	d.awaitActive("acme", "acme.jwk", "acme.ES256.jwk")
 	c.Must(d.server, "key", "revoke", d.kid("umbrella.jwk"), "-t", "umbrella", "--yes")
 	d.awaitActive("umbrella", "umbrella.jwk")
-	live.Until(t, "the command was told", func() bool {
+	poll.Until(t, live.Patience, "the command was told", func() bool {
 		b, err := os.ReadFile(told)
 		return err == nil && len(b) >= 4
 	})
@@ -146,14 +147,14 @@ func TestADirectoryFollowsTheKeysOfAllTenants(t *testing.T) {
 	}
 	c.Must(d.server, "tenant", "delete", "umbrella", "--yes")
 	interrupt = d.follow("--group", strconv.Itoa(group), "--exec", "exec sleep 1000") // which delays no key
-	live.Until(t, "the file of a deleted tenant has gone", func() bool { return d.kid("umbrella.jwk") == "" })
+	poll.Until(t, live.Patience, "the file of a deleted tenant has gone", func() bool { return d.kid("umbrella.jwk") == "" })
 	c.Must(d.server, "tenant", "create", "initech")
 	c.Must(d.server, "key", "rotate", "-t", "initech")
 	c.Must(d.server, "tenant", "create", "hooli")
 	c.Must(d.server, "key", "rotate", "-t", "hooli")
 	d.awaitActive("hooli", "hooli.jwk")
 	c.Must(d.server, "tenant", "delete", "hooli", "--yes")
-	live.Until(t, "the file of a tenant that is deleted now has gone", func() bool { return d.kid("hooli.jwk") == "" })
+	poll.Until(t, live.Patience, "the file of a tenant that is deleted now has gone", func() bool { return d.kid("hooli.jwk") == "" })
 	interrupt()
 	if n := d.exports("acme"); n != before {
 		t.Errorf("%d exports after a restart, %d before", n, before)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A process that signs has the new key after a rotation, without an operator.
@@ -34,7 +35,7 @@ func TestAFileFollowsTheKeyThatSigns(t *testing.T) {
 	follows := func(times int) {
 		t.Helper()
 		active := strings.Fields(string(c.Must(server, "key", "list", "-t", "acme", "-o", "name").Stdout))[0]
-		live.Until(t, "the file has "+active, func() bool {
+		poll.Until(t, live.Patience, "the file has "+active, func() bool {
 			b, err := os.ReadFile(file)
 			var key struct{ KID, D string }
 			if err != nil || json.Unmarshal(b, &key) != nil || !strings.HasSuffix(active, "/"+key.KID) || key.D == "" {

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // ask asks a node over HTTP. It returns the status code, 0 if there is no answer.
@@ -42,7 +43,7 @@ func TestAMonitorTellsANodeThatWaitsFromOneThatHangs(t *testing.T) {
 	t.Parallel()
 	c := live.Found(t, 3, "--http", "127.0.0.1:0")
 	for _, n := range c.Nodes {
-		live.Until(t, n.Name+" is ready", func() bool { code, _ := ask(t, n, "/readyz"); return code == 200 })
+		poll.Until(t, live.Patience, n.Name+" is ready", func() bool { code, _ := ask(t, n, "/readyz"); return code == 200 })
 		if _, metrics := ask(t, n, "/metrics"); !strings.Contains(metrics, "\ncpctl_failure_tolerance ") {
 			t.Errorf("%s has no metrics:\n%.1000s", n.Name, metrics)
 		}
@@ -52,7 +53,7 @@ func TestAMonitorTellsANodeThatWaitsFromOneThatHangs(t *testing.T) {
 	for _, n := range c.Nodes[1:] {
 		n.Kill()
 	}
-	live.Until(t, "the last node is not ready", func() bool { code, _ := ask(t, left, "/readyz"); return code == 503 })
+	poll.Until(t, live.Patience, "the last node is not ready", func() bool { code, _ := ask(t, left, "/readyz"); return code == 503 })
 	if code, _ := ask(t, left, "/livez"); code != 200 {
 		t.Errorf("/livez of a node without a majority: %d", code)
 	}
@@ -71,7 +72,7 @@ func TestANodeHasTheMetricsOfAllAlerts(t *testing.T) {
 	}
 
 	n := live.Found(t, 1, "--http", "127.0.0.1:0", "--backup-dir", t.TempDir()).Nodes[0]
-	live.Until(t, "a change would succeed", func() bool {
+	poll.Until(t, live.Patience, "a change would succeed", func() bool {
 		_, metrics := ask(t, n, "/metrics")
 		return strings.Contains(metrics, "\ncpctl_ready 1\n")
 	})
@@ -95,7 +96,7 @@ func TestANodeSavesItsStateByItself(t *testing.T) {
 	c.Await(n)
 
 	var files []string
-	live.Until(t, "there is a backup, and it was handed on", func() bool {
+	poll.Until(t, live.Patience, "there is a backup, and it was handed on", func() bool {
 		files, _ = filepath.Glob(filepath.Join(c.Dir, "cpctl-*.tgz")) // the pattern is right
 		return len(files) > 0
 	})
@@ -133,7 +134,7 @@ func TestSideTasksKeepNoNodeFromStarting(t *testing.T) {
 	awaitReason(t, c, n, "backup")
 	failing := func(want string) {
 		t.Helper()
-		live.Until(t, "the metric is "+want, func() bool {
+		poll.Until(t, live.Patience, "the metric is "+want, func() bool {
 			_, metrics := ask(t, n, "/metrics")
 			return strings.Contains(metrics, "\ncpctl_backup_failing "+want)
 		})
@@ -143,7 +144,7 @@ func TestSideTasksKeepNoNodeFromStarting(t *testing.T) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	live.Until(t, "a backup was made and not copied", func() bool {
+	poll.Until(t, live.Patience, "a backup was made and not copied", func() bool {
 		files, err := filepath.Glob(filepath.Join(dir, "cpctl-*.not-copied.tgz"))
 		return err != nil || len(files) == 1
 	})
@@ -161,7 +162,7 @@ func TestSideTasksKeepNoNodeFromStarting(t *testing.T) {
 // awaitReason waits until the status of a cluster of one says that the node is alive, with a reason.
 func awaitReason(t *testing.T, c *live.Cluster, n *live.Node, want string) {
 	t.Helper()
-	live.Until(t, "the status has the reason "+want, func() bool {
+	poll.Until(t, live.Patience, "the status has the reason "+want, func() bool {
 		var status cluster.Status
 		err := json.Unmarshal(c.Must(n.Server(), "cluster", "status", "-o", "json").Stdout, &status)
 		return err == nil && status.Nodes[0].State == "alive" && status.Nodes[0].Reason == want

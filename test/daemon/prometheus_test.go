@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Prometheus scrapes three nodes. When the leader is killed, the alert about a lost member
@@ -26,7 +27,7 @@ func TestAnAlertFiresForALeaderThatWasKilled(t *testing.T) {
 	c := live.Found(t, 3, "--http", "127.0.0.1:0", "--backup-dir", t.TempDir())
 	var targets []string
 	for _, n := range c.Nodes {
-		live.Until(t, n.Name+" is ready", func() bool { code, _ := ask(t, n, "/readyz"); return code == 200 })
+		poll.Until(t, live.Patience, n.Name+" is ready", func() bool { code, _ := ask(t, n, "/readyz"); return code == 200 })
 		targets = append(targets, n.HTTP("monitoring over HTTP"))
 	}
 
@@ -59,15 +60,15 @@ func TestAnAlertFiresForALeaderThatWasKilled(t *testing.T) {
 	defer prometheus.Wait()
 	defer prometheus.Process.Kill()
 
-	live.Until(t, "prometheus has scraped three nodes", func() bool {
+	poll.Until(t, live.Patience, "prometheus has scraped three nodes", func() bool {
 		return len(query(address, "/api/v1/query?query=cpctl_has_leader==1")) == 3
 	})
 	// Until it had figures, there was no leader either.
-	live.Until(t, "no alert is of a cluster that is well", func() bool { return len(alerts(address)) == 0 })
+	poll.Until(t, live.Patience, "no alert is of a cluster that is well", func() bool { return len(alerts(address)) == 0 })
 
 	leader := c.Leader()
 	leader.Kill()
-	live.Until(t, "the alert about the lost member fires", func() bool { return alerts(address)["CpctlMemberLost"] == leader.Name })
+	poll.Until(t, live.Patience, "the alert about the lost member fires", func() bool { return alerts(address)["CpctlMemberLost"] == leader.Name })
 	if firing := alerts(address); firing["CpctlNoLeader"] != "" {
 		t.Errorf("there is a leader, and firing is %v", firing)
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // The configurations in docs/registration.md run in real proxies, in front of three nodes of which one is down.
@@ -121,7 +122,7 @@ func startProxy(t *testing.T, proxy *exec.Cmd, address string) {
 		proxy.Process.Kill()
 		proxy.Wait()
 	})
-	live.Until(t, "the proxy listens", func() bool {
+	poll.Until(t, live.Patience, "the proxy listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		if err == nil {
 			conn.Close()

@@ -17,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // publicFlags let a test be a proxy that names its callers.
@@ -427,7 +428,7 @@ func TestRegistrationGoesOnWithAnotherLeader(t *testing.T) {
 		}
 	}
 	fresh := request{method: "POST", path: "/register", body: strings.Replace(body, "a.example", "b.example", 1)}
-	live.Until(t, "a new client is registered", func() bool {
+	poll.Until(t, live.Patience, "a new client is registered", func() bool {
 		a := v.ask(fresh)
 		if a.status != 201 && (a.status != 503 || a.header.Get("Retry-After") == "") {
 			t.Fatalf("%d %v\n%s", a.status, a.header, a.text)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // mostLines are what a person reads of a first start.
@@ -88,7 +89,7 @@ func TestANodeThatIsAloneMovesWithoutAWarning(t *testing.T) {
 	n.Flags = append(n.Flags, "--advertise", moved)
 	n.Start()
 	c.Await(n)
-	live.Until(t, "the cluster knows the new address", func() bool { return address() == moved })
+	poll.Until(t, live.Patience, "the cluster knows the new address", func() bool { return address() == moved })
 	n.Stop()
 
 	for line := range strings.Lines(logOf(t, n)) {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // logrotate moves files and sends SIGHUP.
@@ -27,7 +28,7 @@ func TestSIGHUPOpensTheAuditLogAgainAndStopsNothing(t *testing.T) {
 	if err := syscall.Kill(n.PID(), syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	live.Until(t, "the node says that it opened the audit log again", func() bool {
+	poll.Until(t, live.Patience, "the node says that it opened the audit log again", func() bool {
 		return strings.Contains(n.LogTail(), "the audit log is opened again")
 	})
 
@@ -84,7 +85,7 @@ func TestANodeInTheBackgroundOutlivesItsTerminal(t *testing.T) {
 	tty.Close()
 
 	pid := 0
-	live.Until(t, "the shell has started the node", func() bool {
+	poll.Until(t, live.Patience, "the shell has started the node", func() bool {
 		b, _ := os.ReadFile(pidFile)
 		pid, _ = strconv.Atoi(strings.TrimSpace(string(b)))
 		return pid > 0
@@ -103,7 +104,7 @@ func TestANodeInTheBackgroundOutlivesItsTerminal(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	live.Until(t, "the node ends", func() bool {
+	poll.Until(t, live.Patience, "the node ends", func() bool {
 		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return err != nil || len(line) == 0
 	})

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // disk is an ext4 of its own, in a file behind a loop device, whose power can be
@@ -76,7 +77,7 @@ func (d *disk) detach() {
 		d.t.Error(err)
 		return
 	}
-	live.Until(d.t, d.image+" is free", func() bool {
+	poll.Until(d.t, live.Patience, d.image+" is free", func() bool {
 		out, err := exec.Command("losetup", "--associated", d.image).Output()
 		return err == nil && len(out) == 0
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // hands is what people do to data/, and what a check says of it first.
@@ -87,7 +88,7 @@ func TestWhatHandsHaveDoneIsPutRight(t *testing.T) {
 		}
 		n.Start()
 		c.Await(n)
-		live.Until(t, h.fact+": the start has put it right", func() bool {
+		poll.Until(t, live.Patience, h.fact+": the start has put it right", func() bool {
 			return c.Cpctl(n.Server(), nil, "cluster", "check").Exit == 0
 		})
 		live.SameTree(t, h.fact+", at a start", live.Tree(t, n.Data()), want)

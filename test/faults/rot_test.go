@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // kept is the data directory of a stopped node with a file of every kind, and
@@ -32,7 +33,7 @@ func keep(t *testing.T) *kept {
 	c.Must(n.Server(), "tenant", "create", "acme")
 	c.Must(n.Server(), "key", "rotate", "-t", "acme")
 	c.Flood(live.FewCallers, "acme", 0, 200)
-	live.Until(t, "there is a snapshot", func() bool {
+	poll.Until(t, live.Patience, "there is a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "meta.json"))
 		return err == nil && len(found) > 0
 	})
@@ -65,7 +66,7 @@ func (k *kept) start(t *testing.T) (serves bool) {
 		t.Fatal(err)
 	}
 	k.n.Start()
-	live.Until(t, "the node serves or ends", func() bool {
+	poll.Until(t, live.Patience, "the node serves or ends", func() bool {
 		if !k.n.Running() {
 			return true
 		}
@@ -81,7 +82,7 @@ func (k *kept) start(t *testing.T) (serves bool) {
 func (k *kept) judge(t *testing.T, what, file string) (served bool) {
 	t.Helper()
 	if k.start(t) {
-		live.Until(t, "its files are those of the state", func() bool { // an older snapshot is not read at a start
+		poll.Until(t, live.Patience, "its files are those of the state", func() bool { // an older snapshot is not read at a start
 			r, err := live.Run(k.c.Dir, nil, "cluster", "check", "--repair", "-s", k.n.Server())
 			return err == nil && r.Exit == 0
 		})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // TestAnAuditLogOnAFullDisk: where it is required nothing is done that cannot be
@@ -24,7 +25,7 @@ func TestAnAuditLogOnAFullDisk(t *testing.T) {
 		fill(t, filepath.Join(n.Dir, "audit"))
 	}
 	// What is left of the page of the last line is used up first.
-	live.Until(t, "changes are refused", func() bool {
+	poll.Until(t, live.Patience, "changes are refused", func() bool {
 		return quick(t, c, required, "tenant", "update", tenant, "--label", "a=b").Exit == 10
 	})
 	r := quick(t, c, required, "tenant", "create", "globex")
@@ -53,7 +54,7 @@ func TestAnAuditLogOnAFullDisk(t *testing.T) {
 	for _, n := range c.Nodes {
 		unfill(t, filepath.Join(n.Dir, "audit"))
 		c.Must(n.Server(), "tenant", "update", tenant, "--display-name", "after "+n.Name)
-		live.Until(t, "node "+n.Name+" is alive again", func() bool { return state(c, n, n).State == "alive" })
+		poll.Until(t, live.Patience, "node "+n.Name+" is alive again", func() bool { return state(c, n, n).State == "alive" })
 	}
 	c.Must(free.Server(), "audit", "--verify")
 	if r := c.Must(free.Server(), "audit", "-o", "wide"); !strings.Contains(string(r.Stdout), "lines that could not be written: ") {

@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // apart mounts a small file system for the data directory of a node, and one
@@ -39,7 +40,7 @@ func degraded(t *testing.T, c *live.Cluster, n *live.Node, reason string) {
 			t.Logf("%+v", s)
 		}
 	}()
-	live.Until(t, "node "+n.Name+" is degraded: "+reason, func() bool {
+	poll.Until(t, live.Patience, "node "+n.Name+" is degraded: "+reason, func() bool {
 		s = state(c, n, n)
 		return s.State == "degraded" && s.Reason == reason
 	})
@@ -83,7 +84,7 @@ func saveFails(t *testing.T, c *live.Cluster, n *live.Node, dir string) {
 // writers go on; what it leaves is looked at while they pause.
 func repaired(t *testing.T, c *live.Cluster, n *live.Node, pid int, writers ...*load.Writers) {
 	t.Helper()
-	live.Until(t, "node "+n.Name+" is alive again", func() bool { return state(c, n, n).State == "alive" })
+	poll.Until(t, live.Patience, "node "+n.Name+" is alive again", func() bool { return state(c, n, n).State == "alive" })
 	if !n.Running() || n.PID() != pid {
 		t.Errorf("node %s was restarted", n.Name)
 	}
@@ -114,7 +115,7 @@ func TestFilesOnAFullDisk(t *testing.T) {
 			b.More(t, 20)
 			degraded(t, c, n, "disk_full")
 			x.fill(t, n.Dir) // with what it gave back: the room in which files are made
-			live.Until(t, "another node leads", func() bool { l := c.Leader(); return l != n })
+			poll.Until(t, live.Patience, "another node leads", func() bool { l := c.Leader(); return l != n })
 			served(t, c, b, n, "globex")
 			saveFails(t, c, n, n.Dir)
 			b.More(t, 20)
@@ -223,7 +224,7 @@ func TestFilesOnADiskThatBecomesReadOnly(t *testing.T) {
 	b.More(t, 10)
 	breakExt4(t, device)
 	degraded(t, c, n, "io_error")
-	live.Until(t, "another node leads", func() bool { return c.Leader() != n })
+	poll.Until(t, live.Patience, "another node leads", func() bool { return c.Leader() != n })
 	b.More(t, 20)
 	served(t, c, b, n, "globex")
 	n.Stop()

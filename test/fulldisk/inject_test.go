@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // strace makes the system calls of a node fail that inject names, on one path or
@@ -57,7 +58,7 @@ func attach(t *testing.T, n *live.Node, path, inject string) (heal func()) {
 		tracer.Wait()
 	})
 	t.Cleanup(end)
-	live.Until(t, "strace watches node "+n.Name, func() bool {
+	poll.Until(t, live.Patience, "strace watches node "+n.Name, func() bool {
 		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.PID()))
 		return err == nil && strings.Contains(string(b), fmt.Sprintf("TracerPid:\t%d\n", tracer.Process.Pid))
 	})
@@ -169,7 +170,7 @@ func TestFilesThatCannotBeWritten(t *testing.T) {
 			addTenant(t, c, b, c.Servers(i), fmt.Sprintf("d%d", i)) // a directory is made for it
 			b.More(t, 10)
 			degraded(t, c, n, tt.reason)
-			live.Until(t, "another node leads", func() bool { return c.Leader() != n })
+			poll.Until(t, live.Patience, "another node leads", func() bool { return c.Leader() != n })
 			served(t, c, b, n, fmt.Sprintf("t%d", i))
 			heal()
 			repaired(t, c, n, pid, b)

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // reserve is what the product keeps free for a log: 64 MiB or 5 %.
@@ -54,12 +55,12 @@ func TestChangesAreRefusedBeforeTheLogIsFull(t *testing.T) {
 		fillBut(t, rafts[i], reserve(size)-128<<10)
 		degraded(t, c, n, "disk_full")
 	}
-	live.Until(t, "changes are refused", func() bool {
+	poll.Until(t, live.Patience, "changes are refused", func() bool {
 		r := quick(t, c, at, "tenant", "update", tenant, "--display-name", "x"+time.Now().String())
 		return r.Exit == 10
 	})
 	for _, want := range []string{small[0].Name, rafts[1], "disk space"} { // exit 9: time was over in the middle of an attempt
-		live.Until(t, "a refusal that names "+want, func() bool {
+		poll.Until(t, live.Patience, "a refusal that names "+want, func() bool {
 			r := quick(t, c, at, "tenant", "create", "initech")
 			if r.Exit != 10 && r.Exit != 9 {
 				t.Fatalf("exit %d, want 10\n%s", r.Exit, r.Stderr)
@@ -77,7 +78,7 @@ func TestChangesAreRefusedBeforeTheLogIsFull(t *testing.T) {
 	for _, raft := range rafts {
 		fill(t, raft)
 	}
-	live.Until(t, "the leader knows", func() bool {
+	poll.Until(t, live.Patience, "the leader knows", func() bool {
 		return strings.Contains(quick(t, c, at, "tenant", "create", "initech").Stderr, "(0.0 MiB free")
 	})
 	if r := quick(t, c, at, "tenant", "delete", tenant, "--yes"); r.Exit != 10 {
@@ -287,7 +288,7 @@ func TestASmallDiskIsEnough(t *testing.T) {
 	c.Must(n.Server(), "key", "rotate", "-t", tenant)
 	c.Flood(8, tenant, 0, 100)
 	c.Must(n.Server(), "snapshot", "save", filepath.Join(n.Dir, "mine.tgz"))
-	live.Until(t, "raft has a snapshot", func() bool {
+	poll.Until(t, live.Patience, "raft has a snapshot", func() bool {
 		found, err := filepath.Glob(filepath.Join(n.Dir, "raft", "snapshots", "*", "meta.json"))
 		return err == nil && len(found) > 0
 	})

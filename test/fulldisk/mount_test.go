@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func needMounts(t *testing.T) {
@@ -127,8 +128,8 @@ func breakExt4(t *testing.T, device string) {
 // device when nobody uses the file system any more.
 func repairExt4(t *testing.T, image, device, dir string) {
 	t.Helper()
-	live.Until(t, dir+" is unmounted", func() bool { return unix.Unmount(dir, 0) != unix.EBUSY })
-	live.Until(t, device+" lets go of "+image, func() bool { // another one may have it at once
+	poll.Until(t, live.Patience, dir+" is unmounted", func() bool { return unix.Unmount(dir, 0) != unix.EBUSY })
+	poll.Until(t, live.Patience, device+" lets go of "+image, func() bool { // another one may have it at once
 		b, err := os.ReadFile("/sys/block/" + device + "/loop/backing_file")
 		return err != nil || !strings.Contains(string(b), image)
 	})

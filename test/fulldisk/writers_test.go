@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 const tenant = "acme"
@@ -105,7 +106,7 @@ func noLeftovers(t *testing.T, dir string) {
 			t.Log(left)
 		}
 	}()
-	live.Until(t, "no temporary file is in "+dir, func() bool {
+	poll.Until(t, live.Patience, "no temporary file is in "+dir, func() bool {
 		left = nil
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if errors.Is(err, os.ErrNotExist) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // makings runs a test on each kind of network that there is here. apart is New on it.
@@ -75,7 +77,7 @@ func TestACutIsOneWayAndSilent(t *testing.T) {
 
 		c.Net.Cut(b, a)
 		there.say("three")
-		Until(t, "it arrives: the other way is cut", func() bool { return there.arrived("three") })
+		poll.Until(t, Patience, "it arrives: the other way is cut", func() bool { return there.arrived("three") })
 		there.SetReadDeadline(time.Now().Add(100 * time.Millisecond))
 		if n, err := there.Read(make([]byte, 1)); n > 0 || !os.IsTimeout(err) {
 			t.Errorf("heard %d bytes over a link that is cut, %v", n, err)
@@ -140,7 +142,7 @@ func TestASlowLinkIsSlow(t *testing.T) {
 			t.Errorf("%d bytes took %s at %d bytes a second", size, took, rate)
 		}
 		c.Net.Heal()
-		Until(t, "the link is as fast as it was", func() bool { return k.trip("three") < 50*time.Millisecond })
+		poll.Until(t, Patience, "the link is as fast as it was", func() bool { return k.trip("three") < 50*time.Millisecond })
 	})
 }
 
@@ -148,7 +150,7 @@ func TestASlowLinkIsSlow(t *testing.T) {
 func TestANetworkLeavesNothingBehind(t *testing.T) {
 	makings(t, func(t *testing.T, apart func(testing.TB) *Cluster) {
 		var before []string
-		Until(t, "nothing is left of the tests before", func() bool {
+		poll.Until(t, Patience, "nothing is left of the tests before", func() bool {
 			before = namespaces(t)
 			return len(before) == 1
 		})
@@ -158,7 +160,7 @@ func TestANetworkLeavesNothingBehind(t *testing.T) {
 				t.Errorf("the threads are in %v, before in %v", namespaces(t), before)
 			}
 		})
-		Until(t, "the threads have ended", func() bool { return slices.Equal(namespaces(t), before) })
+		poll.Until(t, Patience, "the threads have ended", func() bool { return slices.Equal(namespaces(t), before) })
 	})
 }
 

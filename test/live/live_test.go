@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestMain(m *testing.M) {
@@ -72,7 +74,7 @@ func TestWhatANodeDoesUnaskedIsAFailure(t *testing.T) {
 		{"it ends otherwise than expected", "exit 12", func(n *Node) { n.Ends(13) }, "node n1: exit 12, want 13"},
 		{"it was to be killed and is gone", "exit 13", func(n *Node) { <-n.process.exited; n.Kill() }, "node n1 was to run until it is killed, and ended with exit 13"},
 		{"it races", "echo WARNING: DATA RACE; exec sleep 60", func(n *Node) {
-			Until(t, "it says so", func() bool { return n.LogTail() != "" })
+			poll.Until(t, Patience, "it says so", func() bool { return n.LogTail() != "" })
 			n.close()
 		}, "node n1: WARNING: DATA RACE"},
 		{"it ends as expected", "exit 13", func(n *Node) { n.Ends(13); n.close() }, ""},

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Pause stops the process as SIGSTOP does, between two instructions: it answers
@@ -15,7 +17,7 @@ func (n *Node) Pause() {
 	n.t.Helper()
 	n.paused = true
 	n.signal(syscall.SIGSTOP)
-	Until(n.t, "node "+n.Name+" stands still", func() bool { return Stopped(n.PID()) })
+	poll.Until(n.t, Patience, "node "+n.Name+" stands still", func() bool { return Stopped(n.PID()) })
 }
 
 // Stopped reports whether every thread of a process stands still, or it is gone. One that gets SIGSTOP

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // runAsPeer in the environment of a node makes it a peer: a program that shows
@@ -84,7 +86,7 @@ func peers(t *testing.T, c *Cluster, n int) *Cluster {
 		p := c.Add()
 		p.Env = []string{runAsPeer + "=1"}
 		p.Start()
-		Until(t, "it listens", func() bool {
+		poll.Until(t, Patience, "it listens", func() bool {
 			conn, err := net.Dial("unix", strings.TrimPrefix(p.Server(), "unix:"))
 			if err == nil {
 				conn.Close()

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Await waits until writes go through nodes.
@@ -47,7 +48,7 @@ func (c *Cluster) StatusAt(n *Node) *rpc.ClusterStatus {
 // Voting waits until every node has caught up and votes, so that one may be lost.
 func (c *Cluster) Voting() {
 	c.t.Helper()
-	Until(c.t, "every node votes", func() bool {
+	poll.Until(c.t, Patience, "every node votes", func() bool {
 		st := c.Status()
 		if st.Leader == "" || len(st.Nodes) != len(c.Nodes) {
 			return false
@@ -65,7 +66,7 @@ func (c *Cluster) Voting() {
 func (c *Cluster) Leader() *Node {
 	c.t.Helper()
 	var leader *Node
-	Until(c.t, "there is a leader", func() bool {
+	poll.Until(c.t, Patience, "there is a leader", func() bool {
 		name := c.Status().Leader
 		for _, n := range c.Nodes {
 			if n.Name == name && n.Running() {
@@ -95,7 +96,7 @@ func (c *Cluster) Followers() []*Node {
 func (c *Cluster) Settled() *rpc.ClusterStatus {
 	c.t.Helper()
 	var st *rpc.ClusterStatus
-	Until(c.t, "every node has applied and published everything", func() bool {
+	poll.Until(c.t, Patience, "every node has applied and published everything", func() bool {
 		st = c.Status()
 		for _, m := range st.Nodes {
 			if m.State != "alive" || m.AppliedIndex != st.CommitIndex || m.PublishedIndex != st.CommitIndex {

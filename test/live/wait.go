@@ -3,28 +3,16 @@ package live
 import (
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
-// Patience is how long a test waits for what must happen. The machine may have
-// other work: only a broken product makes anybody wait that long.
+// Patience is how long a test waits for something that must happen. It is generous, because
+// the machine may be busy.
 const Patience = 2 * time.Minute
 
-// Until waits for a condition.
-func Until(t testing.TB, what string, holds func() bool) {
+// Until is [poll.Until] with a timeout of [Patience].
+func Until(t testing.TB, description string, cond func() bool) {
 	t.Helper()
-	deadline := time.After(Patience)
-	for {
-		began := time.Now()
-		if holds() {
-			return
-		}
-
-		// To look may take a process. It is not to keep those busy that are waited for.
-		rest := max(10*time.Millisecond, 3*time.Since(began))
-		select {
-		case <-time.After(rest):
-		case <-deadline:
-			t.Fatalf("not within %s: %s", Patience, what)
-		}
-	}
+	poll.Until(t, Patience, description, cond)
 }

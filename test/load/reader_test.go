@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/histories"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A reader is shown nothing older than before, unless a restore brought it back,
@@ -150,12 +151,12 @@ func TestAReaderFindsFilesThatStepBack(t *testing.T) {
 			r := &Reader{Name: "the reader", Node: n, Ledger: l, Library: new(Library), Paths: []string{acme}}
 			r.Start(thisBoot(t)(n), rand.New(rand.NewPCG(1, 1)))
 			defer r.Stop()
-			live.Until(t, "it has seen the document", func() bool { return r.Seen().Moved > 0 })
+			poll.Until(t, live.Patience, "it has seen the document", func() bool { return r.Seen().Moved > 0 })
 			if err := tt.do(); err != nil {
 				t.Fatal(err)
 			}
 			looks := r.Seen().Looks
-			live.Until(t, "it has looked again", func() bool { return r.Seen().Looks > looks+10 })
+			poll.Until(t, live.Patience, "it has looked again", func() bool { return r.Seen().Looks > looks+10 })
 			r.Stop()
 			if got := l.Findings.Details(); !strings.HasPrefix(got, tt.want) || (got == "") != (tt.want == "") {
 				t.Errorf("found %q, want %q", got, tt.want)

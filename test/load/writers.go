@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Writer is one client, which makes one change after the other.
@@ -209,7 +210,7 @@ func (w *Writers) Stop() {
 func (w *Writers) More(t testing.TB, n int) {
 	t.Helper()
 	from, _ := w.Acknowledged()
-	live.Until(t, fmt.Sprintf("%d more changes are acknowledged", n), func() bool {
+	poll.Until(t, live.Patience, fmt.Sprintf("%d more changes are acknowledged", n), func() bool {
 		select {
 		case <-w.failed:
 			t.Fatalf("after %d changes: %s", from, w.failure)

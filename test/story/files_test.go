@@ -16,9 +16,10 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // files is
@@ -59,7 +60,7 @@ func same(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: same NAME NAME...")
 	}
-	until(ts, func() error {
+	ts.Check(poll.Retry(patience, func() error {
 		first, err := published(ts.MkAbs(args[0]))
 		if err != nil {
 			return err
@@ -77,7 +78,7 @@ func same(ts *testscript.TestScript, neg bool, args []string) {
 			}
 		}
 		return nil
-	})
+	}))
 }
 
 // voters is
@@ -90,7 +91,7 @@ func voters(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: voters N")
 	}
-	until(ts, func() error {
+	ts.Check(poll.Retry(patience, func() error {
 		out, err := command(ts, []string{"cpctl", "cluster", "status", "-o", "json"}).Output()
 		if err != nil {
 			return err
@@ -112,27 +113,7 @@ func voters(ts *testscript.TestScript, neg bool, args []string) {
 			return fmt.Errorf("there are %d voters and the leader %q, want %s and one", n, seen.Leader, args[0])
 		}
 		return nil
-	})
-}
-
-// until tries again until there is no error, not longer than patience.
-func until(ts *testscript.TestScript, try func() error) {
-	over := time.After(patience)
-	for {
-		began := time.Now()
-		err := try()
-		if err == nil {
-			return
-		}
-
-		// To try may take a process. It is not to keep those busy that are waited for.
-		rest := max(20*time.Millisecond, 3*time.Since(began))
-		select {
-		case <-time.After(rest):
-		case <-over:
-			ts.Fatalf("after %s: %v", patience, err)
-		}
-	}
+	}))
 }
 
 // modes is

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // listed is a command in the help of the one above it.
@@ -60,7 +62,7 @@ func completes(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: completes WORDS args...")
 	}
-	until(ts, func() error {
+	ts.Check(poll.Retry(patience, func() error {
 		if err := ts.Exec("cpctl", append([]string{"__complete"}, args[1:]...)...); err != nil {
 			return err
 		}
@@ -74,5 +76,5 @@ func completes(ts *testscript.TestScript, neg bool, args []string) {
 			return fmt.Errorf("it offers %q, want %q", got, args[0])
 		}
 		return nil
-	})
+	}))
 }

@@ -75,7 +75,7 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 		return true
 	})
 	if lostActive && sameClient && len(current.Secrets) > 0 {
-		c.Secrets = current.Secrets
+		c.Secrets = k.mergeSecrets(c, current)
 	}
 	if lostActive && len(c.Secrets) == 1 && c.Secrets[0].State == store.SecretRetiring && !expired(c.Secrets[0], k.now) {
 		last := &withheld[len(withheld)-1]
@@ -101,6 +101,34 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 		}
 	}
 	return withheld, nil
+}
+
+// mergeSecrets returns the secrets of a restored client whose active secret was revoked: its current
+// secrets, and the archived retiring secret if that is still valid. A client has at most two valid
+// secrets, so the archived one replaces a current retiring secret, as in any other restore.
+func (k *Known) mergeSecrets(archived, current *store.Client) []store.Secret {
+	i := slices.IndexFunc(archived.Secrets, func(s store.Secret) bool {
+		entry := Entry{Kind: kindSecret, Mark: s.Mark, Hash: s.Hash}
+		return !expired(s, k.now) && !slices.ContainsFunc(current.Secrets, entry.isSecret)
+	})
+	if i < 0 {
+		return current.Secrets
+	}
+
+	// An earlier restore can have caused two secrets to get the same id.
+	newest, retiring := current.Secrets[0], archived.Secrets[i]
+	for n := 1; hasSecretID(current, retiring.ID); n++ {
+		if id := fmt.Sprintf("s%d", n); !hasSecretID(archived, id) {
+			retiring.ID = id
+		}
+	}
+	return []store.Secret{newest, retiring}
+}
+
+// hasSecretID reports whether a client lists a valid or ended secret with the given id.
+func hasSecretID(c *store.Client, id string) bool {
+	return slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return s.ID == id }) ||
+		slices.ContainsFunc(c.EndedSecrets, func(s store.EndedSecret) bool { return s.ID == id })
 }
 
 // keepEndedSecrets adds the ended secrets of the current client to the list of a restored one.

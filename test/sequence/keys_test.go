@@ -53,7 +53,11 @@ var keySteps = []step{
 			return false
 		}
 		revocation := revokedKeyIn{key: k.JWK}
-		if w.verifyOnly[k.KID] {
+		// Revoking a key revokes all of its owner's copies, and one of them may be able to sign.
+		canSign := slices.ContainsFunc(w.before.keysets[owner].Keys, func(other key) bool {
+			return other.JWK == k.JWK && other.State != "revoked" && !w.verifyOnly[other.KID]
+		})
+		if !canSign {
 			revocation.owner = owner
 		}
 		w.revokedKeys[revocation] = true

@@ -10,6 +10,7 @@ import (
 // registered is a client that has registered itself (RFC 7591).
 type registered struct {
 	ref       clientRef
+	uid       string
 	id, token string // shell variables; a public client has no token
 
 	idReused bool   // an operator has created an ordinary client with its id
@@ -75,6 +76,7 @@ func (w *world) registerWith(token, body string) bool {
 
 	file := w.capture("registration")
 	r := &registered{ref: clientRef{w.tenant, created.ID}, id: w.bind("CLIENT", created.ID, "jq -r .client_id %s", file)}
+	r.uid = w.now.clients[r.ref].UID
 	if created.Token != "" {
 		r.token = w.bind("TOKEN", created.Token, "jq -r .registration_access_token %s", file)
 	}
@@ -129,9 +131,10 @@ func (w *world) registrationOf(ref clientRef) *registered {
 	return w.registrations[i]
 }
 
-// endRegistration notes that the token of a client, if it has one, must never work again.
+// endRegistration notes that the token of a client, if it has one, must never work again. A
+// change to another client with the same id does not affect the token.
 func (w *world) endRegistration(ref clientRef) {
-	if r := w.registrationOf(ref); r != nil && r.endedAt == 0 {
+	if r := w.registrationOf(ref); r != nil && r.endedAt == 0 && r.uid == w.now.clients[ref].UID {
 		r.endedAt = w.now.revision
 	}
 }
@@ -159,6 +162,8 @@ func (w *world) whyBlocked(r *registered) string {
 		return "an operator has adopted the client or rotated its secret"
 	case !w.now.clients[r.ref].Enabled:
 		return "the client is disabled or deleted"
+	case w.now.clients[r.ref].UID != r.uid:
+		return "another client has its id"
 	case w.now.tenants[r.ref.tenant].State != "active":
 		return "the tenant is suspended"
 	}

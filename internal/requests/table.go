@@ -22,11 +22,25 @@ import (
 //
 // A copy of a table may be read while the original is changed, see Fork.
 type Table struct {
-	pages   btree.Map[uint64, *page]  // full ones, by their first sequence
-	last    *page                     // gets the next records; nil before the first one
-	removed int                       // deleted records at the beginning of the first page
-	count   int                       // records in the table
-	newest  btree.Map[uint64, uint64] // keyOf an id -> sequence of the newest record with it
+	trees   any   // a *trees, or nil in an empty table; see [treesOf]
+	last    *page // gets the next records; nil before the first one
+	removed int   // deleted records at the beginning of the first page
+	count   int   // records in the table
+}
+
+// trees holds the copy-on-write maps of a table.
+type trees struct {
+	pages  btree.Map[uint64, *page]  // first sequence -> full page
+	newest btree.Map[uint64, uint64] // keyOf an id -> sequence of the newest record with that key
+}
+
+// treesOf returns the trees of a table. They are kept in an interface so that the packages that
+// import this one do not instantiate btree.Map again, which slows down the build.
+func treesOf(t *Table) *trees {
+	if t.trees == nil {
+		return new(trees)
+	}
+	return t.trees.(*trees)
 }
 
 // Record is a request without its line.
@@ -68,15 +82,17 @@ func (t *Table) Len() int { return t.count }
 
 // Fork returns a copy. Only the owner of t may call it.
 func (t *Table) Fork() Table {
-	c := t.Overlay()
-	c.pages = *t.pages.Copy()
-	c.newest = *t.newest.Copy()
+	c := *t
+	c.trees = &trees{pages: *treesOf(t).pages.Copy(), newest: *treesOf(t).newest.Copy()}
+	c.last = t.last.copy()
 	return c
 }
 
 // Overlay returns a copy that must not be forked. Many may be made of one table at a time.
 func (t *Table) Overlay() Table {
 	c := *t
+	private := *treesOf(t)
+	c.trees = &private
 	c.last = t.last.copy()
 	return c
 }
@@ -91,6 +107,7 @@ func (p *page) copy() *page {
 
 // Add adds a record with its line behind all others.
 func (t *Table) Add(r Record, line []byte) {
+	t.trees = treesOf(t)
 	if p := t.last; p == nil || len(p.marks) == pageRecords || r.Sequence != p.first+uint64(len(p.marks)) {
 		t.endPage()
 		t.last = &page{first: r.Sequence, marks: make([]mark, 0, pageRecords), lines: make([]byte, 0, pageBytes)}
@@ -98,7 +115,7 @@ func (t *Table) Add(r Record, line []byte) {
 
 	m := mark{Mark: r.Mark}
 	m.key, m.check = keyOf(r.ID)
-	if before, found := t.newest.Set(m.key, r.Sequence); found {
+	if before, found := treesOf(t).newest.Set(m.key, r.Sequence); found {
 		m.before = 1 + before
 	}
 	p := t.last
@@ -111,13 +128,13 @@ func (t *Table) Add(r Record, line []byte) {
 // endPage puts the last page to the full ones.
 func (t *Table) endPage() {
 	if p := t.last; p != nil {
-		t.pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), ended: true})
+		treesOf(t).pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), ended: true})
 	}
 }
 
 // oldestPage returns the first page, nil if there is no record.
 func (t *Table) oldestPage() *page {
-	if _, p, ok := t.pages.Min(); ok {
+	if _, p, ok := treesOf(t).pages.Min(); ok {
 		return p
 	}
 	return t.last
@@ -136,8 +153,8 @@ func (t *Table) Oldest() *Mark {
 func (t *Table) RemoveOldest() {
 	p := t.oldestPage()
 	key, sequence := p.marks[t.removed].key, p.first+uint64(t.removed)
-	if newest, _ := t.newest.Get(key); newest == sequence {
-		t.newest.Delete(key)
+	if newest, _ := treesOf(t).newest.Get(key); newest == sequence {
+		treesOf(t).newest.Delete(key)
 	}
 
 	t.removed++
@@ -145,7 +162,7 @@ func (t *Table) RemoveOldest() {
 	if t.removed == len(p.marks) {
 		t.removed = 0
 		if p.ended {
-			t.pages.Delete(p.first)
+			treesOf(t).pages.Delete(p.first)
 		} else {
 			t.last = nil
 		}
@@ -154,10 +171,12 @@ func (t *Table) RemoveOldest() {
 
 // Find yields the records that may have a request id, the newest first. Nearly always there is
 // one at most, but the caller must compare the id.
+//
+//go:noinline
 func (t *Table) Find(id string) iter.Seq2[[]byte, Mark] {
 	return func(yield func([]byte, Mark) bool) {
 		key, check := keyOf(id)
-		sequence, found := t.newest.Get(key)
+		sequence, found := treesOf(t).newest.Get(key)
 		for found {
 			p, i := t.find(sequence)
 			if p == nil {
@@ -177,7 +196,7 @@ func (t *Table) find(sequence uint64) (p *page, index int) {
 	if t.last != nil && sequence >= t.last.first {
 		p = t.last
 	} else {
-		t.pages.Descend(sequence, func(_ uint64, page *page) bool { p = page; return false })
+		treesOf(t).pages.Descend(sequence, func(_ uint64, page *page) bool { p = page; return false })
 	}
 	if p == nil {
 		return nil, 0
@@ -190,6 +209,8 @@ func (t *Table) find(sequence uint64) (p *page, index int) {
 }
 
 // All yields all records, the oldest first.
+//
+//go:noinline
 func (t *Table) All() iter.Seq2[[]byte, Mark] {
 	return func(yield func([]byte, Mark) bool) {
 		removed := t.removed
@@ -204,7 +225,7 @@ func (t *Table) All() iter.Seq2[[]byte, Mark] {
 			return true
 		}
 		more := true
-		t.pages.Scan(func(_ uint64, p *page) bool { more = each(p); return more })
+		treesOf(t).pages.Scan(func(_ uint64, p *page) bool { more = each(p); return more })
 		if more && t.last != nil {
 			each(t.last)
 		}

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/cpctl/cpctl/internal/requests"
 )
 
@@ -17,15 +15,8 @@ import (
 // goroutines read the original, without a lock: the first write to a node of a tree
 // copies that node.
 type state struct {
-	docs      btree.Map[string, *Doc]
-	scopeUses btree.Map[string, int]     // tenant 0 scope -> how many clients and scopes name it
-	traits    btree.Map[string, int]     // tenant 0 trait -> how many clients have it
-	issuers   btree.Map[string, string]  // issuer -> slug
-	addresses btree.Map[string, string]  // IssuerAddress 0 slug -> slug
-	expiries  btree.Map[string, string]  // time at which a tenant's first retiring key ends, slug -> slug
-	counts    btree.Map[string, int]     // tenant 0 kind -> how many
-	staged    btree.Map[string, *Staged] // path -> its change by the open stage
-	requests  requests.Table
+	trees    any // always a *trees; see [treesOf]
+	requests requests.Table
 
 	counters    Counters
 	dataDigest  Digest // of the documents below tenants/ and keys/
@@ -50,7 +41,9 @@ type Image struct {
 }
 
 // NewImage returns the empty state before the first log entry.
-func NewImage() *Image { return &Image{} }
+//
+//go:noinline
+func NewImage() *Image { return &Image{state: state{trees: new(trees)}} }
 
 // Counters returns the counters of the image.
 func (m *Image) Counters() Counters { return m.counters }
@@ -60,7 +53,7 @@ func (m *Image) Revision() uint64 { return m.counters.Revision }
 
 // Get returns the document at a path, or nil.
 func (s *state) Get(path string) *Doc {
-	d, _ := s.docs.Get(path)
+	d, _ := treesOf(s).docs.Get(path)
 	return d
 }
 
@@ -68,9 +61,11 @@ func (s *state) Get(path string) *Doc {
 func (s *state) Scan(prefix string) iter.Seq[*Doc] { return s.ScanFrom(prefix, prefix) }
 
 // ScanFrom is Scan without the paths before start.
+//
+//go:noinline
 func (s *state) ScanFrom(prefix, start string) iter.Seq[*Doc] {
 	return func(yield func(*Doc) bool) {
-		s.docs.Ascend(start, func(path string, d *Doc) bool {
+		treesOf(s).docs.Ascend(start, func(path string, d *Doc) bool {
 			return strings.HasPrefix(path, prefix) && yield(d)
 		})
 	}
@@ -108,22 +103,24 @@ type Counts struct {
 
 // Counts returns the numbers over all tenants.
 func (s *state) Counts() Counts {
-	total := func(kind string) int { n, _ := s.counts.Get(indexKey("", kind)); return n }
+	total := func(kind string) int { n, _ := treesOf(s).counts.Get(indexKey("", kind)); return n }
 	return Counts{Tenants: total("tenant"), Clients: total("client"), Scopes: total("scope"), Keys: total("key")}
 }
 
 // Count returns the number of clients or scopes of a tenant, or of its clients that were registered over HTTP.
 func (s *state) Count(slug, kind string) int {
-	n, _ := s.counts.Get(indexKey(slug, kind))
+	n, _ := treesOf(s).counts.Get(indexKey(slug, kind))
 	return n
 }
 
 // UsersOf yields the paths of the clients and scopes of a tenant that name a scope. It looks
 // at every document of the tenant, unless there is none: an index of all users would take more
 // of each change than the few questions are worth.
+//
+//go:noinline
 func (s *state) UsersOf(slug, scope string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		left, _ := s.scopeUses.Get(indexKey(slug, scope))
+		left, _ := treesOf(s).scopeUses.Get(indexKey(slug, scope))
 		if left == 0 {
 			return
 		}
@@ -140,11 +137,11 @@ func (s *state) UsersOf(slug, scope string) iter.Seq[string] {
 }
 
 // IssuerOf returns the slug of the tenant with an issuer.
-func (s *state) IssuerOf(issuer string) (slug string, ok bool) { return s.issuers.Get(issuer) }
+func (s *state) IssuerOf(issuer string) (slug string, ok bool) { return treesOf(s).issuers.Get(issuer) }
 
 // NextExpiry returns the tenant whose retiring key ends first, and its time.
 func (s *state) NextExpiry() (slug string, at Time, ok bool) {
-	k, slug, ok := s.expiries.Min()
+	k, slug, ok := treesOf(s).expiries.Min()
 	if !ok {
 		return "", 0, false
 	}
@@ -155,13 +152,19 @@ func (s *state) NextExpiry() (slug string, at Time, ok bool) {
 // requests on it. It must not be frozen.
 func (m *Image) Overlay() *Tx {
 	t := &Tx{state: m.state}
+	private := *treesOf(&m.state)
+	t.trees = &private
 	t.requests = m.requests.Overlay()
 	return t
 }
 
 // Trial returns an Overlay that does not keep the documents and records stored in it.
 // It is faster, and enough to check a mutation that is the last of its command.
-func (m *Image) Trial() *Tx { return &Tx{state: m.state, discard: true} }
+func (m *Image) Trial() *Tx {
+	t := m.Overlay()
+	t.discard = true
+	return t
+}
 
 // indexKey joins the parts of an index key with zero bytes, which no part contains.
 func indexKey(parts ...string) string { return strings.Join(parts, "\x00") }

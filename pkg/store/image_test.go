@@ -53,15 +53,15 @@ func populated(t testing.TB) *Tx {
 // dump writes out everything that a state holds, indexes included.
 func dump(s *state) string {
 	var b strings.Builder
-	s.docs.Scan(func(k string, d *Doc) bool {
+	treesOf(s).docs.Scan(func(k string, d *Doc) bool {
 		fmt.Fprintf(&b, "doc %q %q %s %d %d %+v\n", k, d.Bytes, d.Sum, d.CreateRevision, d.Revision, d.Head != nil)
 		return true
 	})
-	tree(&b, "use", &s.scopeUses)
-	tree(&b, "trait", &s.traits)
-	tree(&b, "issuer", &s.issuers)
-	tree(&b, "expiry", &s.expiries)
-	tree(&b, "count", &s.counts)
+	tree(&b, "use", &treesOf(s).scopeUses)
+	tree(&b, "trait", &treesOf(s).traits)
+	tree(&b, "issuer", &treesOf(s).issuers)
+	tree(&b, "expiry", &treesOf(s).expiries)
+	tree(&b, "count", &treesOf(s).counts)
 	for d := range s.StagedDocs() {
 		fmt.Fprintf(&b, "staged %q %v %s\n", d.Path, d.Doc != nil, d.sum)
 	}
@@ -242,7 +242,7 @@ func TestIndexesAreThoseOfTheDocuments(t *testing.T) {
 			tx.del(path)
 		}
 	}
-	if tx.Counts().Clients == 0 || tx.expiries.Len() == 0 || tx.issuers.Len() == 0 || tx.scopeUses.Len() == 0 {
+	if tx.Counts().Clients == 0 || treesOf(&tx.state).expiries.Len() == 0 || treesOf(&tx.state).issuers.Len() == 0 || treesOf(&tx.state).scopeUses.Len() == 0 {
 		t.Fatalf("nothing is left to compare: %+v", tx.Counts())
 	}
 	again := NewImage().Begin()
@@ -257,8 +257,8 @@ func TestIndexesAreThoseOfTheDocuments(t *testing.T) {
 	}
 	for issuer, n := range issuers { // two tenants at once with one issuer is what the rules forbid
 		if n > 1 {
-			tx.issuers.Delete(issuer)
-			again.issuers.Delete(issuer)
+			treesOf(&tx.state).issuers.Delete(issuer)
+			treesOf(&again.state).issuers.Delete(issuer)
 		}
 	}
 	if got, want := dump(&tx.state), dump(&again.state); got != want {

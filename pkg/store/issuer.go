@@ -38,7 +38,7 @@ func splitIssuerHost(u *url.URL) (name, port string) {
 func (s *state) TenantsAt(address string) []string {
 	var slugs []string
 	prefix := indexKey(address, "")
-	s.addresses.Ascend(prefix, func(key, slug string) bool {
+	treesOf(s).addresses.Ascend(prefix, func(key, slug string) bool {
 		if key == prefix+slug { // a decoded path may contain the separator
 			slugs = append(slugs, slug)
 		}
@@ -54,7 +54,7 @@ func (s *state) TenantsAt(address string) []string {
 // on the same machine as an authorization server.
 func (s *state) IsIssuerHost(host string) bool {
 	hasPrefix := func(prefix string) (found bool) {
-		s.addresses.Ascend(prefix, func(key, _ string) bool {
+		treesOf(s).addresses.Ascend(prefix, func(key, _ string) bool {
 			found = strings.HasPrefix(key, prefix)
 			return false
 		})

@@ -34,9 +34,11 @@ func (s *state) OpenStage() *Stage {
 }
 
 // StagedDocs yields the staged changes, sorted by path.
+//
+//go:noinline
 func (s *state) StagedDocs() iter.Seq[*Staged] {
 	return func(yield func(*Staged) bool) {
-		s.staged.Scan(func(_ string, d *Staged) bool { return yield(d) })
+		treesOf(s).staged.Scan(func(_ string, d *Staged) bool { return yield(d) })
 	}
 }
 
@@ -73,14 +75,14 @@ func (t *Tx) Stage(s Staged) {
 	}
 	s.sum = documentDigest("system/stage/"+s.Path, b)
 	t.unstage(s.Path)
-	t.staged.Set(s.Path, &s)
+	treesOf(&t.state).staged.Set(s.Path, &s)
 	t.stateDigest.add(s.sum)
 	t.stageBytes += int64(len(b))
 }
 
 // unstage removes a path from the stage.
 func (t *Tx) unstage(path string) {
-	if old, ok := t.staged.Delete(path); ok {
+	if old, ok := treesOf(&t.state).staged.Delete(path); ok {
 		t.stateDigest.sub(old.sum)
 		if old.Doc != nil {
 			t.stageBytes -= int64(len(old.Doc.Bytes))
@@ -106,7 +108,7 @@ func (t *Tx) DropStage() {
 	for s := range t.StagedDocs() {
 		t.stateDigest.sub(s.sum)
 	}
-	t.staged.Clear()
+	treesOf(&t.state).staged.Clear()
 	t.stageBytes = 0
 	t.DeleteSystem(stagePath)
 }

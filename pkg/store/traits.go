@@ -51,7 +51,7 @@ func (s *state) Violates(t *Tenant) bool {
 		s.usesForbidden(t.Slug, traitMethod, t.OAuthPolicy.TokenEndpointAuthMethodsAllowed) {
 		return true
 	}
-	if n, _ := s.traits.Get(indexKey(t.Slug, traitNoPKCE)); n > 0 && t.OAuthPolicy.RequirePKCE {
+	if n, _ := treesOf(s).traits.Get(indexKey(t.Slug, traitNoPKCE)); n > 0 && t.OAuthPolicy.RequirePKCE {
 		return true
 	}
 	return s.longestTTL(t.Slug, traitAccess) > t.TokenPolicy.MaxAccessTokenTTL ||
@@ -63,7 +63,7 @@ func (s *state) Violates(t *Tenant) bool {
 // value that is not allowed.
 func (s *state) usesForbidden(slug, trait string, allowed []string) bool {
 	prefix, outside := indexKey(slug, trait), false
-	s.traits.Ascend(prefix, func(k string, _ int) bool {
+	treesOf(s).traits.Ascend(prefix, func(k string, _ int) bool {
 		if !strings.HasPrefix(k, prefix) {
 			return false
 		}
@@ -77,7 +77,7 @@ func (s *state) usesForbidden(slug, trait string, allowed []string) bool {
 // longestTTL returns the longest token lifetime of the tenant's clients.
 func (s *state) longestTTL(slug, trait string) Duration {
 	prefix, longest := indexKey(slug, trait), int64(0)
-	s.traits.Descend(prefix+":", func(k string, _ int) bool { // ':' follows the digits
+	treesOf(s).traits.Descend(prefix+":", func(k string, _ int) bool { // ':' follows the digits
 		if strings.HasPrefix(k, prefix) {
 			longest, _ = strconv.ParseInt(k[len(prefix):], 10, 64)
 		}

@@ -32,14 +32,7 @@ func (m *Image) Begin() *Tx { return &Tx{state: m.state.fork()} }
 // because it marks the trees of s as shared.
 func (s *state) fork() state {
 	c := *s
-	c.docs = *s.docs.Copy()
-	c.scopeUses = *s.scopeUses.Copy()
-	c.traits = *s.traits.Copy()
-	c.issuers = *s.issuers.Copy()
-	c.addresses = *s.addresses.Copy()
-	c.expiries = *s.expiries.Copy()
-	c.counts = *s.counts.Copy()
-	c.staged = *s.staged.Copy()
+	c.trees = treesOf(s).fork()
 	c.requests = s.requests.Fork()
 	return c
 }
@@ -92,7 +85,7 @@ func (t *Tx) put(d *Doc) {
 		return
 	}
 
-	old, replaced := t.docs.Set(d.Path, d)
+	old, replaced := treesOf(&t.state).docs.Set(d.Path, d)
 	if replaced {
 		t.removeFromIndexes(old)
 	}
@@ -104,7 +97,7 @@ func (t *Tx) put(d *Doc) {
 
 // del deletes a published document. It reports whether the document existed.
 func (t *Tx) del(path string) bool {
-	old, ok := t.docs.Delete(path)
+	old, ok := treesOf(&t.state).docs.Delete(path)
 	if !ok {
 		return false
 	}
@@ -132,7 +125,7 @@ func (t *Tx) index(d *Doc, by int) {
 	scopes := d.scopes()
 	for i, s := range scopes {
 		if !slices.Contains(scopes[:i], s) {
-			addToCount(&t.scopeUses, indexKey(slug, s), by)
+			addToCount(&treesOf(&t.state).scopeUses, indexKey(slug, s), by)
 		}
 	}
 
@@ -140,22 +133,22 @@ func (t *Tx) index(d *Doc, by int) {
 	case *Tenant:
 		if h.Issuer != "" {
 			if by > 0 {
-				t.issuers.Set(h.Issuer, h.Slug)
+				treesOf(&t.state).issuers.Set(h.Issuer, h.Slug)
 			} else if owner, _ := t.IssuerOf(h.Issuer); owner == h.Slug {
-				t.issuers.Delete(h.Issuer)
+				treesOf(&t.state).issuers.Delete(h.Issuer)
 			}
 
 			key := indexKey(IssuerAddress(h.Issuer), h.Slug)
 			if by > 0 {
-				t.addresses.Set(key, h.Slug)
+				treesOf(&t.state).addresses.Set(key, h.Slug)
 			} else {
-				t.addresses.Delete(key)
+				treesOf(&t.state).addresses.Delete(key)
 			}
 		}
 		t.count("", "tenant", by)
 	case *ClientHead:
 		for _, trait := range h.traits() {
-			addToCount(&t.traits, indexKey(slug, trait), by)
+			addToCount(&treesOf(&t.state).traits, indexKey(slug, trait), by)
 		}
 		t.count(slug, "client", by)
 		if h.Registered {
@@ -169,9 +162,9 @@ func (t *Tx) index(d *Doc, by int) {
 		if h.Expiry != 0 {
 			k := string(binary.BigEndian.AppendUint64(nil, uint64(h.Expiry))) + slug
 			if by > 0 {
-				t.expiries.Set(k, slug)
+				treesOf(&t.state).expiries.Set(k, slug)
 			} else {
-				t.expiries.Delete(k)
+				treesOf(&t.state).expiries.Delete(k)
 			}
 		}
 		t.count("", "key", by*h.Live)
@@ -179,7 +172,9 @@ func (t *Tx) index(d *Doc, by int) {
 }
 
 // count changes the number of documents of a kind; slug is "" for the total.
-func (t *Tx) count(slug, kind string, by int) { addToCount(&t.counts, indexKey(slug, kind), by) }
+func (t *Tx) count(slug, kind string, by int) {
+	addToCount(&treesOf(&t.state).counts, indexKey(slug, kind), by)
+}
 
 // PutSystem stores a document below system/.
 func (t *Tx) PutSystem(path string, v any) error {
@@ -192,7 +187,7 @@ func (t *Tx) PutSystem(path string, v any) error {
 }
 
 func (t *Tx) putSystem(d *Doc) {
-	if old, replaced := t.docs.Set(d.Path, d); replaced {
+	if old, replaced := treesOf(&t.state).docs.Set(d.Path, d); replaced {
 		t.stateDigest.sub(old.Sum)
 	}
 	t.stateDigest.add(d.Sum)
@@ -200,7 +195,7 @@ func (t *Tx) putSystem(d *Doc) {
 
 // DeleteSystem deletes a document below system/.
 func (t *Tx) DeleteSystem(path string) {
-	if old, ok := t.docs.Delete(path); ok {
+	if old, ok := treesOf(&t.state).docs.Delete(path); ok {
 		t.stateDigest.sub(old.Sum)
 	}
 }

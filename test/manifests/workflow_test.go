@@ -27,12 +27,15 @@ var contexts = map[string]string{
 	"permissions": "", "permissions.*": "",
 	"env": "", "env.*": "github secrets inputs vars",
 	"jobs": "", "jobs.*": "",
+	"jobs.*.name":            "github needs strategy matrix vars inputs",
 	"jobs.*.if":              "github needs vars inputs",
 	"jobs.*.runs-on":         "github needs strategy matrix vars inputs",
 	"jobs.*.environment":     "github needs strategy matrix vars inputs",
 	"jobs.*.concurrency":     "github needs strategy matrix vars inputs",
 	"jobs.*.timeout-minutes": "github needs strategy matrix vars inputs",
 	"jobs.*.permissions":     "", "jobs.*.permissions.*": "",
+	"jobs.*.strategy": "", "jobs.*.strategy.fail-fast": "github needs vars inputs",
+	"jobs.*.strategy.matrix": "", "jobs.*.strategy.matrix.*": "github needs vars inputs",
 	"jobs.*.env": "", "jobs.*.env.*": "github needs strategy matrix vars secrets inputs",
 	"jobs.*.steps": "", "jobs.*.steps.name": inSteps, "jobs.*.steps.uses": "",
 	"jobs.*.steps.if":  "github needs strategy matrix job runner env vars steps inputs",
@@ -139,6 +142,24 @@ func TestWorkflowsBuildWithTheNewestPatchOfGo(t *testing.T) {
 		if want := fmt.Sprintf("with: {go-version: %s.x, check-latest: true}", minor[1]); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s, %v: want setup-go %s", name, err, want)
 		}
+	}
+}
+
+// A step that is missing from the workflow's matrix would never run on GitHub.
+func TestWorkflowRunsEveryCIStep(t *testing.T) {
+	script, err := os.ReadFile("../../.ci/run")
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := regexp.MustCompile(`(?m)^steps=\((.+)\)$`).FindSubmatch(script)
+	if list == nil {
+		t.Fatal(".ci/run has no list of steps")
+	}
+	steps := strings.Fields(string(list[1]))
+
+	workflow, err := os.ReadFile("../../.github/workflows/ci.yml")
+	if want := "step: [" + strings.Join(steps, ", ") + "]"; err != nil || !strings.Contains(string(workflow), want) {
+		t.Errorf("ci.yml, %v: want the matrix %s", err, want)
 	}
 }
 

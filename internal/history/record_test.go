@@ -25,7 +25,7 @@ import (
 func TestARecordHasEachChangeOnce(t *testing.T) {
 	seeds := 4
 	if long.Run() {
-		seeds = 16
+		seeds = 40
 	}
 	for seed := range uint64(seeds) {
 		p := newPast(t, seed)

@@ -20,10 +20,9 @@ var restoreSeed = flag.Uint64("restore-seed", 0, "moments at which TestAKillInTh
 // that is killed: what it leaves is in nobody's way.
 func TestAKillInTheMiddleOfARestore(t *testing.T) {
 	t.Parallel()
-	const count = 1500 // clients: several entries of the log
-	rounds := 6
+	count, rounds := 4000, 6 // the clients fill several log entries
 	if testing.Short() {
-		rounds = 3
+		count, rounds = 1500, 3
 	}
 	seed := *restoreSeed
 	if seed == 0 {

@@ -1,14 +1,27 @@
-// Package cmd has the commands of cpctl, with a file for each noun and the verbs that
-// the nouns share. Three groups have packages of their own below cmd/internal: keys,
-// members (with certificates and tokens) and people (contexts and logins). newRoot has
-// the list of all commands, and client.go is a short file to begin with.
+// Package cmd assembles the cpctl command line: the root command, help, shell completion,
+// the version command, and the generators of the manual. Start reading at root.go, which
+// lists every top-level command.
 //
-// Commands make no decisions about documents, which the leader does. Package rpc has the
-// client, and package node the member of "cpctl node".
+// The commands themselves are in cmd/internal/command, one package per group:
 //
-// What the commands share is below cmd/internal, too: package cli has settings,
-// credentials and exit codes, reading and writing have flags and answers, and package
-// output prints.
+//	documents  tenant, client, scope, explain, schema
+//	keys       key
+//	apply      apply, diff, export, import, lint
+//	changes    history, undo, watch, request
+//	members    cluster, token, cert
+//	people     login, logout, context, whoami
+//	archive    snapshot, restore
+//	recovery   recover
+//	audit      audit
+//	demo       demo, bench
+//
+// "cpctl node" is in cmd/internal/daemon, and its HTTP API is in cmd/internal/daemon/api.
+//
+// The other packages in cmd/internal are shared by the commands: cli has settings,
+// credentials and exit codes, reading and writing have common flags and responses, output
+// prints, and clitest has the fake cluster for tests.
+//
+// Commands do not validate documents; the leader does. They reach it through package rpc.
 package cmd
 
 //go:generate go run .. docs ..
@@ -38,11 +51,11 @@ func Main(env *Env, args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), endingSignals()...)
 	defer stop()
 	context.AfterFunc(ctx, stop)
-	return run(ctx, env, args)
+	return Run(ctx, env, args)
 }
 
-// run is Main without signals.
-func run(ctx context.Context, env *cli.Env, args []string) int {
+// Run is like [Main], but it installs no signal handlers. Canceling ctx interrupts the command.
+func Run(ctx context.Context, env *Env, args []string) int {
 	e := env.Begin(args)
 	root := newRoot(e)
 	root.SetArgs(e.Args)

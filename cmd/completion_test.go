@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -44,36 +45,27 @@ func TestCompletion(t *testing.T) {
 		{"one client only", "client secret list -t acme web ", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWorld()
-			w.status = threeNodes
-			r := w.run(append([]string{"__complete"}, words(tt.args)...)...)
+			w := clitest.NewWorld()
+			w.StatusAnswer = clitest.ThreeNodes
+			r := w.Run(append([]string{"__complete"}, clitest.Words(tt.args)...)...)
 			var got []string
-			for line := range strings.Lines(r.out) {
+			for line := range strings.Lines(r.Out) {
 				if word, _, _ := strings.Cut(strings.TrimSpace(line), "\t"); word != "" && word[0] != ':' {
 					got = append(got, word)
 				}
 			}
-			if strings.Join(got, " ") != tt.want || r.code != 0 {
-				t.Errorf("exit %d: %q, want %q\n%s", r.code, got, tt.want, r.err)
+			if strings.Join(got, " ") != tt.want || r.Code != 0 {
+				t.Errorf("exit %d: %q, want %q\n%s", r.Code, got, tt.want, r.Err)
 			}
 		})
 	}
 }
 
-// words splits a line; a final space begins an empty word.
-func words(line string) []string {
-	all := strings.Fields(line)
-	if strings.HasSuffix(line, " ") {
-		all = append(all, "")
-	}
-	return all
-}
-
 // What does not answer gives no completions, no error, and soon.
 func TestCompletionIsSilentAndSoon(t *testing.T) {
-	w := newWorld()
-	w.fail = store.Errorf(store.CodeUnavailable, "no leader")
-	if r := w.run("__complete", "tenant", "get", ""); r.code != 0 || !strings.HasPrefix(r.out, ":4\n") || strings.Contains(r.err, "leader") {
+	w := clitest.NewWorld()
+	w.Fail = store.Errorf(store.CodeUnavailable, "no leader")
+	if r := w.Run("__complete", "tenant", "get", ""); r.Code != 0 || !strings.HasPrefix(r.Out, ":4\n") || strings.Contains(r.Err, "leader") {
 		t.Errorf("%+v", r)
 	}
 	synctest.Test(t, func(t *testing.T) {
@@ -95,9 +87,9 @@ func (hanging) List(ctx context.Context, _ cluster.ListRequest) (*cluster.ListAn
 
 func TestCompletionScripts(t *testing.T) {
 	for _, shell := range shells {
-		w := newWorld()
-		if r := w.run("completion", shell); r.code != 0 || !strings.Contains(r.out, "cpctl") || r.err != "" {
-			t.Errorf("%s: exit %d, %d bytes, %s", shell, r.code, len(r.out), r.err)
+		w := clitest.NewWorld()
+		if r := w.Run("completion", shell); r.Code != 0 || !strings.Contains(r.Out, "cpctl") || r.Err != "" {
+			t.Errorf("%s: exit %d, %d bytes, %s", shell, r.Code, len(r.Out), r.Err)
 		}
 	}
 }

@@ -10,8 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/api"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/documents"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
 )
 
 // newDocs returns the hidden command that generates completions/, man/, docs/fields.md and docs/openapi.json.
@@ -72,7 +73,7 @@ func generated() ([]generatedFile, error) {
 		return nil, err
 	}
 	return append(files,
-		generatedFile{"docs/fields.md", []byte(fieldFlags().Page())},
+		generatedFile{"docs/fields.md", []byte(documents.FieldFlags().Page())},
 		generatedFile{"docs/openapi.json", openAPI}), nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
 // completions/ and man/ are what the commands say. go generate ./cmd makes them anew.
@@ -57,7 +58,7 @@ func TestGeneratorIsDeterministic(t *testing.T) {
 
 func TestGeneratorWritesBelowItsDirectory(t *testing.T) {
 	dir := t.TempDir()
-	newWorld().run("docs", dir).want(t, 0, "", "")
+	clitest.NewWorld().Run("docs", dir).Want(t, 0, "", "")
 	for _, name := range []string{"completions/cpctl.bash", "completions/_cpctl", "man/cpctl.1", "man/cpctl-client-secret-rotate.1"} {
 		if st, err := os.Stat(filepath.Join(dir, name)); err != nil || st.Size() == 0 {
 			t.Errorf("%s: %v", name, err)

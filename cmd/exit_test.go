@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -50,9 +51,9 @@ func TestExitCodes(t *testing.T) {
 
 // A refusal of the cluster is one line on stderr, nothing on stdout, and its exit code.
 func TestRefusalsReachTheUser(t *testing.T) {
-	answers := func(err error) *world {
-		w := newWorld()
-		w.fake.write = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+	answers := func(err error) *clitest.World {
+		w := clitest.NewWorld()
+		w.Fake.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
 			if req.ID == "" {
 				req.ID = "id-1" // as the client does
 			}
@@ -61,63 +62,63 @@ func TestRefusalsReachTheUser(t *testing.T) {
 		return w
 	}
 	t.Run("exists", func(t *testing.T) {
-		answers(store.Errorf(store.CodeExists, "tenant %q already exists", "acme")).run("tenant", "create", "acme").
-			want(t, 4, "", "cpctl: tenant \"acme\" already exists\n")
+		answers(store.Errorf(store.CodeExists, "tenant %q already exists", "acme")).Run("tenant", "create", "acme").
+			Want(t, 4, "", "cpctl: tenant \"acme\" already exists\n")
 	})
 	t.Run("all faults of a document", func(t *testing.T) {
 		answers(store.Invalid(`client "web"`, []store.Field{{Path: "redirect_uris[1]", Message: "must be absolute"}, {Message: "too large"}})).
-			run("client", "create", "web", "-t", "acme").
-			want(t, 2, "", "cpctl: client \"web\" is not valid\n  redirect_uris[1]: must be absolute (--redirect-uri)\n  too large\n")
+			Run("client", "create", "web", "-t", "acme").
+			Want(t, 2, "", "cpctl: client \"web\" is not valid\n  redirect_uris[1]: must be absolute (--redirect-uri)\n  too large\n")
 	})
 	const settle = "cpctl: no answer\n  the change may have been made; find out, and make it at most once, with:\n"
 	t.Run("unknown outcome names the command that settles it", func(t *testing.T) {
 		w := answers(store.Errorf(store.CodeUnknown, "no answer"))
-		w.run("tenant", "create", "acme", "--display-name", "Acme & Söhne").
-			want(t, 9, "", settle+"  cpctl tenant create acme --display-name 'Acme & Söhne' --request-id id-1\n")
-		w.run("tenant", "create", "acme", "--request-id", "r1").want(t, 9, "", settle+"  cpctl tenant create acme --request-id r1\n")
-		w.run("tenant", "create", "--request-id=r1", "--", "acme").want(t, 9, "", settle+"  cpctl tenant create --request-id r1 -- acme\n")
+		w.Run("tenant", "create", "acme", "--display-name", "Acme & Söhne").
+			Want(t, 9, "", settle+"  cpctl tenant create acme --display-name 'Acme & Söhne' --request-id id-1\n")
+		w.Run("tenant", "create", "acme", "--request-id", "r1").Want(t, 9, "", settle+"  cpctl tenant create acme --request-id r1\n")
+		w.Run("tenant", "create", "--request-id=r1", "--", "acme").Want(t, 9, "", settle+"  cpctl tenant create --request-id r1 -- acme\n")
 		one := settle + "  the same command for this one alone, with --request-id id-1\n"
-		w.run("tenant", "delete", "a", "b", "-y").want(t, 9, "", one+one)
+		w.Run("tenant", "delete", "a", "b", "-y").Want(t, 9, "", one+one)
 	})
 	t.Run("as JSON", func(t *testing.T) {
-		answers(store.Errorf(store.CodeUnavailable, "no leader").WithHint("see: x")).run("tenant", "create", "acme", "-o", "json").
-			want(t, 10, "", "{\n  \"error\": {\n    \"code\": \"unavailable\",\n    \"message\": \"no leader\",\n    \"hint\": \"see: x\",\n    \"retryable\": true\n  }\n}\n")
+		answers(store.Errorf(store.CodeUnavailable, "no leader").WithHint("see: x")).Run("tenant", "create", "acme", "-o", "json").
+			Want(t, 10, "", "{\n  \"error\": {\n    \"code\": \"unavailable\",\n    \"message\": \"no leader\",\n    \"hint\": \"see: x\",\n    \"retryable\": true\n  }\n}\n")
 	})
 	t.Run("control characters of a message", func(t *testing.T) {
-		answers(store.Errorf(store.CodeRefused, "a\x1b[31mb\u202ec")).run("tenant", "create", "acme").
-			want(t, 8, "", "cpctl: a\ufffd[31mb\ufffdc\n")
+		answers(store.Errorf(store.CodeRefused, "a\x1b[31mb\u202ec")).Run("tenant", "create", "acme").
+			Want(t, 8, "", "cpctl: a\ufffd[31mb\ufffdc\n")
 	})
 }
 
 func TestTimeIsOver(t *testing.T) {
-	w := newWorld()
-	w.fake.write = func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+	w := clitest.NewWorld()
+	w.Fake.OnWrite = func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	w.env["CPCTL_DATA_DIR"] = "/d"
-	w.run("tenant", "create", "acme", "--timeout", "1ms").want(t, 10, "",
+	w.Env["CPCTL_DATA_DIR"] = "/d"
+	w.Run("tenant", "create", "acme", "--timeout", "1ms").Want(t, 10, "",
 		"cpctl: no answer from unix:/d/cpctl.sock after 1ms\n  see: cpctl cluster status; --timeout gives it longer\n")
 }
 
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
-	w := newWorld()
-	w.ctx = ctx
-	w.fake.write = func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
+	w := clitest.NewWorld()
+	w.Ctx = ctx
+	w.Fake.OnWrite = func(ctx context.Context, _ *mutation.Request) (*mutation.Answer, error) {
 		cancel()
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	w.run("tenant", "create", "a", "b", "c").want(t, 130, "", "cpctl: interrupted\n")
-	if len(w.requests) != 1 {
-		t.Errorf("%d requests after the interrupt, want the first only", len(w.requests))
+	w.Run("tenant", "create", "a", "b", "c").Want(t, 130, "", "cpctl: interrupted\n")
+	if len(w.Requests) != 1 {
+		t.Errorf("%d requests after the interrupt, want the first only", len(w.Requests))
 	}
 }
 
 func TestSeveralNames(t *testing.T) {
-	w := newWorld()
-	w.fake.write = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+	w := clitest.NewWorld()
+	w.Fake.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
 		switch req.Name {
 		case "b":
 			return nil, store.Errorf(store.CodeExists, "tenant %q already exists", "b")
@@ -126,7 +127,7 @@ func TestSeveralNames(t *testing.T) {
 		}
 		return &mutation.Answer{Outcome: mutation.Created, Name: "tenant/" + req.Name, Published: true}, nil
 	}
-	w.run("tenant", "create", "a", "b", "c", "d").want(t, 4, "tenant/a created\ntenant/d created\n",
+	w.Run("tenant", "create", "a", "b", "c", "d").Want(t, 4, "tenant/a created\ntenant/d created\n",
 		"cpctl: tenant \"b\" already exists\ncpctl: no\n")
 }
 
@@ -136,18 +137,18 @@ func (f failing) Write([]byte) (int, error) { return 0, f.err }
 
 func TestBrokenPipeIsSilent(t *testing.T) {
 	for _, args := range [][]string{{"tenant", "list"}, {"tenant", "get", "acme"}, {"--help"}, {"version"}, {"tenant", "list", "-o", "json"}} {
-		w := newWorld()
-		w.out = failing{&os.PathError{Op: "write", Path: "|1", Err: syscall.EPIPE}}
-		w.run(args...).want(t, 0, "", "")
+		w := clitest.NewWorld()
+		w.Out = failing{&os.PathError{Op: "write", Path: "|1", Err: syscall.EPIPE}}
+		w.Run(args...).Want(t, 0, "", "")
 	}
 }
 
 func TestFullDiskIsAnError(t *testing.T) {
-	w := newWorld()
-	w.out = failing{syscall.ENOSPC}
-	r := w.run("tenant", "list")
-	if r.code != 1 || !strings.Contains(r.err, "no space left") {
-		t.Errorf("exit %d, stderr %q, want 1 and the reason", r.code, r.err)
+	w := clitest.NewWorld()
+	w.Out = failing{syscall.ENOSPC}
+	r := w.Run("tenant", "list")
+	if r.Code != 1 || !strings.Contains(r.Err, "no space left") {
+		t.Errorf("exit %d, stderr %q, want 1 and the reason", r.Code, r.Err)
 	}
 }
 
@@ -171,10 +172,10 @@ func TestHelpNeverDials(t *testing.T) {
 		t.Fatalf("%d commands, want all", len(paths))
 	}
 	for _, path := range paths {
-		w := newWorld()
-		r := w.run(append(path, "--help")...)
-		if r.code != 0 || r.out == "" || r.err != "" || len(w.dialled) != 0 {
-			t.Errorf("%v --help: exit %d, stderr %q, dialled %v", path, r.code, r.err, w.dialled)
+		w := clitest.NewWorld()
+		r := w.Run(append(path, "--help")...)
+		if r.Code != 0 || r.Out == "" || r.Err != "" || len(w.Dialed) != 0 {
+			t.Errorf("%v --help: exit %d, stderr %q, dialled %v", path, r.Code, r.Err, w.Dialed)
 		}
 	}
 }
@@ -258,23 +259,23 @@ func TestUsageErrors(t *testing.T) {
 		{"bench --count 0", "--count must be from 1 to 1000000"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
-			w := newWorld()
-			w.run(strings.Fields(tt.args)...).want(t, 2, "", "cpctl: "+tt.err+"\n")
-			if len(w.requests)+len(w.gets)+len(w.lists) != 0 || w.removed != "" {
+			w := clitest.NewWorld()
+			w.Run(strings.Fields(tt.args)...).Want(t, 2, "", "cpctl: "+tt.err+"\n")
+			if len(w.Requests)+len(w.Gets)+len(w.Lists) != 0 || w.Removed != "" {
 				t.Error("the cluster was asked")
 			}
 		})
 	}
 	t.Run("an empty name", func(t *testing.T) {
-		newWorld().run("tenant", "delete", "", "-y").want(t, 2, "", "cpctl: argument 1 is empty\n  see: cpctl tenant delete --help\n")
+		clitest.NewWorld().Run("tenant", "delete", "", "-y").Want(t, 2, "", "cpctl: argument 1 is empty\n  see: cpctl tenant delete --help\n")
 	})
 	t.Run("a variable of the environment", func(t *testing.T) {
-		w := newWorld()
-		w.env["CPCTL_TIMEOUT"] = "x"
-		w.run("tenant", "list").want(t, 2, "", "cpctl: CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
+		w := clitest.NewWorld()
+		w.Env["CPCTL_TIMEOUT"] = "x"
+		w.Run("tenant", "list").Want(t, 2, "", "cpctl: CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
 	})
 	t.Run("as JSON, before the flags could be read", func(t *testing.T) {
-		newWorld().run("tenant", "list", "--nope", "-o", "json").want(t, 2, "",
+		clitest.NewWorld().Run("tenant", "list", "--nope", "-o", "json").Want(t, 2, "",
 			"{\n  \"error\": {\n    \"code\": \"usage\",\n    \"message\": \"unknown flag --nope\",\n    \"hint\": \"see: cpctl tenant list --help\",\n    \"retryable\": false\n  }\n}\n")
 	})
 }

@@ -1,13 +1,9 @@
 package cmd
 
 import (
-	"os"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
-func TestMain(m *testing.M) {
-	long.TempInMemory()
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { clitest.Main(m, Run) }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/members"
+	"github.com/cpctl/cpctl/cmd/internal/command/members"
 )
 
 // This file writes the pages of the manual. cobra's own generator would be part of every

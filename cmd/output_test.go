@@ -5,26 +5,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-var threeNodes = &cluster.Status{
-	FormatVersion: "1.0", Kind: "cluster_status", ClusterID: "c1", Leader: "n1", Term: 4, CommitIndex: 10482, CanLose: 1,
-	Counts: store.Counts{Tenants: 128, Clients: 1904, Scopes: 700, Keys: 256},
-	Nodes: []cluster.NodeStatus{
-		{Name: "n1", ID: "id1", Address: "10.0.0.1:7700", Role: "leader", State: "alive", AppliedIndex: 10482},
-		{Name: "n3", ID: "id3", Address: "10.0.0.3:7700", Role: "follower", State: "lost", Lag: 312, LastContactMS: 41_000},
-	},
-}
-
 // upgraded is a cluster of which one node runs a new version, and one an old version.
 func upgraded() *cluster.Status {
-	st := *threeNodes
+	st := *clitest.ThreeNodes
 	n1, n3 := st.Nodes[0], st.Nodes[1]
 	n1.Version, n1.Level = "v2.0.0", 2
 	n2 := cluster.NodeStatus{Name: "n2", ID: "id2", Role: "follower", State: "alive", Version: "v1.0.0", Level: 1}
@@ -38,7 +31,7 @@ func TestOutput(t *testing.T) {
 	for _, tt := range []struct {
 		name, args string
 		env        map[string]string
-		change     func(*world)
+		change     func(*clitest.World)
 		out, err   string
 	}{
 		{name: "clients as a table", args: "client list -t acme", out: `
@@ -115,11 +108,11 @@ orders:read   no       yes       required        1    3h
 		{name: "the format from the environment", args: "scope list -t globex", env: map[string]string{"CPCTL_OUTPUT": "yaml"},
 			out: "format_version: \"1.0\"\nkind: scope_list\nindex: 12\nitems: []\n"},
 		{name: "a flag goes before its variable", args: "scope list -t globex -o name", env: map[string]string{"CPCTL_OUTPUT": "json"}, err: "no scopes\n"},
-		{name: "a page announces the rest", args: "client list -t acme --limit 2 -o name", change: func(w *world) { w.next = "web b" },
+		{name: "a page announces the rest", args: "client list -t acme --limit 2 -o name", change: func(w *clitest.World) { w.Next = "web b" },
 			out: "client/acme/batch\nclient/acme/web\n", err: "there are more: --continue 'web b'\n"},
-		{name: "stale says how old", args: "client list -t acme --stale -o name", change: func(w *world) { w.ageMS = 1500 },
+		{name: "stale says how old", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = 1500 },
 			out: "client/acme/batch\nclient/acme/web\n", err: "stale: index 12; n1 last heard of a leader 1.5s ago\n"},
-		{name: "stale without any leader", args: "client list -t acme --stale -o name", change: func(w *world) { w.ageMS = -1 },
+		{name: "stale without any leader", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = -1 },
 			out: "client/acme/batch\nclient/acme/web\n", err: "stale: index 12; n1 has not heard of a leader since it started\n"},
 		{name: "one tenant", args: "tenant get acme", out: `
 slug                            acme
@@ -175,7 +168,7 @@ s1   active   ...k1Aa    1d   -
   ]
 }
 `},
-		{name: "the status in a pipe", args: "cluster status", change: func(w *world) { w.status = threeNodes }, out: `
+		{name: "the status in a pipe", args: "cluster status", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
 leader     n1 10.0.0.1:7700
 term       4
 applied    10482 of 10482
@@ -188,10 +181,10 @@ NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 `},
-		{name: "the status of a roll-over that is not at its end", args: "cluster status", change: func(w *world) {
-			st := *threeNodes
+		{name: "the status of a roll-over that is not at its end", args: "cluster status", change: func(w *clitest.World) {
+			st := *clitest.ThreeNodes
 			st.Rekey, st.Nodes = "switched", st.Nodes[:1]
-			w.status = &st
+			w.StatusAnswer = &st
 		}, out: `
 leader        n1 10.0.0.1:7700
 term          4
@@ -205,12 +198,12 @@ keys          256
 NODE   ROLE     STATE     LAG   CONTACT
 n1     leader   ● alive     0       0ms
 `},
-		{name: "the status of a cluster that lacks something", args: "cluster status", change: func(w *world) {
-			st := *threeNodes
+		{name: "the status of a cluster that lacks something", args: "cluster status", change: func(w *clitest.World) {
+			st := *clitest.ThreeNodes
 			st.NoBackup, st.Nodes = true, st.Nodes[:1]
-			in := func(days int) store.Time { return store.TimeOf(noon.AddDate(0, 0, days)) }
+			in := func(days int) store.Time { return store.TimeOf(clitest.Noon.AddDate(0, 0, days)) }
 			st.Ending = []cluster.CertInfo{{Role: "operator", Name: "ana", NotAfter: in(9)}, {Role: "operator", Name: "ci", NotAfter: in(2)}}
-			w.status = &st
+			w.StatusAnswer = &st
 		}, out: `
 leader        n1 10.0.0.1:7700
 term          4
@@ -225,12 +218,12 @@ keys          256
 NODE   ROLE     STATE     LAG   CONTACT
 n1     leader   ● alive     0       0ms
 `},
-		{name: "the status in a minority", args: "cluster status", change: func(w *world) {
-			st := *threeNodes
+		{name: "the status in a minority", args: "cluster status", change: func(w *clitest.World) {
+			st := *clitest.ThreeNodes
 			st.Leader, st.CanLose = "", 0
 			st.Nodes = []cluster.NodeStatus{st.Nodes[0], st.Nodes[1], {Name: "n4", Role: "follower", State: "lost", LastContactMS: -1}}
 			st.Nodes[0].Role = "follower"
-			w.status = &st
+			w.StatusAnswer = &st
 		}, out: `
 leader     none
 term       4
@@ -245,18 +238,18 @@ n1     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 n4     follower   ✗ lost      -         -   does not answer
 `, err: "if a majority of the voters is lost for good: cpctl recover plan --help\n"},
-		{name: "the members", args: "cluster members", change: func(w *world) { w.status = threeNodes }, out: `
+		{name: "the members", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
 NODE   ROLE       STATE     ADDRESS         ID
 n1     leader     ● alive   10.0.0.1:7700   id1
 n3     follower   ✗ lost    10.0.0.3:7700   id3
 `},
-		{name: "the members in the middle of an upgrade", args: "cluster members", change: func(w *world) { w.status = upgraded() }, out: `
+		{name: "the members in the middle of an upgrade", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = upgraded() }, out: `
 NODE   ROLE       STATE     ADDRESS         ID    VERSION   LEVEL
 n1     leader     ● alive   10.0.0.1:7700   id1   v2.0.0        2
 n2     follower   ● alive   -               id2   v1.0.0        1
 n3     follower   ✗ lost    10.0.0.3:7700   id3   -             -
 `},
-		{name: "the status in the middle of an upgrade", args: "cluster status", change: func(w *world) { w.status = upgraded() }, out: `
+		{name: "the status in the middle of an upgrade", args: "cluster status", change: func(w *clitest.World) { w.StatusAnswer = upgraded() }, out: `
 leader     n1 10.0.0.1:7700
 term       4
 applied    10482 of 10482
@@ -271,19 +264,21 @@ n1     leader     ● alive     0       0ms   -
 n2     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 `},
-		{name: "ready", args: "cluster health", change: func(w *world) { w.health = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true} },
+		{name: "ready", args: "cluster health", change: func(w *clitest.World) {
+			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true}
+		},
 			out: "node n1 is ready: leader n2, index 9\n"},
-		{name: "ready, without its files", args: "cluster health", change: func(w *world) {
-			w.health = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "files cannot be written: disk quota exceeded"}
+		{name: "ready, without its files", args: "cluster health", change: func(w *clitest.World) {
+			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "files cannot be written: disk quota exceeded"}
 		}, out: "node n1 is ready: leader n2, index 9\n", err: "node n1: files cannot be written: disk quota exceeded\n"},
-		{name: "a leader that has followed", args: "cluster transfer", change: func(w *world) {
-			w.transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
+		{name: "a leader that has followed", args: "cluster transfer", change: func(w *clitest.World) {
+			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
 		}, out: "node/n2 leads now instead of node/n1, term 7\n"},
-		{name: "a leader that leads already", args: "cluster transfer n2", change: func(w *world) {
-			w.transferred = &cluster.Transferred{From: "n2", Leader: "n2", Term: 7, Index: 90}
+		{name: "a leader that leads already", args: "cluster transfer n2", change: func(w *clitest.World) {
+			w.Transferred = &cluster.Transferred{From: "n2", Leader: "n2", Term: 7, Index: 90}
 		}, out: "node/n2 unchanged\n"},
-		{name: "a transfer as JSON", args: "cluster transfer n2 -o json", change: func(w *world) {
-			w.transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
+		{name: "a transfer as JSON", args: "cluster transfer n2 -o json", change: func(w *clitest.World) {
+			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
 		}, out: `{
   "format_version": "1.0",
   "kind": "leadership_transfer",
@@ -294,8 +289,8 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
   "changed": true
 }
 `},
-		{name: "clocks that are off", args: "cluster status", change: func(w *world) {
-			w.status = &cluster.Status{Nodes: []cluster.NodeStatus{
+		{name: "clocks that are off", args: "cluster status", change: func(w *clitest.World) {
+			w.StatusAnswer = &cluster.Status{Nodes: []cluster.NodeStatus{
 				{Name: "n1", Role: "leader", State: "degraded", Reason: "clock_skew", ClockSkewMS: 192_500},
 				{Name: "n2", Role: "follower", State: "alive", Reason: "clock_skew", ClockSkewMS: -7_000_000},
 				{Name: "n3", Role: "follower", State: "alive"}}}
@@ -313,7 +308,7 @@ n1     leader     ! degraded     0       0ms   clock_skew, 3m ahead
 n2     follower   ● alive        0       0ms   clock_skew, 1h behind
 n3     follower   ● alive        0       0ms   -
 `},
-		{name: "a removed member", args: "cluster remove n3 -y", change: func(w *world) { w.canLose = 1 }, out: "node/n3 removed, 2 voters left\n"},
+		{name: "a removed member", args: "cluster remove n3 -y", change: func(w *clitest.World) { w.CanLose = 1 }, out: "node/n3 removed, 2 voters left\n"},
 		{name: "a write", args: "tenant update acme --issuer https://a", out: "tenant/acme updated\n"},
 		{name: "a write as a name", args: "tenant update acme --issuer https://a -o name", out: "tenant/acme\n"},
 		{name: "a dry run", args: "tenant update acme --issuer https://a --dry-run", out: "tenant/acme would be updated (dry run)\n"},
@@ -360,14 +355,14 @@ n3     follower   ● alive        0       0ms   -
 `},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWorld()
+			w := clitest.NewWorld()
 			if tt.env != nil {
-				w.env = tt.env
+				w.Env = tt.env
 			}
 			if tt.change != nil {
 				tt.change(w)
 			}
-			w.run(strings.Fields(tt.args)...).want(t, 0, strings.TrimPrefix(tt.out, "\n"), tt.err)
+			w.Run(strings.Fields(tt.args)...).Want(t, 0, strings.TrimPrefix(tt.out, "\n"), tt.err)
 		})
 	}
 }
@@ -383,23 +378,23 @@ func TestNotFoundSuggests(t *testing.T) {
 		{"key get k9 -t acme", "key \"k9\" not found in tenant \"acme\"\n  see: cpctl key list"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
-			newWorld().run(strings.Fields(tt.args)...).want(t, 3, "", "cpctl: "+tt.err+"\n")
+			clitest.NewWorld().Run(strings.Fields(tt.args)...).Want(t, 3, "", "cpctl: "+tt.err+"\n")
 		})
 	}
 }
 
 func TestNotReadyIsUnavailable(t *testing.T) {
-	w := newWorld()
-	w.health = &cluster.HealthAnswer{Node: "n1", Reason: "no leader"}
-	w.run("cluster", "health").want(t, 10, "", "cpctl: node n1 is not ready: no leader\n  see: cpctl cluster status\n")
+	w := clitest.NewWorld()
+	w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Reason: "no leader"}
+	w.Run("cluster", "health").Want(t, 10, "", "cpctl: node n1 is not ready: no leader\n  see: cpctl cluster status\n")
 }
 
 // The private part of a key never leaves, even if a server sends it.
 func TestKeysHaveNoPrivatePart(t *testing.T) {
 	for _, args := range []string{"key list -t acme -o json", "key list -t acme -o wide", "key get k1 -t acme", "key get k1 -t acme -o yaml", "key get key/acme/k1 -o wide"} {
-		r := newWorld().run(strings.Fields(args)...)
-		if r.code != 0 || r.out == "" || strings.Contains(r.out, "SEALED") || strings.Contains(r.out, "private") {
-			t.Errorf("%s: exit %d\n%s%s", args, r.code, r.out, r.err)
+		r := clitest.NewWorld().Run(strings.Fields(args)...)
+		if r.Code != 0 || r.Out == "" || strings.Contains(r.Out, "SEALED") || strings.Contains(r.Out, "private") {
+			t.Errorf("%s: exit %d\n%s%s", args, r.Code, r.Out, r.Err)
 		}
 	}
 }
@@ -412,27 +407,27 @@ func commandsTerminal(s string) bool {
 
 func TestControlCharactersOfDocuments(t *testing.T) {
 	const evil = "a\u009b31m\u202eb"
-	w := newWorld()
-	w.docs = map[string]string{"tenant/acme": `{"format_version":"1.0","kind":"tenant","slug":"acme","display_name":"` + evil + `\u001b[2J\n"}`}
+	w := clitest.NewWorld()
+	w.Docs = map[string]string{"tenant/acme": `{"format_version":"1.0","kind":"tenant","slug":"acme","display_name":"` + evil + `\u001b[2J\n"}`}
 	for _, args := range []string{"tenant list", "tenant get acme", "tenant get acme -o wide", "tenant get acme -o json", "tenant list -o json", "tenant list -o yaml"} {
-		r := w.run(strings.Fields(args)...)
-		if r.code != 0 || commandsTerminal(r.out) {
-			t.Errorf("%s: exit %d, %q", args, r.code, r.out)
+		r := w.Run(strings.Fields(args)...)
+		if r.Code != 0 || commandsTerminal(r.Out) {
+			t.Errorf("%s: exit %d, %q", args, r.Code, r.Out)
 		}
 	}
 	var doc struct {
 		Name string `json:"display_name"`
 	}
-	if err := json.Unmarshal([]byte(w.run("tenant", "get", "acme", "-o", "json").out), &doc); err != nil || doc.Name != evil+"\x1b[2J\n" {
+	if err := json.Unmarshal([]byte(w.Run("tenant", "get", "acme", "-o", "json").Out), &doc); err != nil || doc.Name != evil+"\x1b[2J\n" {
 		t.Errorf("JSON has %q (%v), want the value as it is", doc.Name, err)
 	}
 }
 
 func TestBoxesOnATerminalOnly(t *testing.T) {
-	w := newWorld()
-	w.status, w.terminal = threeNodes, true
-	w.env["TERM"], w.env["NO_COLOR"] = "xterm", "1"
-	w.run("cluster", "status").want(t, 0, strings.TrimPrefix(`
+	w := clitest.NewWorld()
+	w.StatusAnswer, w.Terminal = clitest.ThreeNodes, true
+	w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"
+	w.Run("cluster", "status").Want(t, 0, strings.TrimPrefix(`
 ╭─────────────────────────────╮ ╭─────────────────────────────╮
 │ Cluster                     │ │ Store                       │
 │ leader     n1 10.0.0.1:7700 │ │ tenants   128               │
@@ -448,10 +443,10 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 
 func TestBoxesStandOneBelowTheOtherWhereColumnsAreFew(t *testing.T) {
 	for columns, want := range map[int]string{59: "╭─────────────────────────────╮", 60: "╭─────────────────────────────╮", 63: "╭─────────────────────────────╮ ╭─────────────────────────────╮"} {
-		w := newWorld()
-		w.status, w.terminal = threeNodes, true
-		w.env["TERM"], w.env["NO_COLOR"] = "xterm", "1"
-		out := w.with(func(e *cli.Env) { e.Columns = func() int { return columns } }, "cluster", "status").out
+		w := clitest.NewWorld()
+		w.StatusAnswer, w.Terminal = clitest.ThreeNodes, true
+		w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"
+		out := w.With(func(e *cli.Env) { e.Columns = func() int { return columns } }, "cluster", "status").Out
 		for i, line := range strings.Split(out, "\n") {
 			if i == 0 && line != want {
 				t.Errorf("%d columns begin with\n%s\nwant\n%s", columns, line, want)
@@ -486,44 +481,70 @@ func TestColor(t *testing.T) {
 		{"never in JSON", true, map[string]string{"CLICOLOR_FORCE": "1"}, "-o json", false},
 		{"never in YAML", true, nil, "-o yaml --color always", false},
 	} {
-		w := newWorld()
-		w.status, w.terminal = threeNodes, tt.terminal
+		w := clitest.NewWorld()
+		w.StatusAnswer, w.Terminal = clitest.ThreeNodes, tt.terminal
 		if tt.env != nil {
-			w.env = tt.env
+			w.Env = tt.env
 		}
-		r := w.run(append([]string{"cluster", "status"}, strings.Fields(tt.args)...)...)
-		if got := strings.Contains(r.out, "\x1b["); r.code != 0 || got != tt.want {
-			t.Errorf("%s: exit %d, coloured %v, want %v\n%s", tt.name, r.code, got, tt.want, r.out)
+		r := w.Run(append([]string{"cluster", "status"}, strings.Fields(tt.args)...)...)
+		if got := strings.Contains(r.Out, "\x1b["); r.Code != 0 || got != tt.want {
+			t.Errorf("%s: exit %d, coloured %v, want %v\n%s", tt.name, r.Code, got, tt.want, r.Out)
 		}
 	}
 }
 
 // A coloured table has the columns of a plain one.
 func TestColorDoesNotMoveColumns(t *testing.T) {
-	w := newWorld()
-	w.status = threeNodes
-	plain, colored := w.run("cluster", "members"), w.run("cluster", "members", "--color", "always")
+	w := clitest.NewWorld()
+	w.StatusAnswer = clitest.ThreeNodes
+	plain, colored := w.Run("cluster", "members"), w.Run("cluster", "members", "--color", "always")
 	strip := strings.NewReplacer("\x1b[32m", "", "\x1b[31m", "", "\x1b[0m", "")
-	if got := strip.Replace(colored.out); got != plain.out || colored.out == plain.out {
-		t.Errorf("got\n%s\nwant\n%s", got, plain.out)
+	if got := strip.Replace(colored.Out); got != plain.Out || colored.Out == plain.Out {
+		t.Errorf("got\n%s\nwant\n%s", got, plain.Out)
 	}
 }
 
 // Why a node is degraded is there without asking for more.
 func TestStatusSaysWhyANodeIsDegraded(t *testing.T) {
-	w := newWorld()
-	st := *threeNodes
+	w := clitest.NewWorld()
+	st := *clitest.ThreeNodes
 	st.Nodes = slices.Clone(st.Nodes)
 	st.Nodes[1].State, st.Nodes[1].Reason = "degraded", "disk_full"
-	w.status = &st
-	r := w.run("cluster", "status")
-	if !strings.Contains(r.out, "CONTACT   REASON\n") || !strings.Contains(r.out, "41s   disk_full\n") {
-		t.Errorf("it prints\n%s", r.out)
+	w.StatusAnswer = &st
+	r := w.Run("cluster", "status")
+	if !strings.Contains(r.Out, "CONTACT   REASON\n") || !strings.Contains(r.Out, "41s   disk_full\n") {
+		t.Errorf("it prints\n%s", r.Out)
 	}
 
 	alive := cluster.NodeStatus{Name: "n2", Role: "follower", State: "alive"}
 	st.CanLose, st.Nodes = 0, append(st.Nodes, alive)
-	if r := w.run("cluster", "status"); !strings.Contains(r.out, "can lose   0 voters; does not count on n3 (disk_full)\n") {
-		t.Errorf("it does not say why none may be lost:\n%s", r.out)
+	if r := w.Run("cluster", "status"); !strings.Contains(r.Out, "can lose   0 voters; does not count on n3 (disk_full)\n") {
+		t.Errorf("it does not say why none may be lost:\n%s", r.Out)
+	}
+}
+
+// twoTenants gives globex a client with secrets that end, and the platform a key.
+func twoTenants(w *clitest.World) {
+	w.Docs["client/globex/app"] = `{"format_version":"1.0","kind":"client","tenant":"globex","client_id":"app","enabled":true,"scopes":[],"token_endpoint_auth_method":"none","secrets":[` +
+		`{"id":"s1","state":"retiring","hint":"...aaaa","created_at":"2026-02-10T00:00:00Z","expires_at":"2026-02-12T00:00:00Z"},` +
+		`{"id":"s2","state":"retiring","hint":"...bbbb","created_at":"2026-02-10T00:00:00Z","expires_at":"2026-02-10T23:00:00Z"}]}`
+	w.Docs["keyset/global"] = `{"kind":"keyset","tenant":"global","keys":[{"kid":"p1","alg":"PS256","state":"active","created_at":"2026-02-10T00:00:00Z"}],
+		"more":[{"kid":"p2","alg":"ES256","state":"active","created_at":"2026-02-09T00:00:00Z"}]}`
+}
+
+// someCerts has certificates that end at several times, and some that no longer count.
+func someCerts(w *clitest.World) {
+	for _, c := range []struct {
+		serial, state string
+		left          time.Duration
+	}{
+		{"c1", cluster.CertGood, 48 * time.Hour},
+		{"c2", cluster.CertRenewed, time.Hour},
+		{"c3", cluster.CertRevoked, time.Hour},
+		{"c4", cluster.CertRetired, time.Hour},
+		{"c5", cluster.CertExpired, -time.Hour},
+		{"c6", cluster.CertGood, 31 * 24 * time.Hour},
+	} {
+		w.CertInfos = append(w.CertInfos, cluster.CertInfo{Serial: c.serial, State: c.state, NotAfter: store.TimeOf(clitest.Noon.Add(c.left))})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -33,34 +34,34 @@ func TestPrompts(t *testing.T) {
 		{"a rotation is not asked about", "key rotate -t acme", "", 0, "keyset/acme rotated\n", "", 1},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w := newWorld()
-			w.terminal, w.stdin = true, tt.stdin
-			w.env["NO_COLOR"] = "1"
-			w.run(strings.Fields(tt.args)...).want(t, tt.code, tt.out, tt.err)
-			if len(w.requests) != tt.asked {
-				t.Errorf("%d requests, want %d", len(w.requests), tt.asked)
+			w := clitest.NewWorld()
+			w.Terminal, w.Stdin = true, tt.stdin
+			w.Env["NO_COLOR"] = "1"
+			w.Run(strings.Fields(tt.args)...).Want(t, tt.code, tt.out, tt.err)
+			if len(w.Requests) != tt.asked {
+				t.Errorf("%d requests, want %d", len(w.Requests), tt.asked)
 			}
 		})
 	}
 	t.Run("CPCTL_NO_INPUT", func(t *testing.T) {
-		w := newWorld()
-		w.terminal, w.env["CPCTL_NO_INPUT"] = true, "1"
-		w.run("tenant", "delete", "acme").want(t, 2, "", "cpctl: refusing to delete tenant \"acme\" without confirmation; pass --yes\n")
+		w := clitest.NewWorld()
+		w.Terminal, w.Env["CPCTL_NO_INPUT"] = true, "1"
+		w.Run("tenant", "delete", "acme").Want(t, 2, "", "cpctl: refusing to delete tenant \"acme\" without confirmation; pass --yes\n")
 	})
 }
 
 func TestRestoreAsksForTheLeader(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "b.tgz")
-	if err := os.WriteFile(path, archive(t), 0o600); err != nil {
+	if err := os.WriteFile(path, clitest.EmptyArchive(t), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w := newWorld()
-	w.terminal, w.status, w.stdin = true, threeNodes, "n2\n"
-	w.restores = &cluster.RestoreAnswer{ChangedTotal: 43, Revision: 4711, Difference: &cluster.Difference{Added: 31, Changed: 1, Removed: 11}, Breakdown: &cluster.Breakdown{
+	w := clitest.NewWorld()
+	w.Terminal, w.StatusAnswer, w.Stdin = true, clitest.ThreeNodes, "n2\n"
+	w.RestoreAnswer = &cluster.RestoreAnswer{ChangedTotal: 43, Revision: 4711, Difference: &cluster.Difference{Added: 31, Changed: 1, Removed: 11}, Breakdown: &cluster.Breakdown{
 		Tenants:      []cluster.TenantDifference{{Tenant: "globex", Whole: "removed", Removed: 9}, {Tenant: "acme", Changed: 1, Removed: 2}, {Tenant: "hooli", Whole: "added", Added: 31}},
 		TenantsTotal: 4, Gone: []string{"tenant/globex", "key/acme/k1", "client/acme/web"}, GoneTotal: 7}}
-	w.restores.RevokedAccess = []store.Field{{Object: "tenant/globex", Path: "token t1", Message: "operator/bob"}}
-	w.run("restore", path).want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
+	w.RestoreAnswer.RevokedAccess = []store.Field{{Object: "tenant/globex", Path: "token t1", Message: "operator/bob"}}
+	w.Run("restore", path).Want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
 		"the cluster now holds 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
 		"tenant globex     removed with all it has: 9 documents\n"+
@@ -69,23 +70,23 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 		"and               1 more tenant\n"+
 		"gone afterwards   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
 		"loses access: operator/bob, because tenant/globex is removed or replaced (token t1)\n"+
-		revocationsUnchecked+"\n"+
+		"a node runs an earlier version, which may restore keys and secrets that were revoked since the archive was saved\n"+
 		"on the local node (cluster of 2 nodes): restore "+path+" over the whole state? type n1, the name of the leader, to confirm: cpctl: not confirmed; nothing was changed\n")
-	if w.restored != nil {
+	if w.Restored != nil {
 		t.Error("restored all the same")
 	}
-	w.stdin = "n1\n"
-	if r := w.run("restore", path); r.code != 0 || len(w.restored) == 0 {
-		t.Errorf("exit %d: %s", r.code, r.err)
+	w.Stdin = "n1\n"
+	if r := w.Run("restore", path); r.Code != 0 || len(w.Restored) == 0 {
+		t.Errorf("exit %d: %s", r.Code, r.Err)
 	}
 }
 
 func TestQuestionsNameTheCluster(t *testing.T) {
-	ca := newIssuer(t)
-	bound := ana()
+	ca := clitest.NewIssuer(t)
+	bound := clitest.Ana()
 	bound.Tenant = "acme"
-	w := newWorld().at(t, ca.issue("production", ana(), noon, quarter), ca.issue("test", ana(), noon, quarter), ca.issue("shop", bound, noon, quarter))
-	w.terminal = true
+	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("shop", bound, clitest.Noon, clitest.Quarter))
+	w.Terminal = true
 	for _, tt := range []struct{ name, variable, value, args, want string }{
 		{"the current context", "", "", "", "production (3 nodes)"},
 		{"a context in the command line", "", "", "--context test", "test (3 nodes)"},
@@ -97,70 +98,70 @@ func TestQuestionsNameTheCluster(t *testing.T) {
 		{"somebody who may not see the members", "", "", "--context shop", "shop"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			w.env[tt.variable] = tt.value
-			defer delete(w.env, tt.variable)
-			w.members = 3
+			w.Env[tt.variable] = tt.value
+			defer delete(w.Env, tt.variable)
+			w.Members = 3
 			if tt.variable != "CPCTL_TENANT" {
 				tt.args += " -t acme"
 			}
-			r := w.run(append(strings.Fields("client delete web"), strings.Fields(tt.args)...)...)
-			if want := "on " + tt.want + ": delete client \"web\" of tenant \"acme\"? [y/N] "; !strings.HasPrefix(r.err, want) {
-				t.Errorf("it asks %q, want %q", r.err, want)
+			r := w.Run(append(strings.Fields("client delete web"), strings.Fields(tt.args)...)...)
+			if want := "on " + tt.want + ": delete client \"web\" of tenant \"acme\"? [y/N] "; !strings.HasPrefix(r.Err, want) {
+				t.Errorf("it asks %q, want %q", r.Err, want)
 			}
 		})
 	}
 
 	t.Run("the size is unknown", func(t *testing.T) {
-		w.fail = store.Errorf(store.CodeUnavailable, "no leader")
-		defer func() { w.fail = nil }()
-		if r := w.run("client", "delete", "web", "-t", "acme"); !strings.HasPrefix(r.err, "on production: delete ") {
-			t.Errorf("it asks %q", r.err)
+		w.Fail = store.Errorf(store.CodeUnavailable, "no leader")
+		defer func() { w.Fail = nil }()
+		if r := w.Run("client", "delete", "web", "-t", "acme"); !strings.HasPrefix(r.Err, "on production: delete ") {
+			t.Errorf("it asks %q", r.Err)
 		}
 	})
 	t.Run("a context is no cluster", func(t *testing.T) {
-		if r := w.run("context", "delete", "test"); !strings.Contains(r.err, "\ndelete context \"test\"? [y/N] ") {
-			t.Errorf("it asks %q", r.err)
+		if r := w.Run("context", "delete", "test"); !strings.Contains(r.Err, "\ndelete context \"test\"? [y/N] ") {
+			t.Errorf("it asks %q", r.Err)
 		}
 	})
 	t.Run("a context that is missing", func(t *testing.T) {
-		if r := w.run("client", "delete", "web", "-t", "acme", "--context", "gone"); r.code != 3 || strings.Contains(r.err, "[y/N]") {
-			t.Errorf("exit %d, %q", r.code, r.err)
+		if r := w.Run("client", "delete", "web", "-t", "acme", "--context", "gone"); r.Code != 3 || strings.Contains(r.Err, "[y/N]") {
+			t.Errorf("exit %d, %q", r.Code, r.Err)
 		}
 	})
 	t.Run("a whole restore", func(t *testing.T) {
-		path := w.file(t, "b.tgz", string(archive(t)))
-		w.status, w.stdin = threeNodes, "n1\n"
-		r := w.run("restore", path)
-		if r.code != 2 || !strings.Contains(r.err, "over the whole state? type production, the name of the context, to confirm: ") || w.restored != nil {
-			t.Errorf("exit %d, %q", r.code, r.err)
+		path := w.File(t, "b.tgz", string(clitest.EmptyArchive(t)))
+		w.StatusAnswer, w.Stdin = clitest.ThreeNodes, "n1\n"
+		r := w.Run("restore", path)
+		if r.Code != 2 || !strings.Contains(r.Err, "over the whole state? type production, the name of the context, to confirm: ") || w.Restored != nil {
+			t.Errorf("exit %d, %q", r.Code, r.Err)
 		}
-		w.stdin = "production\n"
-		if r := w.run("restore", path); r.code != 0 || w.restored == nil {
-			t.Errorf("exit %d, %q", r.code, r.err)
+		w.Stdin = "production\n"
+		if r := w.Run("restore", path); r.Code != 0 || w.Restored == nil {
+			t.Errorf("exit %d, %q", r.Code, r.Err)
 		}
 	})
 }
 
 // TestDiffAndApplyNameTheCluster in the first line on stderr, which --quiet hides.
 func TestDiffAndApplyNameTheCluster(t *testing.T) {
-	w := newWorld().at(t, newIssuer(t).issue("production", ana(), noon, quarter))
-	manifest := w.file(t, "acme.yaml", "kind: tenant\nslug: acme\n")
+	w := clitest.NewWorld().At(t, clitest.NewIssuer(t).Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	manifest := w.File(t, "acme.yaml", "kind: tenant\nslug: acme\n")
 	for _, verb := range []string{"diff", "apply"} {
-		r := w.run(verb, "-f", manifest, "-o", "json")
-		if r.code != 0 || !strings.HasPrefix(r.err, "cluster: production (2 nodes)\n") || !strings.HasPrefix(r.out, "{") {
-			t.Errorf("%s: exit %d, %q, %s", verb, r.code, r.err, r.out)
+		r := w.Run(verb, "-f", manifest, "-o", "json")
+		if r.Code != 0 || !strings.HasPrefix(r.Err, "cluster: production (2 nodes)\n") || !strings.HasPrefix(r.Out, "{") {
+			t.Errorf("%s: exit %d, %q, %s", verb, r.Code, r.Err, r.Out)
 		}
-		if r := w.run(verb, "-f", manifest, "-q"); r.err != "" {
-			t.Errorf("%s -q says %q", verb, r.err)
+		if r := w.Run(verb, "-f", manifest, "-q"); r.Err != "" {
+			t.Errorf("%s -q says %q", verb, r.Err)
 		}
 
-		w.fail = store.Errorf(store.CodeDenied, "no")
-		if r := w.run(verb, "-f", manifest, "-o", "json"); !strings.HasPrefix(r.err, "{") {
-			t.Errorf("%s: before the error in JSON comes %q", verb, r.err)
+		w.Fail = store.Errorf(store.CodeDenied, "no")
+		if r := w.Run(verb, "-f", manifest, "-o", "json"); !strings.HasPrefix(r.Err, "{") {
+			t.Errorf("%s: before the error in JSON comes %q", verb, r.Err)
 		}
-		w.fail = nil
-		if r := w.run(verb, "-f", manifest); !strings.HasPrefix(r.err, "cluster: production (2 nodes)\n") {
-			t.Errorf("%s says %q", verb, r.err)
+		w.Fail = nil
+		if r := w.Run(verb, "-f", manifest); !strings.HasPrefix(r.Err, "cluster: production (2 nodes)\n") {
+			t.Errorf("%s says %q", verb, r.Err)
 		}
 	}
 }

@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/access"
 )
 
 func TestHelpShowsWhatEachRoleMayDo(t *testing.T) {
-	r := newWorld().run("help", "roles")
-	if r.code != 0 || r.err != "" {
-		t.Fatalf("exit %d, %s", r.code, r.err)
+	r := clitest.NewWorld().Run("help", "roles")
+	if r.Code != 0 || r.Err != "" {
+		t.Fatalf("exit %d, %s", r.Code, r.Err)
 	}
 	for _, row := range access.Table() {
 		want := row.Words
@@ -27,16 +28,16 @@ func TestHelpShowsWhatEachRoleMayDo(t *testing.T) {
 			want += " -"
 		}
 		var lines []string
-		for line := range strings.Lines(r.out) {
+		for line := range strings.Lines(r.Out) {
 			lines = append(lines, strings.Join(strings.Fields(line), " "))
 		}
 		if all := "\n" + strings.Join(lines, "\n") + "\n"; !strings.Contains(all, "\n"+want+"\n") {
-			t.Errorf("it does not say %q:\n%s", want, r.out)
+			t.Errorf("it does not say %q:\n%s", want, r.Out)
 		}
 		if !strings.Contains(manual(), roff(row.Words)) {
 			t.Errorf("the manual does not say %q", row.Words)
 		}
 	}
-	newWorld().run("help", "rolls").want(t, 2, "", "cpctl: no help about \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
-	newWorld().run("__complete", "help", "ro").want(t, 0, "roles\tWhat each role may do\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n")
+	clitest.NewWorld().Run("help", "rolls").Want(t, 2, "", "cpctl: no help about \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
+	clitest.NewWorld().Run("__complete", "help", "ro").Want(t, 0, "roles\tWhat each role may do\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n")
 }

@@ -6,11 +6,16 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/cpctl/cpctl/cmd/internal/changes"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/keys"
-	"github.com/cpctl/cpctl/cmd/internal/members"
-	"github.com/cpctl/cpctl/cmd/internal/people"
+	"github.com/cpctl/cpctl/cmd/internal/command/apply"
+	"github.com/cpctl/cpctl/cmd/internal/command/archive"
+	"github.com/cpctl/cpctl/cmd/internal/command/audit"
+	"github.com/cpctl/cpctl/cmd/internal/command/changes"
+	"github.com/cpctl/cpctl/cmd/internal/command/demo"
+	"github.com/cpctl/cpctl/cmd/internal/command/documents"
+	"github.com/cpctl/cpctl/cmd/internal/command/keys"
+	"github.com/cpctl/cpctl/cmd/internal/command/members"
+	"github.com/cpctl/cpctl/cmd/internal/command/people"
 )
 
 // newRoot returns the tree of commands. It does no I/O. A command uses env when it
@@ -81,15 +86,36 @@ type topCommand struct {
 // name of that, or all of them. Building all takes an eighth of the time of a short command.
 func commandsFor(args []string) []topCommand {
 	all := []topCommand{
-		{"tenant", "objects", newTenant}, {"client", "objects", newClient}, {"scope", "objects", newScope}, {"key", "objects", keys.NewKey},
-		{"export", "objects", newExport}, {"import", "objects", newImport}, {"diff", "objects", newDiff}, {"apply", "objects", newApply},
-		{"lint", "objects", newLint}, {"history", "objects", changes.NewHistory}, {"undo", "objects", changes.NewUndo}, {"watch", "objects", changes.NewWatch},
-		{"node", "cluster", newNode}, {"demo", "cluster", newDemo}, {"cluster", "cluster", members.NewCluster}, {"token", "cluster", members.NewToken},
-		{"cert", "cluster", members.NewCert}, {"login", "cluster", people.NewLogin}, {"context", "cluster", people.NewContext}, {"logout", "cluster", people.NewLogout},
-		{"whoami", "cluster", people.NewWhoami}, {"snapshot", "cluster", newSnapshot},
-		{"restore", "cluster", newRestore}, {"recover", "cluster", newRecover}, {"request", "cluster", newRequest}, {"audit", "cluster", newAudit},
-		{"bench", "cluster", newBench},
-		{"explain", "", newExplain}, {"schema", "", newSchema}, {"version", "", newVersion},
+		{"tenant", "objects", documents.NewTenant},
+		{"client", "objects", documents.NewClient},
+		{"scope", "objects", documents.NewScope},
+		{"key", "objects", keys.NewKey},
+		{"export", "objects", apply.NewExport},
+		{"import", "objects", apply.NewImport},
+		{"diff", "objects", apply.NewDiff},
+		{"apply", "objects", apply.NewApply},
+		{"lint", "objects", apply.NewLint},
+		{"history", "objects", changes.NewHistory},
+		{"undo", "objects", changes.NewUndo},
+		{"watch", "objects", changes.NewWatch},
+		{"node", "cluster", newNode},
+		{"demo", "cluster", newDemo},
+		{"cluster", "cluster", members.NewCluster},
+		{"token", "cluster", members.NewToken},
+		{"cert", "cluster", members.NewCert},
+		{"login", "cluster", people.NewLogin},
+		{"context", "cluster", people.NewContext},
+		{"logout", "cluster", people.NewLogout},
+		{"whoami", "cluster", people.NewWhoami},
+		{"snapshot", "cluster", archive.NewSnapshot},
+		{"restore", "cluster", archive.NewRestore},
+		{"recover", "cluster", newRecover},
+		{"request", "cluster", changes.NewRequest},
+		{"audit", "cluster", audit.NewAudit},
+		{"bench", "cluster", demo.NewBench},
+		{"explain", "", documents.NewExplain},
+		{"schema", "", documents.NewSchema},
+		{"version", "", newVersion},
 	}
 	if len(args) > 0 {
 		if i := slices.IndexFunc(all, func(c topCommand) bool { return c.name == args[0] }); i >= 0 {

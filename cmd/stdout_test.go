@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -33,11 +34,11 @@ func TestABrokenPipeIsAnErrorWhereAllOfTheOutputIsNeeded(t *testing.T) {
 		{"client create s1 -t acme --secret-out -", "client/acme/s1 created, but its secret is lost", withSecret},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
-			w := newWorld()
-			w.out, w.fake.write, w.fake.archive, w.status = brokenPipe, tt.write, archive(t), new(cluster.Status)
-			r := w.run(strings.Fields(tt.args)...)
-			if r.code != 1 || !strings.Contains(r.err, tt.err) || !strings.Contains(r.err, "broken pipe") {
-				t.Errorf("exit %d, stderr %q; want exit 1 and %q", r.code, r.err, tt.err)
+			w := clitest.NewWorld()
+			w.Out, w.Fake.OnWrite, w.Fake.Archive, w.StatusAnswer = brokenPipe, tt.write, clitest.EmptyArchive(t), new(cluster.Status)
+			r := w.Run(strings.Fields(tt.args)...)
+			if r.Code != 1 || !strings.Contains(r.Err, tt.err) || !strings.Contains(r.Err, "broken pipe") {
+				t.Errorf("exit %d, stderr %q; want exit 1 and %q", r.Code, r.Err, tt.err)
 			}
 		})
 	}
@@ -54,27 +55,27 @@ func TestABrokenPipeHidesNoOtherFailure(t *testing.T) {
 		{"cluster check", 11},
 		{"cluster check -o json", 11},
 	} {
-		w := newWorld()
-		w.out, w.fake.check = brokenPipe, damaged
-		if r := w.run(strings.Fields(tt.args)...); r.code != tt.want {
-			t.Errorf("%s: exit %d, stderr %q; want exit %d", tt.args, r.code, r.err, tt.want)
+		w := clitest.NewWorld()
+		w.Out, w.Fake.CheckReport = brokenPipe, damaged
+		if r := w.Run(strings.Fields(tt.args)...); r.Code != tt.want {
+			t.Errorf("%s: exit %d, stderr %q; want exit %d", tt.args, r.Code, r.Err, tt.want)
 		}
 	}
-	w := newWorld()
-	w.out, w.fail = brokenPipe, store.Errorf(store.CodeUnavailable, "no leader")
-	w.run("tenant", "list").want(t, 10, "", "cpctl: no leader\n")
+	w := clitest.NewWorld()
+	w.Out, w.Fail = brokenPipe, store.Errorf(store.CodeUnavailable, "no leader")
+	w.Run("tenant", "list").Want(t, 10, "", "cpctl: no leader\n")
 }
 
 // A dry run has done nothing that its answer could be needed for.
 func TestWhatADryRunSaysMayBeCutShort(t *testing.T) {
-	w := newWorld()
-	w.out = brokenPipe
-	w.fake.write = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+	w := clitest.NewWorld()
+	w.Out = brokenPipe
+	w.Fake.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
 		return &mutation.Answer{Outcome: mutation.Created, Name: "tenant/" + req.Name, DryRun: req.DryRun}, nil
 	}
-	w.run("tenant", "create", "initech", "--dry-run").want(t, 0, "", "")
-	if r := w.run("tenant", "create", "initech", "--dry-run", "-o", "json"); r.code != 1 || strings.Contains(r.err, "done") {
-		t.Errorf("exit %d, stderr %q; want exit 1 for JSON, and nothing about what was done", r.code, r.err)
+	w.Run("tenant", "create", "initech", "--dry-run").Want(t, 0, "", "")
+	if r := w.Run("tenant", "create", "initech", "--dry-run", "-o", "json"); r.Code != 1 || strings.Contains(r.Err, "done") {
+		t.Errorf("exit %d, stderr %q; want exit 1 for JSON, and nothing about what was done", r.Code, r.Err)
 	}
 }
 
@@ -84,10 +85,10 @@ func TestNothingIsMadeForAStdoutThatNobodyReads(t *testing.T) {
 		"token create --role reader --name eve",
 		"client create s1 -t acme --secret-out -",
 	} {
-		w := newWorld()
+		w := clitest.NewWorld()
 		lost := func(e *cli.Env) { e.OutLost = func() string { return "stdout is closed" } }
-		w.with(lost, strings.Fields(args)...).want(t, 2, "", "cpctl: stdout is closed; nothing was done\n")
-		if len(w.requests)+len(w.tokens) != 0 {
+		w.With(lost, strings.Fields(args)...).Want(t, 2, "", "cpctl: stdout is closed; nothing was done\n")
+		if len(w.Requests)+len(w.Tokens) != 0 {
 			t.Errorf("%s: the cluster was asked to make something", args)
 		}
 	}

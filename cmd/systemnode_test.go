@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
 // TestAUserWithoutANodeHearsOfTheMachines, unless a node was named.
 func TestAUserWithoutANodeHearsOfTheMachines(t *testing.T) {
 	system, home := t.TempDir(), t.TempDir()
-	w := newWorld()
-	w.env["HOME"] = home
+	w := clitest.NewWorld()
+	w.Env["HOME"] = home
 	here := func(e *cli.Env) { e.System = system }
 	asked := func(args ...string) string {
 		t.Helper()
-		if r := w.with(here, append([]string{"tenant", "list"}, args...)...); r.code != 0 {
-			t.Fatalf("%v: exit %d, %s", args, r.code, r.err)
+		if r := w.With(here, append([]string{"tenant", "list"}, args...)...); r.Code != 0 {
+			t.Fatalf("%v: exit %d, %s", args, r.Code, r.Err)
 		}
-		return w.other
+		return w.Other
 	}
 
 	if got := asked(); got != system {
@@ -50,11 +51,11 @@ func TestAUserWithoutANodeHearsOfTheMachines(t *testing.T) {
 func TestWithoutAHomeNothingIsGuessed(t *testing.T) {
 	for _, home := range []string{"", "relative"} {
 		for _, args := range []string{"node", "tenant list", "restore backup.tgz --offline"} {
-			w := newWorld()
-			w.env = map[string]string{"HOME": home, "XDG_STATE_HOME": ""}
-			r := w.run(strings.Fields(args)...)
-			if r.code != 2 || !strings.Contains(r.err, "--data-dir") || len(w.dialled) > 0 {
-				t.Errorf("%s with HOME %q: exit %d, %s", args, home, r.code, r.err)
+			w := clitest.NewWorld()
+			w.Env = map[string]string{"HOME": home, "XDG_STATE_HOME": ""}
+			r := w.Run(strings.Fields(args)...)
+			if r.Code != 2 || !strings.Contains(r.Err, "--data-dir") || len(w.Dialed) > 0 {
+				t.Errorf("%s with HOME %q: exit %d, %s", args, home, r.Code, r.Err)
 			}
 		}
 	}

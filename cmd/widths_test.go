@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -59,13 +60,13 @@ func TestHelpFitsIntoTheTerminalAndBreaksNoWord(t *testing.T) {
 		if len(path) == 2 && path[0] == "help" {
 			args = path
 		}
-		w := newWorld()
-		w.terminal, w.columns = true, 100
-		wide := w.run(args...).out
-		for _, w.columns = range []int{80, 60} {
-			narrow := w.run(args...).out
-			if line := tooWide(narrow, w.columns); line != "" {
-				t.Errorf("%v is wider than %d columns: %s", args, w.columns, line)
+		w := clitest.NewWorld()
+		w.Terminal, w.Columns = true, 100
+		wide := w.Run(args...).Out
+		for _, w.Columns = range []int{80, 60} {
+			narrow := w.Run(args...).Out
+			if line := tooWide(narrow, w.Columns); line != "" {
+				t.Errorf("%v is wider than %d columns: %s", args, w.Columns, line)
 			}
 			if !slices.Equal(words(narrow), words(wide)) {
 				t.Errorf("%v breaks a word:\n%s", args, narrow)
@@ -75,14 +76,14 @@ func TestHelpFitsIntoTheTerminalAndBreaksNoWord(t *testing.T) {
 }
 
 func TestTheFlagsOfAllCommandsStandInOnePlace(t *testing.T) {
-	flags := newWorld().run("help", "flags").out
+	flags := clitest.NewWorld().Run("help", "flags").Out
 	newRoot(&cli.Env{}).PersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if !strings.Contains(flags, "--"+f.Name+" ") {
 			t.Errorf("help flags does not have --%s", f.Name)
 		}
 	})
 
-	help := newWorld().run("key", "list", "--help").out
+	help := clitest.NewWorld().Run("key", "list", "--help").Out
 	if strings.Contains(help, "--no-headers") || !strings.Contains(help, "cpctl help flags") || !strings.Contains(help, "--global ") {
 		t.Errorf("the help of a command is\n%s", help)
 	}
@@ -91,16 +92,16 @@ func TestTheFlagsOfAllCommandsStandInOnePlace(t *testing.T) {
 // What people read at a terminal of 80 columns, and of 60, is not wider, and has all its words whole.
 func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 	const kid = "vTVHq0bTzXq0Zc0tq6zqkRj3bJ0mOa7a8QnV2Jv1x5E"
-	w := newWorld()
-	w.docs["tenant/globex-industries"] = `{"kind":"tenant","slug":"globex-industries","display_name":"Globex Industries and all of its daughters","state":"active","issuer":"https://id.globex-industries.example"}`
-	w.docs["client/globex-industries/0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59"] = `{"kind":"client","tenant":"globex-industries","client_id":"0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59","enabled":true,"token_endpoint_auth_method":"client_secret_basic","redirect_uris":["http://app.globex-industries.example/callback"],"secrets":[],"created_at":"2026-02-10T21:00:00Z"}`
-	w.docs["keyset/globex-industries"] = `{"kind":"keyset","tenant":"globex-industries","keys":[{"kid":"` + kid + `","alg":"EdDSA","state":"active","public_jwk":{},"created_at":"2026-02-10T21:00:00Z"}]}`
-	w.terminal = true
-	w.env["TERM"], w.env["NO_COLOR"] = "xterm", "1"
-	w.status = &cluster.Status{Nodes: []cluster.NodeStatus{
+	w := clitest.NewWorld()
+	w.Docs["tenant/globex-industries"] = `{"kind":"tenant","slug":"globex-industries","display_name":"Globex Industries and all of its daughters","state":"active","issuer":"https://id.globex-industries.example"}`
+	w.Docs["client/globex-industries/0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59"] = `{"kind":"client","tenant":"globex-industries","client_id":"0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59","enabled":true,"token_endpoint_auth_method":"client_secret_basic","redirect_uris":["http://app.globex-industries.example/callback"],"secrets":[],"created_at":"2026-02-10T21:00:00Z"}`
+	w.Docs["keyset/globex-industries"] = `{"kind":"keyset","tenant":"globex-industries","keys":[{"kid":"` + kid + `","alg":"EdDSA","state":"active","public_jwk":{},"created_at":"2026-02-10T21:00:00Z"}]}`
+	w.Terminal = true
+	w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"
+	w.StatusAnswer = &cluster.Status{Nodes: []cluster.NodeStatus{
 		{Name: "frankfurt-1", ID: "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59", Address: "cpctl-0.cpctl.identity.svc.cluster.local:7700", Role: "leader", State: "lost", Silent: "connection refused"},
 	}}
-	w.audit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 		r := new(cluster.AuditAnswer)
 		r.Members = []cluster.MemberName{{Name: "frankfurt-1", ID: "1"}}
 		if !a.End && a.Behind.Seq == 0 {
@@ -110,7 +111,7 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 		return r, nil
 	}
 
-	w.fake.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Difference: []store.FieldDifference{
 			{Path: "client_name", Old: []byte(`"The web shop"`), New: []byte(`"A name of many words that somebody has given to one of his clients"`)}}}, nil
 	}
@@ -129,13 +130,13 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 		"client update web -t acme --name x",
 	} {
 		for _, columns := range []int{80, 60} {
-			w.columns = columns
-			r := w.run(strings.Fields(args)...)
-			if line := tooWide(r.out+r.err, columns); line != "" {
-				t.Errorf("%s is wider than %d columns: %s\nin\n%s%s", args, columns, line, r.out, r.err)
+			w.Columns = columns
+			r := w.Run(strings.Fields(args)...)
+			if line := tooWide(r.Out+r.Err, columns); line != "" {
+				t.Errorf("%s is wider than %d columns: %s\nin\n%s%s", args, columns, line, r.Out, r.Err)
 			}
-			if args == "key list -A" && !strings.Contains(r.out, kid) {
-				t.Errorf("the id of a key is broken:\n%s", r.out)
+			if args == "key list -A" && !strings.Contains(r.Out, kid) {
+				t.Errorf("the id of a key is broken:\n%s", r.Out)
 			}
 		}
 	}
@@ -143,17 +144,17 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 
 // A command in a hint is pasted, so it stays on one line.
 func TestACommandInAnErrorStaysOnOneLine(t *testing.T) {
-	w := newWorld()
-	w.terminal, w.columns = true, 60
-	w.fake.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+	w := clitest.NewWorld()
+	w.Terminal, w.Columns = true, 60
+	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 		return nil, store.Errorf(store.CodeUnknown, "it is not known whether the change was made, because no answer came from the cluster")
 	}
-	r := w.run("tenant", "update", "acme", "--display-name", "A  B", "--request-id", "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59")
+	r := w.Run("tenant", "update", "acme", "--display-name", "A  B", "--request-id", "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59")
 	const want = "cpctl: it is not known whether the change was made, because\n  no answer came from the cluster\n" +
 		"  the change may have been made; find out, and make it at\n    most once, with:\n" +
 		"  cpctl tenant update acme --display-name 'A  B' --request-id 0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59\n"
-	if r.err != want {
-		t.Errorf("got\n%s\nwant\n%s", r.err, want)
+	if r.Err != want {
+		t.Errorf("got\n%s\nwant\n%s", r.Err, want)
 	}
 }
 
@@ -168,13 +169,13 @@ func TestAnUpdateSaysWhatAReplacedListLoses(t *testing.T) {
 		{"nothing is lost", "--redirect-uri https://new", nil, ""},
 		{"an element is removed on purpose", "--remove redirect_uris=https://old", []json.RawMessage{[]byte(`"https://old"`)}, ""},
 	} {
-		w := newWorld()
-		w.fake.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		w := clitest.NewWorld()
+		w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 			return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/web", Published: true, Difference: []store.FieldDifference{
 				{Path: "redirect_uris", Added: []json.RawMessage{[]byte(`"https://new"`)}, Removed: tt.removed}}}, nil
 		}
-		if r := w.run(append([]string{"client", "update", "web", "-t", "acme"}, strings.Fields(tt.args)...)...); r.err != tt.want {
-			t.Errorf("%s: stderr %q, want %q", tt.fact, r.err, tt.want)
+		if r := w.Run(append([]string{"client", "update", "web", "-t", "acme"}, strings.Fields(tt.args)...)...); r.Err != tt.want {
+			t.Errorf("%s: stderr %q, want %q", tt.fact, r.Err, tt.want)
 		}
 	}
 }

@@ -1,27 +1,24 @@
 package cmd
 
 import (
-	"context"
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // wordsWorld has keys with long ids, and people with certificates and tokens.
-func wordsWorld() *world {
-	w := newWorld()
-	w.docs["keyset/acme"] = strings.NewReplacer(`"k1"`, `"vTVHaaaa1"`, `"k0"`, `"vTXXbbbb2"`).Replace(w.docs["keyset/acme"])
-	w.docs["client/globex/shop"] = strings.NewReplacer(`"acme"`, `"globex"`, `"web"`, `"shop"`).Replace(w.docs["client/acme/web"])
-	w.certs = []cluster.CertInfo{
+func wordsWorld() *clitest.World {
+	w := clitest.NewWorld()
+	w.Docs["keyset/acme"] = strings.NewReplacer(`"k1"`, `"vTVHaaaa1"`, `"k0"`, `"vTXXbbbb2"`).Replace(w.Docs["keyset/acme"])
+	w.Docs["client/globex/shop"] = strings.NewReplacer(`"acme"`, `"globex"`, `"web"`, `"shop"`).Replace(w.Docs["client/acme/web"])
+	w.CertInfos = []cluster.CertInfo{
 		{Serial: "aa11000000000001", Role: "operator", Name: "bob", Tenant: "acme", State: cluster.CertRenewed, Line: "aa11000000000001"},
 		{Serial: "aa22000000000002", Role: "operator", Name: "bob", Tenant: "acme", State: cluster.CertGood, Line: "aa11000000000001"},
 		{Serial: "bb33000000000003", Role: "admin", Name: "eve", State: cluster.CertGood, Line: "bb33000000000003"},
@@ -29,11 +26,11 @@ func wordsWorld() *world {
 		{Serial: "cc55000000000005", Role: "operator", Name: "max", State: cluster.CertRevoked, Line: "cc55000000000005"},
 		{Serial: "cc66000000000006", Role: "operator", Name: "max", Tenant: "acme", State: cluster.CertGood, Line: "cc66000000000006"},
 	}
-	w.listed = []cluster.Token{
+	w.Listed = []cluster.Token{
 		{ID: "0011223344556677", Role: "operator", Name: "bob", Tenant: "acme", State: "open"},
 		{ID: "ff11223344556677", Role: "operator", Name: "bob", Tenant: "acme", State: "used"},
 	}
-	w.token = &cluster.ChangedToken{Token: cluster.Token{ID: "0011223344556677", State: "revoked"}}
+	w.Token = &cluster.ChangedToken{Token: cluster.Token{ID: "0011223344556677", State: "revoked"}}
 	return w
 }
 
@@ -130,13 +127,13 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 			for i := range args {
 				args[i] = strings.ReplaceAll(args[i], "_", " ")
 			}
-			r := wordsWorld().run(args...)
-			got := r.out
-			if r.code != 0 {
-				got = strings.TrimPrefix(r.err, "cpctl: ")
+			r := wordsWorld().Run(args...)
+			got := r.Out
+			if r.Code != 0 {
+				got = strings.TrimPrefix(r.Err, "cpctl: ")
 			}
-			if r.code != tt.code || !strings.Contains(got, tt.want) {
-				t.Errorf("exit %d\n%s%s\nwant exit %d\n%s", r.code, r.out, r.err, tt.code, tt.want)
+			if r.Code != tt.code || !strings.Contains(got, tt.want) {
+				t.Errorf("exit %d\n%s%s\nwant exit %d\n%s", r.Code, r.Out, r.Err, tt.code, tt.want)
 			}
 		})
 	}
@@ -171,10 +168,10 @@ func TestTextIsTakenAsTextWhateverItLooksLike(t *testing.T) {
 		"tenant update acme --set token_policy.access_token_ttl=900":     `[{"path":"token_policy.access_token_ttl","value":900}]`,
 		`client update web -t acme --set redirect_uris=["https://a/cb"]`: `[{"path":"redirect_uris","value":["https://a/cb"]}]`,
 	} {
-		w := newWorld()
-		if r := w.run(strings.Fields(args)...); r.code != 0 || len(w.requests) != 1 {
-			t.Errorf("%s: exit %d, %s", args, r.code, r.err)
-		} else if got, _ := json.Marshal(w.requests[0].Set); string(got) != want {
+		w := clitest.NewWorld()
+		if r := w.Run(strings.Fields(args)...); r.Code != 0 || len(w.Requests) != 1 {
+			t.Errorf("%s: exit %d, %s", args, r.Code, r.Err)
+		} else if got, _ := json.Marshal(w.Requests[0].Set); string(got) != want {
 			t.Errorf("%s: sent %s, want %s", args, got, want)
 		}
 	}
@@ -182,79 +179,10 @@ func TestTextIsTakenAsTextWhateverItLooksLike(t *testing.T) {
 
 func TestAPersonIsRevokedAfterAYes(t *testing.T) {
 	w := wordsWorld()
-	w.terminal, w.stdin = true, "n\n"
-	w.run("cert", "revoke", "bob").want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder is disconnected at once\n"+
+	w.Terminal, w.Stdin = true, "n\n"
+	w.Run("cert", "revoke", "bob").Want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder is disconnected at once\n"+
 		"on the local node (cluster of 2 nodes): revoke 1 certificate and 1 token of operator/bob@acme? [y/N] cpctl: not confirmed; nothing was changed\n")
-	if w.certRevoked != "" || len(w.revoked) != 0 {
+	if w.CertRevoked != "" || len(w.Revoked) != 0 {
 		t.Error("revoked all the same")
 	}
-}
-
-// An editor is a program that changes a file.
-func TestAClientIsEdited(t *testing.T) {
-	for _, tt := range []struct {
-		name, editor, stdin string
-		code                int
-		sent                string // patch of the last request; "" for none but the rehearsal
-		says                string
-		keeps               bool
-	}{
-		{"a field is changed, another one deleted", `sed -i -e /client_name/d -e "s,https://a/2,https://a/3,"`, "y\n", 0,
-			`{"redirect_uris":["https://a/1","https://a/3"],"client_name":null}`, ": change client \"web\" of tenant \"acme\"? [y/N] ", false},
-		{"no is no", `sed -i s/Web/Shop/`, "n\n", 2, "", "your text is in ", true},
-		{"bad YAML, and no second try", `sed -i "s/client_name: /client_name: [/"`, "n\n", 2, "", "open the editor again? [y/N] ", true},
-		{"bad YAML, mended", `sh -c 'grep -q "name: \[" "$0" && sed -i "s/name: \[Web/name: Shop/" "$0" || sed -i "s/name: Web/name: [Web/" "$0"'`, "y\ny\n", 0,
-			`{"client_name":"Shop"}`, "open the editor again? [y/N] ", false},
-		{"the name stays", `sed -i s/client_id:.*/client_id:\ x/`, "n\n", 2, "", "its kind and name cannot change", true},
-		{"the editor fails", `false`, "", 2, "", "the editor \"false\" has failed: exit status 1; nothing was changed", false},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			dir := t.TempDir()
-			t.Setenv("TMPDIR", dir)
-			w := newWorld()
-			w.docs["client/acme/web"] = strings.Replace(w.docs["client/acme/web"], `"enabled"`, `"client_name":"Web","enabled"`, 1)
-			w.terminal, w.stdin, w.env["EDITOR"], w.env["NO_COLOR"] = true, tt.stdin, tt.editor, "1"
-			r := w.run("client", "edit", "acme/web")
-			if r.code != tt.code || !strings.Contains(r.err, tt.says) {
-				t.Errorf("exit %d\n%s%s", r.code, r.out, r.err)
-			}
-
-			sent := ""
-			for _, req := range w.requests {
-				if !req.DryRun {
-					sent = string(req.Patch)
-				}
-				if req.IfRevision == nil || *req.IfRevision != 4 {
-					t.Errorf("sent %+v, not for revision 4", req)
-				}
-			}
-			if sent != tt.sent {
-				t.Errorf("sent %s, want %s", sent, tt.sent)
-			}
-
-			kept, _ := filepath.Glob(filepath.Join(dir, "*"))
-			if (len(kept) > 0) != tt.keeps {
-				t.Errorf("left %v", kept)
-			}
-			for _, path := range kept {
-				if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || !strings.Contains(r.err, path) {
-					t.Errorf("%s: %v, %v, not as it should be in %s", path, info, err, r.err)
-				}
-			}
-		})
-	}
-}
-
-func TestAnEditorNeedsATerminal(t *testing.T) {
-	newWorld().run("client", "edit", "web", "-t", "acme").want(t, 2, "", "cpctl: an editor needs a terminal\n"+
-		"  without one: cpctl client get client/acme/web -o yaml > FILE, and cpctl client update -f FILE\n")
-}
-
-func TestAnUnchangedTextChangesNothing(t *testing.T) {
-	w := newWorld()
-	w.terminal, w.env["EDITOR"] = true, "true"
-	w.write = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Unchanged, Name: "client/acme/web", DryRun: req.DryRun}, nil
-	}
-	w.run("client", "edit", "web", "-t", "acme").want(t, 0, "client/acme/web unchanged\n", "")
 }

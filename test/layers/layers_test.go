@@ -31,6 +31,9 @@ var layers = [][]string{
 }
 
 func layerOf(local string) int {
+	if local == clitest {
+		return -1
+	}
 	return slices.IndexFunc(layers, func(line []string) bool {
 		return slices.Contains(line, local) || slices.Contains(line, partOf(local))
 	})
@@ -99,6 +102,7 @@ func TestAnImportThatDoesNotPointDownIsFound(t *testing.T) {
 		{"nor the other way round", "pkg/node", "pkg/rpc", "pkg/node imports pkg/rpc, which is beside it"},
 		{"neighbours below do not either", "pkg/snapshot", "pkg/applier", "pkg/snapshot imports pkg/applier, which is beside it"},
 		{"tests are no part of the product", "cmd", "test/dataset", "cmd imports test/dataset, which is no package of the product"},
+		{"nor is the fake cluster", "cmd/internal/cli", clitest, "cmd/internal/cli imports cmd/internal/clitest, which is no package of the product"},
 		{"a new package needs a place", "pkg/helper", "pkg/store", "pkg/helper has no layer; give it one in test/layers/layers_test.go"},
 		{"down is allowed", "cmd", "pkg/store", ""},
 		{"a part may know another part", "pkg/node/internal/check", "pkg/node/internal/raftlog", ""},

@@ -24,6 +24,9 @@ import (
 
 const module = "github.com/cpctl/cpctl"
 
+// clitest is the only package outside test/ that exists for tests alone.
+const clitest = "cmd/internal/clitest"
+
 // goPackage is what `go list` says of a package.
 type goPackage struct {
 	ImportPath string
@@ -83,7 +86,7 @@ func own(t *testing.T, counts func(*goPackage) bool) []*goPackage {
 	var some []*goPackage
 	found := 0
 	for _, p := range all {
-		if p.DepOnly || len(p.GoFiles) == 0 || strings.HasPrefix(p.local(), "test/") {
+		if p.DepOnly || len(p.GoFiles) == 0 || strings.HasPrefix(p.local(), "test/") || p.local() == clitest {
 			continue
 		}
 		if found++; counts(p) {

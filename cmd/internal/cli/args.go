@@ -281,3 +281,6 @@ func Subcommand(at *cobra.Command, word string) *cobra.Command {
 	}
 	return nil
 }
+
+// ManyNames is more than fits into a command line.
+const ManyNames = 1 << 20

@@ -143,3 +143,12 @@ func formatTime(e *Env, t store.Time) string {
 	}
 	return s + " ago"
 }
+
+// ObjectName returns the full name of an object: tenant/acme, client/acme/web.
+func ObjectName(ref store.Ref) string {
+	switch ref.Kind {
+	case "tenant", "keyset", "jwks": // in requests their name is the tenant
+		ref.Name = ""
+	}
+	return ref.String()
+}

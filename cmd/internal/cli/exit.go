@@ -94,3 +94,6 @@ func CodeOf(err error) store.Code {
 func Usagef(format string, args ...any) *store.Error {
 	return store.Errorf(CodeUsage, format, args...)
 }
+
+// ExitDifferent is the exit code of diff --exit-code when something differs.
+const ExitDifferent = 20

@@ -4,5 +4,8 @@
 // buffered output and signals.
 //
 // Packages node and rpc do not know each other; serve.go connects them. Begin reading
-// at Options.Run.
+// at node.go, which defines the command, and then at Options.Run.
+//
+// The subpackages are the services of a node: api is the HTTP API, monitor serves health
+// checks and metrics, web runs the HTTP servers, and backup saves periodic backups.
 package daemon

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/cmd/internal/api"
-	"github.com/cpctl/cpctl/cmd/internal/backup"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/monitor"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/backup"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/pkg/rpc"

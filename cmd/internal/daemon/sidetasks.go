@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cpctl/cpctl/cmd/internal/backup"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/cmd/internal/monitor"
-	"github.com/cpctl/cpctl/cmd/internal/web"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/backup"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"

@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/cpctl/cpctl/cmd/internal/monitor"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 

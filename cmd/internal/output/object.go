@@ -203,3 +203,7 @@ func JSON(v any) ([]byte, error) {
 	b.WriteByte('\n')
 	return EscapeControls(b.Bytes()), nil
 }
+
+func ContentsText(c store.Counts) string {
+	return fmt.Sprintf("%s, %s, %s", Plural(c.Clients, "client"), Plural(c.Scopes, "scope"), Plural(c.Keys, "key"))
+}

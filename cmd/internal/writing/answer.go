@@ -7,6 +7,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -142,4 +143,10 @@ func namesDocument(ans *mutation.Answer) json.RawMessage {
 	}
 
 	return output.Object(append(doc, output.Member{Name: "revision", Value: json.RawMessage(fmt.Sprint(ans.Revision))}))
+}
+
+// ShowObjects shows a difference, or what was done.
+func ShowObjects(e *cli.Env, a *cluster.Applied, people func() error) error {
+	defer NoteSideEffects(e, a.SideEffects, a.DryRun)
+	return e.ShowObjects(a.DryRun || !a.Changes(), difference.New(a), difference.Summary(a), difference.Names(a), people)
 }

@@ -1,4 +1,0 @@
-// Package changes has the commands that look back and keep up: "cpctl history" shows what was changed and by whom,
-// "cpctl undo" takes a change back, and "cpctl watch" prints changes as they come. "get --revision" shows an object as
-// it was.
-package changes

@@ -1,0 +1,381 @@
+package clitest
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Fake is a cluster of documents that never change, and answers that a test sets.
+type Fake struct {
+	Mu       sync.Mutex
+	Requests []mutation.Request
+	Gets     []cluster.GetRequest
+	Lists    []cluster.ListRequest
+	Dialed   [][]string
+	As       *pki.Credentials // of the last dial
+	Hint     string           // how to log in anew, as it was told then
+	Other    string           // the node of the machine, as it was told then
+	OnRenew  func(csr []byte) (*cluster.Enrolment, error)
+	Renewals int
+	Closed   int
+
+	Docs         map[string]string // by the string of their Ref
+	Next         string            // Continue of lists
+	AgeMS        int64
+	OnWrite      func(context.Context, *mutation.Request) (*mutation.Answer, error)
+	Fail         error // of every read
+	StatusAnswer *cluster.Status
+	HealthAnswer *cluster.HealthAnswer
+
+	Changes []history.Change // on record
+	Applied cluster.Applied
+	Applies []cluster.ApplyRequest
+	wanted  []plan.Wanted // of the last apply
+	Sizes   []int         // manifests of each apply
+
+	Archive       []byte
+	Manifest      snapshot.Manifest
+	Restored      []byte
+	RestoreAnswer *cluster.RestoreAnswer // nil: one that adds and removes something
+	LastRestore   cluster.RestoreRequest
+	Members       int // 0: 2
+	Removed       string
+	Removing      cluster.RemoveRequest
+	CanLose       int
+	autoremoving  cluster.AutoremoveRequest
+	Exports       []cluster.ExportRequest
+	CheckReport   *cluster.CheckReport
+	Checked       []cluster.CheckRequest
+	RequestState  *cluster.RequestState
+	Asked         []cluster.RequestQuery
+	OnAudit       func(cluster.AuditRequest) (*cluster.AuditAnswer, error)
+	Chains        map[string]*cluster.AuditCheckAnswer // by node id
+	Tokens        []cluster.TokenRequest
+	Token         *cluster.ChangedToken
+	Listed        []cluster.Token
+	Revoked       []string
+	RekeyAnswers  []cluster.Rekeyed // one answer after the other; the last one ends it
+
+	transfers   []cluster.TransferRequest
+	Transferred *cluster.Transferred
+
+	CertInfos   []cluster.CertInfo
+	CertRevoked string
+	Rotated     []cluster.RotateRequest
+	Authorities []cluster.Authorities // what a roll-over comes to, one by one
+}
+
+func (f *Fake) CheckSecret(_ context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {
+	return &cluster.SecretAnswer{Good: args.Secret == "known", ID: "s1"}, f.Fail
+}
+
+func (f *Fake) CheckKeys(_ context.Context, args cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {
+	return &cluster.KeyCheck{Tenant: args.Tenant}, nil
+}
+
+func (f *Fake) Check(_ context.Context, args cluster.CheckRequest) (*cluster.CheckReport, error) {
+	f.Checked = append(f.Checked, args)
+	return f.CheckReport, f.Fail
+}
+
+func (f *Fake) Request(_ context.Context, args cluster.RequestQuery) (*cluster.RequestState, error) {
+	f.Asked = append(f.Asked, args)
+	return f.RequestState, f.Fail
+}
+
+func (f *Fake) CreateToken(_ context.Context, args cluster.TokenRequest) (*cluster.ChangedToken, error) {
+	f.Tokens = append(f.Tokens, args)
+	return f.Token, f.Fail
+}
+
+func (f *Fake) ListTokens(context.Context, cluster.ReadOptions) (*cluster.TokenList, error) {
+	return &cluster.TokenList{ReadInfo: cluster.ReadInfo{Index: 12}, Items: f.Listed}, f.Fail
+}
+
+func (f *Fake) RevokeToken(_ context.Context, id string) (*cluster.ChangedToken, error) {
+	f.Revoked = append(f.Revoked, id)
+	return f.Token, f.Fail
+}
+
+func (f *Fake) Renew(_ context.Context, csr []byte) (*cluster.Enrolment, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Renewals++
+	return f.OnRenew(csr)
+}
+
+func (f *Fake) Close() error {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Closed++
+	return nil
+}
+
+func (f *Fake) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
+	f.Mu.Lock()
+	f.Requests = append(f.Requests, *req)
+	f.Mu.Unlock()
+	if f.OnWrite != nil {
+		return f.OnWrite(ctx, req)
+	}
+	name := req.Op[:strings.Index(string(req.Op), ".")]
+	ref := store.Ref{Kind: string(name), Tenant: req.Tenant, Name: req.Name}
+	if name == "key" {
+		ref = store.Ref{Kind: "keyset", Tenant: req.Tenant, Name: req.Tenant}
+	}
+	ans := &mutation.Answer{Outcome: mutation.OutcomeOf(req.Op), Name: cli.ObjectName(ref), Index: 12, Revision: 7, Published: true, DryRun: req.DryRun}
+	if ans.Outcome == mutation.Deleted {
+		ans.Deleted = []string{ans.Name}
+	} else {
+		ans.Document = json.RawMessage(f.Docs[ans.Name])
+	}
+	return ans, nil
+}
+
+func (f *Fake) Get(ctx context.Context, a cluster.GetRequest) (*cluster.GetAnswer, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Gets = append(f.Gets, a)
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	ref := store.Ref{Kind: a.Kind, Tenant: a.Tenant, Name: a.Name}
+	if a.Name == "" {
+		ref.Name = a.Tenant
+	}
+	if _, ok := f.Docs["tenant/"+a.Tenant]; !ok && a.Tenant != store.GlobalOwner {
+		return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: a.Tenant, Name: a.Tenant})
+	}
+	doc, ok := f.Docs[cli.ObjectName(ref)]
+	if !ok {
+		return nil, store.NotFound(ref)
+	}
+	return &cluster.GetAnswer{ReadInfo: cluster.ReadInfo{Index: 12, Node: "n1", AgeMS: f.AgeMS}, Document: json.RawMessage(doc)}, nil
+}
+
+func (f *Fake) List(ctx context.Context, a cluster.ListRequest) (*cluster.ListAnswer, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Lists = append(f.Lists, a)
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	r := &cluster.ListAnswer{ReadInfo: cluster.ReadInfo{Index: 12, Node: "n1", AgeMS: f.AgeMS}, Continue: f.Next}
+	var names []string
+	for name := range f.Docs {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		if ref, err := store.ParseRef(name); err == nil && ref.Kind == a.Kind && (a.Kind == "tenant" || ref.Tenant == a.Tenant) {
+			r.Items = append(r.Items, json.RawMessage(f.Docs[name]))
+		}
+	}
+	return r, nil
+}
+
+func (f *Fake) State(ctx context.Context, a cluster.StateRequest) (*cluster.StateAnswer, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+
+	r := &cluster.StateAnswer{ReadInfo: cluster.ReadInfo{Index: 12, Node: "n1", AgeMS: f.AgeMS}}
+	for _, kind := range a.Kinds {
+		for _, name := range slices.Sorted(maps.Keys(f.Docs)) {
+			ref, err := store.ParseRef(name)
+			if err == nil && ref.Kind == kind && (len(a.Tenants) == 0 || slices.Contains(a.Tenants, ref.Tenant)) {
+				r.Items = append(r.Items, cluster.StateItem{Document: json.RawMessage(f.Docs[name])})
+			}
+		}
+	}
+	return r, nil
+}
+
+func (f *Fake) Status(context.Context) (*cluster.Status, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	if f.StatusAnswer == nil {
+		return &cluster.Status{}, f.Fail
+	}
+	return f.StatusAnswer, f.Fail
+}
+
+func (f *Fake) Health(context.Context, bool) (*cluster.HealthAnswer, error) {
+	return f.HealthAnswer, f.Fail
+}
+
+func (f *Fake) Transfer(_ context.Context, a cluster.TransferRequest) (*cluster.Transferred, error) {
+	f.transfers = append(f.transfers, a)
+	return f.Transferred, f.Fail
+}
+
+func (f *Fake) Remove(_ context.Context, a cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
+	f.Removed, f.Removing = a.Name, a
+	return &cluster.RemoveAnswer{Removed: cluster.MemberName{Name: a.Name}, Votes: f.votes(2)}, f.Fail
+}
+
+// votes are what is left, nil if canLose says that nobody knows.
+func (f *Fake) votes(voters int) *cluster.Votes {
+	if f.CanLose < 0 {
+		return nil
+	}
+	return &cluster.Votes{Voters: voters, CanLose: f.CanLose}
+}
+
+func (f *Fake) Roster(context.Context) (*cluster.Roster, error) {
+	members := []cluster.Member{{Name: "n1", ID: "id-1"}, {Name: "n3", ID: "id-3"}, {Name: "n4", ID: "id-4"}}
+	return &cluster.Roster{Index: 7, Decided: 3, Members: members[:cmp.Or(f.Members, 2)]}, f.Fail
+}
+
+func (f *Fake) Promote(_ context.Context, a cluster.MemberRef) (*cluster.PromoteAnswer, error) {
+	return &cluster.PromoteAnswer{Promoted: cluster.MemberName{Name: a.Name}, Votes: cluster.Votes{Voters: 4, CanLose: 1}, Changed: a.Name == "n4"}, f.Fail
+}
+
+func (f *Fake) Leave(context.Context, cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
+	return &cluster.RemoveAnswer{Removed: cluster.MemberName{Name: "n1"}, Votes: f.votes(3)}, f.Fail
+}
+
+func (f *Fake) Policy(context.Context, cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
+	return &cluster.PolicyAnswer{Policy: cluster.Policy{KeyImport: cluster.KeyImportOperators}}, nil
+}
+
+func (f *Fake) SetAutoremove(_ context.Context, a cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
+	f.autoremoving = a
+	r := &cluster.AutoremoveAnswer{Index: 12}
+	if a.Set != nil {
+		r.Autoremove = *a.Set
+	}
+	return r, f.Fail
+}
+
+func (f *Fake) Certs(context.Context, cluster.ReadOptions) (*cluster.CertList, error) {
+	return &cluster.CertList{ReadInfo: cluster.ReadInfo{Index: 12, Node: "n1"}, Items: f.CertInfos}, f.Fail
+}
+
+func (f *Fake) Revoke(_ context.Context, a cluster.RevokeRequest) (*cluster.RevokeAnswer, error) {
+	f.CertRevoked = a.Serial
+	return &cluster.RevokeAnswer{Certificate: cluster.CertInfo{Serial: a.Serial, Role: "operator", Name: "ana", Revoked: true, State: cluster.CertRevoked}, Index: 12}, f.Fail
+}
+
+func (f *Fake) Rotate(_ context.Context, a cluster.RotateRequest) (*cluster.Authorities, error) {
+	f.Rotated = append(f.Rotated, a)
+	if len(f.Authorities) > 1 {
+		defer func() { f.Authorities = f.Authorities[1:] }()
+	}
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	return &f.Authorities[0], nil
+}
+
+func (f *Fake) Export(_ context.Context, a cluster.ExportRequest) (*cluster.ExportAnswer, error) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Exports = append(f.Exports, a)
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	return &cluster.ExportAnswer{Tenant: a.Tenant, KID: cmp.Or(a.KID, "k1"), Index: 12, Key: []byte(PrivateKey)}, nil
+}
+
+// PrivateKey stands for one.
+const PrivateKey = "{\"d\":\"PRIVATE\"}\n"
+
+func (f *Fake) Rekey(_ context.Context, tell func(*cluster.Rekeyed)) (*cluster.Rekeyed, error) {
+	for i := range f.RekeyAnswers {
+		if f.RekeyAnswers[i].Done {
+			return &f.RekeyAnswers[i], nil
+		}
+		tell(&f.RekeyAnswers[i])
+	}
+	return nil, store.Errorf(store.CodeUnavailable, "not rolled over yet")
+}
+
+func (f *Fake) Snapshot(_ context.Context, w io.Writer) (*snapshot.Manifest, error) {
+	if _, err := w.Write(f.Archive); err != nil {
+		return nil, err
+	}
+	return &f.Manifest, f.Fail
+}
+
+func (f *Fake) AuthenticateArchive(context.Context, snapshot.Proof) (*cluster.Origin, error) {
+	return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the fake has no key"}, f.Fail
+}
+
+func (f *Fake) Archives(context.Context, cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
+	return &cluster.ArchiveList{}, f.Fail
+}
+
+// Checked marks the answer to a restore as that of a current node.
+var Checked = cluster.SideEffects{RevocationsChecked: true}
+
+func (f *Fake) Restore(_ context.Context, r io.Reader, a cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
+	f.LastRestore = a
+	b, err := io.ReadAll(r)
+	if !a.DryRun {
+		f.Restored = b
+	}
+	if f.Fail != nil {
+		err = f.Fail
+	}
+	if f.RestoreAnswer != nil {
+		return f.RestoreAnswer, err
+	}
+	return &cluster.RestoreAnswer{FormatVersion: "1.0", Kind: "restore", ChangedTotal: 2, SideEffects: Checked,
+		Difference: &cluster.Difference{Added: 1, Removed: 1, Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 12, Clients: 1904}},
+		Changes:    []cluster.Change{{Op: "+", Name: "client/acme/web"}, {Op: "-", Name: "scope/acme/admin"}},
+		Revision:   4711, Published: true, DryRun: a.DryRun}, err
+}
+
+func (f *Fake) History(_ context.Context, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
+	page := history.Page{Changes: []history.Change{}}
+	revision := uint64(0)
+	for _, c := range f.Changes {
+		revision = c.Revision
+		if c.Revision > a.After.Revision {
+			page.Changes = append(page.Changes, c)
+		}
+	}
+	return &cluster.HistoryAnswer{Page: page, ReadInfo: cluster.ReadInfo{Revision: revision}}, f.Fail
+}
+
+func (f *Fake) Audit(_ context.Context, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+	if f.OnAudit == nil {
+		return &cluster.AuditAnswer{}, f.Fail
+	}
+	return f.OnAudit(a)
+}
+
+func (f *Fake) AuditCheck(_ context.Context, a cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
+	return f.Chains[a.Node], f.Fail
+}
+
+// Apply answers with what the test has put into applied.
+func (f *Fake) Apply(_ context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+	f.Applies = append(f.Applies, args)
+	f.wanted = wanted
+	f.Sizes = append(f.Sizes, len(wanted))
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	answer := f.Applied
+	answer.DryRun, answer.Checked = args.DryRun, args.Check
+	return &answer, nil
+}

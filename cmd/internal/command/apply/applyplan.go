@@ -1,0 +1,116 @@
+package apply
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxPlanFile bounds the file of a plan, in bytes.
+const maxPlanFile = 256 << 20
+
+// planFile is a difference that was written to a file, to be reviewed and applied later.
+// It has no secret, only where secrets are.
+type planFile struct {
+	FormatVersion string                      `json:"format_version"`
+	Kind          string                      `json:"kind"` // plan
+	Options       plan.Options                `json:"options"`
+	Fingerprint   string                      `json:"fingerprint"`
+	Difference    []plan.Object               `json:"difference"` // for those who review it
+	Wanted        []plan.Wanted               `json:"wanted"`
+	Secrets       map[string]*manifest.Secret `json:"secrets,omitempty"` // by client
+
+	// What apply does unless its flags say otherwise. Earlier versions have left it out.
+	MaxDeletes *int   `json:"max_deletes,omitempty"`
+	SecretsOut string `json:"secrets_out,omitempty"`
+}
+
+// savePlan writes a difference to a file.
+func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) error {
+	wanted := slices.Clone(m.wanted)
+	for i := range wanted {
+		wanted[i].Secret, wanted[i].SecretHashes = nil, nil // they are read again when the plan is applied
+	}
+	p := planFile{
+		FormatVersion: store.FormatVersion,
+		Kind:          "plan",
+		Options:       f.options,
+		Fingerprint:   a.Fingerprint,
+		Difference:    a.Objects,
+		Wanted:        wanted,
+		Secrets:       m.secrets,
+		MaxDeletes:    &f.maxDeletes,
+		SecretsOut:    f.secretsOut,
+	}
+	b, err := output.JSON(p)
+	if err != nil {
+		return err
+	}
+	if err := savefile.Save(path, b); err != nil {
+		return cli.Usagef("%s", cli.FileReason(path, err))
+	}
+	return nil
+}
+
+// loadPlan reads what savePlan wrote.
+func loadPlan(e *cli.Env, path string) (*planFile, error) {
+	b, err := e.ReadText(path, maxPlanFile)
+	if err != nil {
+		return nil, err
+	}
+
+	p := new(planFile)
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(p); err != nil || p.Kind != "plan" || p.Fingerprint == "" {
+		return nil, cli.Usagef("%s is no plan, or one of another version", path).WithHint("make one with: cpctl diff -f PATH --out %s", path)
+	}
+	return p, nil
+}
+
+// manifests returns the manifests of a plan. Their files are not known any more.
+func (p *planFile) manifests() *manifests {
+	return &manifests{wanted: p.Wanted, secrets: p.Secrets, plan: p}
+}
+
+// doneAlready returns an answer if each object already is as it was to become: an earlier attempt,
+// whose answer was lost, or another person has done it. Else it returns the original conflict.
+func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object, conflict error) (*cluster.Applied, error) {
+	now, err := m.apply(ctx, f.env, c, cluster.ApplyRequest{DryRun: true, Options: f.options, MaxDeletes: -1})
+	if err != nil {
+		return nil, conflict
+	}
+
+	differs := map[string]bool{}
+	for i := range now.Objects {
+		differs[now.Objects[i].Name] = true
+	}
+	gone := map[string]bool{} // tenants, with all that was in them
+	for _, o := range slices.Backward(changes) {
+		ref, err := store.ParseRef(o.Name)
+		if err != nil || differs[o.Name] {
+			return nil, conflict
+		}
+		if o.Action != plan.Delete || gone[ref.Tenant] {
+			continue
+		}
+		_, err = c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: cmp.Or(ref.Name, ref.Tenant)})
+		if !errors.Is(err, store.ErrNotFound) { // it was created again, or has another owner
+			return nil, conflict
+		}
+		gone[ref.Tenant] = ref.Kind == "tenant"
+	}
+	return &cluster.Applied{Replayed: true, Unchanged: len(changes), Revision: now.Revision, Index: now.Index}, nil
+}

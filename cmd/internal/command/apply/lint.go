@@ -1,0 +1,231 @@
+package apply
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/lint"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// NewLint returns the command "cpctl lint".
+func NewLint(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "lint", Short: "Find weaknesses in tenants, clients, scopes and keys",
+		Long: "Find values that are allowed and should still be changed, in the cluster or, with -f, in\n" +
+			"manifests. Nothing is changed. Each finding says what to do. The rules are:\n\n" +
+			"  http-redirect-uri   a redirect URI over http that is not on the loopback interface\n" +
+			"  no-pkce             a public client without PKCE\n" +
+			"  no-cors-origin      an application in the browser without allowed_cors_origins\n" +
+			"  imported-disabled   a client that import has disabled, and that was not changed since\n" +
+			"  unused-scope        a scope that no client may ask for\n" +
+			"  no-secret           a client that authenticates with a secret and has none\n" +
+			"  old-secret          a secret that is more than a year old\n" +
+			"  old-key             a key that signs for longer than the tenant's key_policy.rotation_period\n" +
+			"  no-key              a tenant without signing keys\n" +
+			"  no-issuer           a tenant without an issuer\n" +
+			"  missing-scope       a scope in registration_scopes that does not exist\n" +
+			"  alg-without-key     a client that wants an algorithm to sign or encrypt for which there is no key\n" +
+			"  quota-nearly-used   a quota of which more than 90 % is used\n" +
+			"  refused-value       a stored value that a new document could not have, or a secret in a manifest\n\n" +
+			"These rules are warnings, which count for --exit-code only with --strict:\n\n" +
+			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
+			"Manifests say only a part, so the rules that begin with \"no-\" (apart from no-pkce), \"old-\" and\n" +
+			"\"missing-\" are for the cluster. -t SLUG is one tenant of the cluster; with -f it is that of\n" +
+			"manifests that name none.",
+		Example: "  cpctl lint -t acme\n  cpctl lint -f tenants/ --exit-code",
+		Args:    cli.FilesByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	var files, values []string
+	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "manifests: a file, a directory with its subdirectories, or - for stdin; `PATH` may be repeated")
+	cmd.Flags().StringArrayVar(&values, "values", nil, valuesUsage)
+	from := reading.NewFromFlag(env, cmd)
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a finding other than a warning")
+	strict := cmd.Flags().Bool("strict", false, "with --exit-code: count warnings too")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		var findings []lint.Finding
+		var err error
+		switch {
+		case len(files) > 0 && from.Path != "":
+			return cli.Usagef("-f and --from exclude each other")
+		case len(values) > 0 && len(files) == 0:
+			return cli.Usagef("--values is for manifests; name them with -f")
+		case *strict && !*exitCode:
+			return cli.Usagef("--strict needs --exit-code")
+		case len(files) > 0:
+			findings, err = lintManifests(env, files, values)
+		default:
+			findings, err = lintState(env, from)
+		}
+		if err != nil {
+			return err
+		}
+
+		err = showFindings(env, findings)
+		fails := slices.ContainsFunc(findings, func(f lint.Finding) bool { return *strict || !f.Warning })
+		if err == nil && *exitCode && fails {
+			return cli.Exit(cli.ExitDifferent, nil)
+		}
+		return err
+	}
+	return cmd
+}
+
+// lintState checks the state of all tenants, or of the one that -t names.
+func lintState(e *cli.Env, from *reading.FromFlag) ([]lint.Finding, error) {
+	var slugs []string
+	if e.Flags.TenantGiven {
+		slugs = []string{e.Flags.Tenant}
+	}
+
+	var docs lint.Documents
+	err := from.Read(func(ctx context.Context, c reading.Source) error {
+		if bound := e.BoundTo(); bound != "" && slugs == nil {
+			slugs = []string{bound}
+		}
+		all, _, err := reading.ReadState(ctx, c, slugs, cluster.ReadOptions{}, "tenant", "scope", "client", "keyset")
+		if err != nil {
+			return err
+		}
+		for _, o := range all {
+			if err := addDocument(&docs, o.Ref.Kind, o.Document); err != nil {
+				return err
+			}
+		}
+		if slugs == nil || e.BoundTo() != "" {
+			return nil
+		}
+		return addOtherTenants(ctx, c, &docs)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return lint.Check(docs, e.CurrentTime()), nil
+}
+
+// addOtherTenants adds all tenants for comparison, if the caller may read them.
+func addOtherTenants(ctx context.Context, c reading.Source, docs *lint.Documents) error {
+	all, _, err := reading.ReadState(ctx, c, nil, cluster.ReadOptions{}, "tenant")
+	if errors.Is(err, store.ErrDenied) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, o := range all {
+		if err := appendDocument(&docs.OtherTenants, o.Document); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addDocument adds a document as `get` prints it.
+func addDocument(docs *lint.Documents, kind string, doc json.RawMessage) error {
+	switch kind {
+	case "tenant":
+		return appendDocument(&docs.Tenants, doc)
+	case "scope":
+		return appendDocument(&docs.Scopes, doc)
+	case "client":
+		return appendDocument(&docs.Clients, doc)
+	}
+	return appendDocument(&docs.Keysets, doc)
+}
+
+func appendDocument[T any](all *[]*T, doc json.RawMessage) error {
+	d := new(T)
+	*all = append(*all, d)
+	return json.Unmarshal(doc, d)
+}
+
+// lintManifests checks the manifests of files.
+func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
+	read := &manifestFlags{env: e, files: files, values: values, options: plan.Options{Owner: "default"}}
+	all, err := read.read()
+	if err != nil {
+		return nil, err
+	}
+
+	docs := lint.Documents{Manifests: true}
+	for _, w := range all.wanted {
+		if err := addManifest(&docs, w); err != nil {
+			var wrong *json.UnmarshalTypeError
+			if errors.As(err, &wrong) {
+				return nil, all.documents[w.Ref().String()].Invalid(wrong.Field, "has a value of the wrong type: "+wrong.Value)
+			}
+			return nil, store.Errorf(store.CodeInvalid, "%s: %v", all.documents[w.Ref().String()].Where(), err)
+		}
+	}
+
+	findings := lint.Check(docs, e.CurrentTime())
+	for i := range findings {
+		findings[i].File = all.documents[findings[i].Object].Source()
+	}
+	return findings, nil
+}
+
+// addManifest adds what a manifest says on top of a new document. What the server would
+// refuse is kept, because lint has more to say about it.
+func addManifest(docs *lint.Documents, w plan.Wanted) error {
+	switch w.Kind {
+	case "tenant":
+		d, err := store.CompleteTenant(nil, []byte(`{"slug":"new"}`))
+		if err != nil {
+			return err
+		}
+		docs.Tenants = append(docs.Tenants, d)
+		err = json.Unmarshal(w.Manifest, d)
+		d.Slug = w.Tenant
+		return err
+	case "scope":
+		d, err := store.CompleteScope(nil, w.Tenant, w.Name, []byte(`{}`))
+		if err != nil {
+			return err
+		}
+		docs.Scopes = append(docs.Scopes, d)
+		err = json.Unmarshal(w.Manifest, d)
+		d.Tenant = w.Tenant
+		return err
+	}
+
+	d, err := store.CompleteClient(nil, w.Tenant, w.Name, []byte(`{"redirect_uris":["https://new.example/"]}`))
+	if err != nil {
+		return err
+	}
+	d.RedirectURIs = nil // the one above is there because a new client needs one
+	docs.Clients = append(docs.Clients, d)
+	err = json.Unmarshal(w.Manifest, d)
+	d.Tenant = w.Tenant
+	return err
+}
+
+// showFindings prints findings, as a list of their objects or with what to do.
+func showFindings(e *cli.Env, findings []lint.Finding) error {
+	l := cli.Listing{Kind: "finding_list"}
+	t := output.Table{Titles: []string{"OBJECT", "RULE", "WHAT TO DO"}}
+	var names []string
+	for _, f := range findings {
+		item, err := output.JSON(f)
+		if err != nil {
+			return err
+		}
+		l.Items = append(l.Items, item)
+		names = append(names, f.Object)
+		rule := f.Rule
+		if f.Warning {
+			rule += " (warning)"
+		}
+		t.Rows = append(t.Rows, []string{f.Object, rule, f.Message})
+	}
+	return e.List(l, "findings", func() []string { return names }, func() output.Table { return t })
+}

@@ -1,0 +1,115 @@
+//go:build linux
+
+package archive
+
+import (
+	"context"
+	"fmt"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// What commands do with the data directory of a node, without a cluster. Nodes run on Linux
+// alone; see datadir_other.go.
+
+// foundedFrom is the JSON of "restore --offline".
+type foundedFrom struct {
+	FormatVersion string       `json:"format_version"`
+	Kind          string       `json:"kind"` // offline_restore
+	Archive       string       `json:"archive"`
+	SHA256        string       `json:"sha256"`
+	From          string       `json:"from_cluster_id"`
+	ClusterID     string       `json:"cluster_id,omitempty"` // none with --dry-run
+	Node          string       `json:"node"`
+	NodeID        string       `json:"node_id,omitempty"`
+	DataDir       string       `json:"data_dir"`
+	Revision      uint64       `json:"revision"`
+	Digest        string       `json:"digest"`
+	KeyID         string       `json:"cluster_key_id,omitempty"`
+	Counts        store.Counts `json:"counts"`
+	DryRun        bool         `json:"dry_run"`
+	Next          string       `json:"next"`
+
+	Authenticity snapshot.Authenticity `json:"authenticity"`
+}
+
+func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlags, origin *archived.Origin, dryRun bool) error {
+	dir, err := e.DataDir()
+	if err != nil {
+		return err
+	}
+
+	return archived.WithFile(e, file, func(path string) error {
+		c, err := archived.Read(path)
+		if err != nil {
+			return fmt.Errorf("%s: %w", file, err)
+		}
+		checked, err := origin.Check(ctx, file, c.Proof)
+		if err != nil {
+			return err
+		}
+
+		o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Archive: c, Now: e.CurrentTime()}
+		do := o.Found
+		if dryRun {
+			do = o.Check
+		}
+
+		unix.Umask(0o077)
+		r, err := do()
+		if err != nil {
+			return err
+		}
+		if !dryRun {
+			recovery.RecordOffline(e, o.Dir, r.Name, audit.Event{Type: "restore", Target: "cluster", Revision: r.Revision,
+				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
+		}
+
+		e.Note("an offline restore cannot know about revocations after the archive was saved (%s); revoke those keys and secrets again", c.Manifest.CreatedAt)
+
+		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
+			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
+			Counts: c.Image.Counts(), DryRun: dryRun, Next: "cpctl node --data-dir " + store.ShellWord(o.Dir), Authenticity: checked.Authenticity}
+		return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
+	})
+}
+
+func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
+	line := fmt.Sprintf("cluster/%s founded from %s", f.ClusterID, f.Archive)
+	if f.DryRun {
+		line = fmt.Sprintf("a cluster would be founded from %s (dry run)", f.Archive)
+	}
+	if err := e.Line(line); err != nil {
+		return err
+	}
+
+	lines := []output.Pair{
+		{"member", f.Node + ", the only one"},
+		{"directory", f.DataDir},
+		{"contents", countText(f.Counts)},
+		{"revision", f.Revision},
+		{"cluster key", f.KeyID},
+		{"archive", origin},
+	}
+	if f.DryRun {
+		return e.Pairs(lines)
+	}
+	return e.Pairs(append(lines,
+		output.Pair{"people", "log in again: tokens and certificates of the archived cluster are not valid here"},
+		output.Pair{"next", f.Next}))
+}
+
+// openSealed opens everything that is sealed in an archive.
+func openSealed(archive *snapshot.Contents, keys *pki.Keyring) error {
+	return (&node.Offline{Archive: archive, Keys: keys}).CheckKeys()
+}

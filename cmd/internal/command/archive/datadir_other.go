@@ -1,0 +1,22 @@
+//go:build !linux
+
+package archive
+
+import (
+	"context"
+
+	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+)
+
+// Data directories exist only on Linux, where nodes run.
+
+func restoreOffline(context.Context, *cli.Env, string, *offlineFlags, *archived.Origin, bool) error {
+	return cli.NeedsLinux("cpctl restore --offline")
+}
+
+func openSealed(*snapshot.Contents, *pki.Keyring) error {
+	return cli.NeedsLinux("opening the keys of an archive")
+}

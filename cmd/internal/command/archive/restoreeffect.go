@@ -1,0 +1,101 @@
+package archive
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// shownTenants is the maximum number of tenants in output for people.
+const shownTenants = 20
+
+// effectLines describes for each tenant what a restore changes, and what no longer
+// exists afterwards. It returns none if that is unknown or nothing changes.
+func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
+	if r.Breakdown == nil || r.ChangedTotal == 0 {
+		return nil
+	}
+
+	var lines []output.Pair
+	for _, t := range r.Tenants[:min(len(r.Tenants), most)] {
+		name := "tenant " + t.Tenant
+		if t.Tenant == store.GlobalOwner {
+			name = "platform keys"
+		}
+		lines = append(lines, output.Pair{name, tenantEffect(t)})
+	}
+
+	if more := r.TenantsTotal - len(lines); more > 0 {
+		lines = append(lines, output.Pair{"and", output.Plural(more, "more tenant")})
+	}
+
+	gone := "nothing"
+	if len(r.Gone) > 0 {
+		gone = strings.Join(r.Gone, ", ")
+	}
+	if more := r.GoneTotal - len(r.Gone); more > 0 {
+		gone += fmt.Sprintf(" and %d more", more)
+	}
+
+	lines = append(lines, output.Pair{"gone afterwards", gone})
+	if r.Partial {
+		lines = append(lines, output.Pair{"not known", unknownEffect(r)})
+	}
+
+	return lines
+}
+
+func tenantEffect(t cluster.TenantDifference) string {
+	switch t.Whole {
+	case "removed":
+		return "removed with all it has: " + output.Plural(t.Removed, "document")
+	case "added":
+		return "added: " + output.Plural(t.Added, "document")
+	}
+
+	var parts []string
+	for _, p := range []struct {
+		n    int
+		what string
+	}{{t.Added, "added"}, {t.Changed, "changed"}, {t.Removed, "removed"}} {
+		if p.n > 0 {
+			parts = append(parts, fmt.Sprintf("%d %s", p.n, p.what))
+		}
+	}
+
+	return strings.Join(parts, ", ")
+}
+
+// unknownEffect says what a node of an older release does not report.
+func unknownEffect(r *cluster.RestoreAnswer) string {
+	text := "which signing keys are lost"
+	if more := r.ChangedTotal - len(r.Changes); more > 0 {
+		text += fmt.Sprintf(", and what %d of the %d changes are", more, r.ChangedTotal)
+	}
+	return text + ": a node on the way is of an older release"
+}
+
+// restoreWarning returns the warning before the confirmation.
+func restoreWarning(r *cluster.RestoreAnswer) string {
+	if r.ChangedTotal == 0 {
+		return fmt.Sprintf("nothing would change: revision %d is the state of the archive", r.Revision)
+	}
+	totals := fmt.Sprintf("compared with revision %d: %d added, %d changed, %d removed\n", r.Revision, r.Added, r.Changed, r.Removed)
+	warning := totals + output.Aligned(effectLines(r, shownTenants), 0)
+
+	lines := difference.SideEffects(r.SideEffects, true)
+	if !r.RevocationsChecked {
+		lines = append(lines, revocationsUnchecked)
+	}
+	for _, line := range lines {
+		warning = strings.TrimSuffix(warning, "\n") + "\n" + line
+	}
+	return warning
+}
+
+// revocationsUnchecked is the warning for a restore that a node of an earlier version has handled.
+const revocationsUnchecked = "a node runs an earlier version, which may restore keys and secrets that were revoked since the archive was saved"

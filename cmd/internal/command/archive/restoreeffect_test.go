@@ -1,0 +1,60 @@
+package archive
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func TestWhatARestoreChangesIsSaidByTenant(t *testing.T) {
+	r := &cluster.RestoreAnswer{ChangedTotal: 1200, Changes: make([]cluster.Change, 1000), Difference: new(cluster.Difference), Breakdown: &cluster.Breakdown{
+		Tenants: []cluster.TenantDifference{
+			{Tenant: "globex", Whole: "removed", Removed: 9},
+			{Tenant: "acme", Added: 3, Changed: 1, Removed: 2},
+			{Tenant: store.GlobalOwner, Changed: 2},
+			{Tenant: "hooli", Whole: "added", Added: 1},
+		},
+		TenantsTotal: 9, Gone: []string{"tenant/globex", "client/acme/web"}, GoneTotal: 3, Partial: true}}
+	got := output.Aligned(effectLines(r, 3), 0)
+	want := strings.Join([]string{
+		"tenant globex     removed with all it has: 9 documents",
+		"tenant acme       3 added, 1 changed, 2 removed",
+		"platform keys     2 changed",
+		"and               6 more tenants",
+		"gone afterwards   tenant/globex, client/acme/web and 1 more",
+		"not known         which signing keys are lost, and what 200 of the 1200 changes are: a node on the way is of an older release",
+	}, "\n") + "\n"
+	if got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+	if lines := effectLines(&cluster.RestoreAnswer{Breakdown: new(cluster.Breakdown)}, 3); lines != nil {
+		t.Errorf("of nothing: %v", lines)
+	}
+}
+
+func TestASavedArchiveSaysThatItNeedsTheClusterKey(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		keys int
+		args string
+		err  string
+	}{
+		{"with signing keys", 2, "", "its signing keys open only with cluster.key, which is not in it; keep a copy: it is in the data directory of every node\n"},
+		{"with none", 0, "", ""},
+		{"-q", 2, "-q", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := clitest.NewWorld()
+			w.Fake.Archive, w.Manifest.Counts.Keys = clitest.EmptyArchive(t), tt.keys
+			w.Manifest.HMAC = "set"
+			args := append(strings.Fields(tt.args), "snapshot", "save", t.TempDir()+"/b.tgz")
+			if r := w.Run(args...); r.Code != 0 || r.Err != tt.err {
+				t.Errorf("exit %d, stderr %q, want %q", r.Code, r.Err, tt.err)
+			}
+		})
+	}
+}

@@ -1,0 +1,184 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// partFlags choose what of an archive is restored.
+type partFlags struct {
+	only    []string
+	replace bool
+}
+
+func addParts(cmd *cobra.Command) *partFlags {
+	f := new(partFlags)
+	fs := cmd.Flags()
+	fs.StringSliceVar(&f.only, "only", nil, "restore only these `KINDS`: tenants, clients, scopes, keys")
+	fs.BoolVar(&f.replace, "replace", false, "also put archived objects in the place of those that were created again under their names")
+	cli.CompleteFlag(cmd, "only", cli.CompleteWords("tenants", "clients", "scopes", "keys"))
+	return f
+}
+
+// parts returns what of the archive is wanted, and false if it is all of it.
+func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts archived.Parts, some bool, err error) {
+	if len(names) == 0 && !e.Flags.TenantGiven && len(f.only) == 0 {
+		if f.replace {
+			return parts, false, cli.Usagef("--replace is for parts of an archive; the whole state is always replaced")
+		}
+		return parts, false, nil
+	}
+	for _, name := range []string{"expect-revision", "without-keys", "reinstate-revoked", "offline"} {
+		if cmd.Flags().Changed(name) {
+			return parts, true, cli.Usagef("--%s is for a whole archive", name)
+		}
+	}
+
+	if e.Flags.TenantGiven {
+		parts.Tenant = e.Flags.Tenant
+		if len(names) > 0 {
+			return parts, true, cli.Usagef("-t is for all that a tenant has; leave it out with %s", names[0])
+		}
+	}
+	for _, name := range names {
+		ref, err := store.ParseRef(name)
+		if err != nil || ref.Kind == "jwks" || ref.Kind == "key" {
+			return parts, true, cli.Usagef("%q is no object of an archive", name).
+				WithHint("objects are named as by list -o name: client/acme/web, scope/acme/orders:read, tenant/acme, keyset/acme")
+		}
+		parts.Objects = append(parts.Objects, ref)
+	}
+	for _, kind := range f.only {
+		known := map[string]string{"tenants": "tenant", "clients": "client", "scopes": "scope", "keys": "keyset"}
+		singular := known[strings.TrimSuffix(strings.TrimSpace(kind), "s")+"s"]
+		if singular == "" {
+			return parts, true, cli.Usagef("--only: %q is no kind of object", kind).WithHint("the kinds are tenants, clients, scopes, keys")
+		}
+		parts.Kinds = append(parts.Kinds, singular)
+	}
+	return parts, true, nil
+}
+
+// restoreParts brings some documents of an archive back, while others continue to work.
+func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived.Origin, parts archived.Parts, args cluster.ApplyRequest, yes bool) error {
+	var wanted []plan.Wanted
+	err := reading.WithState(e, file, func(s *archived.State) (err error) {
+		if err := origin.AcceptState(ctx, file, s); err != nil {
+			return err
+		}
+		wanted, err = s.Wanted(parts)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	r := writing.Reviewed{
+		Env:  e,
+		Args: args,
+		Yes:  yes,
+		What: func(a *cluster.Applied) string {
+			return "restore " + output.Plural(len(a.Objects), "object") + " from " + file
+		},
+		Show: func(a *cluster.Applied) error {
+			return writing.ShowObjects(e, a, func() error { return showRestoredParts(e, a) })
+		},
+	}
+	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
+
+	// If the leader cannot open the sealed values, it suggests a whole restore, which would revert
+	// all other tenants. Only the hint distinguishes this error from others with its code.
+	var rejected *store.Error
+	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && strings.Contains(rejected.Hint, "--without-keys") {
+		rejected.Hint = "nothing was changed; a running cluster opens only what its own key has sealed, even with --cluster-key-file\n" +
+			withoutSealedHint(file, origin, parts, args.Options.Replace, wanted)
+	}
+	return err
+}
+
+// withoutSealedHint explains how to restore the same parts without their signing keys and without
+// the secrets in their settings.
+func withoutSealedHint(file string, origin *archived.Origin, parts archived.Parts, replace bool, wanted []plan.Wanted) string {
+	tenant := "SLUG"
+	if !slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.Ref().Tenant != wanted[0].Ref().Tenant }) {
+		tenant = wanted[0].Ref().Tenant
+	}
+	newKeys := "create new signing keys:\n  cpctl key rotate -t " + tenant
+
+	var kinds []string
+	for _, w := range wanted {
+		if len(store.SettingSecrets(w.Manifest)) > 0 {
+			return fmt.Sprintf("%s has secrets in its settings; export it, replace each \"sealed: true\" with \"secret_file: PATH\", and apply it:\n"+
+				"  cpctl export --from %s -t %s --secret-hashes --out DIR\n  cpctl apply -f DIR\nthen %s", w.Ref(), store.ShellWord(file), tenant, newKeys)
+		}
+		if w.Kind != "keyset" && (len(parts.Kinds) == 0 || slices.Contains(parts.Kinds, w.Kind)) {
+			kinds = append(kinds, w.Kind+"s")
+		}
+	}
+	if len(kinds) == 0 {
+		return newKeys
+	}
+	kinds = slices.DeleteFunc([]string{"tenants", "clients", "scopes"}, func(kind string) bool { return !slices.Contains(kinds, kind) })
+
+	words := []string{"cpctl", "restore", file}
+	for _, ref := range parts.Objects {
+		words = append(words, ref.String())
+	}
+	if parts.Tenant != "" {
+		words = append(words, "-t", parts.Tenant)
+	}
+	words = append(words, "--only", strings.Join(kinds, ","))
+	if replace {
+		words = append(words, "--replace")
+	}
+	words = append(words, origin.Flags()...)
+	for i := range words {
+		words[i] = store.ShellWord(words[i])
+	}
+	return fmt.Sprintf("restore everything but the signing keys:\n  %s\nif the tenant has none then, %s", strings.Join(words, " "), newKeys)
+}
+
+func restoredSummary(a *cluster.Applied) string {
+	switch {
+	case a.Replayed:
+		return fmt.Sprintf("restored by an earlier attempt, at revision %d: %s", a.Revision, output.Plural(a.Total, "object"))
+	case !a.Changes() && len(a.StillRevoked) > 0:
+		return "unchanged: the cluster has all of it, except for what was revoked"
+	case !a.Changes():
+		return "unchanged: the cluster has all of it"
+	}
+	return difference.Summary(a)
+}
+
+func showRestoredParts(e *cli.Env, a *cluster.Applied) error {
+	if err := difference.Write(e.Wrapped(), e.Painter(), a.Objects); err != nil {
+		return err
+	}
+	if err := e.Line(restoredSummary(a)); err != nil {
+		return err
+	}
+	noteSaved(e, a.Saved)
+	return nil
+}
+
+// noteSaved says where the state is as it was before a restore.
+func noteSaved(e *cli.Env, saved *cluster.Saved) {
+	if saved != nil {
+		e.Note("the state before it is kept on node %q: %s", saved.Node, saved.Path)
+	}
+}

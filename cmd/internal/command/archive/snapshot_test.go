@@ -1,0 +1,161 @@
+package archive
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/snapshot"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func TestSnapshotSave(t *testing.T) {
+	good := clitest.EmptyArchive(t)
+	t.Run("to a file, in place of what is there", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "b.tgz")
+		if err := os.WriteFile(path, []byte("old"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		w := clitest.NewWorld()
+		w.Fake.Archive, w.Manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
+		w.Run("snapshot", "save", path).Want(t, 0, path+" saved: index 9800, "+output.Size(int64(len(good)))+"\n", "")
+		clitest.WantFile(t, path, string(good))
+	})
+	t.Run("under the name of its index", func(t *testing.T) {
+		t.Chdir(t.TempDir())
+		w := clitest.NewWorld()
+		w.Fake.Archive, w.Manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
+		w.Run("snapshot", "save", "-o", "name").Want(t, 0, "cpctl-9800.tgz\n", "")
+		clitest.WantFile(t, "cpctl-9800.tgz", string(good))
+	})
+	t.Run("to stdout", func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.Fake.Archive, w.Manifest = good, snapshot.Manifest{Index: 9800, HMAC: "set"}
+		w.Run("snapshot", "save", "-").Want(t, 0, string(good), "snapshot saved: index 9800, revision 0\n")
+	})
+	t.Run("not to a terminal", func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.Terminal = true
+		if r := w.Run("snapshot", "save", "-"); r.Code != 2 || r.Out != "" {
+			t.Errorf("%+v", r)
+		}
+	})
+	t.Run("damaged on the way: the old one stays", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "b.tgz")
+		if err := os.WriteFile(path, []byte("old"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w := clitest.NewWorld()
+		w.Fake.Archive = good[:len(good)-1]
+		if r := w.Run("snapshot", "save", path); r.Code != 11 || r.Out != "" || !strings.Contains(r.Err, "did not arrive whole") {
+			t.Errorf("%+v", r)
+		}
+		clitest.WantFile(t, path, "old")
+	})
+	t.Run("no leader: no file", func(t *testing.T) {
+		dir := t.TempDir()
+		w := clitest.NewWorld()
+		w.Fail = store.Errorf(store.CodeUnavailable, "no leader")
+		w.Run("snapshot", "save", filepath.Join(dir, "b.tgz")).Want(t, 10, "", "cpctl: no leader\n")
+		clitest.WantEmpty(t, dir)
+	})
+	t.Run("others come first", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "b.tgz")
+		for _, c := range []struct {
+			args  []string
+			gives int
+		}{{[]string{"snapshot", "save", path}, 1}, {[]string{"snapshot", "save", "-"}, 1}, {[]string{"snapshot", "save", os.DevNull}, 1}, {[]string{"snapshot", "verify", path}, 0}} {
+			w, gave := clitest.NewWorld(), 0
+			w.Fake.Archive = good
+			if r := w.With(func(e *cli.Env) { e.Background = func() { gave++ } }, c.args...); r.Code != 0 || gave != c.gives {
+				t.Errorf("%v: exit %d, it gives way %d times, want %d", c.args, r.Code, gave, c.gives)
+			}
+		}
+	})
+	t.Run("to a device", func(t *testing.T) {
+		w := clitest.NewWorld()
+		w.Fake.Archive = good
+		if r := w.Run("snapshot", "save", os.DevNull); r.Code != 0 {
+			t.Errorf("%+v", r)
+		}
+		if st, err := os.Stat(os.DevNull); err != nil || st.Mode().IsRegular() {
+			t.Errorf("the device is gone: %v, %v", st, err)
+		}
+	})
+}
+
+func TestSnapshotInspect(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "b.tgz")
+	good := clitest.EmptyArchive(t)
+	if err := os.WriteFile(path, good, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	size := output.Size(int64(len(good)))
+	const rest = "origin     unauthenticated (it has no HMAC)\nindex      0 (term 0)\ncreated    -\ncontents   0 tenants, 0 clients, 0 scopes, 0 keys\n"
+	clitest.NewWorld().Run("snapshot", "inspect", path).Want(t, 0, "file       "+path+", "+size+", intact\n"+rest, "")
+	clitest.NewWorld().Run("snapshot", "verify", path).Want(t, 0, path+": intact\n"+path+": unauthenticated (it has no HMAC)\n", "")
+	w := clitest.NewWorld()
+	w.Stdin = string(good)
+	w.Run("snapshot", "inspect", "-").Want(t, 0, "file       -, "+size+", intact\n"+rest, "")
+	if len(w.Dialed) != 0 {
+		t.Error("a server was asked")
+	}
+	for _, verb := range []string{"inspect", "verify"} {
+		w := clitest.NewWorld()
+		w.Stdin = "a text file"
+		if r := w.Run("snapshot", verb, "-"); r.Code != 11 || r.Out != "" || strings.Count(r.Err, "\n") != 1 {
+			t.Errorf("%s of a text file: %+v", verb, r)
+		}
+	}
+}
+
+func TestRestore(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "b.tgz")
+	good := clitest.EmptyArchive(t)
+	if err := os.WriteFile(path, good, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	label := path + " is unauthenticated: it has no HMAC\n"
+	const counts = "          BEFORE   AFTER\ntenants        1      12\nclients        3    1904\nscopes         0       0\nkeys           0       0\n"
+	w := clitest.NewWorld()
+	w.Run("restore", path, "-y", "--request-id", "r1").Want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)
+	if !bytes.Equal(w.Restored, good) || w.LastRestore.RequestID != "r1" || w.LastRestore.DryRun {
+		t.Errorf("sent %d bytes, %+v", len(w.Restored), w.LastRestore)
+	}
+	w.Run("snapshot", "restore", path, "--dry-run").Want(t, 0,
+		"+ client/acme/web\n- scope/acme/admin\n"+path+" would be restored: 1 added, 0 changed, 1 removed (dry run)\n"+counts,
+		"compared with revision 4711; to restore over that one only: --expect-revision 4711\n"+label)
+	if !w.LastRestore.DryRun || w.LastRestore.RequestID == "" || w.LastRestore.ExpectRevision != nil {
+		t.Errorf("%+v", w.LastRestore)
+	}
+	w.RestoreAnswer = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true, SideEffects: clitest.Checked}
+	w.Run("restore", path, "-y").Want(t, 0, path+" unchanged: the state is that of the archive already\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
+	w.RestoreAnswer = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true, SideEffects: clitest.Checked}
+	w.Run("restore", path, "-y").Want(t, 0, path+" restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
+	if r := w.Run("restore", path, "-y", "-o", "json"); strings.Contains(r.Out, "before") || strings.Contains(r.Out, "added") || !strings.Contains(r.Out, `"changed_total": 7`) {
+		t.Errorf("what an earlier attempt did: %s", r.Out)
+	}
+	w.RestoreAnswer = nil
+	for _, n := range []uint64{0, 4711} {
+		w.Run("restore", path, "-y", "--expect-revision", fmt.Sprint(n)).Want(t, 0, path+" restored: 1 added, 0 changed, 1 removed\n"+counts, label)
+		if got := w.LastRestore.ExpectRevision; got == nil || *got != n {
+			t.Errorf("expects %v, want %d", got, n)
+		}
+	}
+	w = clitest.NewWorld()
+	w.Fail = store.Errorf(store.CodeUnknown, "no answer")
+	w.Run("restore", path, "-y", "--request-id", "r2").Want(t, 9, "",
+		"cpctl: no answer\n  the change may have been made; find out, and make it at most once, with:\n  cpctl restore "+path+" -y --request-id r2\n")
+	w = clitest.NewWorld()
+	w.Stdin = "a text file"
+	if r := w.Run("restore", "-", "-y"); r.Code != 11 || w.Restored != nil {
+		t.Errorf("a text file: %+v", r)
+	}
+}

@@ -1,0 +1,95 @@
+package archive
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func newSnapshotDiff(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "diff FILE [LATER-FILE]", Short: "Show what has changed since an archive was saved",
+		Long: "Show by object and field what differs between two archives, or between an archive and the\n" +
+			"cluster as it is now. The data directory of a stopped node does, too. Secrets are never shown.\n\n" + archived.OriginHelp,
+		Example: "  cpctl snapshot diff friday.tgz\n  cpctl snapshot diff friday.tgz monday.tgz --exit-code",
+		Args:    cli.SeveralArgs("FILE"),
+	}
+	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a difference")
+	origin := archived.NewOrigin(env, cmd)
+	cmd.RunE = func(cmd *cobra.Command, files []string) error {
+		if len(files) > 2 {
+			return cli.Usagef("two archives are compared, and %d were given", len(files))
+		}
+
+		origin.Connected = len(files) == 1
+		if err := origin.ReadKeys(); err != nil {
+			return err
+		}
+
+		before, err := archivedItems(cmd.Context(), env, origin, files[0])
+		if err != nil {
+			return err
+		}
+		var after []cluster.StateItem
+		if len(files) == 2 {
+			after, err = archivedItems(cmd.Context(), env, origin, files[1])
+		} else {
+			err = env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				after, err = stateItems(ctx, c)
+				return err
+			})
+		}
+		if err != nil {
+			return err
+		}
+
+		d, err := difference.States(before, after)
+		if err != nil {
+			return err
+		}
+		summary := "unchanged"
+		if d.Changes() {
+			summary = difference.Summary(d)
+		}
+		doc := difference.New(d)
+		doc.Kind = "difference"
+		err = env.ShowObjects(true, doc, summary, difference.Names(d), func() error {
+			if err := difference.Write(env.Wrapped(), env.Painter(), d.Objects); err != nil {
+				return err
+			}
+			return env.Line(summary)
+		})
+		if err == nil && *exitCode && d.Changes() {
+			origin.PrintLabels()
+			return cli.Exit(cli.ExitDifferent, nil)
+		}
+		return err
+	}
+	return cmd
+}
+
+// archivedItems are all documents of the state that a file has.
+func archivedItems(ctx context.Context, e *cli.Env, origin *archived.Origin, path string) (items []cluster.StateItem, err error) {
+	err = reading.WithState(e, path, func(s *archived.State) error {
+		if err := origin.AcceptState(ctx, path, s); err != nil {
+			return err
+		}
+		items, err = stateItems(ctx, s)
+		return err
+	})
+	return items, err
+}
+
+func stateItems(ctx context.Context, from reading.Source) ([]cluster.StateItem, error) {
+	r, err := from.State(ctx, cluster.StateRequest{Kinds: difference.Kinds})
+	if err != nil {
+		return nil, err
+	}
+	return r.Items, nil
+}

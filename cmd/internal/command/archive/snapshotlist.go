@@ -1,0 +1,62 @@
+package archive
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func newSnapshotList(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List the archives that the nodes keep",
+		Long: `List the archives on the machines of all members, newest first. KIND is one of:
+
+  backup    a scheduled backup (cpctl node --backup-dir)
+  restore   the state before a restore
+  delete    the state before tenants were deleted
+
+To restore one, run "cpctl restore PATH" on that node's machine, or copy the file. Members that
+do not respond are named on stderr. The command needs no leader.`,
+		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				list, err := c.Archives(ctx, cluster.ArchivesRequest{})
+				if err != nil {
+					return err
+				}
+				return showArchives(env, list)
+			})
+		},
+	}
+}
+
+func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
+	for _, node := range slices.Sorted(maps.Keys(list.Unlisted)) {
+		e.Note("cannot list all archives of node %q: %s", node, list.Unlisted[node])
+	}
+	if list.Omitted > 0 {
+		e.Note("not listed: %s", output.Plural(list.Omitted, "older archive"))
+	}
+
+	var paths []string
+	table := output.Table{Titles: []string{"NODE", "KIND", "REVISION>", "SIZE>", "SAVED", "PATH"}}
+	for _, a := range list.Items {
+		paths = append(paths, a.Path)
+		table.Rows = append(table.Rows, []string{a.Node, a.Kind, strconv.FormatUint(a.Revision, 10), output.Size(a.Size), e.When(a.SavedAt), a.Path})
+	}
+	return e.ShowObjects(true, writing.Document("snapshot_list", list), "archives", paths, func() error {
+		if len(paths) == 0 {
+			e.Note("no archives")
+			return nil
+		}
+		return e.Table(table)
+	})
+}

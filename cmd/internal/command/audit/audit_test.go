@@ -1,0 +1,388 @@
+package audit
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// recordOf writes the log of a node, a line for each second given, and returns
+// its directory.
+func recordOf(t *testing.T, node string, seconds ...int) string {
+	t.Helper()
+	at := clitest.Noon
+	dir := filepath.Join(t.TempDir(), "audit")
+	l := audit.Open(audit.Options{Dir: dir, Node: node, Now: func() time.Time { return at }})
+	for i, s := range seconds {
+		at = clitest.Noon.Add(time.Duration(s-3600) * time.Second)
+		l.Record(audit.Event{Actor: "operator/ana", Serial: "0a", Source: "10.0.0.7:4242", RequestID: fmt.Sprint("r", i+1), Type: "client.create",
+			Target: "client/acme/" + node, Index: 7, Revision: 3, Result: "denied", Message: "it may not"})
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func linesOf(t *testing.T, dir string) []string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(dir, "audit.jsonl"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
+}
+
+// withLogs makes members of a cluster of the logs, by the ids of the nodes; they
+// give two lines at a time. What is not there does not answer.
+func withLogs(w *clitest.World, logs map[string][]string, ids ...string) {
+	withMembers(w, ids...)
+	var mu sync.Mutex
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		all, there := logs[a.Node]
+		switch {
+		case !there:
+			return &cluster.AuditAnswer{Page: audit.Page{Next: a.Behind}, Silent: "connection refused"}, nil
+		case a.End:
+			return &cluster.AuditAnswer{Page: audit.Page{Next: audit.Cursor{Seq: uint64(len(all))}}}, nil
+		}
+		r := &cluster.AuditAnswer{Page: audit.Page{Next: a.Behind}}
+		for _, line := range all[a.Behind.Seq:] {
+			if len(r.Lines) == 2 {
+				r.More = true
+				break
+			}
+			if r.Next.Seq++; !lineTime(line).Before(a.Since) {
+				r.Lines = append(r.Lines, line)
+			}
+		}
+		return r, nil
+	}
+}
+
+// lineTime is the time that a line of an audit log bears.
+func lineTime(line string) time.Time {
+	var l audit.Line
+	json.Unmarshal([]byte(line), &l) // the zero time if it is damaged
+	return l.Time
+}
+
+func withMembers(w *clitest.World, ids ...string) {
+	st := &cluster.Status{}
+	for _, id := range ids {
+		st.Nodes = append(st.Nodes, cluster.NodeStatus{ID: id, Name: strings.Replace(id, "id-", "n", 1)})
+	}
+	w.Mu.Lock()
+	defer w.Mu.Unlock()
+	w.StatusAnswer = st
+}
+
+func TestTheLogsOfAllMembersAreMergedByTime(t *testing.T) {
+	one, two := linesOf(t, recordOf(t, "n1", 1, 2, 9, 10, 11)), linesOf(t, recordOf(t, "n2", 3, 4, 5, 12))
+	logs := map[string][]string{"id-1": one, "id-2": two}
+	w := clitest.NewWorld()
+	withLogs(w, logs, "id-1", "id-2", "id-3")
+	r := w.Run("audit", "-o", "json")
+	want := append(append(append(slices.Clone(one[:2]), two[:3]...), one[2:]...), two[3])
+	if r.Code != 0 || r.Out != strings.Join(want, "\n")+"\n" {
+		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
+	}
+	if r.Err != "the audit log of node \"n3\" is missing here: connection refused\n" {
+		t.Errorf("stderr: %q", r.Err)
+	}
+	w.Run("audit", "-q").Want(t, 0, `TIME                   NODE   ACTOR          TYPE            TARGET           RESULT
+2026-02-10T23:00:01Z   n1     operator/ana   client.create   client/acme/n1   denied
+2026-02-10T23:00:02Z   n1     operator/ana   client.create   client/acme/n1   denied
+2026-02-10T23:00:03Z   n2     operator/ana   client.create   client/acme/n2   denied
+2026-02-10T23:00:04Z   n2     operator/ana   client.create   client/acme/n2   denied
+2026-02-10T23:00:05Z   n2     operator/ana   client.create   client/acme/n2   denied
+2026-02-10T23:00:09Z   n1     operator/ana   client.create   client/acme/n1   denied
+2026-02-10T23:00:10Z   n1     operator/ana   client.create   client/acme/n1   denied
+2026-02-10T23:00:11Z   n1     operator/ana   client.create   client/acme/n1   denied
+2026-02-10T23:00:12Z   n2     operator/ana   client.create   client/acme/n2   denied
+`, "")
+	w.Run("audit", "-q", "-o", "wide", "--no-headers", "--since", "2026-02-10T23:00:12Z").Want(t, 0,
+		"2026-02-10T23:00:12.000000Z   n2   operator/ana   client.create   client/acme/n2   denied   7   r4   10.0.0.7:4242   0a   it may not\n", "")
+	w.Run("audit", "-q", "-o", "name", "--since", "3589s").Want(t, 0, "client/acme/n1\nclient/acme/n2\n", "")
+	withLogs(w, logs, "id-1", "id-2")
+	if all, listed := w.Run("audit", "-q"), w.Run("audit", "list", "-q"); listed != all {
+		t.Errorf("audit list says %+v, audit %+v", listed, all)
+	}
+	if r := w.Run("audit", "list", "-t", "acme"); !strings.Contains(r.Err, "to see all: cpctl audit -t acme\n") {
+		t.Errorf("with a tenant: %+v", r)
+	}
+	w.Run("audit", "--since", "1s").Want(t, 0, "", "nothing is on record since 2026-02-10T23:59:59Z; to see everything: --since 0\n")
+	for since, lines := range map[string]int{"0": 9, "0s": 9, "1d": 9, "59m55s": 5} {
+		if r := w.Run("audit", "--since", since, "-o", "name"); strings.Count(r.Out, "\n") != lines {
+			t.Errorf("--since %s: got %q, want %d lines", since, r.Out, lines)
+		}
+	}
+	w.Run("audit", "--since", "soon").Want(t, 2, "", "cpctl: \"soon\" is no value of --since\n  it is a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z\n")
+	w.Run("audit", "--since", "1h", "--verify").Want(t, 2, "", "cpctl: --since and --verify exclude each other\n")
+	w.OnAudit = func(cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		return nil, store.Errorf(store.CodeDenied, "operator/ana may not read the audit log")
+	}
+	w.Run("audit").Want(t, 7, "", "cpctl: operator/ana may not read the audit log\n")
+}
+
+// changedLog writes what an apply has changed to the log of a node, as each node does, and then
+// the line of the call.
+func changedLog(t *testing.T, node string) []string {
+	t.Helper()
+	dir := filepath.Join(t.TempDir(), "audit")
+	l := audit.Open(audit.Options{Dir: dir, Node: node, Now: func() time.Time { return clitest.Noon.Add(-40 * 24 * time.Hour) }})
+	var names strings.Builder
+	for i := range 30 {
+		fmt.Fprintf(&names, " client/initech/c%02d", i)
+	}
+	e := audit.Event{Actor: "operator/ci", RequestID: "r-1", Revision: 7, Result: "ok", Time: clitest.Noon.Add(-time.Hour)}
+	e.Source, e.Type, e.Target, e.Message = "log", "client.delete", "client/initech/*", "apply:"+names.String()
+	l.Record(e)
+	e.Type, e.Target, e.Message = "scope.update", "scope/initech/*", "apply: scope/initech/a scope/initech/b"
+	l.Record(e)
+	if node == "n1" {
+		e.Source, e.Type, e.Target, e.Message = "10.0.0.7:4242", "apply", "owner/default", ""
+		l.Record(e)
+	}
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return linesOf(t, dir)
+}
+
+// Nodes of earlier versions send all lines, whatever was looked for; and each node has the names.
+func TestWhatAnApplyHasChangedIsFoundByName(t *testing.T) {
+	w := clitest.NewWorld()
+	logs := map[string][]string{"id-1": changedLog(t, "n1"), "id-2": changedLog(t, "n2")}
+	withLogs(w, logs, "id-1", "id-2")
+	w.Run("audit").Want(t, 0, `TIME                   NODE   ACTOR         TYPE            TARGET                  RESULT
+2026-02-10T23:00:00Z   n1     operator/ci   client.delete   client/initech/* (30)   ok
+2026-02-10T23:00:00Z   n1     operator/ci   scope.update    scope/initech/a         ok
+2026-02-10T23:00:00Z   n1     operator/ci   scope.update    scope/initech/b         ok
+2026-02-10T23:00:00Z   n1     operator/ci   apply           owner/default           ok
+`, "")
+	one := `TIME                   NODE   ACTOR         TYPE            TARGET               RESULT   WITH    REQUEST
+2026-02-10T23:00:00Z   n1     operator/ci   client.delete   client/initech/c07   ok       apply   r-1
+`
+	w.Run("audit", "client/initech/c07").Want(t, 0, one, "")
+	w.Run("audit", "initech/c07").Want(t, 0, one, "")
+	w.Run("audit", "c07", "-t", "initech").Want(t, 0, one, "")
+	w.Run("audit", "-o", "json", "--limit", "1").Want(t, 0, logs["id-1"][2]+"\n", "")
+	w.Run("audit", "-o", "json", "--type", "scope").Want(t, 0, logs["id-1"][1]+"\n", "")
+	for args, names := range map[string]int{"-t initech": 32, "-t acme": 0, "--by ci": 33, "--by operator/ana": 0, "--type client.delete": 30, "--type apply,scope": 3, "--until 2h": 0, "--limit 2": 3} {
+		if r := w.Run(append([]string{"audit", "-q", "-o", "name"}, strings.Fields(args)...)...); r.Code != 0 || strings.Count(r.Out, "\n") != names {
+			t.Errorf("%s: exit %d, got %q, want %d names", args, r.Code, r.Out, names)
+		}
+	}
+
+	w.Run("audit", "c07").Want(t, 2, "", "cpctl: \"c07\" is of which tenant?\n  pass -t SLUG, or the whole name, such as client/acme/c07 or tenant/c07\n")
+	w.Run("audit", "client/initech/c07", "-t", "acme").Want(t, 2, "", "cpctl: client/initech/c07 is not in tenant \"acme\"\n  leave out -t, or the tenant in the name\n")
+	w.Run("audit", "client/initech/c07", "--verify").Want(t, 2, "", "cpctl: --verify checks whole files, and no objects\n")
+}
+
+// A time without a zone is that of the machine, and a date is a whole day.
+func TestAuditTimesAreReadAsPeopleWriteThem(t *testing.T) {
+	now := time.Date(2026, 12, 22, 15, 0, 0, 0, time.Local)
+	day := time.Date(2026, 12, 21, 0, 0, 0, 0, time.Local)
+	last := 24*time.Hour - time.Microsecond
+	for s, want := range map[string][2]time.Time{
+		"2026-12-21":           {day, day.Add(last)},
+		"yesterday":            {day, day.Add(last)},
+		"today":                {day.AddDate(0, 0, 1), day.AddDate(0, 0, 1).Add(last)},
+		"2026-12-21 14:02":     {day.Add(14*time.Hour + 2*time.Minute), day.Add(14*time.Hour + 2*time.Minute)},
+		"2026-12-21T14:02:03":  {day.Add(14*time.Hour + 2*time.Minute + 3*time.Second), day.Add(14*time.Hour + 2*time.Minute + 3*time.Second)},
+		"14:02":                {day.Add(38*time.Hour + 2*time.Minute), day.Add(38*time.Hour + 2*time.Minute)},
+		"2026-12-21T14:02:00Z": {time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC), time.Date(2026, 12, 21, 14, 2, 0, 0, time.UTC)},
+		"2h":                   {now.Add(-2 * time.Hour), now.Add(-2 * time.Hour)},
+		"0":                    {},
+	} {
+		from, to, err := cli.ParseTime("since", s, now)
+		if err != nil || !from.Equal(want[0]) || !to.Equal(want[1]) {
+			t.Errorf("%s: %s to %s, %v, want %s to %s", s, from, to, err, want[0], want[1])
+		}
+	}
+}
+
+// What is said on stderr is a line each, and names are no empty lines.
+func TestNothingOfAnAuditIsSplitOrBlank(t *testing.T) {
+	w := clitest.NewWorld()
+	withLogs(w, nil, "id-1", "id-2")
+	lines := linesOf(t, recordOf(t, "n1", 1, 2))
+	lines[0] = strings.Replace(lines[0], `"client/acme/n1"`, `""`, 1)
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		if a.Node == "id-2" {
+			return &cluster.AuditAnswer{Silent: "the connection broke\nread tcp: reset"}, nil
+		}
+		return &cluster.AuditAnswer{Page: audit.Page{Lines: lines, Next: audit.Cursor{Seq: 2}}}, nil
+	}
+	w.Run("audit", "-o", "name").Want(t, 0, "client/acme/n1\n", "the audit log of node \"n2\" is missing here: the connection broke; read tcp: reset\n")
+}
+
+// --follow begins where the logs end, says once who does not answer, and goes on
+// with one that answers again from there.
+func TestFollowGoesOnUntilItIsInterrupted(t *testing.T) {
+	one, two := linesOf(t, recordOf(t, "n1", 1, 2, 3)), linesOf(t, recordOf(t, "n2", 4, 5))
+	w := clitest.NewWorld()
+	ctx, interrupt := context.WithCancel(context.Background())
+	defer interrupt()
+	w.Ctx = ctx
+	withLogs(w, map[string][]string{}, "id-1", "id-2")
+	var mu sync.Mutex
+	step, rounds, shown := 0, 0, false
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		r := &cluster.AuditAnswer{Page: audit.Page{Next: a.Behind}}
+		switch {
+		case a.Node == "id-2" && step < 2: // not there in the beginning
+			step++
+			r.Silent = "connection refused"
+		case a.End && a.Node == "id-1":
+			r.Next.Seq = 2
+		case a.End:
+			r.Next.Seq = 1
+		case a.Node == "id-1" && a.Behind.Seq == 2:
+			r.Lines, r.Next.Seq = one[2:], 3
+		case a.Node == "id-2" && a.Behind.Seq == 1:
+			r.Lines, r.Next.Seq = two[1:], 2
+		case a.Node == "id-1" && a.Behind.Seq == 3:
+			shown = true // what came before is printed by then, or in a moment
+			time.Sleep(time.Millisecond)
+		case a.Node == "id-2" && a.Behind.Seq == 2 && shown:
+			if rounds++; rounds > 2 {
+				interrupt()
+			}
+		default:
+			time.Sleep(time.Millisecond) // as the server would, for longer
+		}
+		return r, nil
+	}
+	r := w.Run("audit", "--follow", "-o", "json")
+	if got := strings.Split(strings.TrimSpace(r.Out), "\n"); r.Code != 130 || len(got) != 2 || !slices.Contains(got, one[2]) || !slices.Contains(got, two[1]) {
+		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
+	}
+	if strings.Count(r.Err, `node "n2" is missing here`) != 1 {
+		t.Errorf("stderr: %q", r.Err)
+	}
+}
+
+// A member that is removed ends its own log only, and one that joins is followed
+// from its first line.
+func TestFollowGoesOnWhenMembersComeAndGo(t *testing.T) {
+	joined := linesOf(t, recordOf(t, "n3", 1, 2))
+	w := clitest.NewWorld()
+	ctx, interrupt := context.WithTimeout(context.Background(), 20*time.Second)
+	defer interrupt()
+	w.Ctx = ctx
+	withLogs(w, map[string][]string{}, "id-1", "id-2")
+	var mu sync.Mutex
+	asked, told := 0, new(atomic.Bool)
+	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+		mu.Lock()
+		defer mu.Unlock()
+		r := &cluster.AuditAnswer{Page: audit.Page{Next: a.Behind}}
+		switch {
+		case a.Node == "id-2" && !a.End:
+			withMembers(w, "id-1", "id-3")
+			return nil, store.Errorf(store.CodeNotFound, "there is no member with the id %q", a.Node)
+		case a.Node == "id-3" && a.Behind.Seq == 0:
+			r.Lines, r.Next.Seq = joined, 2
+		case a.Node == "id-3":
+			if asked++; asked > 2 && told.Load() { // what came before is printed by then
+				interrupt()
+			}
+		}
+		return r, nil
+	}
+	r := w.With(func(e *cli.Env) { e.FollowLook, e.Err = time.Millisecond, telling{e.Err, told} }, "audit", "--follow", "-o", "json")
+	if got := strings.Split(strings.TrimSpace(r.Out), "\n"); r.Code != 130 || !slices.Equal(got, joined) {
+		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
+	}
+	if strings.Count(r.Err, `node "n2" is no member any more`) != 1 {
+		t.Errorf("stderr: %q", r.Err)
+	}
+}
+
+// telling notes that something was written.
+type telling struct {
+	io.Writer
+	told *atomic.Bool
+}
+
+func (t telling) Write(b []byte) (int, error) {
+	defer t.told.Store(true)
+	return t.Writer.Write(b)
+}
+
+func TestVerifyTellsWhoseChainIsBroken(t *testing.T) {
+	w := clitest.NewWorld()
+	withLogs(w, nil, "id-1", "id-2", "id-3")
+	hash := strings.Repeat("ab", 32)
+	whole := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 2, Lines: 40, First: 3, Last: 42, Hash: hash, Recovered: 1}}
+	broken := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 1, Lines: 4, First: 1, Last: 4, Fault: &audit.Fault{File: "audit.jsonl", Line: 5, Problem: "it was changed"}}}
+	silent := &cluster.AuditCheckAnswer{Silent: "connection refused"}
+	good := "node/n1 whole: lines 3 to 42 in 2 files, last hash " + hash + "; cut off after a crash 1 time\n"
+	w.Chains = map[string]*cluster.AuditCheckAnswer{"id-1": whole, "id-2": silent, "id-3": whole}
+	w.Run("audit", "--verify").Want(t, 10, good+"node/n2 not verified: connection refused\n"+strings.Replace(good, "n1", "n3", 1),
+		"cpctl: the audit log of node \"n2\" was not verified\n  see: cpctl cluster status\n")
+	w.Chains["id-3"] = broken // counts for more
+	w.Run("audit", "--verify").Want(t, 11, good+"node/n2 not verified: connection refused\nnode/n3 broken at audit.jsonl line 5: it was changed\n",
+		"cpctl: the audit log of n3 is broken: audit.jsonl line 5: it was changed\n  compare it with lines that were sent elsewhere; what stands before that line is whole\n")
+	r := w.Run("audit", "--verify", "-o", "json")
+	var doc struct {
+		Kind string
+		Logs []struct {
+			Node string
+			audit.Report
+		}
+	}
+	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "audit_check" || len(doc.Logs) != 3 || doc.Logs[2].Fault.Line != 5 || doc.Logs[0].Fault != nil {
+		t.Errorf("got %v, %s", err, r.Out)
+	}
+}
+
+func TestFilesAreVerifiedWithNoNode(t *testing.T) {
+	w := clitest.NewWorld()
+	dir := recordOf(t, "n1", 1, 2, 3)
+	for _, at := range []string{dir, filepath.Dir(dir)} { // a copy, a data directory
+		if r := w.Run("audit", "--verify", "--dir", at); r.Code != 0 || !strings.HasPrefix(r.Out, dir+" whole: lines 1 to 3 in 1 file, last hash ") {
+			t.Errorf("%s: exit %d, %s%s", at, r.Code, r.Out, r.Err)
+		}
+	}
+	file := filepath.Join(dir, "audit.jsonl")
+	b, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, bytes.Replace(b, []byte("ana"), []byte("eve"), 2), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := w.Run("audit", "--verify", "--dir", dir); r.Code != 11 || !strings.Contains(r.Err, "audit.jsonl line 1: it was changed") {
+		t.Errorf("exit %d, %s", r.Code, r.Err)
+	}
+	empty, hint := t.TempDir(), "\n  --dir is a data directory, or a directory of audit*.jsonl\n"
+	w.Run("audit", "--verify", "--dir", empty).Want(t, 2, "", "cpctl: "+empty+" holds no audit log: neither audit/ nor audit*.jsonl"+hint)
+	w.Run("audit", "--verify", "--dir", empty+"/none").Want(t, 2, "", "cpctl: "+empty+"/none: no such file or directory"+hint)
+	w.Run("audit", "--dir", dir).Want(t, 2, "", "cpctl: --dir goes with --verify\n  the files are lines of JSON: cat, grep and jq show them\n")
+	if len(w.Dialed) > 0 {
+		t.Errorf("a node was asked: %v", w.Dialed)
+	}
+}

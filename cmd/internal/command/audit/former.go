@@ -1,0 +1,52 @@
+package audit
+
+import (
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+// maxNamedMissing limits the notes about former members that precede the records.
+const maxNamedMissing = 5
+
+// formerSince returns the former members that may have written records since a time. A nil time
+// means from now on.
+func formerSince(former []cluster.FormerMember, since *time.Time) []cluster.FormerMember {
+	return slices.DeleteFunc(former, func(f cluster.FormerMember) bool { return since == nil || f.Expires.Before(*since) })
+}
+
+// noteMissing reports the former members whose records since a time are missing, at most limit of
+// them by name. A nil time means all records.
+func noteMissing(e *cli.Env, former []cluster.FormerMember, since *time.Time, limit int) {
+	missing := 0
+	for _, f := range former {
+		complete := f.Holder != nil && f.MissingAfter.IsZero() && !f.Damaged
+		removedEarlier := since != nil && !f.Removed.IsZero() && f.Removed.Before(*since)
+		if complete || removedEarlier {
+			continue
+		}
+		missing++
+		if missing > limit {
+			continue
+		}
+
+		why := ""
+		if f.Why != "" {
+			why = " (" + f.Why + ")"
+		}
+		switch {
+		case f.Holder == nil:
+			e.Note("the records of former member %q are missing: no reachable member has a copy of its audit log%s", f.Name, why)
+		case f.Damaged:
+			e.Note("some records of former member %q are missing: the copy of its audit log on node %q is damaged; see: cpctl audit --verify", f.Name, f.Holder.Name)
+		default:
+			e.Note("the records of former member %q after %s are missing: the copy of its audit log is incomplete%s", f.Name, f.MissingAfter.UTC().Format(time.RFC3339), why)
+		}
+	}
+	if missing > limit {
+		e.Note("the records of %s are missing too; see: cpctl audit --verify", output.Plural(missing-limit, "more former member"))
+	}
+}

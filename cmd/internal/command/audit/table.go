@@ -1,0 +1,155 @@
+package audit
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/pkg/audit"
+)
+
+// table prints lines as a table while they arrive. The columns are as wide as their
+// widest cell so far, so the first rows are kept back until there are enough of them.
+type table struct {
+	env       *cli.Env
+	wanted    *auditlines.Filter
+	lines     int
+	rows      [][]string
+	layout    output.Layout
+	order     []int // of the columns in a narrow terminal; nil: as they are
+	hasHeader bool
+}
+
+// manyNames is how many objects of a line have rows of their own, unless the user searches for them.
+const manyNames = 20
+
+// bufferedRows is the number of rows that are kept back.
+const bufferedRows = 500
+
+var (
+	shortTitles = []string{"TIME", "NODE", "ACTOR", "TYPE", "TARGET", "RESULT"}
+	causeTitles = []string{"WITH", "REQUEST"}                                 // of a search for objects
+	wideTitles  = []string{"INDEX", "REQUEST", "SOURCE", "SERIAL", "MESSAGE"} // on wide
+)
+
+// narrowOrder are the columns of a narrow terminal. A long target stands at the end, where it moves no
+// other cell, and the node is left out.
+var narrowOrder = []int{0, 2, 3, 5, 4}
+
+// inOrder returns the cells of a row in another order, and those behind them.
+func inOrder(row []string, order []int) []string {
+	cells := make([]string, 0, len(row))
+	for _, i := range order {
+		cells = append(cells, row[i])
+	}
+	return append(cells, row[len(shortTitles):]...)
+}
+
+// add adds a line of a log.
+func (t *table) add(line string) error {
+	t.lines++
+	e := t.env
+	if e.Flags.Output == cli.FormatJSON {
+		_, err := e.Out.Write(output.EscapeControls([]byte(line + "\n")))
+		return err
+	}
+	if e.Flags.Output == cli.FormatYAML {
+		return e.Document(json.RawMessage(line))
+	}
+
+	var l audit.Line
+	if err := json.Unmarshal([]byte(line), &l); err != nil {
+		return err
+	}
+	names := t.wanted.Names(&l)
+	if e.Flags.Output == cli.FormatName {
+		for _, name := range names {
+			if name == "" { // some events, such as a start, have no target
+				continue
+			}
+			if err := e.Line(name); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	if len(names) > manyNames && t.wanted == nil {
+		names = []string{fmt.Sprintf("%s (%d)", l.Target, len(names))}
+	}
+	message := l.Message
+	if l.Source == auditlines.Source {
+		message = auditlines.Operation(&l)
+	}
+	for _, name := range names {
+		row := []string{l.Time.UTC().Format(time.RFC3339), l.Node, l.Actor, l.Type, name, l.Result}
+		switch {
+		case e.Flags.Output == cli.FormatWide:
+			row[0] = l.Time.UTC().Format("2006-01-02T15:04:05.000000Z")
+			row = append(row, strconv.FormatUint(l.Index, 10), l.RequestID, l.Source, l.Serial, message)
+		case t.forObjects():
+			row = append(row, auditlines.Operation(&l), l.RequestID)
+		}
+		t.rows = append(t.rows, row)
+	}
+	if len(t.rows) >= bufferedRows {
+		return t.flush()
+	}
+
+	return nil
+}
+
+// forObjects reports whether the user searches for certain objects, and wants to know with which
+// request they were changed.
+func (t *table) forObjects() bool { return t.wanted != nil && len(t.wanted.Objects) > 0 }
+
+// flush prints the buffered rows.
+func (t *table) flush() error {
+	if len(t.rows) == 0 {
+		return nil
+	}
+
+	titles := slices.Clone(shortTitles)
+	switch {
+	case t.env.Flags.Output == cli.FormatWide:
+		titles = append(titles, wideTitles...)
+	case t.forObjects():
+		titles = append(titles, causeTitles...)
+	}
+	if !t.hasHeader && !t.env.Flags.NoHeaders {
+		t.rows = append([][]string{titles}, t.rows...)
+	}
+
+	t.hasHeader = true
+	for _, row := range t.rows {
+		for i, cell := range row {
+			row[i] = output.Clean(cell)
+			if row[i] == "" {
+				row[i] = "-"
+			}
+		}
+	}
+
+	if t.layout.Widths == nil {
+		t.layout.Columns = t.env.Width()
+		t.layout.Widen(t.rows)
+		if !t.layout.Fits() && t.env.Flags.Output != cli.FormatWide {
+			t.order = narrowOrder
+			t.layout.Widths = nil
+		}
+	}
+	if t.order != nil {
+		for i, row := range t.rows {
+			t.rows[i] = inOrder(row, t.order)
+		}
+	}
+	t.layout.Widen(t.rows)
+	err := t.layout.Write(t.env.Out, t.rows)
+	t.rows = nil
+	return err
+}

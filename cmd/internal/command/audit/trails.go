@@ -1,0 +1,322 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// memberLogs has the audit logs of all members.
+type memberLogs struct {
+	env    *cli.Env
+	c      cli.Cluster
+	since  time.Time
+	wanted *auditlines.Filter
+	told   map[string]bool // changes that a node has told of; the others have them, too
+	logs   []*memberLog
+}
+
+// memberLog is the log of one member, of which one page is in memory.
+type memberLog struct {
+	node       cluster.MemberName
+	holder     string // id of the member that has a copy of the log, if node is a former member
+	cursor     audit.Cursor
+	lines      []string // not shown yet
+	nextTime   time.Time
+	more       bool
+	silent     bool // the member did not answer
+	removed    bool // the node is no longer a member
+	noted      bool // a note about that was printed
+	startAtEnd bool // begin at the end of the log
+}
+
+// Times for --follow. The server keeps a call open until there is a new line.
+const (
+	followWait     = 25 * time.Second
+	retryPause     = time.Second      // after a member did not answer
+	memberInterval = 10 * time.Second // between updates of the list of members
+)
+
+// openLogs requests the first page of all members at the same time.
+func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.MemberName, former []cluster.FormerMember, q Query) (*memberLogs, error) {
+	t := &memberLogs{env: e, c: c, wanted: q.Find, told: map[string]bool{}}
+	if q.Since != nil {
+		t.since = *q.Since
+	}
+
+	for _, n := range nodes {
+		t.logs = append(t.logs, &memberLog{node: n, startAtEnd: q.Since == nil})
+	}
+	for _, f := range former {
+		if f.Holder != nil {
+			t.logs = append(t.logs, &memberLog{node: cluster.MemberName{Name: f.Name, ID: f.ID}, holder: f.Holder.ID})
+		}
+	}
+
+	var asked sync.WaitGroup
+	first := make([]page, len(t.logs))
+	for i, one := range t.logs {
+		asked.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
+	}
+
+	asked.Wait()
+	for _, p := range first {
+		if err := t.addPage(p); err != nil {
+			return nil, err
+		}
+	}
+
+	return t, nil
+}
+
+// page is the answer for one member.
+type page struct {
+	of    *memberLog
+	reply *cluster.AuditAnswer
+	err   error // from the server, not from the member
+}
+
+// fetchPage requests the next lines of a member. Its answer may have none although there are more:
+// a node does not search for long, and one of an earlier version sends all lines.
+func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster.AuditRequest) page {
+	args.Node = one.node.ID
+	args.Holder = one.holder
+	args.Behind = one.cursor
+	args.Since = t.since
+	args.End = one.startAtEnd
+	args.Find = t.wanted
+	for {
+		r, err := t.c.Audit(ctx, args)
+		if err != nil {
+			return page{one, r, err}
+		}
+		if t.wanted == nil {
+			return page{one, r, nil}
+		}
+		r.Lines = slices.DeleteFunc(r.Lines, func(line string) bool { return !t.wanted.Match(decode(line)) })
+		if len(r.Lines) > 0 || !r.More {
+			return page{one, r, nil}
+		}
+		args.Behind = r.Next
+	}
+}
+
+// addPage adds an answer. It prints a note if lines are missing, once for each silent
+// member.
+func (t *memberLogs) addPage(p page) error {
+	if errors.Is(p.err, store.ErrNotFound) { // the member was removed; continue with the others
+		if !p.of.noted { // a server that is behind may still list it
+			t.env.Note("node %q is no member any more: its audit log is not read here", p.of.node.Name)
+		}
+		p.of.removed = true
+		p.of.noted = true
+		p.of.lines = nil
+		p.of.more = false
+		return nil
+	}
+
+	if p.err != nil {
+		return p.err
+	}
+
+	one, r := p.of, p.reply
+	if r.Silent != "" {
+		if !one.silent {
+			t.env.Note("the audit log of node %q is missing here: %s", one.node.Name, r.Silent)
+		}
+		one.silent = true
+		one.lines = nil
+		one.more = false
+		return nil
+	}
+
+	one.silent = false
+	one.startAtEnd = false
+	one.cursor = r.Next
+	one.lines = r.Lines
+	one.more = r.More
+	one.setNextTime()
+	if r.Damaged > 0 {
+		t.env.Note("node %q: %s left out; see: cpctl audit --verify", one.node.Name, output.Plural(r.Damaged, "damaged line"))
+	}
+
+	return nil
+}
+
+// setNextTime sets nextTime to the time of the next line.
+func (o *memberLog) setNextTime() {
+	if len(o.lines) > 0 {
+		o.nextTime = decode(o.lines[0]).Time
+	}
+}
+
+// decode returns what a line says, and an empty line for one that is damaged.
+func decode(line string) *audit.Line {
+	l := new(audit.Line)
+	if json.Unmarshal([]byte(line), l) != nil {
+		return new(audit.Line)
+	}
+	return l
+}
+
+// isNews reports whether no other node has told of the same change.
+func (t *memberLogs) isNews(line string) bool {
+	if !strings.Contains(line, `"source":"`+auditlines.Source+`"`) {
+		return true
+	}
+	l := decode(line)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %s %s", l.Revision, l.Type, l.Target, l.Message))
+	key := string(sum[:])
+	known := t.told[key]
+	t.told[key] = true
+	return !known
+}
+
+// showMerged shows all lines that exist now, sorted by time.
+func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) error {
+	for {
+		var next *memberLog
+		for _, one := range t.logs {
+			if len(one.lines) > 0 && (next == nil || one.nextTime.Before(next.nextTime)) {
+				next = one
+			}
+		}
+
+		if next == nil {
+			return ctx.Err()
+		}
+		if t.isNews(next.lines[0]) {
+			if err := show(next.lines[0]); err != nil {
+				return err
+			}
+		}
+
+		next.lines = next.lines[1:]
+		if len(next.lines) == 0 && next.more {
+			if err := t.addPage(t.fetchPage(ctx, next, cluster.AuditRequest{})); err != nil {
+				return err
+			}
+		}
+		next.setNextTime()
+	}
+}
+
+// follow shows new lines until the context ends.
+func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	pages, found := make(chan page), make(chan []cluster.MemberName)
+	var asked sync.WaitGroup
+	defer asked.Wait()
+	defer cancel()
+	ask := func(one *memberLog) {
+		own := *one
+		asked.Go(func() { t.followMember(ctx, own, one, pages) })
+	}
+	for _, one := range t.logs {
+		if !one.removed && one.holder == "" {
+			ask(one)
+		}
+	}
+
+	asked.Go(func() { t.watchMembers(ctx, c, found) })
+	for {
+		select {
+		case nodes := <-found:
+			for _, n := range nodes {
+				one := t.find(n.ID)
+				if one != nil && !one.removed {
+					continue
+				}
+				if one == nil { // all its lines are new
+					one = &memberLog{node: n}
+					t.logs = append(t.logs, one)
+				}
+				one.removed = false
+				ask(one)
+			}
+		case p := <-pages:
+			if err := t.addPage(p); err != nil {
+				return err
+			}
+			for _, line := range p.of.lines {
+				if !t.isNews(line) {
+					continue
+				}
+				if err := show(line); err != nil {
+					return err
+				}
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// watchMembers regularly sends the list of members. It ignores errors, because
+// followMember reports them.
+func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan<- []cluster.MemberName) {
+	for {
+		select {
+		case <-time.After(cmp.Or(t.env.FollowLook, memberInterval)):
+		case <-ctx.Done():
+			return
+		}
+
+		nodes, _, err := members(ctx, c)
+		if err != nil {
+			continue
+		}
+		select {
+		case found <- nodes:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// followMember sends the new pages of one member until it is removed. It works on its
+// own copy of the log.
+func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *memberLog, pages chan<- page) {
+	for ctx.Err() == nil {
+		p := t.fetchPage(ctx, &one, cluster.AuditRequest{WaitMS: followWait.Milliseconds()})
+		pause := retryPause
+		if p.err == nil && p.reply.Silent == "" {
+			one.startAtEnd = false
+			one.cursor = p.reply.Next
+			pause = 0
+		}
+		p.of = shared
+		select {
+		case pages <- p:
+		case <-ctx.Done():
+		}
+		if p.err != nil {
+			return
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// find returns the log of a member, or nil.
+func (t *memberLogs) find(id string) *memberLog {
+	if i := slices.IndexFunc(t.logs, func(o *memberLog) bool { return o.node.ID == id }); i >= 0 {
+		return t.logs[i]
+	}
+	return nil
+}

@@ -1,0 +1,78 @@
+package changes
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// NewRequest returns the command "cpctl request".
+func NewRequest(env *cli.Env) *cobra.Command {
+	return cli.Group(&cobra.Command{
+		Use: "request", Aliases: []string{"requests"}, Short: "Look up the outcome of a change by its request id",
+		Long: "Every change has a request id: the one of --request-id, or one that the command generates\n" +
+			"and prints if the outcome is unknown. Repeated with the same id, a change takes effect once.",
+	}, newRequestGet(env))
+}
+
+func newRequestGet(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "get REQUEST-ID...", Short: "Show the outcome of a request",
+		Long: `Show what the cluster remembers of a request: "applied", "refused", or "not seen yet".
+It remembers requests for at least ten minutes.
+
+"not seen yet" (exit 3) proves nothing. The request may still be on its way, the leader may
+have refused it at once, or it may be forgotten. To be sure, repeat the same command with
+the same --request-id: the change takes effect once.`,
+		Example: "  cpctl request get 01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b",
+		Args:    cli.SeveralArgs("REQUEST-ID"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	read := reading.NewFlags(cmd)
+	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			return cli.Each(ctx, env, ids, func(id string) error { return showRequest(ctx, env, c, id, read) })
+		})
+	}
+	return cmd
+}
+
+func showRequest(ctx context.Context, e *cli.Env, c cli.Cluster, id string, read *reading.Flags) error {
+	if err := store.CheckRequestID(id); err != nil {
+		return cli.Usagef("%v", err)
+	}
+
+	r, err := c.Request(ctx, cluster.RequestQuery{ID: id, Read: read.ReadOptions})
+	if err != nil {
+		return err
+	}
+
+	reading.NoteAge(e, read, r.Seen)
+	if r.State == cluster.RequestNotSeen { // a script must see that it is unknown
+		return store.Errorf(store.CodeNotFound, "request %s: %s, until index %d; that proves nothing", id, r.State, r.Seen.Index).
+			WithHint("it may be on its way; to settle it, send the same command again with --request-id %s\n(an id of your own, older than ten minutes, may be forgotten: look at the object first)", id)
+	}
+	return e.View(r, "request/"+id, func() error { return e.Pairs(requestLines(e, r)) })
+}
+
+func requestLines(e *cli.Env, r *cluster.RequestState) []output.Pair {
+	lines := []output.Pair{{"request", r.ID}, {"state", r.State}, {"operation", r.Operation}, {"time", e.When(r.Time)}, {"index", r.Index}, {"revision", r.Revision}}
+	if r.Refusal != nil {
+		return append(lines, output.Pair{"refusal", r.Refusal.Message})
+	}
+
+	changed := strings.Join(r.Changed, ", ")
+	if len(r.Changed) == 0 && r.ChangedTotal > 0 {
+		return append(lines, output.Pair{"changed", output.Plural(r.ChangedTotal, "document")})
+	}
+	if more := r.ChangedTotal - len(r.Changed); more > 0 {
+		changed += ", and " + output.Plural(more, "other")
+	}
+	return append(lines, output.Pair{"changed", changed})
+}

@@ -1,0 +1,37 @@
+package changes
+
+import (
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func TestWhatBecameOfARequest(t *testing.T) {
+	w := clitest.NewWorld()
+	seen := cluster.ReadInfo{Index: 40, Revision: 12, Node: "n2"}
+	w.RequestState = &cluster.RequestState{FormatVersion: "1", Kind: "request", ID: "r1", State: cluster.RequestApplied, Operation: "client.create",
+		Changed: []string{"client/acme/web"}, ChangedTotal: 3, Index: 17, Revision: 9, Seen: seen}
+	w.Run("request", "get", "r1").Want(t, 0,
+		"request     r1\nstate       applied\noperation   client.create\ntime        -\nindex       17\nrevision    9\nchanged     client/acme/web, and 2 others\n", "")
+	w.Run("request", "get", "r1", "-o", "name").Want(t, 0, "request/r1\n", "")
+	w.Run("request", "get", "r1", "--min-index", "40").Want(t, 0,
+		"request     r1\nstate       applied\noperation   client.create\ntime        -\nindex       17\nrevision    9\nchanged     client/acme/web, and 2 others\n", "")
+	if got := w.Asked[len(w.Asked)-1]; got.ID != "r1" || got.Read.MinIndex != 40 {
+		t.Errorf("asked for %+v", got)
+	}
+
+	w.RequestState = &cluster.RequestState{FormatVersion: "1", Kind: "request", ID: "r2", State: cluster.RequestRefused, Operation: "scope.delete",
+		Changed: []string{}, Refusal: store.Errorf(store.CodeRefused, "scope in use"), Index: 18, Revision: 9, Seen: seen}
+	w.Run("request", "get", "r2").Want(t, 0,
+		"request     r2\nstate       refused\noperation   scope.delete\ntime        -\nindex       18\nrevision    9\nrefusal     scope in use\n", "")
+
+	// A script that looks at the exit code alone must not take this for done.
+	w.RequestState = &cluster.RequestState{FormatVersion: "1", Kind: "request", ID: "r3", State: cluster.RequestNotSeen, Changed: []string{}, Seen: seen}
+	w.Run("request", "get", "r3").Want(t, 3, "",
+		"cpctl: request r3: not seen yet, until index 40; that proves nothing\n"+
+			"  it may be on its way; to settle it, send the same command again with --request-id r3\n"+
+			"  (an id of your own, older than ten minutes, may be forgotten: look at the object first)\n")
+	w.Run("request", "get", "a/b").Want(t, 2, "", "cpctl: request id \"a/b\" must be 1 to 64 of A-Z, a-z, 0-9, \".\", \"_\" and \"-\"\n")
+}

@@ -1,0 +1,39 @@
+package changes
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/plan"
+)
+
+// Somebody may change an object between the look at its history and the plan of the leader. That change is not overwritten.
+func TestAnUndoOverwritesNoChangeInBetween(t *testing.T) {
+	for _, c := range []struct {
+		revision uint64 // of the document from which the leader plans
+		exit     int
+	}{{7, 0}, {8, 5}} {
+		w := clitest.NewWorld()
+		w.Changes = []history.Change{{Point: history.Point{Revision: 7}, Actor: "operator/ana", Operation: "client.update", Object: "client/acme/web",
+			Before: json.RawMessage(`{"client_name":"A"}`), After: json.RawMessage(`{"client_name":"B"}`)}}
+		w.Applied.Updated = 1
+		w.Applied.Objects = []plan.Object{{Action: plan.Update, Name: "client/acme/web", Revision: c.revision}}
+		r := w.Run("undo", "7", "--yes")
+		if r.Code != c.exit || c.exit != 0 && !strings.Contains(r.Err, "client/acme/web has just been changed, at revision 8") {
+			t.Errorf("at revision %d: exit %d, want %d: %s", c.revision, r.Code, c.exit, r.Err)
+		}
+	}
+}
+
+// A client of a stranger that comes back as one of the operators' would be trusted.
+func TestAnUndoBringsNoRegisteredClientBack(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Changes = []history.Change{{Point: history.Point{Revision: 7}, Actor: "operator/ana", Operation: "client.delete", Object: "client/acme/reg-a",
+		Before: json.RawMessage(`{"client_name":"Agent","registered":true}`)}}
+	if r := w.Run("undo", "7", "--yes"); r.Code != 8 || !strings.Contains(r.Err, "client/acme/reg-a had registered itself: it comes back when it registers again") {
+		t.Errorf("exit %d: %s", r.Code, r.Err)
+	}
+}

@@ -1,0 +1,250 @@
+//go:build linux
+
+package demo
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/gorun"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// NewDemo returns the command "cpctl demo".
+func NewDemo(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "demo", Short: "Watch a change arrive on three nodes",
+		Long: "Run three nodes with two sample tenants in a temporary directory, change a client, and show\n" +
+			"the change as it arrives in the files of each node. Ctrl-C ends the nodes and removes everything.",
+		Example: "  cpctl demo --kill-leader-every 5s",
+		Args:    cli.ExactArgs(),
+	}
+	var every cli.Duration
+	cmd.Flags().Var(&every, "kill-leader-every", "kill the leader at this `DURATION`, and start it again")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		env.Skimmable = true
+		return runDemo(cmd.Context(), env, time.Duration(every))
+	}
+	return cmd
+}
+
+func runDemo(ctx context.Context, env *cli.Env, every time.Duration) error {
+	runtime.LockOSThread() // the nodes end with the thread that started them
+	defer runtime.UnlockOSThread()
+
+	d := &demo{env: env, arrivals: make(chan arrival, 100)}
+	words, byGoRun := gorun.Command()
+	for i, word := range words {
+		words[i] = store.ShellWord(word)
+	}
+	d.typed = strings.Join(words, " ")
+	if byGoRun {
+		defer gorun.TakeTerminal()()
+	}
+	err := d.show(ctx, every)
+	interrupted := ctx.Err() != nil
+	if interrupted {
+		err = nil // Ctrl-C is how it ends
+	}
+
+	err = errors.Join(err, d.cluster.end())
+	if interrupted && err == nil {
+		return errors.Join(d.say(""), d.text("The nodes are stopped and their files removed. In the second terminal:"),
+			d.say("  "+d.env.Painter().Title("unset CPCTL_SERVER")))
+	}
+	return err
+}
+
+// demo shows a cluster at work.
+type demo struct {
+	env      *cli.Env
+	typed    string // how the user calls this program
+	cluster  demoCluster
+	arrivals chan arrival
+	revision uint64 // of the arrival that was printed last
+}
+
+// arrival is a change that has reached the file of a node.
+type arrival struct {
+	node     string
+	revision uint64
+	took     time.Duration // since the leader accepted the change
+	line     string        // the first that is new in the file
+}
+
+// show starts the cluster, changes a client, and shows changes until the context ends.
+func (d *demo) show(ctx context.Context, every time.Duration) error {
+	if err := d.cluster.makeDir(); err != nil {
+		return err
+	}
+	if err := d.text("Starting three nodes in %s, as if on three machines.", d.cluster.dir); err != nil {
+		return err
+	}
+	if err := d.cluster.start(ctx); err != nil {
+		return err
+	}
+	if err := d.cluster.watch(ctx, d.arrivals); err != nil {
+		return err
+	}
+
+	if err := d.change(ctx); err != nil {
+		return err
+	}
+	if err := d.sayNext(every > 0); err != nil {
+		return err
+	}
+	return d.follow(ctx, every)
+}
+
+// change changes a client and shows the change in the files of all nodes.
+func (d *demo) change(ctx context.Context) error {
+	args := []string{"client", "update", "web", "-t", "acme", "--redirect-uri", "https://acme.example/new"}
+	if err := errors.Join(
+		d.text("They have two tenants, acme and globex. This changes a client of acme:"),
+		d.commands(d.typed+" "+strings.Join(args, " ")),
+		d.text("It arrives in a file on each node, for an authorization server to read:")); err != nil {
+		return err
+	}
+
+	done, err := d.cluster.begin(ctx, args...)
+	if err != nil {
+		return err
+	}
+	for arrived := 0; arrived < demoNodes; {
+		select {
+		case err := <-done:
+			if err != nil {
+				return err
+			}
+			done = nil
+		case a := <-d.arrivals:
+			if err := d.arrived(a); err != nil {
+				return err
+			}
+			arrived++
+		}
+	}
+	return nil
+}
+
+// sayNext says what to type next.
+func (d *demo) sayNext(killing bool) error {
+	leader, last := d.cluster.nodes[0], d.cluster.nodes[demoNodes-1]
+	err := errors.Join(
+		d.say(""),
+		d.text("Now you. In a second terminal, in the same folder:"),
+		d.commands(
+			"export CPCTL_SERVER="+store.ShellWord(last.socket()),
+			d.typed+" client update web -t acme --redirect-uri https://acme.example/mine",
+			d.typed+" cluster status",
+			"cat "+store.ShellWord(last.clientFile())),
+		d.text("Your change appears here as well."))
+	if !killing {
+		err = errors.Join(err,
+			d.text("If the leader dies, the others continue:"),
+			d.commands("kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")"))
+	}
+	if strings.HasPrefix(d.typed, "go ") { // there is a clone
+		err = errors.Join(err,
+			d.text("To log in to an application in the browser:"),
+			d.commands("go -C adapter/zitadel run ./example"))
+	}
+	return errors.Join(err, d.say("Ctrl-C stops the nodes and removes their files."))
+}
+
+// follow shows changes, and kills leaders, until the context ends.
+func (d *demo) follow(ctx context.Context, every time.Duration) error {
+	c := rpc.NewClient(rpc.Options{Servers: d.cluster.servers()})
+	defer c.Close()
+	var kill <-chan time.Time // never, if there is no interval
+	for {
+		if every > 0 && kill == nil {
+			kill = time.After(every)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case a := <-d.arrivals:
+			if err := d.arrived(a); err != nil {
+				return err
+			}
+		case <-kill:
+			kill = nil
+			if err := d.cluster.killLeader(ctx, c); err != nil {
+				return err
+			}
+		case end := <-d.cluster.ended:
+			if ctx.Err() != nil {
+				return nil
+			}
+			if !end.ready {
+				return end.node.notStarted()
+			}
+			told, err := d.cluster.replace(ctx, c, end.node)
+			if err := errors.Join(err, d.say("", told)); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+// arrived prints an arrival, with an empty line between two changes.
+func (d *demo) arrived(a arrival) error {
+	if d.revision != 0 && d.revision != a.revision {
+		if err := d.say(""); err != nil {
+			return err
+		}
+	}
+	d.revision = a.revision
+	return d.say(fmt.Sprintf("  %s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
+}
+
+// text prints a paragraph in lines that fit the terminal.
+func (d *demo) text(format string, args ...any) error {
+	width := 78
+	if columns := d.env.Width(); columns > 0 {
+		width = min(width, columns)
+	}
+	return d.say(append(output.Wrap(output.Clean(fmt.Sprintf(format, args...)), width), "")...)
+}
+
+// commands prints commands, each on one line so that it can be copied.
+func (d *demo) commands(lines ...string) error {
+	for i, line := range lines {
+		lines[i] = "  " + d.env.Painter().Title(output.Clean(line))
+	}
+	return d.say(append(lines, "")...)
+}
+
+func (d *demo) say(lines ...string) error {
+	_, err := fmt.Fprintln(d.env.Out, strings.Join(lines, "\n"))
+	return err
+}
+
+// firstNewLine returns the first line of a document that it did not have before.
+func firstNewLine(before, after []byte) string {
+	old := map[string]bool{}
+	for line := range bytes.Lines(before) {
+		old[trimLine(line)] = true
+	}
+	for line := range bytes.Lines(after) {
+		if s := trimLine(line); !old[s] {
+			return s
+		}
+	}
+	return ""
+}
+
+// trimLine returns a line of JSON without what depends on its place.
+func trimLine(line []byte) string { return strings.TrimSuffix(strings.TrimSpace(string(line)), ",") }

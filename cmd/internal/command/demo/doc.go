@@ -1,0 +1,5 @@
+// Package demo implements the commands for trying out cpctl: "cpctl demo" runs a local
+// three-node cluster, and "cpctl bench" measures the latency and throughput of a cluster.
+//
+// Start reading at demo.go or bench.go. democluster.go manages the demo's node processes.
+package demo

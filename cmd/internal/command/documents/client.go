@@ -1,0 +1,62 @@
+package documents
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// authMethods are the values of token_endpoint_auth_method (RFC 7591).
+var authMethods = []string{"none", "client_secret_basic", "client_secret_post", "private_key_jwt", "tls_client_auth", "self_signed_tls_client_auth"}
+
+var clients = &noun{
+	kind: "client", plural: "clients", arg: "ID", member: "client_id", optional: true,
+	example: `web -t acme --public --redirect-uri https://app.acme.example/cb`,
+	create:  mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,
+	enable: `{"enabled":true}`, disable: `{"enabled":false}`,
+	fields: func(in *input.Fields) {
+		in.Text("name", "client_name", "name to show")
+		in.Preset("public", "token_endpoint_auth_method", "none", "has no secret: short for --token-endpoint-auth-method none")
+		in.Preset("confidential", "token_endpoint_auth_method", "client_secret_basic",
+			"has a secret: short for --token-endpoint-auth-method client_secret_basic")
+		in.Choice("token-endpoint-auth-method", "token_endpoint_auth_method", "how it authenticates", authMethods...)
+		in.Command.MarkFlagsMutuallyExclusive("public", "confidential", "token-endpoint-auth-method")
+		in.List("redirect-uri", "redirect_uris", "`URI` that users come back to (repeatable)")
+		in.List("grant-type", "grant_types", "grant `TYPE` it may use (repeatable)")
+		in.List("scope", "scopes", "`SCOPE` it may ask for (repeatable)")
+		in.Switch("enabled", "enabled", "whether it may be used")
+		in.CompleteList("scope", "scope")
+		cli.CompleteFlag(in.Command, "grant-type", cli.CompleteWords("authorization_code", "refresh_token", "client_credentials"))
+	},
+	layout: clientLayout,
+}
+
+// NewClient returns the command "cpctl client".
+func NewClient(env *cli.Env) *cobra.Command {
+	return nounCommand(env, clients, "OAuth clients: the applications of a tenant", newSecret(env), newVerifySecret(env))
+}
+
+// clientLayout is how clients are listed.
+var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: withMeta(
+	listing.TenantColumn,
+	listing.Column{Title: "ID", Field: "client_id", Shown: listing.Always},
+	listing.Column{Title: "TYPE", Field: "token_endpoint_auth_method", Shown: listing.Always, Rewrite: clientType},
+	listing.Column{Title: "REDIRECTS>", Field: "redirect_uris", Shown: listing.Always, Count: true, Minor: 3},
+	listing.Column{Title: "SCOPES>", Field: "scopes", Shown: listing.Always, Count: true, Minor: 2},
+	listing.Column{Title: "NAME", Field: "client_name", Shown: listing.Wide},
+	listing.Column{Title: "AUTH", Field: "token_endpoint_auth_method", Shown: listing.Wide},
+	listing.Column{Title: "ENABLED", Field: "enabled", Shown: listing.Always},
+)}
+
+// clientType says whether a client that authenticates with a method can keep a secret
+// (RFC 6749 section 2.1).
+func clientType(method string) string {
+	if method == "none" {
+		return "public"
+	}
+	return "confidential"
+}

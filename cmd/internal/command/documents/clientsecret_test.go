@@ -1,0 +1,106 @@
+package documents
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/mutation"
+)
+
+// withSecret is a cluster that makes a secret.
+func withSecret() *clitest.World {
+	w := clitest.NewWorld()
+	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Created, Name: "client/acme/web", Secret: "cps_SECRET", Published: true,
+			Document: json.RawMessage(`{"format_version":"1.0","kind":"client"}`)}, nil
+	}
+	return w
+}
+
+func TestARotationSaysUntilWhenTheOldSecretIsGood(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/batch", Published: true, Document: json.RawMessage(
+			`{"kind":"client","secrets":[{"id":"s2","state":"active"},{"id":"s1","state":"retiring","expires_at":"2026-02-12T00:00:00Z"}]}`)}, nil
+	}
+	rotate := []string{"client", "secret", "rotate", "batch", "-t", "acme"}
+	w.Run(rotate...).Want(t, 0, "client/acme/batch updated\n",
+		"the old secret s1 is good until 2026-02-12T00:00:00Z; to end it now: cpctl client secret revoke batch s1 -t acme\n")
+	if r := w.Run(append(rotate, "-o", "json")...); r.Err != "" || !strings.Contains(r.Out, `"expires_at": "2026-02-12T00:00:00Z"`) {
+		t.Errorf("in JSON: %+v", r)
+	}
+	if w.Requests[0].Overlap != nil {
+		t.Errorf("an overlap of %v that nobody gave", *w.Requests[0].Overlap)
+	}
+}
+
+// A generated secret is shown once: on stdout alone, or in a file.
+func TestGeneratedSecret(t *testing.T) {
+	create := []string{"client", "create", "web", "-t", "acme"}
+	t.Run("on a table", func(t *testing.T) {
+		withSecret().Run(create...).Want(t, 0, "client/acme/web created\nclient_secret   cps_SECRET\n", "the secret is shown this once\n")
+	})
+	t.Run("in JSON", func(t *testing.T) {
+		r := withSecret().Run(append(create, "-o", "json")...)
+		if !strings.Contains(r.Out, `"client_secret": "cps_SECRET"`) || r.Err != "" {
+			t.Errorf("%+v", r)
+		}
+	})
+	t.Run("not as a name", func(t *testing.T) {
+		withSecret().Run(append(create, "-o", "name")...).Want(t, 0, "client/acme/web\n",
+			"client/acme/web: the secret was not shown; another is made by: cpctl client secret rotate client/acme/web\n")
+	})
+	t.Run("alone on stdout", func(t *testing.T) {
+		withSecret().Run(append(create, "--secret-out", "-")...).Want(t, 0, "cps_SECRET\n", "client/acme/web created\n")
+	})
+	t.Run("in a file", func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "s")
+		if err := os.WriteFile(path, []byte("old, longer than the new one"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		r := withSecret().Run(append(create, "-o", "json", "--secret-out", path)...)
+		if r.Code != 0 || strings.Contains(r.Out+r.Err, "SECRET") {
+			t.Errorf("%+v", r)
+		}
+		clitest.WantFile(t, path, "cps_SECRET\n")
+	})
+	t.Run("no file without a secret", func(t *testing.T) {
+		dir := t.TempDir()
+		clitest.NewWorld().Run(append(create, "--secret-out", filepath.Join(dir, "s"))...).Want(t, 0, "client/acme/web created\n",
+			"client/acme/web: no secret was generated\n")
+		clitest.WantEmpty(t, dir)
+	})
+}
+
+func TestImportedSecret(t *testing.T) {
+	for _, tt := range []struct{ name, stdin, want, err string }{
+		{"final newlines are dropped", "s3cret\n\n", "s3cret", ""},
+		{"a carriage return with it", "s3cret\r\n", "s3cret", ""},
+		{"none is fine", "s3cret", "s3cret", ""},
+		{"so is a byte-order mark", "\xEF\xBB\xBFs3cret\r\n", "s3cret", ""},
+		{"UTF-16 is read", "\xFF\xFEs\x003\x00c\x00r\x00e\x00t\x00\r\x00\n\x00", "s3cret", ""},
+		{"a dollar is no hash", "$3cret$", "$3cret$", ""},
+		{"two lines are refused", "s3cret\nother\n", "", "cpctl: the secret has more than one line\n  put the secret alone into the file\n"},
+		{"a hash is refused", "$pbkdf2-sha512$310000$c2FsdA$aGFzaA\n", "", "cpctl: this is the hash of a secret\n  a client comes with its hash by apply (client_secret: {file: PATH});\n  to have a new secret generated, leave out --secret-file\n"},
+		{"nothing is refused", "\n", "", "cpctl: the secret is empty\n"},
+		{"a whole file is refused", strings.Repeat("x", 5000), "", "cpctl: - is larger than 4.1 kB\n"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := clitest.NewWorld()
+			w.Stdin = tt.stdin
+			r := w.Run("client", "create", "web", "-t", "acme", "--secret-file", "-", "-q")
+			if tt.err != "" {
+				r.Want(t, 2, "", tt.err)
+				return
+			}
+			if r.Code != 0 || w.Requests[0].Secret == nil || *w.Requests[0].Secret != tt.want || strings.Contains(r.Out+r.Err, "s3cret") {
+				t.Errorf("%+v, request %+v", r, w.Requests)
+			}
+		})
+	}
+}

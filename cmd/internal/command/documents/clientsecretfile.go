@@ -1,0 +1,137 @@
+package documents
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// secretFlags are the files from which a client secret is read and to which it is
+// written. A secret is never the value of a flag, because ps and the history of the
+// shell would show it.
+type secretFlags struct{ in, out string }
+
+func newSecretFlags(cmd *cobra.Command) *secretFlags {
+	s := new(secretFlags)
+	cmd.Flags().StringVar(&s.in, "secret-file", "", "import the secret from `FILE`; - is stdin, without echo on a terminal")
+	cmd.Flags().StringVar(&s.out, "secret-out", "", "write the generated secret to `FILE`, mode 0600; - is stdout")
+	cmd.MarkFlagsMutuallyExclusive("secret-file", "secret-out")
+	return s
+}
+
+func (s *secretFlags) check(names int) error {
+	if s == nil || names <= 1 {
+		return nil
+	}
+	if s.in != "" || s.out != "" {
+		return cli.Usagef("--secret-file and --secret-out go with one name, not %d", names)
+	}
+	return nil
+}
+
+// secretOut is the file for a generated secret; nil to print it with the answer.
+type secretOut struct {
+	file   *cli.PendingFile
+	stdout bool
+}
+
+// prepare reads the secret to import, or opens the file for the generated one. That
+// happens before the request, because a secret that cannot be written would be lost.
+func (s *secretFlags) prepare(e *cli.Env, req *mutation.Request) (*secretOut, error) {
+	switch {
+	case s == nil:
+		return nil, nil
+	case s.in != "":
+		secret, err := readSecret(e, s.in)
+		if err != nil {
+			return nil, err
+		}
+		manifest.NoteShort(e, "client/"+req.Tenant+"/"+req.Name, secret)
+		req.Secret = &secret
+		return nil, nil
+	case s.out == "-":
+		return &secretOut{stdout: true}, e.CheckStdout()
+	case s.out == "" || req.DryRun:
+		return nil, nil
+	}
+
+	f, err := cli.BeginFile(s.out)
+	if err != nil {
+		return nil, err
+	}
+
+	return &secretOut{file: f}, nil
+}
+
+func (o *secretOut) discard() {
+	if o != nil {
+		o.file.Discard()
+	}
+}
+
+// readSecret reads a secret from a file, or from a terminal without echo.
+func readSecret(e *cli.Env, path string) (string, error) {
+	text, err := readSecretText(e, path)
+	if err != nil {
+		return "", err
+	}
+	return manifest.OneSecret(text, "--secret-file")
+}
+
+// showSecretAnswer prints the answer to a write that may have generated a secret, and
+// writes the secret to its file.
+func showSecretAnswer(e *cli.Env, ans *mutation.Answer, out *secretOut) error {
+	if out == nil {
+		if ans.Secret != "" && e.Flags.Output == cli.FormatName {
+			e.Note("%s: the secret was not shown; another is made by: cpctl client secret rotate %s", ans.Name, ans.Name)
+			return writing.ShowAnswer(e, ans)
+		}
+		return lostSecret(ans, writing.ShowAnswer(e, ans))
+	}
+	if ans.Secret == "" {
+		e.Note("%s: no secret was generated", ans.Name)
+		return writing.ShowAnswer(e, ans)
+	}
+
+	without := *ans
+	without.Secret = ""
+	if out.stdout {
+		if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
+			return lostSecret(ans, writing.ShowAnswer(e, ans)) // the answer has the secret
+		}
+		e.Note("%s %s", ans.Name, ans.Outcome)
+		return lostSecret(ans, e.Line(ans.Secret))
+	}
+
+	_, err := fmt.Fprintln(out.file, ans.Secret)
+	if err == nil {
+		err = out.file.Commit()
+	}
+	if shown := writing.ShowAnswer(e, &without); err == nil {
+		return shown
+	}
+
+	return lostSecret(ans, err)
+}
+
+// lostSecret returns the error for a generated secret that could not be written, or nil
+// if err is nil.
+func lostSecret(ans *mutation.Answer, err error) error {
+	if err == nil || ans.Secret == "" {
+		return err
+	}
+
+	var unprinted *cli.UnprintedError
+	if errors.As(err, &unprinted) {
+		err = unprinted.Err
+	}
+	return store.Errorf(store.CodeInternal, "%s %s, but its secret is lost: %v", ans.Name, ans.Outcome, err).
+		WithHint("make another: cpctl client secret rotate %s", ans.Name)
+}

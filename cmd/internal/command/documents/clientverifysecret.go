@@ -1,0 +1,144 @@
+package documents
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/archived"
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/secrethash"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func newVerifySecret(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "verify-secret ID", Short: "Find out which secret of a client one is",
+		Long: "Read a secret from stdin, and say which secret of the client it is. Exit 3 if it is none of\n" +
+			"them, if it has expired, or if the tenant is suspended. For a disabled client it is exit 3,\n" +
+			"too, except for an admin, who gets the result with a note. --from reads an archive.",
+		Example:           "  cpctl client verify-secret batch -t acme < batch.secret",
+		ValidArgsFunction: cli.CompleteNames(env, "client", 1),
+	}
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(args) == 2 {
+			return cli.Usagef("the secret is read from stdin: others can see a command line").WithHint("see: %s --help", cmd.CommandPath())
+		}
+		return cli.ExactArgs("ID")(cmd, args)
+	}
+	from := reading.NewFromFlag(env, cmd)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		ref, err := clients.resolve(env, args[0])
+		if err != nil {
+			return err
+		}
+		secret, err := readSecretText(env, "-")
+		if err != nil {
+			return err
+		}
+		secret = strings.TrimRight(secret, "\r\n")
+		verify := func(_ context.Context, s *archived.State) error { return verifySecret(env, s, ref, secret) }
+		if from.Path != "" {
+			return from.ReadWhole(verify)
+		}
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if env.IsAdmin() {
+				return reading.WithWhole(ctx, env, c, verify)
+			}
+			return askSecret(ctx, env, c, ref, secret)
+		})
+	}
+	return cmd
+}
+
+// askSecret has the node compare a secret, for a caller who may not read the hashes.
+func askSecret(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, secret string) error {
+	answer, err := c.CheckSecret(ctx, cluster.SecretRequest{Tenant: ref.Tenant, ClientID: ref.Name, Secret: secret})
+	if err != nil {
+		return reading.Suggest(ctx, c, ref, err)
+	}
+	if !answer.Good {
+		return store.Errorf(store.CodeNotFound, "%s has no such secret, or may not authenticate now", ref).
+			WithHint("see: cpctl client get %s -t %s", ref.Name, ref.Tenant)
+	}
+
+	r, err := c.Get(ctx, cluster.GetRequest{Kind: "client", Tenant: ref.Tenant, Name: ref.Name})
+	if err != nil {
+		return err
+	}
+	var client struct{ Secrets []store.Secret }
+	if err := json.Unmarshal(r.Document, &client); err != nil {
+		return err
+	}
+	known := store.Secret{ID: answer.ID, State: answer.State, ExpiresAt: answer.ExpiresAt}
+	if at := slices.IndexFunc(client.Secrets, func(s store.Secret) bool { return s.ID == answer.ID }); at >= 0 {
+		known = client.Secrets[at]
+	}
+	return showSecret(e, ref, known)
+}
+
+func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) error {
+	doc := s.Image.Get(ref.Path())
+	if doc == nil {
+		return store.NotFound(ref)
+	}
+	c, err := store.Stored[store.Client](doc)
+	if err != nil {
+		return err
+	}
+	tenant, err := store.Stored[store.Tenant](s.Image.Get(store.TenantPath(ref.Tenant)))
+	if err != nil {
+		return err
+	}
+
+	missing := store.Errorf(store.CodeNotFound, "%s has no such secret", ref)
+	for _, known := range c.Secrets {
+		if !secrethash.Verify(known.Hash, []byte(secret)) {
+			continue
+		}
+		err := c.CheckSecretUsable(tenant, &known, s.Now)
+		switch {
+		case errors.Is(err, store.ErrClientDisabled):
+			e.Note("%s is disabled, so this secret does not work until it is enabled", ref)
+		case err != nil:
+			missing = store.Errorf(store.CodeNotFound, "%s: this is secret %s, which is not valid: %v", ref, known.ID, err)
+			continue
+		}
+		return showSecret(e, ref, known)
+	}
+	return missing.WithHint("see: cpctl client secret list %s -t %s", ref.Name, ref.Tenant)
+}
+
+// showSecret prints which secret of a client one is.
+func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
+	item := secretItem{
+		Tenant: ref.Tenant, ClientID: ref.Name,
+		ID: s.ID, State: s.State, Hint: s.Hint, CreatedAt: s.CreatedAt, ExpiresAt: s.ExpiresAt,
+	}
+	line := fmt.Sprintf("%s: this is secret %s, which is %s", ref, s.ID, s.State)
+	if s.ExpiresAt != 0 {
+		line += fmt.Sprintf(" and good until %s", s.ExpiresAt)
+	}
+	return e.View(writing.Document("client_secret", item), s.ID, func() error { return e.Line(line) })
+}
+
+// readSecretText reads a secret as it is, from a terminal without echo.
+func readSecretText(e *cli.Env, path string) (string, error) {
+	if path == "-" && e.InTerminal && e.ReadSecret != nil && !e.Flags.NoInput {
+		fmt.Fprint(e.Err, "client secret: ")
+		b, err := e.ReadSecret()
+		fmt.Fprintln(e.Err)
+		return string(b), err
+	}
+	b, err := e.ReadText(path, manifest.MaxSecretFile)
+	return string(b), err
+}

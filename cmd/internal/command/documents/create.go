@@ -1,0 +1,162 @@
+package documents
+
+import (
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/documents/explain"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func newCreate(env *cli.Env, n *noun) *cobra.Command {
+	args := n.arg + "..."
+	if n.optional {
+		args = "[" + n.arg + "]..."
+	}
+
+	cmd := &cobra.Command{
+		Use: "create " + args, Short: "Create a " + n.kind,
+		Long: "Create a " + n.kind + ". If it already exists, that is an error, unless --if-not-exists is given.\n" +
+			"With -f FILE the name may be left out: it is in the document.",
+		Example: "  cpctl " + n.kind + " create " + n.example,
+		Args:    cli.AtMostArgs(cli.ManyNames),
+	}
+	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
+	ifNotExists := cmd.Flags().Bool("if-not-exists", false, "do nothing if it already exists (exit 0)")
+	var secret *secretFlags
+	if n.kind == "client" {
+		secret = newSecretFlags(cmd)
+	}
+
+	explain.CompletePaths(cmd, n.kind)
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		env.FieldFlags = in.Flags()
+		if cmd.Flags().Changed("if-revision") && w.IfRevision != 0 {
+			return cli.Usagef("create makes a new object, so --if-revision can only be 0")
+		}
+		if err := n.checkNames(env, cmd, names); err != nil {
+			return err
+		}
+
+		all, err := in.Subjects(names)
+		if err != nil {
+			return err
+		}
+		if err := w.Check(len(all)); err != nil {
+			return err
+		}
+		if err := secret.check(len(all)); err != nil {
+			return err
+		}
+
+		err = in.Prepare(cmd.Context(), all, func(s *input.Subject) error {
+			s.Request = w.Request(n.create, store.Ref{})
+			s.Request.IfRevision, s.Request.IfNotExists = nil, *ifNotExists
+			return n.fillRequest(env, in, s)
+		})
+		if err != nil {
+			return err
+		}
+
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if err := in.Rehearse(ctx, c, all); err != nil {
+				return err
+			}
+			return cli.Each(ctx, env, all, func(s *input.Subject) error { return createObject(ctx, env, c, n, s, secret) })
+		})
+	}
+	return cmd
+}
+
+// checkNames refuses files and fields in the place of names, and names that are separated by commas
+// instead of spaces. Only the name of a scope may have a comma, a slash or an equals sign.
+func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error {
+	for _, name := range names {
+		if n.kind != "scope" && cli.IsManifestName(name) && (n.kind == "tenant" || strings.Contains(name, "/")) {
+			return e.NotName(cmd, name, "a file", "-f")
+		}
+		if n.kind != "scope" && strings.Contains(name, "=") {
+			return e.NotName(cmd, name, "a field", "--set")
+		}
+		if !strings.Contains(name, ",") {
+			continue
+		}
+
+		err := cli.Usagef("%q is several names in one", name)
+		split := strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r == ',' || r == ' ' }), " ")
+		hint := "separate them by spaces: " + cmd.CommandPath() + " " + split
+		if n.kind == "scope" {
+			hint += "\na scope with a comma in its name is created from a document: -f FILE"
+		}
+		return err.WithHint("%s", hint)
+	}
+
+	return nil
+}
+
+// createObject sends the request and prints the answer. It writes a generated secret to
+// the requested file.
+func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *input.Subject, secret *secretFlags) error {
+	req := s.Request
+	out, err := secret.prepare(e, req)
+	if err != nil {
+		return err
+	}
+	defer out.discard()
+	ans, err := writing.Send(ctx, e, c, req)
+	if err != nil {
+		return s.Document.Locate(reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: req.Tenant, Name: req.Name}, err))
+	}
+	return showSecretAnswer(e, ans, out)
+}
+
+// subjectRef returns the object of a create or update. Its name is in the command line
+// or in the document. Only a create may leave it to the server.
+func (n *noun) subjectRef(e *cli.Env, arg string, src *manifest.Document, creates bool) (store.Ref, error) {
+	if arg != "" {
+		return n.resolve(e, arg)
+	}
+
+	var doc store.Ref
+	if src != nil {
+		doc = output.RefOf(withKind(src.JSON, n.kind))
+	}
+	if doc.Tenant == "" || n.inTenant() && e.Flags.TenantGiven {
+		s, err := e.TenantSetting()
+		if err != nil {
+			return doc, err
+		}
+		doc.Tenant = s.Value // the server compares it with the document's
+	}
+
+	switch {
+	case doc.Name == "" && src == nil && !n.optional:
+		return doc, cli.Usagef("missing %s", n.arg).WithHint("see: cpctl %s create --help", n.kind)
+	case doc.Name == "" && !(creates && n.optional):
+		return doc, cli.Usagef("missing %s", n.arg).WithHint("give it on the command line, or as %s in the document", n.member)
+	case !n.inTenant():
+		doc.Tenant = doc.Name
+	case doc.Tenant == "":
+		_, err := e.Tenant()
+		return doc, err
+	}
+
+	doc.Kind = n.kind
+	return doc, nil
+}
+
+// withKind adds the kind to a document without one.
+func withKind(doc []byte, kind string) []byte {
+	if d, err := output.With(doc, output.Field{"kind", kind}); err == nil {
+		return d
+	}
+	return doc
+}

@@ -1,0 +1,126 @@
+package documents
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/keys"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func newDelete(env *cli.Env, n *noun) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "delete " + n.arg + "...", Short: "Delete a " + n.kind,
+		Args: cli.SeveralArgs(n.arg), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
+	}
+	if n.kind == "tenant" {
+		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates and tokens that are\n" +
+			"bound to it are revoked.\n\n" +
+			"The leader first saves an archive of the state, and the command prints how to restore the tenant\n" +
+			"from it. If the archive cannot be written, the tenant is still deleted, and the command says so."
+	}
+
+	w := writing.NewFlags(cmd, true)
+	ignore := cmd.Flags().Bool("ignore-not-found", false, "do nothing if it does not exist (exit 0)")
+	var more func(*mutation.Request)
+	if n.erase != nil {
+		more = n.erase(cmd)
+	}
+
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		if err := w.Check(len(names)); err != nil {
+			return err
+		}
+		// Ask before the calls, because --timeout does not include the time for answering.
+		var agreed []store.Ref
+		first := cli.Each(cmd.Context(), env, names, func(name string) error {
+			ref, err := n.resolve(env, name)
+			if err == nil {
+				err = confirmDelete(cmd.Context(), env, w, ref)
+			}
+			if err == nil {
+				agreed = append(agreed, ref)
+			}
+			return err
+		})
+		if cmd.Context().Err() != nil || len(agreed) == 0 {
+			return first
+		}
+
+		then := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			return cli.Each(ctx, env, agreed, func(ref store.Ref) error {
+				req := w.Request(n.delete, ref)
+				req.IgnoreNotFound = *ignore
+				if more != nil {
+					more(req)
+				}
+
+				ans, err := writing.Send(ctx, env, c, req)
+				if err != nil {
+					return reading.Suggest(ctx, c, ref, err)
+				}
+				err = writing.ShowDeleted(env, ans)
+				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
+				if ref.Kind == "tenant" && deletedNow || ans.Saved != nil {
+					writing.NoteTenantArchive(env, ref.Name, (*cluster.Saved)(ans.Saved), ans.NotSaved)
+				}
+				return err
+			})
+		})
+		if first == nil {
+			return then
+		}
+		if then != nil {
+			env.ReportError(then, cmd.Context().Err() != nil)
+		}
+
+		return first
+	}
+	return cmd
+}
+
+// confirmDelete asks for confirmation. For a tenant, which is deleted with all its
+// objects, the slug must be typed.
+func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.Ref) error {
+	yes := w.Yes || w.DryRun
+	if ref.Kind != "tenant" {
+		return e.Confirm(ctx, yes, "delete "+describeRef(ref), "", "")
+	}
+
+	what := "delete tenant " + string(output.Quoted(ref.Name))
+	if err := e.CanConfirm(yes, what); err != nil || yes {
+		return err
+	}
+
+	// If counting fails, ask anyway: the deletion itself reports the error, or ignores it.
+	warning := "all its clients, scopes and keys go with it"
+	if counts, err := CountTenant(ctx, e, ref.Name); err == nil {
+		warning += ": " + output.ContentsText(counts)
+	}
+	return e.Confirm(ctx, false, what, warning, ref.Name)
+}
+
+// CountTenant counts the clients, scopes and keys of a tenant, with calls that all versions support.
+func CountTenant(ctx context.Context, e *cli.Env, slug string) (counts store.Counts, err error) {
+	err = e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		clients, err := c.List(ctx, cluster.ListRequest{Kind: "client", Tenant: slug})
+		if err != nil {
+			return err
+		}
+		scopes, err := c.List(ctx, cluster.ListRequest{Kind: "scope", Tenant: slug})
+		if err != nil {
+			return err
+		}
+		counts.Clients, counts.Scopes = len(clients.Items), len(scopes.Items)
+		counts.Keys, err = keys.Count(ctx, c, slug)
+		return err
+	})
+	return counts, err
+}

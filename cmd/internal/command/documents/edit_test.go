@@ -1,0 +1,81 @@
+package documents
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/mutation"
+)
+
+// An editor is a program that changes a file.
+func TestAClientIsEdited(t *testing.T) {
+	for _, tt := range []struct {
+		name, editor, stdin string
+		code                int
+		sent                string // patch of the last request; "" for none but the rehearsal
+		says                string
+		keeps               bool
+	}{
+		{"a field is changed, another one deleted", `sed -i -e /client_name/d -e "s,https://a/2,https://a/3,"`, "y\n", 0,
+			`{"redirect_uris":["https://a/1","https://a/3"],"client_name":null}`, ": change client \"web\" of tenant \"acme\"? [y/N] ", false},
+		{"no is no", `sed -i s/Web/Shop/`, "n\n", 2, "", "your text is in ", true},
+		{"bad YAML, and no second try", `sed -i "s/client_name: /client_name: [/"`, "n\n", 2, "", "open the editor again? [y/N] ", true},
+		{"bad YAML, mended", `sh -c 'grep -q "name: \[" "$0" && sed -i "s/name: \[Web/name: Shop/" "$0" || sed -i "s/name: Web/name: [Web/" "$0"'`, "y\ny\n", 0,
+			`{"client_name":"Shop"}`, "open the editor again? [y/N] ", false},
+		{"the name stays", `sed -i s/client_id:.*/client_id:\ x/`, "n\n", 2, "", "its kind and name cannot change", true},
+		{"the editor fails", `false`, "", 2, "", "the editor \"false\" has failed: exit status 1; nothing was changed", false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			t.Setenv("TMPDIR", dir)
+			w := clitest.NewWorld()
+			w.Docs["client/acme/web"] = strings.Replace(w.Docs["client/acme/web"], `"enabled"`, `"client_name":"Web","enabled"`, 1)
+			w.Terminal, w.Stdin, w.Env["EDITOR"], w.Env["NO_COLOR"] = true, tt.stdin, tt.editor, "1"
+			r := w.Run("client", "edit", "acme/web")
+			if r.Code != tt.code || !strings.Contains(r.Err, tt.says) {
+				t.Errorf("exit %d\n%s%s", r.Code, r.Out, r.Err)
+			}
+
+			sent := ""
+			for _, req := range w.Requests {
+				if !req.DryRun {
+					sent = string(req.Patch)
+				}
+				if req.IfRevision == nil || *req.IfRevision != 4 {
+					t.Errorf("sent %+v, not for revision 4", req)
+				}
+			}
+			if sent != tt.sent {
+				t.Errorf("sent %s, want %s", sent, tt.sent)
+			}
+
+			kept, _ := filepath.Glob(filepath.Join(dir, "*"))
+			if (len(kept) > 0) != tt.keeps {
+				t.Errorf("left %v", kept)
+			}
+			for _, path := range kept {
+				if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 || !strings.Contains(r.Err, path) {
+					t.Errorf("%s: %v, %v, not as it should be in %s", path, info, err, r.Err)
+				}
+			}
+		})
+	}
+}
+
+func TestAnEditorNeedsATerminal(t *testing.T) {
+	clitest.NewWorld().Run("client", "edit", "web", "-t", "acme").Want(t, 2, "", "cpctl: an editor needs a terminal\n"+
+		"  without one: cpctl client get client/acme/web -o yaml > FILE, and cpctl client update -f FILE\n")
+}
+
+func TestAnUnchangedTextChangesNothing(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Terminal, w.Env["EDITOR"] = true, "true"
+	w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Unchanged, Name: "client/acme/web", DryRun: req.DryRun}, nil
+	}
+	w.Run("client", "edit", "web", "-t", "acme").Want(t, 0, "client/acme/web unchanged\n", "")
+}

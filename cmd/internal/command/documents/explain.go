@@ -1,0 +1,171 @@
+package documents
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/documents/explain"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// nouns are the kinds that create and update take.
+var nouns = []*noun{tenants, clients, scopes}
+
+// FieldFlags are the flags for fields, of all kinds.
+func FieldFlags() explain.Flags {
+	flags := explain.Flags{}
+	for _, n := range nouns {
+		flags[n.kind] = input.New(new(cli.Env), new(cobra.Command), n.fields).Flags()
+	}
+	return flags
+}
+
+// NewExplain returns the command "cpctl explain".
+func NewExplain(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "explain [KIND | FIELD]", Short: "Explain the fields of tenants, clients, scopes and keys",
+		Long: `Explain a kind of document, or one of its fields: what it means to an authorization server,
+which values it takes, its default, and how to give it. No server is asked.
+
+A field may be named in full (client.redirect_uris), by its name alone, by the flag that
+gives it, or by what other products call it.`,
+		Example: `  cpctl explain client
+  cpctl explain client.redirect_uris
+  cpctl explain tenant.token_policy
+  cpctl explain --redirect-uri`,
+		Args: cli.AtMostArgs(1),
+	}
+	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return explain.CompleteName(to)
+	}
+
+	flags := FieldFlags()
+	asked := addFieldFlags(cmd, flags)
+	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		found, err := explained(args, asked())
+		if err != nil {
+			return err
+		}
+		return showExplained(env, found, flags)
+	}
+	return cmd
+}
+
+// addFieldFlags lets a command take the flags of create and update for the fields that they
+// give. It returns the names of those fields that were asked for.
+func addFieldFlags(cmd *cobra.Command, flags explain.Flags) (asked func() []string) {
+	given := map[string]*bool{}
+	names := map[string][]string{} // of the fields, by flag
+	for _, n := range nouns {
+		for path, own := range flags[n.kind] {
+			for _, flag := range own {
+				names[flag] = append(names[flag], n.kind+"."+path)
+				if given[flag] == nil {
+					given[flag] = cmd.Flags().Bool(flag, false, "the field of --"+flag)
+					cmd.Flags().Lookup(flag).Hidden = true
+				}
+			}
+		}
+	}
+
+	return func() []string {
+		var all []string
+		for flag, is := range given {
+			if *is {
+				all = append(all, names[flag]...)
+			}
+		}
+		slices.Sort(all)
+		return all
+	}
+}
+
+// explanation is what was asked about: all kinds, one kind, or some fields.
+type explanation struct {
+	kind   *fields.Kind
+	fields []fields.Field
+}
+
+// explained finds what an argument or flags name.
+func explained(args, flagged []string) (explanation, error) {
+	var found []fields.Field
+	for _, name := range flagged {
+		if len(args) == 0 || strings.HasPrefix(name, args[0]+".") {
+			found = append(found, fields.Find(name)...)
+		}
+	}
+	if len(found) > 0 || len(args) == 0 {
+		return explanation{fields: found}, nil
+	}
+
+	if kind, is := fields.KindNamed(args[0]); is {
+		return explanation{kind: &kind}, nil
+	}
+	found = fields.Find(args[0])
+	if len(found) > 0 {
+		return explanation{fields: found}, nil
+	}
+
+	err := cli.Usagef("there is no kind or field %q", args[0])
+	if near := fields.Suggest("", args[0]); near != "" {
+		return explanation{}, err.WithHint("did you mean %q?", near)
+	}
+	return explanation{}, err.WithHint("see: cpctl explain")
+}
+
+// fieldList is the JSON of explain.
+type fieldList struct {
+	FormatVersion string         `json:"format_version"`
+	Kind          string         `json:"kind"` // field_list
+	Items         []explain.Item `json:"items"`
+}
+
+func showExplained(e *cli.Env, x explanation, flags explain.Flags) error {
+	view := explain.View{Paint: e.Painter(), Width: cmp.Or(e.ReadingWidth(), 80)}
+	list := x.fields
+	text := ""
+	switch {
+	case x.kind != nil:
+		list = fields.Of(x.kind.Name)
+		text = view.Kind(*x.kind)
+	case len(x.fields) == 0:
+		for _, kind := range store.Kinds {
+			list = append(list, fields.Of(kind)...)
+		}
+		text = view.Kinds()
+	case len(x.fields) == 1:
+		for _, f := range fields.Of(x.fields[0].Kind) {
+			if f.IsBelow(x.fields[0].Path) {
+				list = append(list, f)
+			}
+		}
+		text = view.Field(x.fields[0], flags)
+	default:
+		text = view.Matches(x.fields)
+	}
+
+	if e.Flags.Output == cli.FormatName {
+		e.Skimmable = true
+		for _, f := range list {
+			if err := e.Line(f.Name()); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+
+	doc := fieldList{store.FormatVersion, "field_list", flags.Items(list)}
+	return e.View(doc, "", func() error {
+		_, err := e.Out.Write([]byte(text))
+		return err
+	})
+}

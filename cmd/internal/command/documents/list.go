@@ -1,0 +1,126 @@
+package documents
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func newList(env *cli.Env, n *noun) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "list", Aliases: []string{"ls"}, Short: "List " + n.plural,
+		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	var labels []string
+	args := cluster.ListRequest{Kind: n.kind}
+	read := reading.NewFlags(cmd)
+	from := reading.NewFromFlag(env, cmd)
+	arrange := reading.NewListFlags(cmd, n.layout)
+	fs := cmd.Flags()
+	fs.StringArrayVarP(&labels, "selector", "l", nil, "only those with label `KEY=VALUE` (repeatable: all must match)")
+	fs.IntVar(&args.Limit, "limit", 0, "at most `N`; 0 is all")
+	fs.StringVar(&args.Continue, "continue", "", "continue after the `TOKEN` that a list with --limit gave")
+	if n.inTenant() {
+		arrange.AddAllTenants(cmd)
+	}
+
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		if args.Limit < 0 {
+			return cli.Usagef("--limit must be zero or more")
+		}
+		if err := arrange.Check(env); err != nil {
+			return err
+		}
+		if args.Continue != "" && (arrange.All || arrange.Sort != "") {
+			return cli.Usagef("--continue follows the order of the names in one tenant, without --sort and --all-tenants")
+		}
+
+		args.Labels, err = input.Selector(labels)
+		if err != nil {
+			return err
+		}
+		if n.inTenant() && !arrange.All {
+			args.Tenant, err = env.Tenant()
+			if err != nil {
+				return err
+			}
+		}
+
+		args.Read = read.ReadOptions
+		return from.Read(func(ctx context.Context, c reading.Source) error {
+			return listNoun(ctx, env, c, n, args, read, arrange)
+		})
+	}
+	return cmd
+}
+
+// listNoun prints the documents of a kind, or one page of them.
+func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args cluster.ListRequest, read *reading.Flags, arrange *reading.ListFlags) error {
+	// 1. The documents. The first ones of an order are known once all are.
+	limit := args.Limit
+	if arrange.All || arrange.Sort != "" {
+		args.Limit = 0
+	}
+	r, err := readList(ctx, c, args, arrange.All)
+	if err != nil {
+		return reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: args.Tenant}, err)
+	}
+	reading.NoteAge(e, read, r.ReadInfo)
+
+	// 2. In their order.
+	objects := make([]reading.Listed, len(r.Items))
+	for i, item := range r.Items {
+		objects[i] = reading.Listed{Name: cli.ObjectName(output.RefOf(item)), Document: item}
+	}
+	objects, err = arrange.Order(objects)
+	if err != nil {
+		return err
+	}
+	left := 0
+	if args.Limit != limit && len(objects) > limit {
+		left = len(objects) - limit
+		objects = objects[:limit]
+	}
+
+	// 3. As they are asked for.
+	l := cli.Listing{Kind: n.kind + "_list", Index: r.Index, Continue: r.Continue}
+	if err := arrange.Print(e, l, n.plural, objects); err != nil {
+		return err
+	}
+	if r.Continue != "" {
+		e.Note("there are more: --continue %s", store.ShellWord(r.Continue))
+	}
+	if left > 0 {
+		e.Note("%d more; to see them, raise --limit", left)
+	}
+
+	return nil
+}
+
+// readList reads the documents of a kind in a tenant, or in all of them.
+func readList(ctx context.Context, c reading.Source, args cluster.ListRequest, allTenants bool) (*cluster.ListAnswer, error) {
+	if !allTenants {
+		return c.List(ctx, args)
+	}
+
+	all := new(cluster.ListAnswer)
+	objects, info, err := reading.ReadState(ctx, c, nil, args.Read, args.Kind)
+	if err != nil {
+		return nil, err
+	}
+
+	all.ReadInfo = info
+	for _, o := range objects {
+		if o.HasLabels(args.Labels) {
+			all.Items = append(all.Items, o.Document)
+		}
+	}
+	return all, nil
+}

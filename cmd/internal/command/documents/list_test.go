@@ -1,0 +1,41 @@
+package documents
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+)
+
+func TestAListThatCannotBeArrangedIsNotRead(t *testing.T) {
+	for _, tt := range []struct{ args, err string }{
+		{"client list -A -t acme", "-t and --all-tenants exclude each other"},
+		{"key list -A --global", "--global and --all-tenants exclude each other"},
+		{"client list -t acme --sort client_nam", "--sort: \"client_nam\" is neither a column nor a field\n  did you mean \"client_name\"?"},
+		{"tenant list --columns slug,,state", "--columns: \"\" is neither a column nor a field"},
+		{"tenant list --columns slug -o name", "--columns is for tables; -o name has no columns"},
+		{"client list -A --continue x", "--continue follows the order of the names in one tenant, without --sort and --all-tenants"},
+		{"client list -t acme --sort id --continue x", "--continue follows the order of the names in one tenant, without --sort and --all-tenants"},
+		{"cert list --expiring 0s", "--expiring must be longer than zero"},
+		{"client secret list -A web", "unexpected argument \"web\""},
+		{"client secret list -t acme", "missing ID"},
+	} {
+		t.Run(tt.args, func(t *testing.T) {
+			w := clitest.NewWorld()
+			got := w.Run(strings.Fields(tt.args)...)
+			if got.Code != 2 || got.Out != "" || !strings.HasPrefix(got.Err, "cpctl: "+tt.err) {
+				t.Errorf("got exit %d and\n%s%swant exit 2 and\ncpctl: %s", got.Code, got.Out, got.Err, tt.err)
+			}
+			if len(w.Dialed) > 0 {
+				t.Error("a server was asked")
+			}
+		})
+	}
+}
+
+func TestColumnsAreCompletedAfterEachComma(t *testing.T) {
+	got := clitest.NewWorld().Run("__complete", "client", "list", "--columns", "id,grant")
+	if !strings.HasPrefix(got.Out, "id,grant_types\n") {
+		t.Errorf("got %q, want id,grant_types", got.Out)
+	}
+}

@@ -1,0 +1,177 @@
+package documents
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// noun is a kind of document with the common verbs create, get, list, update and
+// delete.
+type noun struct {
+	kind, plural string
+	arg          string // placeholder for its name: SLUG
+	member       string // field with the name: slug
+	example      string // flags for the example of create
+	optional     bool   // create generates a name if none is given
+
+	create, update, delete mutation.Op
+
+	enable, disable string // patches of these commands; "" if there are none
+
+	fields func(*input.Fields)                          // flags for its fields
+	layout listing.Layout                               // of a list
+	erase  func(*cobra.Command) func(*mutation.Request) // adds flags to delete; may be nil
+}
+
+// inTenant reports whether objects of this kind belong to a tenant.
+func (n *noun) inTenant() bool { return n.kind != "tenant" }
+
+// resolve returns the object that an argument names: by its name in the tenant of -t, by
+// TENANT/NAME, or in full as -o name prints it.
+func (n *noun) resolve(e *cli.Env, arg string) (store.Ref, error) {
+	ref, full, err := n.fullName(e, arg)
+	if err != nil {
+		return ref, err
+	}
+	if full {
+		if n.inTenant() && e.Flags.TenantGiven && e.Flags.Tenant != ref.Tenant {
+			return ref, cli.Usagef("%s is not in tenant %q", arg, e.Flags.Tenant).WithHint("leave out -t, or the tenant in the name")
+		}
+		if !n.inTenant() {
+			ref.Name = ref.Tenant // requests have the slug as the name too
+		}
+		return ref, nil
+	}
+
+	if !n.inTenant() {
+		return store.Ref{Kind: n.kind, Tenant: arg, Name: arg}, n.checkBareName(arg)
+	}
+
+	tenant, err := e.Tenant()
+	if err != nil {
+		return store.Ref{}, err
+	}
+	return store.Ref{Kind: n.kind, Tenant: tenant, Name: arg}, n.checkBareName(arg)
+}
+
+// fullName returns the object of a name with its tenant, false if the name has none. The name
+// of a scope may contain slashes: its first part is the tenant only if no other is known.
+func (n *noun) fullName(e *cli.Env, arg string) (store.Ref, bool, error) {
+	ref, err := store.ParseRef(arg)
+	if err == nil && ref.Kind == n.kind {
+		return ref, true, nil
+	}
+
+	ref, err = store.ParseRef(n.kind + "/" + arg)
+	if err != nil || !n.inTenant() || ref.Name == "" {
+		return ref, false, nil
+	}
+	if n.kind != "scope" {
+		return ref, true, nil
+	}
+	s, err := e.TenantSetting()
+	return ref, s.Value == "", err
+}
+
+// checkBareName refuses the full name of another object. The name of a scope may
+// contain slashes.
+func (n *noun) checkBareName(arg string) error {
+	if n.kind != "scope" && strings.Contains(arg, "/") {
+		return cli.Usagef("%q does not name a %s", arg, n.kind)
+	}
+	return nil
+}
+
+// describeRef returns an object for a sentence: client "web" of tenant "acme".
+func describeRef(ref store.Ref) string {
+	if ref.Kind == "tenant" {
+		return "tenant " + string(output.Quoted(ref.Name))
+	}
+	return ref.Kind + " " + string(output.Quoted(ref.Name)) + " of tenant " + string(output.Quoted(ref.Tenant))
+}
+
+// nounCommand returns the command of a noun with the common verbs and further ones.
+func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *cobra.Command {
+	verbs := []*cobra.Command{newCreate(env, n), newGet(env, n), newList(env, n), newUpdate(env, n), newEdit(env, n), newDelete(env, n)}
+	if n.enable != "" {
+		verbs = append(verbs, newPatch(env, n, "enable", n.enable), newPatch(env, n, "disable", n.disable))
+	}
+	return cli.Group(&cobra.Command{Use: n.kind, Aliases: []string{n.plural}, Short: short}, append(verbs, more...)...)
+}
+
+// fillRequest sets the document, the fields from flags, which override it, and the name
+// in a request.
+func (n *noun) fillRequest(e *cli.Env, in *input.Fields, s *input.Subject) error {
+	var patch []output.Member
+	if s.Document != nil {
+		var err error
+		patch, err = s.Document.Members(n.kind)
+		if err != nil {
+			return err
+		}
+	}
+
+	ref, err := n.subjectRef(e, s.Name, s.Document, s.Request.Op == n.create)
+	if err != nil {
+		return err
+	}
+
+	s.Request.Tenant, s.Request.Name = ref.Tenant, ref.Name
+	if err := readReferencedSecret(e, s); err != nil {
+		return err
+	}
+	if err := in.FillRequest(s.Request, patch); err != nil {
+		return err
+	}
+	return readSettingSecrets(e, s.Request)
+}
+
+// readSettingSecrets reads the files of secrets that a request is to bring into settings.
+func readSettingSecrets(e *cli.Env, req *mutation.Request) (err error) {
+	req.Patch, err = manifest.ReadSettingSecrets(e, req.Patch)
+	for i := range req.Set {
+		if err == nil && strings.HasPrefix(req.Set[i].Path, "settings") {
+			req.Set[i].Value, err = manifest.ReadSettingSecret(e, req.Set[i].Value)
+		}
+	}
+	return err
+}
+
+// readReferencedSecret reads the secret to which a document refers. All secrets are
+// read before the first request is sent.
+func readReferencedSecret(e *cli.Env, s *input.Subject) error {
+	if s.Document == nil || s.Document.Secret == nil {
+		return nil
+	}
+	if s.Request.Op != mutation.OpClientCreate {
+		e.Note("%s: client_secret has no effect on a client that exists; to change it: cpctl client secret rotate", s.Document.Where())
+		return nil
+	}
+
+	secret, err := s.Document.Secret.Read(e)
+	if err != nil {
+		return err
+	}
+	s.Request.Secret = &secret
+	return nil
+}
+
+// withMeta adds the age to a row, and all other metadata in the format wide.
+func withMeta(columns ...listing.Column) []listing.Column {
+	return append(columns,
+		listing.Column{Title: "LABELS", Field: "labels", Shown: listing.Wide},
+		listing.Column{Title: "REVISION>", Field: "revision", Shown: listing.Wide},
+		listing.Column{Title: "CREATED", Field: "created_at", Shown: listing.Wide},
+		listing.Column{Title: "UPDATED", Field: "updated_at", Shown: listing.Wide},
+		listing.Column{Title: "BY", Field: "updated_by", Shown: listing.Wide},
+		listing.AgeColumn)
+}

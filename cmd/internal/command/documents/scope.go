@@ -1,0 +1,52 @@
+package documents
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+var scopes = &noun{
+	kind: "scope", plural: "scopes", arg: "NAME", member: "name",
+	example: `orders:read -t acme --display-name "Read orders" --claim orders_tier`,
+	create:  mutation.OpScopeCreate, update: mutation.OpScopeUpdate, delete: mutation.OpScopeDelete,
+	fields: func(in *input.Fields) {
+		in.Text("display-name", "display_name", "name to show")
+		in.Text("description", "description", "what it allows, for people")
+		in.List("claim", "claims", "`CLAIM` that it puts into tokens (repeatable)")
+		in.List("depends-on", "depends_on", "`SCOPE` that it needs (repeatable)")
+		in.Switch("default", "default", "granted when a client asks for no scope")
+		in.Choice("consent", "consent", "whether users are asked", "required", "implicit", "never")
+		in.CompleteList("depends-on", "scope")
+	},
+	layout: scopeLayout,
+	erase:  detachMode,
+}
+
+// NewScope returns the command "cpctl scope".
+func NewScope(env *cli.Env) *cobra.Command {
+	return nounCommand(env, scopes, "Scopes: what a client may ask for")
+}
+
+// detachMode adds --mode, which decides whether a scope in use is kept or removed from
+// the documents that use it.
+func detachMode(cmd *cobra.Command) func(*mutation.Request) {
+	mode := &cli.Choice{Value: "restrict", Words: []string{"restrict", "detach"}}
+	cmd.Flags().Var(mode, "mode", "a scope in use: `MODE` restrict refuses, detach takes it from its users")
+	cli.CompleteFlag(cmd, "mode", cli.CompleteWords(mode.Words...))
+	return func(req *mutation.Request) { req.Detach = mode.Value == "detach" }
+}
+
+// scopeLayout is how scopes are listed.
+var scopeLayout = listing.Layout{Document: store.Scope{}, Example: "depends_on", Columns: withMeta(
+	listing.TenantColumn,
+	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},
+	listing.Column{Title: "SYSTEM", Field: "system", Shown: listing.Always, Minor: 3},
+	listing.Column{Title: "DEFAULT", Field: "default", Shown: listing.Always},
+	listing.Column{Title: "CONSENT", Field: "consent", Shown: listing.Always},
+	listing.Column{Title: "CLAIMS>", Field: "claims", Shown: listing.Always, Count: true, Minor: 2},
+)}

@@ -1,0 +1,124 @@
+package documents
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/documents/explain"
+	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/input"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func newUpdate(env *cli.Env, n *noun) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "update [" + n.arg + "]...", Short: "Change fields of a " + n.kind,
+		Long: "Change the given fields and keep the others. A repeatable flag replaces the whole\n" +
+			"list; --add and --remove change one element of it. In a document (-f FILE), null resets\n" +
+			"a field to its default, and \"revision\" works like --if-revision. With -f FILE the name\n" +
+			"may be left out: it is in the document.",
+		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
+	}
+	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
+	explain.CompletePaths(cmd, n.kind)
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		env.FieldFlags = in.Flags()
+		if len(names) == 0 && len(in.Files) == 0 {
+			return cli.AtLeastArgs(cmd, names, n.arg)
+		}
+		if err := n.checkNames(env, cmd, names); err != nil {
+			return err
+		}
+
+		all, err := in.Subjects(names)
+		if err != nil {
+			return err
+		}
+		if err := w.Check(len(all)); err != nil {
+			return err
+		}
+
+		err = in.Prepare(cmd.Context(), all, func(s *input.Subject) error {
+			s.Request = w.Request(n.update, store.Ref{})
+			if err := n.fillRequest(env, in, s); err != nil {
+				return err
+			}
+			if s.Request.Patch == nil && s.Request.Set == nil && s.Request.Add == nil && s.Request.Remove == nil {
+				return cli.Usagef("nothing to change").WithHint("give a field, -f FILE or --set PATH=VALUE; see: %s --help", cmd.CommandPath())
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if err := in.Rehearse(ctx, c, all); err != nil {
+				return err
+			}
+			return cli.Each(ctx, env, all, func(s *input.Subject) error {
+				ans, err := writing.Send(ctx, env, c, s.Request)
+				if err != nil {
+					ref := store.Ref{Kind: n.kind, Tenant: s.Request.Tenant, Name: s.Request.Name}
+					return s.Document.Locate(reading.Suggest(ctx, c, ref, err))
+				}
+				noteReplacedLists(env, in, ans)
+				return writing.ShowAnswer(env, ans)
+			})
+		})
+	}
+	return cmd
+}
+
+// noteReplacedLists names the elements that lists have lost to a flag such as --redirect-uri. They may
+// have been meant to stay.
+func noteReplacedLists(e *cli.Env, in *input.Fields, ans *mutation.Answer) {
+	for _, f := range ans.Difference {
+		if len(f.Removed) == 0 || !in.ReplacesList(f.Path) {
+			continue
+		}
+		added := "VALUE"
+		if len(f.Added) > 0 {
+			added = difference.Elements(f.Added[:1])
+		}
+		e.Note("%s is replaced and loses %s; to add to the list: --add %s", f.Path, difference.Elements(f.Removed), store.ShellWord(f.Path+"="+added))
+	}
+}
+
+// newPatch returns a command that makes one change, such as "client disable".
+func newPatch(env *cli.Env, n *noun, verb, patch string) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: verb + " " + n.arg + "...", Short: strings.ToUpper(verb[:1]) + verb[1:] + " a " + n.kind,
+		Args: cli.SeveralArgs(n.arg), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
+	}
+	w := writing.NewFlags(cmd, false)
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		if err := w.Check(len(names)); err != nil {
+			return err
+		}
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			return cli.Each(ctx, env, names, func(name string) error {
+				ref, err := n.resolve(env, name)
+				if err != nil {
+					return err
+				}
+
+				req := w.Request(n.update, ref)
+				req.Patch = json.RawMessage(patch)
+				ans, err := writing.Send(ctx, env, c, req)
+				if err != nil {
+					return reading.Suggest(ctx, c, ref, err)
+				}
+				return writing.ShowAnswer(env, ans)
+			})
+		})
+	}
+	return cmd
+}

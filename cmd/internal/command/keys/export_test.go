@@ -1,0 +1,205 @@
+package keys
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// inherit gives a descriptor that is as one of the caller's.
+func inherit(t *testing.T, f *os.File) string {
+	t.Helper()
+	fd, err := unix.Dup(int(f.Fd())) // without close-on-exec
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { unix.Close(fd) }) // is closed already where it was written to
+	return strconv.Itoa(fd)
+}
+
+func TestAKeyIsExportedIntoAFileOfItsOwn(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "acme.jwk")
+	if err := os.WriteFile(file, []byte("before"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	w := clitest.NewWorld()
+	w.Run("key", "export", "-t", "acme", "--out", file).Want(t, 0, "key/acme/k1 exported\n", "")
+	b, err := os.ReadFile(file)
+	st, statErr := os.Stat(file)
+	if err != nil || statErr != nil || string(b) != clitest.PrivateKey || st.Mode().Perm() != 0o600 {
+		t.Errorf("%q with mode %v; %v, %v", b, st.Mode(), err, statErr)
+	}
+	w.Run("key", "export", "--global", "--out", file, "--kid", "k2", "-o", "json").Want(t, 0,
+		"{\n  \"format_version\": \"1.0\",\n  \"kind\": \"key_export\",\n  \"tenant\": \"global\",\n  \"kid\": \"k2\",\n  \"index\": 12,\n  \"out\": \""+file+"\"\n}\n", "")
+	w.Fail = store.Errorf(store.CodeRefused, "no")
+	if r := w.Run("key", "export", "-t", "acme", "--out", file); r.Code != 8 {
+		t.Errorf("exit %d", r.Code)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 {
+		t.Errorf("%v is left, %v", left, err)
+	}
+}
+
+func TestAFailedExportLeavesNoDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "keys")
+	w := clitest.NewWorld()
+	w.Fail = store.Errorf(store.CodeUnavailable, "no")
+	if r := w.Run("key", "export", "--all", "--out-dir", dir); r.Code == 0 {
+		t.Error("exit 0")
+	}
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the directory that it made is left")
+	}
+
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	w.Run("key", "export", "--all", "--out-dir", dir)
+	if _, err := os.Stat(dir); err != nil {
+		t.Errorf("a directory that was there before: %v", err)
+	}
+}
+
+func TestAKeyIsExportedIntoADescriptor(t *testing.T) {
+	r, pw, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	fd := inherit(t, pw)
+	pw.Close()
+	clitest.NewWorld().Run("key", "export", "-t", "acme", "--fd", fd).Want(t, 0, "key/acme/k1 exported\n", "")
+	if b, err := io.ReadAll(r); err != nil || string(b) != clitest.PrivateKey { // ends: the descriptor was closed
+		t.Errorf("%q, %v", b, err)
+	}
+}
+
+// Nothing is asked for, so nothing is recorded, when the key cannot be put
+// where only the one who asks gets to see it.
+func TestAKeyIsNotExportedWhereOthersSeeIt(t *testing.T) {
+	dir := t.TempDir()
+	open := func(name string, flags int, mode os.FileMode) string {
+		t.Helper()
+		f, err := os.OpenFile(filepath.Join(dir, name), flags|os.O_CREATE, mode)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+		if err := f.Chmod(mode); err != nil {
+			t.Fatal(err)
+		}
+		return inherit(t, f)
+	}
+	link := filepath.Join(dir, "link")
+	if err := os.Symlink("target", link); err != nil {
+		t.Fatal(err)
+	}
+	pipe := filepath.Join(dir, "pipe")
+	if err := unix.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	own, err := os.OpenFile("/dev/null", os.O_WRONLY, 0) // as all files of the program: close-on-exec
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer own.Close()
+	for _, c := range []struct {
+		fact string
+		to   []string
+		code int
+		says string
+	}{
+		{"nowhere", nil, 2, "where to?"},
+		{"two places", []string{"--out", "x", "--fd", "3"}, 2, ""},
+		{"all keys nowhere", []string{"--all"}, 2, "need each other"},
+		{"one key in a directory", []string{"--out-dir", dir}, 2, "need each other"},
+		{"all keys of one tenant", []string{"--all", "--out-dir", dir}, 2, "it does not go with -t"},
+		{"a group that is not there", []string{"--out", dir + "/x", "--group", "no such group"}, 2, "this machine has no group"},
+		{"stdout as a file", []string{"--out", "-"}, 8, "is not written to stdout"},
+		{"a link, even to nothing", []string{"--out", link}, 8, "is a link"},
+		{"stdout by its name", []string{"--out", "/dev/stdout"}, 8, "is a link"},
+		{"a pipe by its name", []string{"--out", pipe}, 8, "is no regular file"},
+		{"a device", []string{"--out", "/dev/null"}, 8, "is no regular file"},
+		{"a directory", []string{"--out", dir}, 2, "is a directory"},
+		{"a directory that is not there", []string{"--out", dir + "/no/file"}, 2, "cannot write in"},
+		{"a file below a file", []string{"--out", "/dev/null/x"}, 2, ""},
+		{"stdin", []string{"--fd", "0"}, 8, "is not written to stdin"},
+		{"stdout", []string{"--fd", "1"}, 8, "is not written to stdin, stdout or stderr"},
+		{"stderr", []string{"--fd", "2"}, 8, "is not written to stdin, stdout or stderr"},
+		{"no number", []string{"--fd", "three"}, 2, "is no descriptor"},
+		{"a negative number", []string{"--fd=-1"}, 2, "is no descriptor"},
+		{"a closed one", []string{"--fd", "987"}, 2, "is not open"},
+		{"one of the program's own", []string{"--fd", strconv.Itoa(int(own.Fd()))}, 2, "is not open\n"},
+		{"one to read from", []string{"--fd", open("r", os.O_RDONLY, 0o600)}, 2, "not open for writing"},
+		{"a file that others may read", []string{"--fd", open("w", os.O_WRONLY, 0o640)}, 8, "mode 0640"},
+	} {
+		t.Run(c.fact, func(t *testing.T) {
+			w := clitest.NewWorld()
+			r := w.Run(append([]string{"key", "export", "-t", "acme"}, c.to...)...)
+			if r.Code != c.code || r.Out != "" || !strings.Contains(r.Err, c.says) || len(w.Exports) > 0 {
+				t.Errorf("exit %d, %d exports\n%s%s", r.Code, len(w.Exports), r.Out, r.Err)
+			}
+		})
+	}
+	if _, err := os.Lstat(filepath.Join(dir, "target")); err == nil {
+		t.Error("the link was followed")
+	}
+}
+
+func TestAnExportThatCannotBeWrittenIsStillOnRecord(t *testing.T) {
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Skip("needs /dev/full")
+	}
+	defer full.Close()
+	fd := inherit(t, full)
+	clitest.NewWorld().Run("key", "export", "-t", "acme", "--fd", fd).Want(t, 1, "",
+		"cpctl: key/acme/k1 is on record as exported (index 12), but was not: write descriptor "+fd+": no space left on device\n")
+}
+
+// Without the files of the node, its keys are asked for again and again.
+func TestAKeyIsFollowedFromElsewhere(t *testing.T) {
+	w := clitest.NewWorld()
+	ctx, interrupt := context.WithCancel(context.Background())
+	defer interrupt()
+	w.Ctx = ctx
+	file := filepath.Join(t.TempDir(), "acme.jwk")
+	done := make(chan clitest.Result)
+	go func() {
+		done <- w.With(func(e *cli.Env) { e.FollowLook = time.Millisecond }, "key", "export", "-t", "acme", "--out", file, "--follow", "-s", "unix:/nowhere/cpctl.sock")
+	}()
+
+	for _, kid := range []string{"k1", "k2"} {
+		w.Mu.Lock()
+		w.Docs["keyset/acme"] = strings.Replace(w.Docs["keyset/acme"], `"k1"`, `"`+kid+`"`, 1)
+		w.Mu.Unlock()
+		for exported := false; !exported; {
+			select {
+			case r := <-done:
+				t.Fatalf("it ends with exit %d\n%s", r.Code, r.Err)
+			default:
+			}
+			w.Mu.Lock()
+			exported = slices.ContainsFunc(w.Exports, func(r cluster.ExportRequest) bool { return r.KID == kid })
+			w.Mu.Unlock()
+		}
+	}
+	interrupt()
+	if r := <-done; r.Code != 130 {
+		t.Errorf("exit %d\n%s", r.Code, r.Err)
+	}
+}

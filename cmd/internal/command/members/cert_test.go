@@ -1,0 +1,163 @@
+package members
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+func certWorld() *clitest.World {
+	w := clitest.NewWorld()
+	w.CertInfos = []cluster.CertInfo{
+		{Serial: "0a", Role: "node", Name: "n1", NodeID: "id1", State: cluster.CertRenewed, Issued: store.TimeOf(clitest.Noon.Add(-time.Hour)), NotAfter: store.TimeOf(clitest.Noon.Add(50 * time.Hour)), Line: "0a", Authority: "aaaaaaaaaaaaaaaa"},
+		{Serial: "0b", Role: "operator", Name: "ana", Tenant: "acme", State: cluster.CertRevoked, Issued: store.TimeOf(clitest.Noon), NotAfter: store.TimeOf(clitest.Noon.Add(-time.Hour)), Revoked: true, Why: "revoked by unix/0", Line: "0b"},
+	}
+	return w
+}
+
+func TestCertificatesAreListedWithTheirEnd(t *testing.T) {
+	certWorld().Run("cert", "list").Want(t, 0, ""+
+		"SERIAL   ROLE       NAME   TENANT   EXPIRES   STATE\n"+
+		"0a       node       n1     -        in 2d     renewed\n"+
+		"0b       operator   ana    acme     1h        revoked\n", "")
+	certWorld().Run("cert", "list", "-o", "name").Want(t, 0, "cert/0a\ncert/0b\n", "")
+	certWorld().Run("cert", "list", "-o", "wide").Want(t, 0, ""+
+		"SERIAL   ROLE       NAME   TENANT   EXPIRES                STATE     ISSUED                 AUTHORITY      LINE   WHY\n"+
+		"0a       node       n1     -        2026-02-13T02:00:00Z   renewed   2026-02-10T23:00:00Z   aaaaaaaaaaaa   0a     -\n"+
+		"0b       operator   ana    acme     2026-02-10T23:00:00Z   revoked   2026-02-11T00:00:00Z   -              0b     revoked by unix/0\n", "")
+	certWorld().Run("cert", "list", "-o", "json").Want(t, 0, `{
+  "format_version": "1.0",
+  "kind": "certificate_list",
+  "index": 12,
+  "items": [
+    {
+      "serial": "0a",
+      "role": "node",
+      "name": "n1",
+      "tenant": "",
+      "node_id": "id1",
+      "state": "renewed",
+      "issued": "2026-02-10T23:00:00Z",
+      "not_after": "2026-02-13T02:00:00Z",
+      "revoked": false,
+      "why": "",
+      "line": "0a",
+      "authority": "aaaaaaaaaaaaaaaa"
+    },
+    {
+      "serial": "0b",
+      "role": "operator",
+      "name": "ana",
+      "tenant": "acme",
+      "node_id": "",
+      "state": "revoked",
+      "issued": "2026-02-11T00:00:00Z",
+      "not_after": "2026-02-10T23:00:00Z",
+      "revoked": true,
+      "why": "revoked by unix/0",
+      "line": "0b",
+      "authority": ""
+    }
+  ]
+}
+`, "")
+}
+
+func TestARevocationIsConfirmed(t *testing.T) {
+	w := certWorld()
+	w.Run("cert", "revoke", "0b").Want(t, 2, "", "cpctl: refusing to revoke certificate \"0b\" without confirmation; pass --yes\n")
+	if w.CertRevoked != "" {
+		t.Error("it was sent")
+	}
+	w.Run("cert", "revoke", "0b", "--yes").Want(t, 0, "cert/0b revoked, of operator/ana\n", "")
+	if w.CertRevoked != "0b" {
+		t.Errorf("revoked %q", w.CertRevoked)
+	}
+	w.CertRevoked = ""
+	w.Run("cert", "revoke", "cert/0b", "-y") // as cert list -o name prints it
+	if w.CertRevoked != "0b" {
+		t.Errorf("by its full name: revoked %q", w.CertRevoked)
+	}
+	w.Fail = store.Errorf(store.CodeRefused, "certificate 0a is that of node \"n1\", which votes")
+	if r := w.Run("cert", "revoke", "0a", "--yes"); r.Code != 8 {
+		t.Errorf("exit %d, want 8", r.Code)
+	}
+}
+
+func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
+	old, next := "aaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbb"
+	announced := cluster.Authorities{Phase: "announced", Signs: old, Other: next, Waiting: []string{"n2"}}
+	switched := cluster.Authorities{Phase: "switched", Signs: next, Other: old, Waiting: []string{}}
+	w := clitest.NewWorld()
+	w.Authorities = []cluster.Authorities{announced}
+	w.Run("cluster", "rotate-ca").Want(t, 0, "authority bbbbbbbbbbbb announced, aaaaaaaaaaaa signs: waiting for n2 to trust both\n", "")
+	w.Authorities = []cluster.Authorities{announced, announced, switched}
+	w.Rotated = nil
+	w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n", "")
+	if len(w.Rotated) != 3 || w.Rotated[0].Look || !w.Rotated[1].Look {
+		t.Errorf("asked %+v: only the first time may begin something", w.Rotated)
+	}
+	w.Authorities = []cluster.Authorities{announced}
+	w.Run("cluster", "rotate-ca", "--wait", "--timeout", "300ms").Want(t, 10, "",
+		"cpctl: the new authority does not sign yet: waiting for n2 to trust both\n  it continues automatically; see: cpctl cluster rotate-ca\n")
+	w.Authorities = []cluster.Authorities{{Phase: "one", Signs: next, Waiting: []string{}}}
+	w.Run("cluster", "rotate-ca", "--retire", "-o", "json").Want(t, 0, `{
+  "format_version": "1.0",
+  "kind": "authority",
+  "phase": "one",
+  "signs": "bbbbbbbbbbbbbbbb",
+  "other": "",
+  "waiting": []
+}
+`, "")
+	w.Run("cluster", "rotate-ca", "--force").Want(t, 2, "", "cpctl: --force is for --retire\n")
+}
+
+func TestWhoIsShutOutByARetirementIsSaidBefore(t *testing.T) {
+	old, next := "aaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbb"
+	one := cluster.Authorities{Phase: "one", Signs: next, Waiting: []string{}}
+	switched := cluster.Authorities{Phase: "switched", Signs: next, Other: old, Waiting: []string{}}
+	w := clitest.NewWorld()
+	w.CertInfos = []cluster.CertInfo{
+		{Serial: "01", Role: "admin", Name: "ana", State: cluster.CertGood, Authority: old},
+		{Serial: "02", Role: "operator", Name: "ten", Tenant: "acme", State: cluster.CertGood, Authority: old},
+		{Serial: "03", Role: "reader", Name: "bob", State: cluster.CertRenewed, Authority: old},
+		{Serial: "04", Role: "reader", Name: "bob", State: cluster.CertGood, Authority: next},
+		{Serial: "05", Role: "reader", Name: "eve", State: cluster.CertRevoked, Authority: old},
+	}
+	sent := func(want ...cluster.RotateRequest) {
+		t.Helper()
+		if !slices.Equal(w.Rotated, want) {
+			t.Errorf("sent %+v", w.Rotated)
+		}
+		w.Rotated = nil
+	}
+	look, force := cluster.RotateRequest{Look: true}, cluster.RotateRequest{Retire: true, Force: true}
+	out := "shut out until they log in again with a new token: admin/ana, operator/ten@acme\n"
+	w.Authorities = []cluster.Authorities{switched}
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", "cpctl: refusing to forget the authority before without confirmation; pass --yes\n")
+	sent(look)
+	w.Terminal, w.Stdin, w.Env["NO_COLOR"] = true, "n\n", "1"
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", out+"on the local node (cluster of 2 nodes): forget the authority before? [y/N] cpctl: not confirmed; nothing was changed\n")
+	sent(look)
+	w.Authorities = []cluster.Authorities{switched, one}
+	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "authority bbbbbbbbbbbb signs, and no other is trusted\n", out)
+	sent(look, force)
+	w.Authorities = []cluster.Authorities{one}
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 0, "authority bbbbbbbbbbbb signs, and no other is trusted\n",
+		"there is no authority before the one that signs: nothing to retire\n")
+	sent(look, force)
+}
+
+func TestTheCallerIsToldThatARetirementShutsThemOut(t *testing.T) {
+	w, c := clitest.DueWorld(t, 0)
+	w.CertInfos = []cluster.CertInfo{{Serial: cli.ContextHolder(&c).Serial, Role: "operator", Name: "ana", State: cluster.CertGood, Authority: "aaaaaaaaaaaaaaaa"}}
+	w.Authorities = []cluster.Authorities{{Phase: "switched", Signs: "bbbbbbbbbbbbbbbb", Other: "aaaaaaaaaaaaaaaa", Waiting: []string{}}}
+	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n",
+		"shut out until they log in again with a new token: operator/ana (you)\n")
+}

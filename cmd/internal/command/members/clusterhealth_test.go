@@ -1,0 +1,82 @@
+package members
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func TestHealthWithVotersToSpare(t *testing.T) {
+	const see = "\n  see: cpctl cluster status\n"
+	for _, tt := range []struct {
+		name, args string
+		members    []cluster.NodeStatus
+		canLose    int
+		leader     string
+		code       int
+		out, err   string
+	}{
+		{"all alive", "1", inStates("alive", "alive", "alive"), 1, "n1", 0, "node n1 is ready: leader n1, index 9, can lose 1 voter\n", ""},
+		{"more than there are to spare", "2", inStates("alive", "alive", "alive"), 1, "n1", 10, "", "cpctl: the cluster can lose 1 voter now, not 2" + see},
+		{"one is dead and none to spare", "1", inStates("alive", "alive", "lost"), 0, "n1", 10, "", "cpctl: node n3 is lost; the cluster can lose 0 voters now, not 1" + see},
+		{"one of five is dead", "1", inStates("alive", "alive", "alive", "alive", "lost"), 1, "n1", 10, "", "cpctl: node n5 is lost" + see},
+		{"one is degraded", "1", inStates("alive", "degraded", "alive"), 1, "n1", 10, "", "cpctl: node n2 is degraded (disk_full)" + see},
+		{"no leader by then", "0", inStates("alive"), 0, "", 10, "", "cpctl: there is no leader" + see},
+		{"one node, as it is", "0", inStates("alive"), 0, "n1", 0, "node n1 is ready: leader n1, index 9, can lose 0 voters\n", ""},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := clitest.NewWorld()
+			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n1", Index: 9, Ready: true}
+			w.StatusAnswer = &cluster.Status{Leader: tt.leader, CanLose: tt.canLose, Nodes: tt.members}
+			w.Run("cluster", "health", "--can-lose", tt.args).Want(t, tt.code, tt.out, tt.err)
+			w.Run("cluster", "health").Want(t, 0, "node n1 is ready: leader n1, index 9\n", "")
+		})
+	}
+}
+
+func TestWaitingForVotersToSpareEndsWithWhatIsMissing(t *testing.T) {
+	w := clitest.NewWorld()
+	w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n1", Index: 9, Ready: true}
+	w.StatusAnswer = &cluster.Status{Leader: "n1", Nodes: inStates("alive", "alive", "lost")}
+	w.Run("cluster", "health", "--can-lose", "0", "--wait", "--timeout", "20ms").
+		Want(t, 10, "", "cpctl: node n3 is lost\n  see: cpctl cluster status\n")
+}
+
+// --live asks the process, and no cluster.
+func TestHealthOfTheProcess(t *testing.T) {
+	status := http.StatusOK
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/livez" {
+			t.Errorf("it asks %s", r.URL.Path)
+		}
+		w.WriteHeader(status)
+	}))
+	w := clitest.NewWorld()
+	w.Run("cluster", "health", "--live").Want(t, 2, "", "cpctl: --live needs to know where the node answers\n  set CPCTL_HTTP=HOST:PORT, for the node as well\n")
+
+	address := node.Listener.Addr().String()
+	w.Env["CPCTL_HTTP"] = address
+	w.Run("cluster", "health", "--live").Want(t, 0, "the node lives\n", "")
+	status = http.StatusNotFound
+	w.Run("cluster", "health", "--live").Want(t, 10, "", "cpctl: what answers at "+address+" is no node that works: 404 Not Found\n")
+	node.Close()
+	if r := w.Run("cluster", "health", "--live"); r.Code != 10 {
+		t.Errorf("nobody answers, and it is exit %d: %s", r.Code, r.Err)
+	}
+}
+
+// inStates are nodes in the given states.
+func inStates(states ...string) []cluster.NodeStatus {
+	var all []cluster.NodeStatus
+	for i, state := range states {
+		n := cluster.NodeStatus{Name: "n" + string(rune('1'+i)), State: state}
+		if state == "degraded" {
+			n.Reason = "disk_full"
+		}
+		all = append(all, n)
+	}
+	return all
+}

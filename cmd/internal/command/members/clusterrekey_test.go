@@ -1,0 +1,62 @@
+package members
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func TestRekeyTellsPeopleAndScripts(t *testing.T) {
+	way := []cluster.Rekeyed{{Roll: "r1", Phase: "begun", KeyID: "4ew", OldKeyID: "0ld", Waiting: []string{"n2 does not have the new key yet"}},
+		{Roll: "r1", Phase: "retired", KeyID: "4ew", OldKeyID: "0ld", Values: 12, Index: 57, Done: true}}
+	const note = "take a new copy of cluster.key and a new archive; keep the copy of the old key 0ld offline as long as archives from before may be needed\n"
+	for _, c := range []struct {
+		fact     string
+		args     []string
+		way      []cluster.Rekeyed
+		code     int
+		out, err string
+	}{
+		{"done", nil, way, 0, "cluster rekeyed: key 4ew, 12 values encrypted with it, old key 0ld retired\n", note},
+		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: key 4ew, 12 values encrypted with it, old key 0ld retired\n", ""},
+		{"a node keeps the old key", nil, []cluster.Rekeyed{{KeyID: "4ew", OldKeyID: "0ld", Values: 1, Done: true, Waiting: []string{"n3 still has the old key"}}}, 0,
+			"cluster rekeyed: key 4ew, 1 value encrypted with it, old key 0ld retired\n", "n3 still has the old key; it forgets it when it can\n" + note},
+		{"names", []string{"-o", "name", "-q"}, way, 0, "cluster-key/4ew\n", ""},
+		{"JSON", []string{"-o", "json", "-q"}, way, 0, `{
+  "format_version": "1.0",
+  "kind": "rekey",
+  "key_id": "4ew",
+  "retired_key_id": "0ld",
+  "values": 12,
+  "index": 57,
+  "notes": []
+}
+`, ""},
+		{"not done in time", nil, way[:1], 10, "", "cpctl: not rolled over yet\n"},
+		{"an argument", []string{"now"}, way, 2, "", ""},
+	} {
+		w := clitest.NewWorld()
+		w.RekeyAnswers = c.way
+		r := w.Run(append([]string{"cluster", "rekey"}, c.args...)...)
+		t.Log(c.fact)
+		if c.code == 2 {
+			if r.Code != 2 {
+				t.Errorf("exit %d, want 2", r.Code)
+			}
+			continue
+		}
+		r.Want(t, c.code, c.out, c.err)
+	}
+}
+
+// TestTheHelpOfRekeySaysWhatBecomesOfArchives: it is where an operator looks.
+func TestTheHelpOfRekeySaysWhatBecomesOfArchives(t *testing.T) {
+	r := clitest.NewWorld().Run("cluster", "rekey", "--help")
+	for _, want := range []string{"Old archives", "Keep the old copy, offline", "removed", "repeat the command", "copy of cluster.key"} {
+		if !strings.Contains(strings.Join(strings.Fields(r.Out), " "), want) {
+			t.Errorf("the help does not say %q", want)
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package members
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// tokenWorld is a cluster that takes tokens.
+func tokenWorld(t *testing.T) (*clitest.World, [32]byte) {
+	t.Helper()
+	ca, err := pki.NewAuthority("c1", clitest.Noon)
+	if err != nil {
+		t.Fatal(err)
+	}
+	print, err := pki.Fingerprint(ca.CertPEM())
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := clitest.NewWorld()
+	w.StatusAnswer = &cluster.Status{Nodes: []cluster.NodeStatus{{Name: "n1", Address: "10.0.0.1:7700"}, {Name: "n3", Address: "10.0.0.3:7700"}}}
+	made := cluster.Token{ID: "00112233445566ff", Role: "node", Name: "n2", State: "open", ExpiresAt: store.TimeOf(clitest.Noon.Add(time.Hour)), CreatedAt: store.TimeOf(clitest.Noon), CreatedBy: "unix/0"}
+	used := cluster.Token{ID: "ff112233445566ff", Role: "reader", Name: "ci", Tenant: "acme", State: "used", ExpiresAt: store.TimeOf(clitest.Noon.Add(-time.Hour)), UsedAt: store.TimeOf(clitest.Noon.Add(-2 * time.Hour)), Serial: "0a"}
+	w.Token = &cluster.ChangedToken{Token: made, Index: 12, CA: string(ca.CertPEM())}
+	w.Listed = []cluster.Token{made, used}
+	return w, print
+}
+
+func TestATokenGoesAloneToStdout(t *testing.T) {
+	w, print := tokenWorld(t)
+	w.Env["CPCTL_TENANT"] = "acme" // not given by the flag: it binds nobody
+	r := w.Run("token", "create", "--role", "node", "--name", "n2")
+	token, err := pki.ParseToken([]byte(r.Out))
+	if r.Code != 0 || err != nil || token.CA != print {
+		t.Fatalf("exit %d, %q, %v; %s", r.Code, r.Out, err, r.Err)
+	}
+	want := cluster.TokenRequest{ID: token.ID, Hash: token.Hash(), Role: "node", Name: "n2", TTL: store.Duration(time.Hour)}
+	if len(w.Tokens) != 1 || w.Tokens[0] != want {
+		t.Errorf("asked for %+v, want %+v", w.Tokens, want)
+	}
+	if !strings.Contains(r.Err, "good once, until 2026-02-11T01:00:00Z; next, on the new node: cpctl node --name n2 --listen HOST:PORT --join 10.0.0.1:7700,10.0.0.3:7700 --token-file FILE") || strings.Contains(r.Err, r.Out[30:60]) {
+		t.Errorf("says %q", r.Err)
+	}
+	r = w.Run("token", "create", "--role", "reader", "--name", "ci", "-t", "acme", "--ttl", "15m", "-o", "json")
+	var doc struct{ Kind, ID, State, Token string }
+	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "token" || doc.State != "open" {
+		t.Fatalf("%s, %v", r.Out, err)
+	}
+	if token, err = pki.ParseToken([]byte(doc.Token)); err != nil || w.Tokens[1].Tenant != "acme" || w.Tokens[1].TTL != store.Duration(15*time.Minute) || w.Tokens[1].Hash != token.Hash() {
+		t.Errorf("asked for %+v, %v", w.Tokens[1], err)
+	}
+	if !strings.Contains(r.Err, "where ci works: cpctl login ") {
+		t.Errorf("says %q", r.Err)
+	}
+}
+
+func TestATokenGoesIntoAFileOfItsOwn(t *testing.T) {
+	w, print := tokenWorld(t)
+	dir := t.TempDir()
+	file := filepath.Join(dir, "n2.token")
+	r := w.Run("token", "create", "--role", "node", "--name", "n2", "--out", file)
+	b, err := os.ReadFile(file)
+	st, statErr := os.Stat(file)
+	if err != nil || statErr != nil || st.Mode().Perm() != 0o600 {
+		t.Fatalf("mode %v, %v, %v", st.Mode(), err, statErr)
+	}
+	token, err := pki.ParseToken(b)
+	if err != nil || token.CA != print {
+		t.Fatalf("%q: %v", b, err)
+	}
+	if r.Code != 0 || r.Out != "token/"+token.ID+" created, in "+file+"\n" || !strings.Contains(r.Err, "--token-file "+file) {
+		t.Errorf("exit %d, %q, %q", r.Code, r.Out, r.Err)
+	}
+	more := filepath.Join(dir, "more.token")
+	if r = w.Run("token", "create", "--role", "node", "--name", "n2", "--out", more, "-o", "json"); r.Code != 0 || strings.Contains(r.Out, "cpctl-token") || !strings.Contains(r.Out, `"file": "`+more) {
+		t.Errorf("exit %d, %s", r.Code, r.Out)
+	}
+	w.Fail = store.Errorf(store.CodeExists, "taken")
+	if r = w.Run("token", "create", "--role", "node", "--name", "n2", "--out", filepath.Join(dir, "none.token")); r.Code != 4 {
+		t.Errorf("exit %d", r.Code)
+	}
+	if left, err := os.ReadDir(dir); err != nil || len(left) != 2 {
+		t.Errorf("%v is left, %v", left, err)
+	}
+}
+
+// TestATokenIsWrittenOverNothing: an unused token in the file would be lost, and
+// so would notes. It is found out before one is made.
+func TestATokenIsWrittenOverNothing(t *testing.T) {
+	w, _ := tokenWorld(t)
+	dir := t.TempDir()
+	file, link := filepath.Join(dir, "notes.txt"), filepath.Join(dir, "link")
+	if err := errors.Join(os.WriteFile(file, []byte("before"), 0o644), os.Symlink("notes.txt", link)); err != nil {
+		t.Fatal(err)
+	}
+	for _, at := range []string{file, link} {
+		w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at).Want(t, 4, "",
+			"cpctl: "+at+" exists already, and is not written over\n  name another file, or remove it first\n")
+	}
+	if b, err := os.ReadFile(file); err != nil || string(b) != "before" || len(w.Tokens) > 0 {
+		t.Errorf("%q, %v; asked for %v", b, err, w.Tokens)
+	}
+}
+
+func TestATokenIsMadeForSomebody(t *testing.T) {
+	for args, says := range map[string]string{
+		"--name n2":                        "cpctl: which role?\n",
+		"--role node":                      "cpctl: for whom?\n",
+		"--role node --name n2 -o name":    "cpctl: -o name shows no token\n",
+		"--role node --name n2 --ttl soon": `cpctl: "soon" is no value of --ttl`,
+		"--role node --name n2 --out /":    "cpctl: / is a directory\n",
+		"n2":                               "cpctl: ",
+	} {
+		w, _ := tokenWorld(t)
+		if r := w.Run(append([]string{"token", "create"}, strings.Fields(args)...)...); r.Code != 2 || !strings.HasPrefix(r.Err, says) || r.Out != "" || len(w.Tokens) > 0 {
+			t.Errorf("%s: exit %d, %q, %q", args, r.Code, r.Out, r.Err)
+		}
+	}
+}
+
+func TestTokensAreListedAndRevoked(t *testing.T) {
+	w, _ := tokenWorld(t)
+	w.Run("token", "list").Want(t, 0,
+		"ID                 ROLE     NAME   TENANT   STATE   EXPIRES\n"+
+			"00112233445566ff   node     n2     -        open    in 1h\n"+
+			"ff112233445566ff   reader   ci     acme     used    1h\n", "")
+	w.Run("tokens", "ls", "-o", "name").Want(t, 0, "token/00112233445566ff\ntoken/ff112233445566ff\n", "")
+	var l struct {
+		Kind  string
+		Items []map[string]any
+	}
+	if r := w.Run("token", "list", "-o", "json"); json.Unmarshal([]byte(r.Out), &l) != nil || l.Kind != "token_list" || len(l.Items) != 2 ||
+		l.Items[1]["state"] != "used" || l.Items[1]["tenant"] != "acme" || l.Items[0]["kind"] != "token" || l.Items[0]["expires_at"] != "2026-02-11T01:00:00Z" || l.Items[0]["used_at"] != nil {
+		t.Errorf("listed as %s", r.Out)
+	}
+	w.Run("token", "revoke", "00112233445566ff").Want(t, 2, "", "cpctl: refusing to revoke token \"00112233445566ff\" without confirmation; pass --yes\n")
+	w.Token.State = "revoked"
+	w.Run("token", "revoke", "token/00112233445566ff", "--yes").Want(t, 0, "token/00112233445566ff revoked\n", "")
+	if len(w.Revoked) != 1 || w.Revoked[0] != "00112233445566ff" {
+		t.Errorf("revoked %v", w.Revoked)
+	}
+}
+
+// TestATokenAloneFoundsNoCluster: whoever forgets --join gets no second cluster.
+func TestATokenAloneFoundsNoCluster(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "n2")
+	w := clitest.NewWorld()
+	ctx, stop := context.WithTimeout(context.Background(), 5*time.Second) // of a node that does start
+	defer stop()
+	w.Ctx = ctx
+	r := w.Run("node", "--data-dir", dir, "--listen", "127.0.0.1:0", "--token-file", "n2.token")
+	r.Want(t, 2, "", "cpctl: --token-file needs --join\n  name members of the cluster: --join HOST:PORT[,HOST:PORT]; to found a new cluster, leave out --token-file\n")
+	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the directory was made: %v", err)
+	}
+}

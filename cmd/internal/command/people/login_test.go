@@ -1,0 +1,252 @@
+package people
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// lodge is a world with a cluster that answers one token, as package node does:
+// again for the same key, and never for another.
+type lodge struct {
+	*clitest.World
+	t     *testing.T
+	ca    clitest.Issuer
+	token pki.Token
+	file  string // of the token
+	as    pki.Identity
+	asked [][]byte // certificate requests
+	used  []byte
+	lose  bool // the next answer
+}
+
+func newLodge(t *testing.T, contexts ...config.Context) *lodge {
+	l := &lodge{World: clitest.NewWorld().At(t, contexts...), t: t, ca: clitest.NewIssuer(t), as: clitest.Ana()}
+	var err error
+	if l.token, err = pki.NewToken(); err != nil {
+		t.Fatal(err)
+	}
+	if l.token.CA, err = pki.Fingerprint(l.ca.CertPEM()); err != nil {
+		t.Fatal(err)
+	}
+	l.file = l.World.File(t, "ana.token", string(l.token.Encode()))
+	l.OnEnroll = l.answer
+	return l
+}
+
+func (l *lodge) answer(_ context.Context, servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
+	if token != l.token || strings.Join(servers, ",") != "h:1,h:2" {
+		l.t.Errorf("asked %v", servers)
+	}
+	l.asked = append(l.asked, req.CSR)
+	key, err := pki.CSRKey(req.CSR)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	if l.used != nil && string(l.used) != key {
+		return nil, store.Errorf(store.CodeDenied, "token %s was used already", token.ID)
+	}
+	l.used = []byte(key)
+	if l.lose {
+		l.lose = false
+		return nil, store.Errorf(store.CodeUnavailable, "cannot connect to h:1")
+	}
+	return l.ca.SignCSR(req.CSR, l.as, clitest.Noon, clitest.Quarter), nil
+}
+
+func (l *lodge) login(more ...string) clitest.Result {
+	return l.Run(append([]string{"login", "h:1,h:2", "--token-file", l.file, "--name", "prod"}, more...)...)
+}
+
+// leftovers are the files beside that of the contexts.
+func (l *lodge) leftovers() (names []string) {
+	entries, _ := os.ReadDir(filepath.Dir(l.Config()))
+	for _, e := range entries {
+		if e.Name() != "config.yaml" && e.Name() != "config.yaml.lock" {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+func TestATokenIsReadAsPeopleSaveIt(t *testing.T) {
+	for fact, save := range map[string]func(string) string{
+		"a byte-order mark":  func(s string) string { return "\xEF\xBB\xBF" + s },
+		"CRLF":               func(s string) string { return strings.TrimSuffix(s, "\n") + "\r\n" },
+		"UTF-16 of Windows":  func(s string) string { return "\xFF\xFE" + clitest.UTF16LE(strings.TrimSuffix(s, "\n")+"\r\n") },
+		"an empty last line": func(s string) string { return s + "\n" },
+	} {
+		t.Run(fact, func(t *testing.T) {
+			l := newLodge(t)
+			l.file = l.World.File(t, "saved.token", save(string(l.token.Encode())))
+			if r := l.login(); r.Code != 0 {
+				t.Errorf("exit %d: %s", r.Code, r.Err)
+			}
+		})
+	}
+}
+
+func TestLoginMakesTheCurrentContext(t *testing.T) {
+	l := newLodge(t, config.Context{Name: "other"})
+	l.as.Tenant = "acme"
+	l.login().Want(t, 0, "logged in as operator/ana@acme, cluster c-1, until 2026-05-12T00:00:00Z\n",
+		"context \"prod\" is the current one, in "+l.Config()+"\nbefore it was \"other\"; to go back: cpctl context use other\n")
+	f := l.Kept(t)
+	c := f.Find("prod")
+	if f.Current != "prod" || c == nil || f.Find("other") == nil || strings.Join(c.Servers, ",") != "h:1,h:2" || c.Tenant != "acme" {
+		t.Fatalf("kept: current %s, %+v", f.Current, c)
+	}
+	own := pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
+	if id, _, err := own.Check(); err != nil || id.String() != "operator/ana@acme" {
+		t.Errorf("its credentials: %v, %v", id, err)
+	}
+	if left := l.leftovers(); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+	if bytes.Contains(l.asked[0], []byte("PRIVATE")) || l.Docs == nil {
+		t.Error("the key went along")
+	}
+
+	l = newLodge(t)
+	l.Stdin, l.file = string(l.token.Encode()), "-"
+	r := l.login("-o", "json", "-t", "globex")
+	var doc struct {
+		Kind, Name, Tenant string
+		Current            bool
+		Identity           struct {
+			Role, Name string
+			NotAfter   string `json:"not_after"`
+		}
+	}
+	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || doc.Kind != "context" || doc.Name != "prod" || !doc.Current ||
+		doc.Tenant != "globex" || doc.Identity.Name != "ana" || strings.Contains(r.Out, "KEY") {
+		t.Errorf("exit %d, %v, %s%s", r.Code, err, r.Out, r.Err)
+	}
+	l.Env["CPCTL_SERVER"], l.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
+	fresh := newLodge(t)
+	fresh.Env["CPCTL_SERVER"], fresh.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
+	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s goes before its servers; to use the context: unset CPCTL_SERVER\nCPCTL_CONTEXT=other goes before it; to use the context: unset CPCTL_CONTEXT\n") {
+		t.Errorf("what goes before the new context: exit %d, %s", r.Code, r.Err)
+	}
+	if r := l.login("--replace"); r.Code != 7 { // the token was used with a key that is gone
+		t.Errorf("a token that was used: exit %d, %s", r.Code, r.Err)
+	}
+}
+
+func TestLoginTouchesNoContextThatIsThere(t *testing.T) {
+	l := newLodge(t)
+	old := l.ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	l.World.At(t, old)
+	l.file = l.World.File(t, "ana.token", string(l.token.Encode()))
+	l.login().Want(t, 4, "", "cpctl: context \"prod\" already exists\n  choose another --name, or pass --replace to log in again in its place\n")
+	if len(l.asked) > 0 || len(l.leftovers()) > 0 {
+		t.Errorf("the token was used up for nothing; left behind: %v", l.leftovers())
+	}
+	if l.Kept(t).Find("prod").Key != old.Key {
+		t.Error("the context is another one")
+	}
+	if r := l.login("--replace"); r.Code != 0 || l.Kept(t).Find("prod").Key == old.Key || !strings.Contains(r.Err, "cpctl cert revoke "+cli.ContextHolder(&old).Serial+"\n") {
+		t.Errorf("with --replace: exit %d, %s", r.Code, r.Err)
+	}
+}
+
+func TestALostAnswerDoesNotCostTheToken(t *testing.T) {
+	l := newLodge(t)
+	l.lose = true
+	r := l.login()
+	if r.Code != 10 || !strings.Contains(r.Err, "the token is not lost: repeat the command to continue") {
+		t.Fatalf("exit %d, %s", r.Code, r.Err)
+	}
+	if left := l.leftovers(); len(left) != 1 || left[0] != "config.yaml.login-"+l.token.ID {
+		t.Fatalf("kept for another attempt: %v", left)
+	}
+	if r := l.login(); r.Code != 0 || !bytes.Equal(l.asked[0], l.asked[1]) {
+		t.Fatalf("again: exit %d, %s", r.Code, r.Err)
+	}
+	if left := l.leftovers(); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+
+	// Nor does a process that was killed between the two, or at the very end.
+	l = newLodge(t)
+	l.lose = true
+	l.login()
+	kept, err := os.ReadFile(config.PendingFile(l.Config(), l.token.ID))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := l.login(); r.Code != 0 {
+		t.Fatalf("exit %d, %s", r.Code, r.Err)
+	}
+	if err := os.WriteFile(config.PendingFile(l.Config(), l.token.ID), kept, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := l.login(); r.Code != 0 || len(l.leftovers()) > 0 {
+		t.Errorf("after it had been kept: exit %d, %s, left %v", r.Code, r.Err, l.leftovers())
+	}
+	if err := os.WriteFile(config.PendingFile(l.Config(), l.token.ID), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := l.Run("login", "h:1,h:2", "--token-file", l.file, "--name", "more"); r.Code != 2 || !strings.Contains(r.Err, "is damaged") {
+		t.Errorf("a damaged key: exit %d, %s", r.Code, r.Err)
+	}
+}
+
+func TestLoginUsesNoTokenUpWhoseAnswerItCannotKeep(t *testing.T) {
+	l := newLodge(t)
+	blocked := l.World.File(t, "blocked", "")
+	if r := l.login("--config", filepath.Join(blocked, "config.yaml")); r.Code != 2 || !strings.Contains(r.Err, "cannot ") || !strings.Contains(r.Err, "--config FILE") {
+		t.Errorf("below a file: exit %d, %s", r.Code, r.Err)
+	}
+	l.Env["HOME"] = ""
+	if r := l.login(); r.Code != 2 || !strings.Contains(r.Err, "set HOME") {
+		t.Errorf("nowhere: exit %d, %s", r.Code, r.Err)
+	}
+	l.Env["XDG_CONFIG_HOME"] = "/proc/self"
+	if r := l.login(); r.Code != 2 || !strings.Contains(r.Err, "/proc/self/cpctl") {
+		t.Errorf("where nothing can be made: exit %d, %s", r.Code, r.Err)
+	}
+	l.World.At(t, config.Context{Name: "x"})
+	if err := os.Chmod(l.Config(), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	delete(l.Env, "XDG_CONFIG_HOME")
+	if r := l.login(); r.Code != 8 || !strings.Contains(r.Err, "chmod 600") {
+		t.Errorf("a file that others can read: exit %d, %s", r.Code, r.Err)
+	}
+	if len(l.asked) > 0 {
+		t.Error("the token was used up")
+	}
+}
+
+func TestLoginIsToldWhatItNeeds(t *testing.T) {
+	l := newLodge(t)
+	for args, want := range map[string]string{
+		"login":                                  "missing HOST:PORT",
+		"login h:1 --name x":                     "with which token?",
+		"login h:1 --token-file " + l.file:       "under which name",
+		"login unix:/s --token-file x --name x":  "is a socket, which needs no login",
+		"login h --token-file x --name x":        `server "h" is not an address`,
+		"login h:1,,h:2 --token-file x --name x": "server has an empty address",
+		"login h:1 --token-file x --name a/b":    `"a/b" is no name of a context`,
+		"login h:1 --token-file none --name x":   "--token-file none: no such file",
+	} {
+		if r := l.Run(strings.Fields(args)...); r.Code != 2 || !strings.Contains(r.Err, want) {
+			t.Errorf("%s: exit %d, %s, want %q", args, r.Code, r.Err, want)
+		}
+	}
+	if len(l.asked) > 0 {
+		t.Error("the token was used up")
+	}
+}

@@ -1,0 +1,163 @@
+package people
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc"
+)
+
+func TestACertificateIsRenewedInTheLastThirdOfItsLife(t *testing.T) {
+	for age, want := range map[time.Duration]int{0: 0, clitest.Quarter*2/3 - time.Hour: 0, clitest.Quarter*2/3 + time.Hour: 1, clitest.Quarter - time.Hour: 1, clitest.Quarter + time.Hour: 0} {
+		w, old := clitest.DueWorld(t, age)
+		w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+		if w.Renewals != want {
+			t.Errorf("after %v it was renewed %d times, want %d", age, w.Renewals, want)
+		}
+		c := w.Kept(t).Find("prod")
+		if (c.Certificate != old.Certificate) != (want == 1) {
+			t.Errorf("after %v: another certificate is kept: %v", age, c.Certificate != old.Certificate)
+		}
+		own := pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}
+		if _, _, err := own.Check(); err != nil || want == 1 && c.Key == old.Key {
+			t.Errorf("after %v: %v, the same key: %v", age, err, c.Key == old.Key)
+		}
+		w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+		if w.Renewals != want {
+			t.Errorf("after %v it was renewed once more", age)
+		}
+	}
+}
+
+// With a certificate of before a recovery one would also believe a node that was
+// left behind; the first command that hears of the recovery ends that.
+func TestACertificateIsRenewedWhenTheClusterWasRecovered(t *testing.T) {
+	for generation, want := range map[uint64]int{0: 0, 1: 0, 2: 1} {
+		w, _ := clitest.DueWorld(t, 0)
+		r := w.With(func(e *cli.Env) {
+			dial := e.Dial
+			e.Dial = func(o rpc.Options) cli.Cluster {
+				if o.Met != nil { // the renewal itself wants to know nothing
+					o.Met(pki.Identity{Generation: generation})
+				}
+				return dial(o)
+			}
+		}, "tenant", "list", "-o", "name")
+		r.Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+		if w.Renewals != want {
+			t.Errorf("met generation %d: renewed %d times, want %d", generation, w.Renewals, want)
+		}
+	}
+}
+
+func TestWhatIsNotOfTheContextIsNotRenewed(t *testing.T) {
+	w, c := clitest.DueWorld(t, clitest.Quarter-time.Hour)
+	key, crt := w.File(t, "a.key", string(c.Key)), w.File(t, "a.crt", strings.Replace(c.Certificate, "\n", "\n\n", 1))
+	for _, args := range [][]string{{"-s", "unix:/s"}, {"--data-dir", "/d"}, {"--cert", crt, "--key", key, "-q"}} {
+		if r := w.Run(append([]string{"tenant", "list", "-o", "name"}, args...)...); r.Code != 0 {
+			t.Errorf("%v: exit %d, %s", args, r.Code, r.Err)
+		}
+	}
+	if w.Renewals != 0 {
+		t.Errorf("renewed %d times", w.Renewals)
+	}
+	w.Run("tenant", "list", "-o", "name", "-s", "unix:/s,h:1")
+	if last := w.Dialed[len(w.Dialed)-1]; w.Renewals != 1 || strings.Join(last, ",") != "h:1" {
+		t.Errorf("with a socket in the list: renewed %d times, at %v; at a socket we are somebody else", w.Renewals, last)
+	}
+}
+
+func TestARenewalThatFailsHarmsNoCommand(t *testing.T) {
+	other := clitest.NewIssuer(t)
+	boss := clitest.Ana()
+	boss.Role = "admin"
+	for fact, renew := range map[string]func(ca clitest.Issuer, csr []byte) (*cluster.Enrolment, error){
+		"an error": func(clitest.Issuer, []byte) (*cluster.Enrolment, error) { return nil, errors.New("no leader") },
+		"another key": func(ca clitest.Issuer, _ []byte) (*cluster.Enrolment, error) {
+			csr, _, err := pki.NewCSR("x")
+			return ca.SignCSR(csr, clitest.Ana(), clitest.Noon, clitest.Quarter), err
+		},
+		"another name": func(ca clitest.Issuer, csr []byte) (*cluster.Enrolment, error) {
+			return other.SignCSR(csr, boss, clitest.Noon, clitest.Quarter), nil
+		},
+		"no certificate": func(clitest.Issuer, []byte) (*cluster.Enrolment, error) { return new(cluster.Enrolment), nil },
+	} {
+		t.Run(fact, func(t *testing.T) {
+			w, old := clitest.DueWorld(t, clitest.Quarter-time.Hour)
+			w.OnRenew = func(csr []byte) (*cluster.Enrolment, error) { return renew(other, csr) }
+			w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+			if r := w.Run("tenant", "list", "-o", "name", "-v"); r.Code != 0 || !strings.Contains(r.Err, "the certificate of context \"prod\" is not renewed yet: ") || strings.Contains(r.Err, "KEY") {
+				t.Errorf("-v: exit %d, %s", r.Code, r.Err)
+			}
+			if w.Renewals != 2 || w.Kept(t).Find("prod").Certificate != old.Certificate {
+				t.Errorf("asked %d times; the context is another one: %v", w.Renewals, w.Kept(t).Find("prod").Certificate != old.Certificate)
+			}
+		})
+	}
+}
+
+// slowRenewal is a cluster that does not get to it.
+type slowRenewal struct{ *clitest.Fake }
+
+func (slowRenewal) Renew(ctx context.Context, _ []byte) (*cluster.Enrolment, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestASlowRenewalHoldsNoCommandUp(t *testing.T) {
+	w, old := clitest.DueWorld(t, clitest.Quarter-time.Hour)
+	began := time.Now()
+	if r := w.With(func(e *cli.Env) {
+		e.Dial = func(rpc.Options) cli.Cluster { return slowRenewal{w.Fake} }
+	}, "tenant", "list", "-v", "-o", "name"); r.Code != 0 || !strings.Contains(r.Err, "context canceled") {
+		t.Errorf("exit %d, %s", r.Code, r.Err)
+	}
+	if took := time.Since(began); took > cli.RenewLimit {
+		t.Errorf("it took %v", took)
+	}
+	if w.Kept(t).Find("prod").Certificate != old.Certificate {
+		t.Error("the context is another one")
+	}
+}
+
+func TestManyCommandsRenewOnce(t *testing.T) {
+	w, _ := clitest.DueWorld(t, clitest.Quarter-time.Hour)
+	var all sync.WaitGroup
+	for range 10 {
+		all.Go(func() {
+			if r := w.Run("tenant", "list", "-o", "name"); r.Code != 0 {
+				t.Errorf("exit %d, %s", r.Code, r.Err)
+			}
+		})
+	}
+	all.Wait()
+	if w.Renewals != 1 {
+		t.Errorf("renewed %d times", w.Renewals)
+	}
+}
+
+func TestWhatAnotherProcessHasRenewedIsNotRenewedAgain(t *testing.T) {
+	w, _ := clitest.DueWorld(t, clitest.Quarter-time.Hour)
+	fresh := clitest.NewIssuer(t).Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
+	r := w.With(func(e *cli.Env) {
+		e.Dial = func(rpc.Options) cli.Cluster { // the context was read before
+			err := config.Update(context.Background(), w.Config(), func(f *config.File) error { f.Put(fresh); return nil })
+			if err != nil {
+				t.Error(err)
+			}
+			return w.Fake
+		}
+	}, "tenant", "list", "-v", "-o", "name")
+	if r.Code != 0 || w.Renewals != 0 || w.Kept(t).Find("prod").Certificate != fresh.Certificate {
+		t.Errorf("exit %d, renewed %d times, %s", r.Code, w.Renewals, r.Err)
+	}
+}

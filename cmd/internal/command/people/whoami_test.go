@@ -1,0 +1,173 @@
+package people
+
+import (
+	"encoding/json"
+	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// localNode has a node of a cluster listen in a data directory.
+func localNode(t *testing.T, clusterID string) (dir string, l net.Listener) {
+	t.Helper()
+	dir = t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "node.json"), []byte(`{"cluster_id":"`+clusterID+`"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("unix", filepath.Join(dir, "cpctl.sock"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return dir, l
+}
+
+// TestACommandSaysThatItDidNotAskTheLocalNode if it could be mistaken for the one that was asked.
+func TestACommandSaysThatItDidNotAskTheLocalNode(t *testing.T) {
+	dir, node := localNode(t, "another")
+	w := clitest.NewWorld().At(t, clitest.NewIssuer(t).Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), config.Context{Name: "here", Servers: []string{"unix:" + dir + "/cpctl.sock"}})
+	w.Env["CPCTL_DATA_DIR"] = dir
+	manifest := w.File(t, "acme.yaml", "kind: tenant\nslug: acme\n")
+	note := "production was asked, not the node on this machine; to ask that one: --data-dir " + dir + "\n"
+	said := func(args, want string) {
+		t.Helper()
+		if r := w.Run(strings.Fields(args)...); r.Err != want {
+			t.Errorf("%s says %q, want %q", args, r.Err, want)
+		}
+	}
+
+	said("tenant create new", note)
+	said("tenant list", note)
+	said("diff -f "+manifest, "cluster: production (2 nodes), not the node on this machine\n")
+	said("apply -f "+manifest+" -o json", "cluster: production (2 nodes), not the node on this machine\n")
+	said("tenant get nosuch", "cpctl: tenant \"nosuch\" not found\n  see: cpctl tenant list\n"+note)
+
+	said("tenant list --context production", "")
+	said("tenant list --context here", "")
+	said("tenant list --data-dir "+dir, "")
+	said("tenant list -o json", "")
+	said("tenant list -q", "")
+	said("context list", "")
+
+	w.Env["CPCTL_CONTEXT"] = "here"
+	said("tenant list", "")
+	w.Env["CPCTL_CONTEXT"] = "production"
+	said("tenant list", strings.Replace(note, "production", "production (from CPCTL_CONTEXT)", 1))
+	delete(w.Env, "CPCTL_CONTEXT")
+
+	w.Env["CPCTL_DATA_DIR"], _ = localNode(t, clitest.SomeCluster)
+	said("tenant list", "")
+	w.Env["CPCTL_DATA_DIR"] = dir
+	node.Close()
+	said("tenant list", "")
+}
+
+// TestErrorsNameTheVariableThatDecides where a person may have forgotten it.
+func TestErrorsNameTheVariableThatDecides(t *testing.T) {
+	ca := clitest.NewIssuer(t)
+	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	lost := store.Errorf(store.CodeUnavailable, "cannot connect")
+	for _, tt := range []struct {
+		env, args string
+		fail      error
+		want      string
+	}{
+		{"CPCTL_SERVER=h:1", "tenant list", lost, "the address is from CPCTL_SERVER; unset it to use the context production"},
+		{"CPCTL_SERVER=h:1", "tenant get nosuch", nil, "the address is from CPCTL_SERVER; unset it to use the context production"},
+		{"CPCTL_CONTEXT=test", "tenant get nosuch", nil, "the context test is from CPCTL_CONTEXT; unset it to use the context production"},
+		{"CPCTL_TENANT=nosuch", "client get web", nil, "the tenant is from CPCTL_TENANT; -t SLUG names another one"},
+		{"CPCTL_CONTEXT=production", "tenant get nosuch", nil, ""},
+		{"CPCTL_SERVER=h:1", "tenant list -s h:2", lost, ""},
+		{"CPCTL_TENANT=globex", "client get nosuch -t acme", nil, ""},
+		{"CPCTL_SERVER=h:1", "context use nosuch", nil, ""},
+	} {
+		name, value, _ := strings.Cut(tt.env, "=")
+		w.Env[name], w.Fail = value, tt.fail
+		r := w.Run(strings.Fields(tt.args)...)
+		if got := strings.Contains(r.Err, " is from CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
+			t.Errorf("%s cpctl %s: exit %d, %q, want %q", tt.env, tt.args, r.Code, r.Err, tt.want)
+		}
+		delete(w.Env, name)
+	}
+
+	w = clitest.NewWorld()
+	w.Env["CPCTL_SERVER"], w.Fail = "h:1", lost
+	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset it to use the local node") {
+		t.Errorf("without a context: %q", r.Err)
+	}
+}
+
+func TestAfterALogoutAnErrorNamesTheContextThatIsLeft(t *testing.T) {
+	ca := clitest.NewIssuer(t)
+	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	w.Run("logout", "--yes")
+	w.Fail = store.Errorf(store.CodeUnavailable, "cannot connect")
+	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "\n  or use another cluster: cpctl context use test\n") {
+		t.Errorf("%q", r.Err)
+	}
+}
+
+func TestWhoami(t *testing.T) {
+	w := clitest.NewWorld().At(t, clitest.NewIssuer(t).Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	w.Run("whoami").Want(t, 0, "who           operator/ana\ncluster       production (2 nodes)\ncertificate   until 2026-05-12T00:00:00Z, 90d left\n", "")
+	w.Run("whoami", "-o", "name").Want(t, 0, "operator/ana\n", "")
+	var doc struct {
+		Name, Who string
+		Current   bool
+		Identity  struct{ Role string }
+	}
+	if r := w.Run("whoami", "-o", "json"); json.Unmarshal([]byte(r.Out), &doc) != nil || doc.Name != "production" || doc.Who != "operator/ana" || !doc.Current || doc.Identity.Role != "operator" {
+		t.Errorf("as JSON: %s%s", r.Out, r.Err)
+	}
+
+	w = clitest.NewWorld()
+	w.Run("whoami", "-t", "acme").Want(t, 0, "who       unix/"+strconv.Itoa(os.Getuid())+
+		"\ncluster   the local node (cluster of 2 nodes)\nrole      admin, as everybody who may open the socket of a node\ntenant    acme\n", "")
+	if r := w.Run("whoami", "-s", "h:1"); r.Code != 0 || !strings.HasPrefix(r.Out, "who       no identity: there is no certificate\ncluster   h:1") {
+		t.Errorf("without a certificate: exit %d, %s%s", r.Code, r.Out, r.Err)
+	}
+}
+
+func TestLogout(t *testing.T) {
+	ca := clitest.NewIssuer(t)
+	w := clitest.NewWorld().At(t, ca.Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("test", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	w.Run("logout").Want(t, 2, "", "cpctl: refusing to delete context \"production\" without confirmation; pass --yes\n")
+	if r := w.Run("logout", "--yes"); r.Code != 0 || r.Out != "context/production deleted\n" || !strings.Contains(r.Err, "cpctl cert revoke ") || w.Kept(t).Find("production") != nil {
+		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
+	}
+	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: log out of which cluster? there is no current context\n  see: cpctl context list\n")
+	if r := w.Run("logout", "test", "--yes"); r.Code != 0 || len(w.Kept(t).Contexts) != 0 {
+		t.Errorf("by name: exit %d, %s", r.Code, r.Err)
+	}
+}
+
+// TestContextsAreFoundByWhatPeopleType: other names of the commands work, a part of a name is
+// suggested and never taken.
+func TestContextsAreFoundByWhatPeopleType(t *testing.T) {
+	w := clitest.NewWorld().At(t, config.Context{Name: "production"}, config.Context{Name: "test-eu"}, config.Context{Name: "test-us"}, config.Context{Name: "prot"})
+	for _, verb := range []string{"use", "switch", "select"} {
+		w.Run("context", verb, "test-eu").Want(t, 0, "context/test-eu is current\n", "")
+		w.Run("context", "current", "-o", "name").Want(t, 0, "context/test-eu\n", "")
+		w.Run("context", "use", "production", "-q")
+	}
+	for typed, want := range map[string]string{
+		"prod": "did you mean \"production\"? see: cpctl context list", "PROD": "did you mean \"production\"?", "eu": "did you mean \"test-eu\"?",
+		"test": "  see: cpctl context list", "produktion": "did you mean \"production\"?",
+	} {
+		for _, args := range [][]string{{"tenant", "list", "--context", typed}, {"context", "use", typed}, {"logout", typed, "--yes"}} {
+			if r := w.Run(args...); r.Code != 3 || !strings.Contains(r.Err, want) {
+				t.Errorf("%v: exit %d, %q, want %q", args, r.Code, r.Err, want)
+			}
+		}
+	}
+	if got := w.Kept(t).Current; got != "production" || len(w.Dialed) > 0 {
+		t.Errorf("current is %s, and %v was asked", got, w.Dialed)
+	}
+}

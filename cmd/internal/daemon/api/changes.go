@@ -1,0 +1,180 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/changes"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	changeWait       = 25 * time.Second // for which a call waits for changes
+	progressInterval = time.Minute      // after which a line says that there were none
+)
+
+// follower sends the changes of a cluster as "cpctl watch -o json" prints them.
+type follower struct {
+	calls  Calls
+	query  history.Query // for the next changes
+	writer http.ResponseWriter
+	events bool      // server-sent events, in place of lines of JSON
+	told   time.Time // when something was last sent
+}
+
+// follow answers with changes until the caller is gone.
+func follow(c Calls, r *request) (any, error) {
+	f := &follower{calls: c, events: strings.Contains(r.Header.Get("Accept"), "text/event-stream")}
+	f.query.Tenant = r.query["tenant"]
+	if object := r.query["object"]; object != "" {
+		ref, err := store.ParseRef(object)
+		if err != nil {
+			return nil, cli.Usagef("%v", err)
+		}
+		f.query.Tenant = cmp.Or(f.query.Tenant, ref.Tenant)
+		f.query.Objects = []string{object}
+	}
+
+	// 1. Where to begin. Behind the end there are no changes, but a hole: then all objects follow.
+	f.query.After = history.Point{Revision: math.MaxUint64}
+	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // the first is that of a connection that broke
+	if cursor != "" && cursor != "now" {
+		var err error
+		f.query.After, err = history.ParsePoint(cursor)
+		if err != nil {
+			return nil, cli.Usagef("%v", err)
+		}
+	}
+
+	// 2. Refusals come before the stream begins.
+	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // 0 would not wait for the files
+	if err != nil {
+		return nil, err
+	}
+	if cursor == "now" {
+		first.Holes = nil
+	}
+	return stream(func(w http.ResponseWriter) {
+		kind := "application/jsonl"
+		if f.events {
+			kind = "text/event-stream"
+		}
+		w.Header().Set("Content-Type", kind)
+		w.Header().Set("Cache-Control", "no-store")
+		f.writer = w
+		f.run(r.Context(), first)
+	}), nil
+}
+
+// run sends an answer and those that follow. It ends when the caller is gone or the cluster has no leader for a while; the
+// caller then continues at its last cursor.
+func (f *follower) run(ctx context.Context, a *cluster.HistoryAnswer) {
+	for {
+		if err := f.send(ctx, a); err != nil {
+			return
+		}
+		if err := http.NewResponseController(f.writer).Flush(); err != nil {
+			return
+		}
+		var err error
+		a, err = f.calls.History(ctx, cluster.HistoryRequest{Query: f.query, WaitMS: changeWait.Milliseconds()})
+		if err != nil {
+			return
+		}
+	}
+}
+
+// send sends the changes of an answer, or all objects if some changes are not on record.
+func (f *follower) send(ctx context.Context, a *cluster.HistoryAnswer) error {
+	if len(a.Holes) > 0 {
+		return f.reset(ctx, a)
+	}
+	events, err := changes.EventsOf(a)
+	if err != nil {
+		return err
+	}
+	f.query.After, f.query.Skip = a.Next, a.Skip
+	if len(events) == 0 && time.Since(f.told) >= progressInterval {
+		events = []changes.Event{{Type: "progress", Cursor: a.Next.String()}}
+	}
+	for _, e := range events {
+		if err := f.write(e); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reset sends all objects as they are, while they are read.
+func (f *follower) reset(ctx context.Context, a *cluster.HistoryAnswer) error {
+	state := cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}}
+	if a.Tenant != "" {
+		state.Tenants = []string{a.Tenant}
+	}
+	documents, info, err := f.calls.State(ctx, state)
+	if errors.Is(err, store.ErrNotFound) { // the tenant is gone, with all its objects
+		documents, info, err = func(func(cluster.StateItem, error) bool) {}, a.ReadInfo, nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := f.write(changes.Event{Type: "reset"}); err != nil {
+		return err
+	}
+	for o, err := range documents {
+		if err != nil {
+			return err
+		}
+		name := changes.NameOf(o.Document)
+		if len(f.query.Objects) > 0 && !slices.Contains(f.query.Objects, name) {
+			continue
+		}
+		if err := f.write(changes.Event{Type: "object", Name: name, Document: o.Document}); err != nil {
+			return err
+		}
+	}
+
+	f.query.Skip = 0
+	f.query.After, err = history.ParsePoint(info.Cursor)
+	if err != nil {
+		return err
+	}
+	return f.write(changes.Event{Type: "progress", Cursor: info.Cursor})
+}
+
+// write sends an event on one line.
+func (f *follower) write(e changes.Event) error {
+	var line bytes.Buffer
+	to := json.NewEncoder(&line)
+	to.SetEscapeHTML(false)
+	if err := to.Encode(e); err != nil {
+		return err
+	}
+
+	f.told = time.Now()
+	text := output.EscapeControls(line.Bytes())
+	if !f.events {
+		_, err := f.writer.Write(text)
+		return err
+	}
+	if e.Cursor != "" { // a program that loses the connection sends it as Last-Event-ID
+		if _, err := fmt.Fprintf(f.writer, "id: %s\n", e.Cursor); err != nil {
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(f.writer, "data: %s\n", text) // with an empty line behind it
+	return err
+}

@@ -1,0 +1,160 @@
+package monitor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// node answers with what a test sets.
+type node struct {
+	health cluster.HealthAnswer
+	status cluster.Status
+	fail   error
+}
+
+func (n *node) Health(context.Context, bool) (*cluster.HealthAnswer, error) { return &n.health, n.fail }
+func (n *node) Status(context.Context) (*cluster.Status, error)             { return &n.status, n.fail }
+
+func get(t *testing.T, s *Server, path string) (int, string) {
+	t.Helper()
+	r, err := http.Get("http://" + s.Address() + path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	b, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r.StatusCode, string(b)
+}
+
+func TestWhatAMonitorIsTold(t *testing.T) {
+	n := &node{
+		health: cluster.HealthAnswer{Leader: "n2", Index: 7, Ready: true},
+		status: cluster.Status{Leader: "n2", Term: 3, CanLose: 1, Counts: store.Counts{Clients: 5}, Ending: []cluster.CertInfo{{Role: "operator", Name: "ci", NotAfter: 9e6}}, Nodes: []cluster.NodeStatus{
+			{Name: "n1", State: "alive", AppliedIndex: 7, ClockSkewMS: 1500}, {Name: "n3", State: "degraded", Reason: "disk_full", Lag: 9},
+		}},
+	}
+	backup := time.Unix(1_767_607_200, 0)
+	s := Serve(Options{Address: "127.0.0.1:0", Version: `1.2 "x"`, Log: slog.New(slog.DiscardHandler)})
+	defer s.Close()
+
+	// The process lives before the node has found its cluster.
+	for path, want := range map[string]int{"/livez": 200, "/readyz": 503, "/metrics": 200} {
+		if code, body := get(t, s, path); code != want || path == "/metrics" && !strings.Contains(body, "\ncpctl_up 0\n") {
+			t.Errorf("%s while the node starts: %d, want %d\n%s", path, code, want, body)
+		}
+	}
+
+	s.Show(Running{Name: "n1", Node: n, Every: time.Hour, Figures: func() Figures { return Figures{KeysDue: 3} }, Backup: func() (time.Time, string) { return backup, "no room" }})
+
+	if code, body := get(t, s, "/readyz"); code != 200 || body != "ready: leader n2, index 7\n" {
+		t.Errorf("/readyz: %d %q", code, body)
+	}
+	code, body := get(t, s, "/metrics")
+	for _, line := range []string{
+		`cpctl_build_info{version="1.2 \"x\""} 1`, "cpctl_up 1", "cpctl_is_leader 0", "cpctl_failure_tolerance 1", "cpctl_ready 1", `cpctl_certificate_ending_timestamp_seconds{role="operator",name="ci"} 9`, "cpctl_applied_index 7", "cpctl_clock_skew_seconds 1.5",
+		`cpctl_objects{kind="client"} 5`, `cpctl_member_state{member="n3",state="degraded",reason="disk_full"} 1`, `cpctl_member_lag_entries{member="n3"} 9`,
+		"cpctl_backup_last_success_timestamp_seconds 1.7676072e+09", "cpctl_backup_failing 1", "cpctl_backup_interval_seconds 3600", "cpctl_keys_due 3", "go_goroutines ",
+	} {
+		if code != 200 || !strings.Contains(body, "\n"+line) {
+			t.Errorf("/metrics has no %s", line)
+		}
+	}
+
+	// Without a quorum the process still lives, or an orchestrator would restart all nodes.
+	n.health = cluster.HealthAnswer{Reason: "there is no leader"}
+	if code, body := get(t, s, "/readyz"); code != 503 || !strings.Contains(body, "there is no leader") {
+		t.Errorf("/readyz without a leader: %d %q", code, body)
+	}
+	n.fail = errors.New("the socket is gone")
+	if code, _ := get(t, s, "/readyz"); code != 503 {
+		t.Errorf("/readyz of a node that does not answer: %d", code)
+	}
+	if code, body := get(t, s, "/livez"); code != 200 || body != "ok\n" {
+		t.Errorf("/livez: %d %q", code, body)
+	}
+	if code, body := get(t, s, "/metrics"); code != 200 || !strings.Contains(body, "\ncpctl_up 0\n") {
+		t.Errorf("/metrics of a node that does not answer: %d", code)
+	}
+	if r, err := http.Post("http://"+s.Address()+"/readyz", "text/plain", nil); err != nil || r.StatusCode != 405 {
+		t.Errorf("a POST: %v, %v", r, err)
+	}
+}
+
+// Silent connections take no more than their share of descriptors, and keep nobody out.
+func TestSilentConnectionsAreBounded(t *testing.T) {
+	s := Serve(Options{Address: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+	defer s.Close()
+	var silent []net.Conn
+	for range maxConns + 1 {
+		conn, err := net.Dial("tcp", s.Address())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		silent = append(silent, conn)
+	}
+
+	if err := silent[0].SetReadDeadline(time.Now().Add(web.AnswerTime / 2)); err != nil { // before the server gives up waiting for a request
+		t.Fatal(err)
+	}
+	if _, err := silent[0].Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("the oldest of %d connections is open: %v", len(silent), err)
+	}
+	if code, _ := get(t, s, "/livez"); code != 200 {
+		t.Errorf("/livez beside silent connections: %d", code)
+	}
+}
+
+// A port that another process has is no reason for a node not to run.
+func TestAMonitorWaitsForItsPort(t *testing.T) {
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	var log bytes.Buffer
+	s := Serve(Options{Address: taken.Addr().String(), Log: slog.New(slog.NewTextHandler(&log, nil))})
+	defer s.Close()
+	if s.Address() != "" {
+		t.Errorf("it says that it listens at %s, which another process has", s.Address())
+	}
+
+	taken.Close()
+	for end := time.Now().Add(time.Minute); s.Address() == ""; time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("it does not listen, and the port is free")
+		}
+	}
+	if code, _ := get(t, s, "/livez"); code != 200 {
+		t.Errorf("/livez: %d", code)
+	}
+}
+
+func TestAPanicEndsItsRequest(t *testing.T) {
+	var log bytes.Buffer
+	s := Serve(Options{Address: "127.0.0.1:0", Log: slog.New(slog.NewTextHandler(&log, nil))})
+	defer s.Close()
+	s.Show(Running{}) // without a node to ask
+	if code, _ := get(t, s, "/readyz"); code != 500 {
+		t.Errorf("/readyz: %d", code)
+	}
+	if text := log.String(); !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "monitor.ready") {
+		t.Errorf("the log has no stack:\n%s", text)
+	}
+}

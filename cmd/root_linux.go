@@ -1,0 +1,18 @@
+package cmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/demo"
+	"github.com/cpctl/cpctl/cmd/internal/command/recovery"
+	"github.com/cpctl/cpctl/cmd/internal/daemon"
+)
+
+// These commands need Linux. root_other.go has their placeholders for other systems.
+
+func newNode(env *cli.Env) *cobra.Command { return daemon.NewNode(env, versionText) }
+
+func newDemo(env *cli.Env) *cobra.Command { return demo.NewDemo(env) }
+
+func newRecover(env *cli.Env) *cobra.Command { return recovery.NewRecover(env) }

@@ -1,11 +1,14 @@
 package api
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"strings"
 	"testing"
+
+	"golang.org/x/crypto/argon2"
 
 	"github.com/cpctl/cpctl/test/live"
 )
@@ -223,6 +226,13 @@ func TestRightsOnThePort(t *testing.T) {
 	gone.want(403, "revoked", "GET", "/v1/tenants", "")
 }
 
+// quickHash returns an argon2id hash of a secret with the lowest cost parameters.
+func quickHash(secret string) string {
+	salt := []byte("a fixed salt")
+	sum := argon2.IDKey([]byte(secret), salt, 1, 8, 1, 32)
+	return "$argon2id$v=19$m=8,t=1,p=1$" + base64.RawStdEncoding.EncodeToString(salt) + "$" + base64.RawStdEncoding.EncodeToString(sum)
+}
+
 func TestASecretIsCheckedForWhatItIs(t *testing.T) {
 	t.Parallel()
 	c := live.Found(t, 1)
@@ -233,11 +243,20 @@ func TestASecretIsCheckedForWhatItIs(t *testing.T) {
 
 	node.want(200, `"good": true`, "POST", path, body(chosenSecret))
 	node.want(404, "", "POST", strings.Replace(path, "batch", "nobody", 1), body(chosenSecret))
+	node.want(200, `"good": false`, "POST", path, body("guess"))
+	if log := c.Must(c.Servers(0), "audit", "--type", "secret.check", "-o", "json"); !strings.Contains(string(log.Stdout), "client/acme/batch") {
+		t.Errorf("the audit log has nothing of the guess:\n%s", log.Stdout)
+	}
 
-	// Guesses are limited, and keep the application that has the secret out of nothing.
+	// Guesses are rate limited, but the application that knows the secret is not locked out. The limit allows one guess per
+	// second, and on a busy machine a regular hash takes about that long. So this client has a hash that is quick to check.
+	node.want(200, "", "POST", "/v1/apply", fmt.Sprintf(
+		`{kind: client, tenant: acme, client_id: quick, grant_types: [client_credentials], client_secret: {hashes: [%q]}}`, quickHash(chosenSecret)))
+	quick := strings.Replace(path, "batch", "quick", 1)
+	node.want(200, `"good": true`, "POST", quick, body(chosenSecret))
 	limited := false
 	for i := 0; i < 100 && !limited; i++ {
-		a := node.ask("POST", path, body(fmt.Sprint("guess-", i)))
+		a := node.ask("POST", quick, body(fmt.Sprint("guess-", i)))
 		limited = a.status == 503
 		if !limited && a.member(t, "good") != false {
 			t.Fatalf("a guess is good: %s", a.body)
@@ -246,10 +265,7 @@ func TestASecretIsCheckedForWhatItIs(t *testing.T) {
 	if !limited {
 		t.Error("nothing limits the guesses")
 	}
-	node.want(200, `"good": true`, "POST", path, body(chosenSecret))
-	if log := c.Must(c.Servers(0), "audit", "--type", "secret.check", "-o", "json"); !strings.Contains(string(log.Stdout), "client/acme/batch") {
-		t.Errorf("the audit log has nothing of the guesses:\n%s", log.Stdout)
-	}
+	node.want(200, `"good": true`, "POST", quick, body(chosenSecret))
 
 	// A new secret, with the old one for a while.
 	r := live.Decode[live.Written](t, c.Must(c.Servers(0), "client", "secret", "rotate", "batch", "-t", "acme", "-o", "json"))

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -176,11 +177,7 @@ func (p *place) hold(schema, what string, text []byte) {
 			p.t.Errorf("%s: %q is in the answer\n%s", what, secret, text)
 		}
 	}
-	c := jsonschema.NewCompiler()
-	if err := c.AddResource("openapi.json", described); err != nil {
-		p.t.Fatal(err)
-	}
-	compiled, err := c.Compile("openapi.json" + schema)
+	compiled, err := compileSchema(schema)
 	if err != nil {
 		p.t.Fatalf("the schema of %s: %v", what, err)
 	}
@@ -191,6 +188,25 @@ func (p *place) hold(schema, what string, text []byte) {
 	if err != nil {
 		p.t.Errorf("%s is not as described: %v\n%s", what, err, text)
 	}
+}
+
+// compiler caches the schemas that it has compiled. Compiling one costs much more than a request.
+var (
+	compilerMu sync.Mutex
+	compiler   *jsonschema.Compiler
+)
+
+// compileSchema returns the schema at a reference into docs/openapi.json, such as "#/components/schemas/error".
+func compileSchema(ref string) (*jsonschema.Schema, error) {
+	compilerMu.Lock()
+	defer compilerMu.Unlock()
+	if compiler == nil {
+		compiler = jsonschema.NewCompiler()
+		if err := compiler.AddResource("openapi.json", described); err != nil {
+			return nil, err
+		}
+	}
+	return compiler.Compile("openapi.json" + ref)
 }
 
 // member returns a member of a JSON object.

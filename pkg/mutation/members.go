@@ -1,6 +1,9 @@
 package mutation
 
-import "github.com/cpctl/cpctl/pkg/store"
+import (
+	"github.com/cpctl/cpctl/internal/errtext"
+	"github.com/cpctl/cpctl/pkg/store"
+)
 
 // Leave is the payload of sys.leave: the decision to remove a node. Any leader then
 // completes the removal: it changes raft's configuration and revokes the node's
@@ -45,15 +48,9 @@ type Autoremove struct {
 	MinVoters int            `json:"min_voters"` // number of voters that must answer without the lost one
 }
 
-// Beginnings of the reason in the revoked certificates of a node.
-const (
-	removedBy = "removed by "
-	leftAs    = "left the cluster, as "
-)
-
 // Removal returns the reason in the certificates of a node that actor has removed.
-func Removal(actor string) string { return removedBy + actor }
+func Removal(actor string) string { return "removed by " + actor }
 
 // Departure returns the reason in the certificates of a node that left because actor
 // told it to.
-func Departure(actor string) string { return leftAs + actor + " asked" }
+func Departure(actor string) string { return errtext.LeftCluster + actor + " asked" }

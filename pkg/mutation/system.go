@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -76,16 +77,18 @@ type Certificate struct {
 func (c *Certificate) Removed() bool { return c.Revoked && !c.LineRevoked && c.NodeID != "" }
 
 // Left reports whether the node was removed because it was told to leave.
-func (c *Certificate) Left() bool { return c.Removed() && strings.HasPrefix(c.Why, leftAs) }
+func (c *Certificate) Left() bool {
+	return c.Removed() && strings.HasPrefix(c.Why, errtext.LeftCluster)
+}
 
 // Fate describes the revocation for a message: "was revoked by admin/ana", "was
 // revoked: tenant acme was deleted by unix/0".
 func (c *Certificate) Fate() string {
 	switch {
-	case strings.HasPrefix(c.Why, "revoked by "):
+	case strings.HasPrefix(c.Why, errtext.RevokedBy):
 		return "was " + c.Why
 	case c.Left():
-		return "was revoked: its node " + c.Why
+		return "was revoked: " + errtext.NodeLeft + strings.TrimPrefix(c.Why, errtext.LeftCluster)
 	}
 	return "was revoked: " + c.Why
 }

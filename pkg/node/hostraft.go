@@ -91,8 +91,14 @@ func (h host) RemoveMember(m cluster.Member, index uint64) error {
 // that nothing came of it when that is not the newest any more.
 func (h host) reconfigure(ask func(*raft.Raft) raft.IndexFuture) error {
 	err := h.change(func(r *raft.Raft) raft.Future { return ask(r) })
-	if err != nil && strings.HasPrefix(err.Error(), "configuration changed since") { // raft has no name for it
+	if isStaleConfiguration(err) {
 		return propose.NotProposed(err.Error())
 	}
 	return propose.Classify(err)
+}
+
+// isStaleConfiguration reports whether raft rejected a membership change because the configuration
+// has changed since the given index. Raft has no typed error for this.
+func isStaleConfiguration(err error) bool {
+	return err != nil && strings.HasPrefix(err.Error(), "configuration changed since")
 }

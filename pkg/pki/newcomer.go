@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -129,7 +130,7 @@ func notValidNow(cert *x509.Certificate) error {
 	if now.Before(cert.NotBefore) {
 		term = "it begins at " + cert.NotBefore.UTC().Format(time.RFC3339)
 	}
-	return denied("%s is not good now: %s, and the clock of this machine says %s", what, term, now.UTC().Format(time.RFC3339)).
+	return denied("%s is not good now: %s, and the clock of this machine says %s%.0w", what, term, now.UTC().Format(time.RFC3339), errtext.ErrClock).
 		WithHint("set the clock of this machine; if it is right, %s", why)
 }
 

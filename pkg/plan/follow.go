@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -33,7 +34,7 @@ func (p *planner) follow(path string, w *Wanted) error {
 		return err
 	}
 	if before != nil && before.Owner != p.Owner && !p.TakeOver {
-		p.fault(ref, "applied.owner", "it is applied by owner %q, and this is %q; to take it over: --take-over", before.Owner, p.Owner)
+		p.fault(ref, "applied.owner", "it is applied by owner %q, and this is %q; to take it over: %s", before.Owner, p.Owner, errtext.TakeOverFlag)
 		return nil
 	}
 

@@ -68,7 +68,7 @@ func (c *Client) Get(ctx context.Context, args cluster.GetRequest) (*cluster.Get
 // suggestStale adds a hint about --stale to the error of a read that found no leader.
 func suggestStale(o cluster.ReadOptions, err error) error {
 	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeUnavailable || o.Stale || !strings.HasPrefix(e.Message, noLeader) {
+	if !errors.As(err, &e) || o.Stale || !errors.Is(e, errNoLeader) {
 		return err
 	}
 	return e.WithHint("%s\nwhat a node knew last: the same command with --stale", e.Hint)

@@ -4,10 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -81,14 +83,14 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 		return store.Errorf(store.CodeDenied, "server %s is of another cluster than this context, or the authority of the cluster was replaced since: its certificate has another one", server).
 			WithHint("see where the commands go: cpctl context show\nif it is the cluster that is meant (cpctl cluster rotate-ca was used), log in again with a new token: %s", c.loginCommand())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
-		return store.Errorf(store.CodeDenied, "the authority of the cluster of server %s is good from %s to %s, and the clock of this machine says %s",
+		return clockError("the authority of the cluster of server %s is good from %s to %s, and the clock of this machine says %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint(setClock+"; if it is right, a clock was wrong when the cluster was founded: type cpctl cluster rotate-ca at a node,\nand log in again with a new token: %s", c.loginCommand())
+			WithHint("set the clock; if it is right, a clock was wrong when the cluster was founded: type cpctl cluster rotate-ca at a node,\nand log in again with a new token: %s", c.loginCommand())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		at := invalid.Cert
-		return store.Errorf(store.CodeDenied, "the certificate of server %s is good from %s to %s, and the clock of this machine says %s",
+		return clockError("the certificate of server %s is good from %s to %s, and the clock of this machine says %s",
 			server, formatTime(at.NotBefore), formatTime(at.NotAfter), formatTime(time.Now())).
-			WithHint(setClock + "; if it is right, the node has not renewed its certificate: its log says why")
+			WithHint("set the clock; if it is right, the node has not renewed its certificate: its log says why")
 	}
 
 	return store.Errorf(store.CodeDenied, "the certificate of server %s is not that of a node: %v", server, err.Err)
@@ -107,8 +109,8 @@ func (c *Client) explainAlert(server, alert string) *store.Error {
 	}
 	switch alert {
 	case alertExpired:
-		return refused("by its clock it has expired or is not good yet").
-			WithHint("%s; if it has expired, log in again: %s", compareClocks, c.loginCommand())
+		return clockError("%v", refused("by its clock it has expired or is not good yet")).
+			WithHint("compare the clocks of both machines; if it has expired, log in again: %s", c.loginCommand())
 	case alertUnknownCA:
 		return refused("it was not issued by that cluster, or by an authority that was replaced since").
 			WithHint("see where the commands go and as whom: cpctl context show\nif it is the cluster that is meant (cpctl cluster rotate-ca was used), log in again with a new token: %s", c.loginCommand())
@@ -143,25 +145,22 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 			WithHint("log in again with a new token: %s\nan admin makes one: cpctl token create --role %s --name %s\n(the clock of this machine says %s)",
 				c.loginCommand(), id.Role, id.Name, formatTime(now))
 	case now.Before(cert.NotBefore):
-		return store.Errorf(store.CodeDenied, "the certificate of %s is good from %s on, and the clock of this machine says %s", id, formatTime(cert.NotBefore), formatTime(now)).
-			WithHint(setClock)
+		return clockError("the certificate of %s is good from %s on, and the clock of this machine says %s", id, formatTime(cert.NotBefore), formatTime(now)).
+			WithHint("set the clock")
 	}
 
 	return nil
 }
 
-// Beginnings of hints for errors that may be caused by a wrong clock.
-const (
-	setClock      = "set the clock"
-	compareClocks = "compare the clocks of both machines"
-)
+// clockError returns an error of CodeDenied for which [OfClocks] is true.
+func clockError(format string, args ...any) *store.Error {
+	return store.Errorf(store.CodeDenied, "%s%.0w", fmt.Sprintf(format, args...), errtext.ErrClock)
+}
 
 // OfClocks reports whether an error may be caused by a wrong clock, so that it
 // disappears when the clock is set.
 func OfClocks(err error) bool {
-	var e *store.Error
-	return errors.As(err, &e) && e.Code == store.CodeDenied &&
-		(strings.HasPrefix(e.Hint, setClock) || strings.HasPrefix(e.Hint, compareClocks))
+	return errors.Is(err, errtext.ErrClock)
 }
 
 // loginCommand returns the command for new credentials.

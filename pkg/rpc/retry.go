@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -44,7 +45,7 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method string, a
 		}
 		if told != nil {
 			e = told
-			if !strings.HasPrefix(told.Message, "it ") { // it was decided, it is not known
+			if !errtext.StatesOutcome(told.Message) {
 				e = store.Errorf(store.CodeUnknown, "it is not known whether this was done: %s", told.Message)
 			}
 			if strings.Contains(said, told.Message) { // do not repeat the message
@@ -240,14 +241,14 @@ func (c *Client) dropConn(conn *wire.Conn) {
 	}
 }
 
-// noLeader begins the error message if servers were found but no leader.
-const noLeader = "no leader among"
+// errNoLeader is wrapped by the error of a call that reached servers but no leader.
+var errNoLeader = errors.New("no leader")
 
 // timedOut returns the error for a call whose time was over before a server carried it
 // out.
 func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Error {
 	servers := strings.Join(c.opts.Servers, ", ")
-	var lines []string
+	var lines, reasons []string
 	reached := ""
 	for _, s := range c.allServers() {
 		why := said[s.String()]
@@ -255,6 +256,7 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 			continue
 		}
 		lines = append(lines, s.String()+" "+why)
+		reasons = append(reasons, why)
 		if !isConnectError(why) {
 			reached = s.address
 		}
@@ -263,13 +265,14 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 	if len(lines) == 0 { // the addresses have changed since the last answer
 		for _, s := range slices.Sorted(maps.Keys(said)) {
 			lines = append(lines, s+" "+said[s])
+			reasons = append(reasons, said[s])
 		}
 	}
 	took := ""
 	if d := after.Round(100 * time.Millisecond); d > 0 {
 		took = " after " + d.String()
 	}
-	if reached == "" && slices.ContainsFunc(lines, func(l string) bool { return strings.HasSuffix(l, " "+wire.NoAnswer) }) {
+	if reached == "" && slices.Contains(reasons, wire.NoAnswer) {
 		return store.Errorf(store.CodeUnavailable, "no answer from %s%s", servers, took).
 			WithHint("%s\nit is connected and silent: its process stands still, or the network is cut; ask another member with --server", strings.Join(lines, "; "))
 	}
@@ -278,16 +281,15 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 			WithHint("%s\n%s", strings.Join(lines, "; "), c.unreachableHint())
 	}
 
-	what := noLeader
-	if !slices.ContainsFunc(lines, func(l string) bool { return strings.Contains(l, "lead") || strings.Contains(l, "elected") }) {
-		what = "not done by" // the lines have the reasons
+	e := store.Errorf(store.CodeUnavailable, "not done by %s%s", servers, took) // the lines have the reasons
+	if slices.ContainsFunc(lines, errtext.IsAboutLeadership) {
+		e = store.Errorf(store.CodeUnavailable, "%w among %s%s", errNoLeader, servers, took)
 	}
-	e := store.Errorf(store.CodeUnavailable, "%s %s%s", what, servers, took)
 	e.Hint = strings.Join(lines, "; ") + "\nsee: cpctl cluster status --server " + store.ShellWord(reached)
 	all := strings.Join(lines, "\n")
 	switch {
-	case !strings.Contains(all, "knows of no leader"):
-	case strings.Contains(all, wire.TooLittleSpace):
+	case !errtext.IsNoLeader(all):
+	case errtext.IsTooLittleSpace(all):
 		e.Hint += "\nfree some space there, so that the voters can elect a leader"
 	default:
 		e.Hint += "\nif a majority of the voters is lost for good: cpctl recover plan --help"

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -54,11 +55,18 @@ type Error struct {
 	Message string  `json:"message"`
 	Hint    string  `json:"hint,omitempty"`
 	Fields  []Field `json:"fields,omitempty"`
+
+	// cause is the error that Errorf wrapped. It is never encoded, because older nodes reject
+	// unknown fields in the log.
+	cause error
 }
 
-// Errorf returns an Error of the given class.
+// Errorf returns an Error with the given code. As with [fmt.Errorf], one operand may use the verb
+// %w, or %.0w to leave it out of the message. [errors.Is] then matches that operand, but only until
+// the Error is sent or stored.
 func Errorf(code Code, format string, args ...any) *Error {
-	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
+	err := fmt.Errorf(format, args...)
+	return &Error{Code: code, Message: err.Error(), cause: errors.Unwrap(err)}
 }
 
 // WithHint returns a copy of the error with a hint, which tells the user what to do
@@ -86,10 +94,10 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Is reports whether target is an Error of the same code.
+// Is reports whether target is an Error with the same code, or matches the wrapped error.
 func (e *Error) Is(target error) bool {
 	t, ok := target.(*Error)
-	return ok && t.Code == e.Code
+	return (ok && t.Code == e.Code) || errors.Is(e.cause, target)
 }
 
 // Invalid returns the error that lists every fault of a document.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"unicode"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
@@ -225,7 +226,7 @@ func (f *decoder) unknownField(name string, fields []string) {
 	if near == "" && f.patch && len(f.path) == 1 && contains(fields, "settings") {
 		near = "; what this version has no field for can stand in settings"
 	}
-	f.fault("unknown field%s", near)
+	f.fault("%s%s", errtext.UnknownField, near)
 }
 
 func (f *decoder) decodeTime(n *jsontree.Node, t *Time) {

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"reflect"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/errtext"
 )
 
 // Access gives the repositories of one state. A *Tx implements it for reading and
@@ -72,7 +74,7 @@ func notFound(path string) error {
 func NotFound(ref Ref) *Error {
 	switch ref.Kind {
 	case "tenant":
-		return Errorf(CodeNotFound, "tenant %q not found", ref.Tenant)
+		return Errorf(CodeNotFound, errtext.TenantNotFound, ref.Tenant)
 	case "keyset":
 		return Errorf(CodeNotFound, "tenant %q has no keys", ref.Tenant).WithHint("see: cpctl key rotate -t %s", ref.Tenant)
 	}

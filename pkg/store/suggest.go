@@ -1,6 +1,10 @@
 package store
 
-import "unicode/utf8"
+import (
+	"unicode/utf8"
+
+	"github.com/cpctl/cpctl/internal/errtext"
+)
 
 // suggestLimit is the length of the longest word, in bytes, for which Suggest searches.
 const suggestLimit = 128
@@ -50,7 +54,7 @@ func withinEdits(a, b string, edits int) bool {
 // "".
 func didYouMean(word string, among []string) string {
 	if s := Suggest(word, among); s != "" {
-		return ` (did you mean "` + s + `"?)`
+		return " (" + errtext.DidYouMean + ` "` + s + `"?)`
 	}
 	return ""
 }

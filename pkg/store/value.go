@@ -115,7 +115,7 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 // notDuration returns the error for a text that is no duration, with the way to write it.
 func notDuration(s string) error {
 	if short := text.Span(s); short != "" {
-		return fmt.Errorf("cannot read %q as a duration; write %s", s, short)
+		return &text.SpanError{Input: s, Suggestion: short}
 	}
 	return fmt.Errorf("cannot read %q as a duration such as 15m or 30d", s)
 }

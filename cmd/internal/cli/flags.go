@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/cpctl/cpctl/internal/text"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -230,8 +231,8 @@ func (d *Duration) Set(s string) error {
 
 	v, err := store.ParseDuration(s)
 	if err != nil {
-		if _, way, known := strings.Cut(err.Error(), "; "); known {
-			return errors.New(way) // write 2d
+		if span, ok := errors.AsType[*text.SpanError](err); ok {
+			return errors.New("write " + span.Suggestion)
 		}
 		return errors.New("must be a duration such as 30s, 15m or 7d")
 	}

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"errors"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/text"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -60,14 +62,14 @@ func ParseTime(flag, s string, now time.Time) (from, to time.Time, err error) {
 		return day, day.AddDate(0, 0, 1).Add(-time.Microsecond), nil
 	}
 	for _, layout := range []string{"2006-01-02 15:04", time.DateTime, "2006-01-02T15:04", "2006-01-02T15:04:05"} {
-		for _, text := range []string{s, now.Format(time.DateOnly) + " " + s} {
-			if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+		for _, value := range []string{s, now.Format(time.DateOnly) + " " + s} {
+			if at, err := time.ParseInLocation(layout, value, time.Local); err == nil {
 				return at, at, nil
 			}
 		}
 	}
-	if _, way, known := strings.Cut(notDuration.Error(), "; "); known {
-		return from, to, Usagef("%q is no value of --%s: %s", s, flag, way) // write 2d
+	if span, ok := errors.AsType[*text.SpanError](notDuration); ok {
+		return from, to, Usagef("%q is no value of --%s: write %s", s, flag, span.Suggestion)
 	}
 	return from, to, Usagef("%q is no value of --%s", s, flag).
 		WithHint("it is a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z")

@@ -11,6 +11,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// TenantAdvice ends the error for a manifest without a tenant. The HTTP API replaces it, because
+// it mentions a flag.
+const TenantAdvice = "write it into the manifest, or pass -t SLUG"
+
 // The limits of the documents of a request.
 const (
 	maxInline          = 16 << 20 // bytes of all of them as JSON
@@ -94,7 +98,7 @@ func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 	if w.Tenant == "" && w.Kind != "tenant" {
 		slug, err := tenant()
 		if err != nil {
-			return w, invalid("tenant", "is missing; write it into the manifest, or pass -t SLUG")
+			return w, invalid("tenant", "is missing; "+TenantAdvice)
 		}
 		w.Tenant = slug
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -72,7 +73,7 @@ func explainState(ctx context.Context, c Source, slugs []string, err error) erro
 
 	for _, slug := range slugs {
 		ref := store.Ref{Kind: "tenant", Tenant: slug, Name: slug}
-		if typed.Message == store.NotFound(ref).Message {
+		if errtext.IsTenantNotFound(typed.Message, slug) {
 			return Suggest(ctx, c, ref, err)
 		}
 	}

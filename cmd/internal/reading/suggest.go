@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/internal/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -21,8 +22,7 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 		return err
 	}
 
-	tenant := store.NotFound(store.Ref{Kind: "tenant", Tenant: ref.Tenant, Name: ref.Tenant})
-	if typed.Message == tenant.Message {
+	if errtext.IsTenantNotFound(typed.Message, ref.Tenant) {
 		ref = store.Ref{Kind: "tenant", Name: ref.Tenant}
 	}
 

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -104,7 +105,7 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 	// If the leader cannot open the sealed values, it suggests a whole restore, which would revert
 	// all other tenants. Only the hint distinguishes this error from others with its code.
 	var rejected *store.Error
-	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && strings.Contains(rejected.Hint, "--without-keys") {
+	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && errtext.IsForeignArchive(rejected.Hint) {
 		rejected.Hint = "nothing was changed; a running cluster opens only what its own key has sealed, even with --cluster-key-file\n" +
 			withoutSealedHint(file, origin, parts, args.Options.Replace, wanted)
 	}

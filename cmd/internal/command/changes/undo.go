@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
@@ -83,7 +84,7 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 		err := u.look(ctx, c)
 		return u.wanted, err
 	})
-	if errors.Is(err, store.ErrInvalid) && strings.Contains(err.Error(), `"" cannot be an owner`) {
+	if errors.Is(err, store.ErrInvalid) && errtext.IsUndoUnsupported(err.Error()) {
 		return store.Errorf(store.CodeUnavailable, "the leader runs an earlier version, which cannot undo").
 			WithHint("upgrade it, or have another node lead: cpctl cluster transfer NAME")
 	}

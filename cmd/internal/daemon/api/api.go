@@ -11,7 +11,9 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -126,10 +128,10 @@ func writeError(w http.ResponseWriter, err error) {
 
 // inRequests says what an error says of flags in the words of a request.
 var inRequests = strings.NewReplacer(
-	"name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR", "write it into the manifest",
-	"write it into the manifest, or pass -t SLUG", "write it into the manifest",
-	"--max-deletes ", "max_deletes=",
-	"--take-over", "take_over=true",
+	errtext.SecretAdvice, "write it into the manifest",
+	manifest.TenantAdvice, "write it into the manifest",
+	errtext.MaxDeletesFlag, "max_deletes=",
+	errtext.TakeOverFlag, "take_over=true",
 )
 
 // refused returns why an apply would be refused, in the words of a request.

@@ -3,6 +3,7 @@ package certs
 import (
 	"context"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -50,7 +51,7 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 		NodeID: c.NodeID,
 		Name:   c.Name,
 		Line:   c.LineOf(),
-		Why:    "revoked by " + by.String(),
+		Why:    errtext.RevokedBy + by.String(),
 	})
 	if err != nil {
 		return c, 0, err

@@ -1,6 +1,7 @@
 package clusterkeys
 
 import (
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
@@ -14,7 +15,7 @@ import (
 const waysWithoutTheKey = "with a copy of that cluster.key, as a new cluster:\n" +
 	"  cpctl restore FILE --offline --data-dir EMPTY-DIR --cluster-key-file COPY\n" +
 	"without it, here: tenants, clients and scopes, and the signing keys that this cluster has:\n" +
-	"  cpctl restore FILE --without-keys"
+	"  cpctl restore FILE " + errtext.WithoutKeysFlag
 
 // CheckArchive returns an error unless the signing keys and secrets of an archive open with
 // a cluster key that this cluster has now. If they did not, no token could be signed after a

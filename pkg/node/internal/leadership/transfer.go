@@ -79,7 +79,7 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 			continue
 		}
 		if s.unfit != "" {
-			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it %s", s.Name, strings.TrimPrefix(s.unfit, "it ")).
+			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it %s", s.Name, s.unfit).
 				WithHint("node %q leads on; see: cpctl cluster status", h.Node.Name())
 		}
 		return s.Member, nil

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -424,10 +425,10 @@ func checkDeletes(deleted, most int) error {
 		objects = fmt.Sprintf("%d objects", deleted)
 	}
 	return store.Errorf(store.CodeRefused, "%s would be deleted, and at most %d may be; nothing was changed", objects, most).
-		WithHint("look at them with cpctl diff, then allow them with --max-deletes %d", deleted)
+		WithHint("look at them with cpctl diff, then allow them with %s%d", errtext.MaxDeletesFlag, deleted)
 }
 
-const missingSecret = "is missing: name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR"
+const missingSecret = "is missing: " + errtext.SecretAdvice
 
 // needSecrets returns an error with the clients that authenticate with a secret and have
 // none, nil if there are none.

@@ -5,16 +5,13 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // ErrLeft is the error of a node that has left the cluster, as it was told to.
 var ErrLeft = errors.New("this node has left the cluster")
-
-// leftWords are in the reason for which the certificates of a node were revoked that was
-// told to leave.
-const leftWords = "its node left the cluster, as "
 
 // Depart ends this node, which has left the cluster because an actor told it to. The
 // cluster has decided so already.
@@ -35,7 +32,7 @@ func (m *Membership) end(reason error) {
 	if wasToldToLeave(reason) {
 		phase = home.PhaseLeft
 		text = strings.TrimPrefix(text, ErrLeft.Error()+": ")
-		if _, who, ok := strings.Cut(text, leftWords); ok { // the rest says the same as ErrLeft
+		if who, ok := errtext.CutNodeLeft(text); ok { // the rest says the same as ErrLeft
 			text = "as " + who
 		}
 		reason = fmt.Errorf("%w: %s", ErrLeft, text)
@@ -51,7 +48,12 @@ func (m *Membership) end(reason error) {
 
 // wasToldToLeave reports whether a node is gone because it was told to leave.
 func wasToldToLeave(reason error) bool {
-	return errors.Is(reason, ErrLeft) || errors.Is(reason, ErrRemoved) && strings.Contains(reason.Error(), leftWords)
+	if errors.Is(reason, ErrRemoved) {
+		if _, left := errtext.CutNodeLeft(reason.Error()); left {
+			return true
+		}
+	}
+	return errors.Is(reason, ErrLeft)
 }
 
 // howToRejoin says how a node comes back into a cluster that it is no member of.

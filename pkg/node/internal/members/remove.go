@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -202,7 +203,8 @@ func notFinished(member cluster.Member, err error) error {
 		return err
 	}
 
-	out := store.Errorf(store.CodeUnknown, "it was decided that node %q is removed, and it is not done yet: %s", nameOf(member), strings.TrimPrefix(err.Error(), propose.NothingChanged)).
+	out := store.Errorf(store.CodeUnknown, "%s node %q is removed, and it is not done yet: %s",
+		errtext.OutcomeDecided, nameOf(member), strings.TrimPrefix(err.Error(), propose.NothingChanged)).
 		WithHint("the leader continues it; see: cpctl cluster status")
 	var typed *store.Error
 	switch {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/fsm"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -33,7 +34,7 @@ func NotProposed(why string) *store.Error {
 
 // UnknownOutcome returns the error of a command that may or may not be carried out.
 func UnknownOutcome(why string) *store.Error {
-	return store.Errorf(store.CodeUnknown, "it is not known whether the change was made: %s", why)
+	return store.Errorf(store.CodeUnknown, "%s the change was made: %s", errtext.OutcomeUnknown, why)
 }
 
 // Outcome is what became of a command.

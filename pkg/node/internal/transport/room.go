@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/cpctl/cpctl/internal/errtext"
 )
 
 // A log that fails on a full disk ends its process. So a node refuses entries before its disk
@@ -16,10 +18,10 @@ import (
 // can remove a full node. It does not lead.
 
 // errNoRoom is what the caller is told. It arrives as text.
-var errNoRoom = errors.New("too little disk space is left for the log")
+var errNoRoom = errors.New(errtext.LogFull)
 
 // isNoRoom reports whether a node has refused entries for want of disk space.
-func isNoRoom(err error) bool { return err != nil && err.Error() == errNoRoom.Error() }
+func isNoRoom(err error) bool { return err != nil && errtext.IsLogFull(err.Error()) }
 
 // hasRoom reports whether the log may take entries.
 func (t *Transport) hasRoom(entries []*raft.Log) bool {

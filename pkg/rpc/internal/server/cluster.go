@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/forward"
-	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -46,9 +46,9 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method string
 func (s *Server) noLeaderError() *store.Error {
 	name, since, disks := s.node.Name(), s.node.SinceContact(), s.disksInTheWay()
 	if since < 0 {
-		return store.Errorf(store.CodeUnavailable, "node %q knows of no leader, and has not heard of one since it started%s", name, disks)
+		return store.Errorf(store.CodeUnavailable, "node %q %s, and has not heard of one since it started%s", name, errtext.NoLeader, disks)
 	}
-	return store.Errorf(store.CodeUnavailable, "node %q knows of no leader; it last heard of one %s ago%s", name, since.Round(100*time.Millisecond), disks)
+	return store.Errorf(store.CodeUnavailable, "node %q %s; it last heard of one %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
 }
 
 // recentReport is how old the last report of a member may be that disksInTheWay relies on. Without
@@ -80,7 +80,7 @@ func (s *Server) disksInTheWay() string {
 	if well >= majority || well+len(full) < majority {
 		return ""
 	}
-	return "; " + wire.TooLittleSpace + " on " + strings.Join(full, " and ")
+	return "; " + errtext.TooLittleSpace + " on " + strings.Join(full, " and ")
 }
 
 // write makes a change. It answers after the files of this node show the change, or

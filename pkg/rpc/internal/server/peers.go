@@ -45,7 +45,7 @@ func (p *peers) get(ctx context.Context, m cluster.Member, to peerKey) (*wire.Co
 
 	conn, err := p.node.Dial(ctx, m, wire.ProtocolRPC)
 	if err != nil {
-		return nil, store.Errorf(store.CodeUnavailable, "%s does not answer: %s", p.describe(m), failureReason(ctx, err))
+		return nil, newPeerError(ctx, store.CodeUnavailable, p.describe(m)+" does not answer", err)
 	}
 
 	var made *wire.Conn
@@ -104,7 +104,7 @@ func callPeer[A, R any](ctx context.Context, p *peers, m cluster.Member, method 
 		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) || to.probe || deposed {
 			p.drop(to, c) // the peer is gone or does not answer
 		}
-		return zero, store.Errorf(store.CodeUnknown, "%s was asked, but its answer did not come: %s", p.describe(m), failureReason(ctx, err))
+		return zero, newPeerError(ctx, store.CodeUnknown, p.describe(m)+" was asked, but its answer did not come", err)
 	}
 
 	return v, err
@@ -119,35 +119,52 @@ func (p *peers) describe(m cluster.Member) string {
 	return fmt.Sprintf("node %q at %s", name, m.Address)
 }
 
-// silenceReason returns the reason in an error of callPeer, without the name and the address.
-func silenceReason(err error) string {
-	_, why, found := strings.Cut(err.Error(), ": ")
-	switch {
-	case !found:
-		return err.Error()
-	case why == timeIsOver, why == wire.ErrSilent.Error():
-		return wire.NoAnswer
-	}
-	return why
+// peerError is the error for a call to a peer that got no response.
+type peerError struct {
+	err    *store.Error
+	reason string // without the name and address of the peer
 }
 
-const timeIsOver = "the time is over"
+func (e *peerError) Error() string { return e.err.Error() }
+func (e *peerError) Unwrap() error { return e.err }
 
-// failureReason returns a short reason why there was no answer.
-func failureReason(ctx context.Context, err error) string {
+// newPeerError returns an error whose message is summary, followed by a short form of cause.
+func newPeerError(ctx context.Context, code store.Code, summary string, cause error) error {
+	detail, silent := failureReason(ctx, cause)
+	e := &peerError{err: store.Errorf(code, "%s: %s", summary, detail), reason: detail}
+	if silent {
+		e.reason = wire.NoAnswer
+	}
+	return e
+}
+
+// silenceReason shortens an error of callPeer for a list of members.
+func silenceReason(err error) string {
+	var failed *peerError
+	if errors.As(err, &failed) {
+		return failed.reason
+	}
+	if _, detail, found := strings.Cut(err.Error(), ": "); found {
+		return detail
+	}
+	return err.Error()
+}
+
+// failureReason returns a short reason why there was no response, and whether the call timed out.
+func failureReason(ctx context.Context, err error) (reason string, silent bool) {
 	if context.Cause(ctx) == forward.ErrDeposed {
-		return forward.ErrDeposed.Error()
+		return forward.ErrDeposed.Error(), false
 	}
 
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return "its certificate has ended, or a clock is wrong"
+		return "its certificate has ended, or a clock is wrong", false
 	case wire.TimeIsOver(err):
-		return timeIsOver
+		return "the time is over", true
 	case errors.Is(err, wire.ErrSilent):
-		return wire.ErrSilent.Error()
+		return wire.ErrSilent.Error(), true
 	}
 
-	return wire.Reason(err)
+	return wire.Reason(err), false
 }

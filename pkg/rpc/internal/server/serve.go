@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -158,7 +159,7 @@ func find(service, name string) (Call, error) {
 	}
 	c := Calls[name]
 	if c == nil {
-		return nil, errors.New(wire.UnknownMethod + name)
+		return nil, errors.New(errtext.UnknownMethod + name)
 	}
 	return c, nil
 }

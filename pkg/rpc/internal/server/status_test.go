@@ -1,14 +1,18 @@
 package server
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"net"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -52,21 +56,24 @@ func TestTheStatusSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestTheStatusSaysInShortWhyAMemberIsSilent(t *testing.T) {
-	for said, want := range map[string]string{
-		`node "n3" at 10.0.0.3:7700 does not answer: connection refused`:                     "connection refused",
-		`node "n3" at [fd00::3]:7700 does not answer: the time is over`:                      "gives no answer",
-		`node "n3" at 10.0.0.3:7700 was asked, but its answer did not come: no sign of life`: "gives no answer",
-		"this node is stopping": "this node is stopping",
+	const peer = `node "n3" at [fd00::3]:7700 does not answer`
+	refused := &net.OpError{Op: "dial", Err: errors.New("connect: connection refused")}
+	for err, want := range map[error]string{
+		newPeerError(t.Context(), store.CodeUnavailable, peer, refused):                  "connection refused",
+		newPeerError(t.Context(), store.CodeUnavailable, peer, context.DeadlineExceeded): "gives no answer",
+		newPeerError(t.Context(), store.CodeUnknown, peer, wire.Broken(wire.ErrSilent)):  "gives no answer",
+		store.Errorf(store.CodeUnavailable, "this node is stopping"):                     "this node is stopping",
+		store.Errorf(store.CodeDenied, "certificate 1f was revoked: removed by unix/0"):  "removed by unix/0",
 	} {
-		if got := silenceReason(store.Errorf(store.CodeUnavailable, "%s", said)); got != want {
-			t.Errorf("%s: %q, want %q", said, got, want)
+		if got := silenceReason(err); got != want {
+			t.Errorf("%v: %q, want %q", err, got, want)
 		}
 	}
 }
 
 func TestAnEndedCertificateIsSaidInShort(t *testing.T) {
 	err := fmt.Errorf("n3: %w", &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.Expired}})
-	if got := failureReason(t.Context(), err); got != "its certificate has ended, or a clock is wrong" {
+	if got, _ := failureReason(t.Context(), err); got != "its certificate has ended, or a clock is wrong" {
 		t.Errorf("it says %q", got)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -64,7 +65,7 @@ func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 	case wire.StreamDocuments:
 		err = s.sendDocuments(ctx, conn, by, req)
 	default:
-		err = wire.WriteJSON(conn, wire.StreamReply{Err: store.Errorf(store.CodeInvalid, "unknown stream %q", req.Op)})
+		err = wire.WriteJSON(conn, wire.StreamReply{Err: store.Errorf(store.CodeInvalid, "%s %q", errtext.UnknownStream, req.Op)})
 	}
 	if err != nil {
 		s.log.Debug("a stream broke", "op", req.Op, "error", err)

@@ -4,22 +4,17 @@ import (
 	"errors"
 	"net"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/errtext"
 )
 
 // NoAnswer is the reason for a server that accepts a call and does not answer.
 const NoAnswer = "gives no answer"
 
-// TooLittleSpace begins the list of the full disks that keep a cluster without a leader.
-const TooLittleSpace = "there is too little disk space"
-
-// UnknownMethod precedes the method's name in the error of a server that does not have it. The
-// text is that of net/rpc, whose protocol has no error codes.
-const UnknownMethod = "rpc: can't find method "
-
 // IsUnknownMethod reports whether a call failed because the server does not have the method, which
 // means that it runs an earlier version.
 func IsUnknownMethod(err error, method string) bool {
-	return err != nil && strings.Contains(err.Error(), UnknownMethod+method)
+	return err != nil && errtext.IsUnknownMethod(err.Error(), method)
 }
 
 // Reason returns a short text for an error, for lists of servers.

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -82,7 +82,7 @@ func AwaitReady(r io.Reader, what string) error {
 	if err := json.Unmarshal(b, &reply); err != nil {
 		return err
 	}
-	if reply.Err == nil || strings.HasPrefix(reply.Err.Message, "unknown stream") {
+	if reply.Err == nil || errtext.IsUnknownStream(reply.Err.Message) {
 		return store.Errorf(store.CodeRefused, "a node of an older release does not know how to %s; nothing was changed", what).
 			WithHint("upgrade all nodes, then try again")
 	}

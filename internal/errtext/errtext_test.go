@@ -1,0 +1,66 @@
+package errtext
+
+import "testing"
+
+func TestFrozenStringsNeverChange(t *testing.T) {
+	for _, c := range []struct{ got, want string }{
+		{NoLeader, "knows of no leader"},
+		{TooLittleSpace, "there is too little disk space"},
+		{Lead, "lead"},
+		{Elected, "elected"},
+		{OutcomeUnknown, "it is not known whether"},
+		{OutcomeDecided, "it was decided that"},
+		{UnknownMethod, "rpc: can't find method "},
+		{UnknownStream, "unknown stream"},
+		{LogFull, "too little disk space is left for the log"},
+		{RevokedBy, "revoked by "},
+		{LeftCluster, "left the cluster, as "},
+		{NodeLeft, "its node left the cluster, as "},
+		{TenantNotFound, "tenant %q not found"},
+		{UnknownField, "unknown field"},
+		{DidYouMean, "did you mean"},
+		{EmptyOwner, `"" cannot be an owner`},
+		{WithoutKeysFlag, "--without-keys"},
+		{SecretAdvice, "name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR"},
+		{MaxDeletesFlag, "--max-deletes "},
+		{TakeOverFlag, "--take-over"},
+	} {
+		if c.got != c.want {
+			t.Errorf("%q was changed to %q, but older versions depend on it", c.want, c.got)
+		}
+	}
+}
+
+// The messages in this test are those of released versions. Do not reword them.
+func TestMessagesOfOlderVersionsAreRecognized(t *testing.T) {
+	const leaderless = `node "n1" knows of no leader; it last heard of one 3s ago`
+	for _, c := range []struct {
+		matches    func(string) bool
+		yes, other string
+	}{
+		{IsNoLeader, leaderless, "this node is not the leader"},
+		{IsTooLittleSpace, leaderless + "; there is too little disk space on n2 (1.0 MiB free at /data)", leaderless},
+		{IsAboutLeadership, "this node is not the leader", "this node is stopping"},
+		{IsAboutLeadership, "node n1 was just elected and is not ready yet", "no answer in time"},
+		{StatesOutcome, "it is not known whether the change was made: leadership lost", "the change was made at index 7, and node n1 stops before it shows it"},
+		{StatesOutcome, `it was decided that node "n2" is removed, and it is not done yet: x`, `node "n2" at 10.0.0.2:7700 was asked, but its answer did not come: x`},
+		{IsUnknownStream, `unknown stream "apply"`, "this node is stopping"},
+		{IsLogFull, "too little disk space is left for the log", "the rest of the disk is kept for the log"},
+		{NeedsFieldSuggestion, "unknown field", `unknown field (did you mean "name"?)`},
+		{IsUndoUnsupported, `"" cannot be an owner: it is 1 to 63 of A-Z`, `"a b" cannot be an owner: it is 1 to 63 of A-Z`},
+		{IsForeignArchive, "nothing was changed\n  cpctl restore FILE --without-keys", "use another archive"},
+		{func(m string) bool { return IsUnknownMethod(m, "Peer.Policy") }, "rpc: can't find method Peer.Policy", "rpc: can't find method Peer.Archives"},
+		{func(m string) bool { return IsTenantNotFound(m, "acme") }, `tenant "acme" not found`, `client "web" not found in tenant "acme"`},
+		{
+			func(m string) bool { rest, found := CutNodeLeft(m); return found && rest == "unix/0 asked" },
+			"certificate 1f was revoked: its node left the cluster, as unix/0 asked", "certificate 1f was revoked: removed by unix/0",
+		},
+	} {
+		if !c.matches(c.yes) {
+			t.Errorf("%q is not recognized", c.yes)
+		}
+		if c.matches(c.other) {
+			t.Errorf("%q is mistaken for %q", c.other, c.yes)
+		}
+	}
+}

@@ -1,0 +1,61 @@
+package errtext
+
+// These strings are part of the protocol: older versions match them in the errors that they
+// receive, or send them and must still be understood. Never change them, and keep each at the
+// stated position in its message.
+const (
+	// NoLeader appears in the error of a node that has no leader.
+	NoLeader = "knows of no leader"
+
+	// TooLittleSpace appears after NoLeader if full disks prevent an election.
+	TooLittleSpace = "there is too little disk space"
+
+	// Lead or Elected appears in every "unavailable" error that is caused by a change of leadership,
+	// usually as part of an ordinary word such as "leader".
+	Lead    = "lead"
+	Elected = "elected"
+
+	// OutcomeUnknown or OutcomeDecided begins an "unknown_outcome" error that clients print without
+	// an introduction. Older clients test only for the first word.
+	OutcomeUnknown = "it is not known whether"
+	OutcomeDecided = "it was decided that"
+
+	// UnknownMethod and the method's name end the error of a server that lacks the method. The text
+	// is that of net/rpc.
+	UnknownMethod = "rpc: can't find method "
+
+	// UnknownStream begins the error of a server that does not support a stream.
+	UnknownStream = "unknown stream"
+
+	// LogFull is the whole error with which a follower rejects entries when its disk is nearly full.
+	LogFull = "too little disk space is left for the log"
+
+	// RevokedBy and LeftCluster begin the stored reason for a revoked certificate, and are followed
+	// by the actor.
+	RevokedBy   = "revoked by "
+	LeftCluster = "left the cluster, as "
+
+	// NodeLeft appears in the error for the certificate of a node that was asked to leave.
+	NodeLeft = "its node " + LeftCluster
+
+	// TenantNotFound is the format of the whole error for a missing tenant.
+	TenantNotFound = "tenant %q not found"
+
+	// UnknownField begins the message for a field that a document cannot have. DidYouMean appears
+	// in it if it already has a suggestion.
+	UnknownField = "unknown field"
+	DidYouMean   = "did you mean"
+
+	// EmptyOwner appears in the error with which a leader that predates undo rejects one. This
+	// version does not need to send it.
+	EmptyOwner = `"" cannot be an owner`
+
+	// WithoutKeysFlag appears in the hint for an archive whose secrets the cluster cannot decrypt.
+	WithoutKeysFlag = "--without-keys"
+
+	// SecretAdvice, MaxDeletesFlag and TakeOverFlag appear in the leader's errors for an apply. The
+	// node that serves the HTTP API replaces them with advice for HTTP clients.
+	SecretAdvice   = "name the source of the secret ({file: PATH}), or have new ones made with --secrets-out DIR"
+	MaxDeletesFlag = "--max-deletes "
+	TakeOverFlag   = "--take-over"
+)

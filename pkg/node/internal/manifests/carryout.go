@@ -29,7 +29,7 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 		size += len(d.Bytes) + len(d.Path)
 	}
 	// Replacing a tenant closes the gate, which only the holder of the stage's turn may do.
-	if size <= maxInline && len(r.replaced) == 0 && (r.Restore || judgedAlike(docs)) {
+	if size <= maxInline && len(r.replaced) == 0 && (r.mode.restores() || judgedAlike(docs)) {
 		change, err := changeOf(img, docs, "")
 		if err != nil {
 			return none, err
@@ -64,7 +64,7 @@ func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Ima
 	if err != nil {
 		return none, notApplied(err)
 	}
-	stage.Complete = !r.Restore
+	stage.Complete = !r.mode.restores()
 	for _, d := range docs {
 		if err := stage.Put(ctx, d); err != nil {
 			stage.Abort()
@@ -131,7 +131,7 @@ func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutat
 // checkIssuers rejects new collisions of issuers. A restore may bring back a collision that an
 // earlier version accepted.
 func (r *request) checkIssuers(img *store.Image, issuers complete.Issuers) error {
-	if r.Restore {
+	if r.mode.restores() {
 		return nil
 	}
 	return issuers.Check(img)

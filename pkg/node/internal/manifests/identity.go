@@ -42,7 +42,7 @@ func (uids tenantUIDs) match(img *store.Image) bool {
 // replacedTenants returns the slugs of the tenants that a restore replaces with archived ones that
 // have another uid.
 func (r *request) replacedTenants(img *store.Image) map[string]bool {
-	if !r.Restore {
+	if !r.mode.restores() {
 		return nil
 	}
 

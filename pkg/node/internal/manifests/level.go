@@ -18,7 +18,7 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 	current := complete.Level(img)
 	revoking := ""
 	if !r.effects.RevocationUnrecorded {
-		revoking = complete.NeedsRecord(img, p.Documents(), revocation.Change{Time: r.made.now, Actor: r.by.String(), Restore: r.Restore})
+		revoking = complete.NeedsRecord(img, p.Documents(), revocation.Change{Time: r.made.now, Actor: r.by.String(), Restore: r.mode.restores()})
 	}
 	remembersSecret := r.need.Ends != "" && !r.forgets
 	if r.need.Level <= current && revoking == "" && !remembersSecret {
@@ -28,17 +28,17 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 		return false, err
 	}
 
-	if revoking != "" && core.ReachRecord(ctx, a.Levels, revoking, r.DryRun, &r.effects) {
+	if revoking != "" && core.ReachRecord(ctx, a.Levels, revoking, r.mode.dryRun(), &r.effects) {
 		return true, nil
 	}
 	if r.need.Level > current {
-		if err := core.Reach(ctx, a.Levels, r.need.Level, r.need.Because, r.DryRun); err != nil {
+		if err := core.Reach(ctx, a.Levels, r.need.Level, r.need.Because, r.mode.dryRun()); err != nil {
 			return false, a.refuse(ctx, r, err)
 		}
 		r.effects.RaisedLevel, raised = r.need.Level, true
 	}
 	if remembersSecret {
-		r.forgets = core.Reach(ctx, a.Levels, complete.EndedLevel, "ended_secrets of "+r.need.Ends, r.DryRun) != nil
+		r.forgets = core.Reach(ctx, a.Levels, complete.EndedLevel, "ended_secrets of "+r.need.Ends, r.mode.dryRun()) != nil
 		if !r.forgets {
 			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, complete.EndedLevel), true
 		}

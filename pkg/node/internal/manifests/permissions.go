@@ -1,0 +1,89 @@
+package manifests
+
+import (
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// authorizeRequest checks the caller's access to the tenants in a request before any state is
+// compared. [Applier.authorizePlan] checks the individual changes once they are known.
+func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants bool, by access.Actor) error {
+	// A difference tells whether a client has a secret that was sent, which is not for readers.
+	secrets := slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.NamesSecret() })
+	archived := slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.Archived != nil })
+	action := access.Write
+	switch {
+	case archived != mode.restores():
+		return store.Errorf(store.CodeInvalid, "archived documents are for a restore, and manifests are not")
+	case archived: // whole documents decide on everything in them
+		return a.Node.Authorize(by, access.Restore, "")
+	case !secrets && !needsWriteAccess(mode, by):
+		action = access.Read
+	}
+
+	asked := map[string]bool{}
+	for i := range wanted {
+		slug := wanted[i].Tenant
+		if asked[slug] {
+			continue
+		}
+		asked[slug] = true
+		if err := a.Node.Authorize(by, action, slug); err != nil {
+			return err
+		}
+	}
+	if pruneTenants {
+		return a.Node.Authorize(by, action, "")
+	}
+	return nil
+}
+
+// needsWriteAccess reports whether a request is authorized as a write. A check is, unless the caller
+// is a reader, who checks on behalf of an operator.
+func needsWriteAccess(mode mode, by access.Actor) bool {
+	return mode.action == actionCommit || (mode.action == actionCheck && !onlyReads(by))
+}
+
+// onlyReads reports whether a caller may change nothing at all. The rights of the operator who will apply the
+// manifests are not known then.
+func onlyReads(by access.Actor) bool { return access.Check(by, access.Write, by.Tenant) != nil }
+
+// keepsTenants reports whether the caller, or the operator for whom a reader compares, may not
+// change tenants.
+func keepsTenants(by access.Actor) bool {
+	if onlyReads(by) {
+		by.Role = access.Operator
+	}
+	return access.Check(by, access.Tenants, "") != nil
+}
+
+// authorizePlan checks that the caller may change every object in a plan, or read it for a preview.
+func (a *Applier) authorizePlan(r *request, p *plan.Plan) error {
+	asked := map[store.Ref]bool{}
+	for i := range p.Objects {
+		ref, err := store.ParseRef(p.Objects[i].Name)
+		if err != nil {
+			return err
+		}
+		ref.Name = "" // rights are those on a tenant and its contents
+		if asked[ref] {
+			continue
+		}
+		asked[ref] = true
+
+		action := access.Write
+		if ref.Kind == "tenant" {
+			action = access.Tenants
+		}
+		if !needsWriteAccess(r.mode, r.by) {
+			action = access.Read
+		}
+		if err := a.Node.Authorize(r.by, action, ref.Tenant); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,84 +1,30 @@
 package limit
 
 import (
-	"container/list"
 	"context"
-	"sync"
+
+	"golang.org/x/sync/semaphore"
 )
 
-// Memory is a number of bytes that callers share, a weighted semaphore. Who finds
-// too little waits until others give theirs back, first come, first served.
+// Memory is a budget of bytes that callers share. Callers that have to wait are served in order.
 type Memory struct {
-	mu      sync.Mutex // guards what follows
-	free    int64
-	waiting *list.List // of *request
+	bytes *semaphore.Weighted
 }
 
-type request struct {
-	size    int64
-	granted chan struct{} // closed when it is
-}
+// NewMemory returns a budget of size bytes.
+func NewMemory(size int64) *Memory { return &Memory{bytes: semaphore.NewWeighted(size)} }
 
-// NewMemory returns size free bytes.
-func NewMemory(size int64) *Memory { return &Memory{free: size, waiting: list.New()} }
-
-// Take returns when it has got size bytes. With an error, that of the context, it has
-// got none.
+// Take reserves size bytes. If it has to wait and ctx ends first, it reserves nothing and returns
+// the context's error.
 func (m *Memory) Take(ctx context.Context, size int64) error {
-	m.mu.Lock()
-	if m.waiting.Len() == 0 && size <= m.free {
-		m.free -= size
-		m.mu.Unlock()
+	if m.TryTake(size) { // Acquire would reject a canceled context even if the bytes are free
 		return nil
 	}
-
-	r := &request{size: size, granted: make(chan struct{})}
-	place := m.waiting.PushBack(r)
-	m.mu.Unlock()
-
-	select {
-	case <-r.granted:
-		return nil
-	case <-ctx.Done():
-	}
-
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	select {
-	case <-r.granted: // at the last moment
-		m.free += size
-	default:
-		m.waiting.Remove(place)
-	}
-
-	m.grantLocked()
-	return ctx.Err()
+	return m.bytes.Acquire(ctx, size)
 }
 
-// Give returns bytes that were taken.
-func (m *Memory) Give(size int64) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.free += size
-	m.grantLocked()
-}
+// TryTake reserves size bytes if they are free and no caller is waiting, and reports whether it did.
+func (m *Memory) TryTake(size int64) bool { return m.bytes.TryAcquire(size) }
 
-// Free returns the number of free bytes.
-func (m *Memory) Free() int64 {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.free
-}
-
-// grantLocked gives free bytes to those who wait, in their order.
-func (m *Memory) grantLocked() {
-	for first := m.waiting.Front(); first != nil; first = m.waiting.Front() {
-		r := first.Value.(*request)
-		if r.size > m.free {
-			return
-		}
-		m.free -= r.size
-		m.waiting.Remove(first)
-		close(r.granted)
-	}
-}
+// Give releases bytes that were reserved.
+func (m *Memory) Give(size int64) { m.bytes.Release(size) }

@@ -39,8 +39,8 @@ func TestMemoryIsGivenInTheOrderOfTheRequests(t *testing.T) {
 		}
 		m.Give(9)
 		m.Give(1)
-		if m.Free() != 10 || m.waiting.Len() != 0 {
-			t.Errorf("%d bytes are free and %d requests wait at the end, want 10 and 0", m.Free(), m.waiting.Len())
+		if !m.TryTake(10) || m.TryTake(1) {
+			t.Error("want exactly 10 free bytes and no waiting request at the end")
 		}
 	})
 }

@@ -28,6 +28,7 @@ var owners = []struct {
 	{"net/rpc", []string{"pkg/rpc"}},
 	{"github.com/klauspost/compress", []string{"pkg/snapshot", "pkg/mutation", "internal/requests", "internal/history"}},
 	{"github.com/tidwall/btree", []string{"pkg/store", "internal/requests"}},
+	{"golang.org/x/sync", []string{"internal/limit"}},
 	{"golang.org/x/crypto", []string{"pkg/pki", "internal/secrethash"}},
 }
 

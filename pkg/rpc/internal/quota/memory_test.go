@@ -96,8 +96,8 @@ func TestCallsThatFindNoRoomAreNotRead(t *testing.T) {
 	client.Close()
 	for range read {
 	}
-	if ana.memory.Free() != memoryOfOne || g.memory.Free() != memoryOfAll {
-		t.Errorf("%d and %d bytes are free at the end, want %d and %d", ana.memory.Free(), g.memory.Free(), int64(memoryOfOne), int64(memoryOfAll))
+	if !ana.memory.TryTake(memoryOfOne) || !g.memory.TryTake(memoryOfAll) {
+		t.Error("memory is still reserved at the end")
 	}
 }
 

@@ -11,7 +11,59 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 
-// Reviewed is a change of several objects whose difference is shown and confirmed before it is made.
+// Review is the "show, confirm, apply" sequence of apply, undo and partial restores. The
+// command supplies the steps.
+type Review struct {
+	Env  *cli.Env
+	Args cluster.ApplyRequest
+
+	// Unpinned applies the change even if its documents were modified after the preview.
+	Unpinned bool
+
+	// Preview returns the diff without changing anything.
+	Preview func() (*cluster.Applied, error)
+
+	// Confirm runs between the preview and the change. An error cancels the change.
+	Confirm func(preview *cluster.Applied) error
+
+	// Apply sends args, which is Args plus the fingerprint of the preview.
+	Apply func(args cluster.ApplyRequest, preview *cluster.Applied) (*cluster.Applied, error)
+
+	// Show prints the result, or the preview if this is a dry run or nothing would change.
+	Show func(*cluster.Applied) error
+}
+
+// Run previews, confirms and applies the change. The fingerprint makes the leader reject the
+// change if one of its documents was modified after the preview.
+func (r Review) Run() error {
+	preview, err := r.Preview()
+	if err != nil {
+		return err
+	}
+	if r.Args.DryRun || !preview.Changes() {
+		preview.DryRun = r.Args.DryRun
+		return r.Show(preview)
+	}
+	if err := r.Confirm(preview); err != nil {
+		return err
+	}
+
+	args := r.Args
+	if !r.Unpinned {
+		args.Fingerprint = preview.Fingerprint
+	}
+	applied, err := r.Apply(args, preview)
+	if err != nil {
+		return AddRetryHint(r.Env, err, args.RequestID)
+	}
+	if !r.Unpinned && !applied.Replayed {
+		applied.Objects = preview.Objects // only the preview includes the fields
+	}
+	return r.Show(applied)
+}
+
+// Reviewed is a [Review] of documents that the command computes itself. Its prompt shows the
+// whole diff. Each request has its own timeout, so the time spent at the prompt does not count.
 type Reviewed struct {
 	Env  *cli.Env
 	Args cluster.ApplyRequest
@@ -25,59 +77,54 @@ type Reviewed struct {
 
 // Run makes the change. wanted returns its documents.
 func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Cluster) ([]plan.Wanted, error)) error {
-	// 1. The difference.
 	var documents []plan.Wanted
-	var seen *cluster.Applied
-	err := r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
-		documents, err = wanted(ctx, c)
-		if err != nil {
-			return err
-		}
-		trial := r.Args
-		trial.DryRun, trial.Check = true, true
-		seen, err = c.Apply(ctx, documents, trial)
-		if err == nil && seen.Refused != nil {
-			return seen.Refused
-		}
-		return err
-	})
-	if err == nil && r.Seen != nil {
-		err = r.Seen(seen)
-	}
-	if err != nil {
-		return err
-	}
-	if r.Args.DryRun || !seen.Changes() {
-		seen.DryRun = r.Args.DryRun
-		return r.Show(seen)
-	}
-	if !r.Yes {
-		var text strings.Builder
-		if err := difference.Write(&text, output.Painter{}, seen.Objects); err != nil {
-			return err
-		}
-		for _, line := range difference.SideEffects(seen.SideEffects, true) {
-			text.WriteString(line + "\n")
-		}
-		if err := r.Env.Confirm(ctx, false, r.What(seen), text.String(), ""); err != nil {
-			return err
-		}
-	}
+	review := Review{Env: r.Env, Args: r.Args, Show: r.Show}
 
-	// 2. The change. The question is not part of its time.
-	return r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-		args := r.Args
-		args.Fingerprint = seen.Fingerprint
-		applied, err := c.Apply(ctx, documents, args)
-		if err != nil {
-			return AddRetryHint(r.Env, err, args.RequestID)
+	review.Preview = func() (preview *cluster.Applied, err error) {
+		err = r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
+			documents, err = wanted(ctx, c)
+			if err != nil {
+				return err
+			}
+			trial := r.Args
+			trial.DryRun, trial.Check = true, true
+			preview, err = c.Apply(ctx, documents, trial)
+			if err == nil && preview.Refused != nil {
+				return preview.Refused
+			}
+			return err
+		})
+		if err == nil && r.Seen != nil {
+			err = r.Seen(preview)
 		}
-		if !applied.Replayed {
-			applied.Objects = seen.Objects // with their fields
-		}
-		if !applied.Published {
+		return preview, err
+	}
+	review.Confirm = func(preview *cluster.Applied) error { return r.confirm(ctx, preview) }
+	review.Apply = func(args cluster.ApplyRequest, _ *cluster.Applied) (applied *cluster.Applied, err error) {
+		err = r.Env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
+			applied, err = c.Apply(ctx, documents, args)
+			return err
+		})
+		if err == nil && !applied.Published {
 			r.Env.Note("committed; the files of this node do not show it yet")
 		}
-		return r.Show(applied)
-	})
+		return applied, err
+	}
+	return review.Run()
+}
+
+// confirm shows the diff and its side effects, and prompts for confirmation.
+func (r *Reviewed) confirm(ctx context.Context, preview *cluster.Applied) error {
+	if r.Yes {
+		return nil
+	}
+
+	var text strings.Builder
+	if err := difference.Write(&text, output.Painter{}, preview.Objects); err != nil {
+		return err
+	}
+	for _, line := range difference.SideEffects(preview.SideEffects, true) {
+		text.WriteString(line + "\n")
+	}
+	return r.Env.Confirm(ctx, false, r.What(preview), text.String(), "")
 }

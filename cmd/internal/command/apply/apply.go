@@ -135,61 +135,59 @@ func (a *applyFlags) try(ctx context.Context, wanted *manifests, err error) erro
 // run shows the difference, and makes it the state of the cluster. slow says that many secrets
 // need a slow hash.
 func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, slow bool) error {
-	// 1. What would change. It is not needed if nothing can be deleted and no secret is to be
-	// made.
+	// The change depends on the preview only if it can delete objects or generate secrets, or
+	// if it must match a plan.
 	depends := wanted.plan != nil || a.options.Prune || a.options.PruneTenants || a.secretsOut != ""
-	atOnce := func(ctx context.Context) error {
-		applied, err := a.send(ctx, c, wanted, cluster.ApplyRequest{RequestID: a.requestID, Options: a.options, Planned: a.planned})
-		return a.finish(ctx, c, applied, err)
+	args := cluster.ApplyRequest{RequestID: a.requestID, Options: a.options}
+	if depends {
+		args.MaxDeletes = a.maxDeletes
+	} else {
+		args.Planned = a.planned
 	}
 	if !depends && !slow {
-		return atOnce(ctx)
-	}
-	looking, stop := a.within(ctx)
-	seen, err := a.compare(looking, c, wanted)
-	stop()
-	if err != nil {
-		return err
-	}
-	if !seen.Changes() {
-		seen.DryRun = false
-		return a.finish(ctx, c, seen, nil)
+		applied, err := a.send(ctx, c, wanted, args)
+		if err != nil {
+			return writing.AddRetryHint(a.env, err, a.requestID)
+		}
+		return a.finish(ctx, c, applied)
 	}
 
-	// 2. What has to be there before anything is changed.
-	if err := a.confirmDeletes(ctx, seen); err != nil {
-		return err
+	review := writing.Review{Env: a.env, Args: args, Unpinned: !depends}
+	review.Preview = func() (*cluster.Applied, error) {
+		ctx, cancel := a.within(ctx)
+		defer cancel()
+		return a.compare(ctx, c, wanted)
 	}
-	if err := wanted.makeSecrets(a.secretsOut, seen.Objects); err != nil {
-		return err
-	}
-
-	if slow {
-		if err := a.hashSecrets(ctx, c, wanted, seen.Objects); err != nil {
+	review.Confirm = func(preview *cluster.Applied) error {
+		if err := a.confirmDeletes(ctx, preview); err != nil {
 			return err
 		}
+		if err := wanted.makeSecrets(a.secretsOut, preview.Objects); err != nil || !slow {
+			return err
+		}
+		return a.hashSecrets(ctx, c, wanted, preview.Objects)
 	}
-
-	// 3. The change.
-	ctx, cancel := a.within(ctx)
-	defer cancel()
-	if !depends {
-		return atOnce(ctx)
+	review.Apply = func(args cluster.ApplyRequest, preview *cluster.Applied) (*cluster.Applied, error) {
+		ctx, cancel := a.within(ctx)
+		defer cancel()
+		applied, err := a.send(ctx, c, wanted, args)
+		if !depends {
+			return applied, err
+		}
+		if errors.Is(err, store.ErrConflict) {
+			applied, err = a.doneAlready(ctx, c, wanted, preview.Objects, err)
+		}
+		if err == nil && !applied.Replayed {
+			applied.Left, applied.LeftTotal = preview.Left, preview.LeftTotal
+		}
+		return applied, err
 	}
-	applied, err := a.send(ctx, c, wanted, cluster.ApplyRequest{
-		RequestID:   a.requestID,
-		Options:     a.options,
-		MaxDeletes:  a.maxDeletes,
-		Fingerprint: seen.Fingerprint,
-	})
-	if errors.Is(err, store.ErrConflict) {
-		applied, err = a.doneAlready(ctx, c, wanted, seen.Objects, err)
+	review.Show = func(applied *cluster.Applied) error {
+		ctx, cancel := a.within(ctx)
+		defer cancel()
+		return a.finish(ctx, c, applied)
 	}
-	if err == nil && !applied.Replayed {
-		applied.Objects = seen.Objects // with their fields
-		applied.Left, applied.LeftTotal = seen.Left, seen.LeftTotal
-	}
-	return a.finish(ctx, c, applied, err)
+	return review.Run()
 }
 
 // send sends the manifests, and waits no longer for the answer than for that of any call.
@@ -208,10 +206,7 @@ func (a *applyFlags) within(ctx context.Context) (context.Context, context.Cance
 }
 
 // finish waits for the files, if that is asked for, and shows what was done.
-func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster.Applied, err error) error {
-	if err != nil {
-		return writing.AddRetryHint(a.env, err, a.requestID)
-	}
+func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster.Applied) error {
 	if a.wait && (applied.Changes() || applied.Replayed) {
 		if err := waitForAllNodes(ctx, c, applied.Index); err != nil {
 			return err
@@ -221,7 +216,7 @@ func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster
 	if applied.Changes() && !applied.Published {
 		a.env.Note("committed; the files of this node do not show it yet")
 	}
-	err = writing.ShowObjects(a.env, applied, func() error { return a.show(applied) })
+	err := writing.ShowObjects(a.env, applied, func() error { return a.show(applied) })
 	noteDeletedTenants(a.env, applied)
 	return err
 }

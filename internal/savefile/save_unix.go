@@ -2,7 +2,11 @@
 
 package savefile
 
-import "github.com/cpctl/cpctl/pkg/disk"
+import (
+	"os"
+
+	"github.com/cpctl/cpctl/pkg/disk"
+)
 
 // Save replaces the file at path, and returns when the new one is on disk. It is readable by
 // its owner alone. After a power failure there is either the old file or the new one.
@@ -13,6 +17,9 @@ func Save(path string, b []byte) error {
 	}
 	return disk.Save(disk.Real{}, path, b)
 }
+
+// Rename renames a file, replacing the one at newPath. Errors are of type [*os.LinkError].
+func Rename(oldPath, newPath string) error { return os.Rename(oldPath, newPath) }
 
 // SyncDir waits until the names in a directory are on disk.
 func SyncDir(path string) error { return disk.SyncDir(disk.Real{}, path) }

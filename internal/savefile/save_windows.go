@@ -29,17 +29,23 @@ func Save(path string, b []byte) error {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 
+	if err := Rename(f.Name(), path); err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return nil
+}
+
+// Rename renames a file, replacing the one at newPath. It retries while another process has
+// that file open. Errors are of type [*os.LinkError].
+func Rename(oldPath, newPath string) (err error) {
 	for range attempts {
-		err = os.Rename(f.Name(), path)
+		err = os.Rename(oldPath, newPath)
 		if !errors.Is(err, fs.ErrPermission) {
 			break
 		}
 		time.Sleep(pause)
 	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return err
 }
 
 // SyncDir does nothing: names are on disk with their files.

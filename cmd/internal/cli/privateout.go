@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
-	"path/filepath"
 	"strconv"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -89,12 +88,7 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 		return nil, store.Errorf(store.CodeRefused, "%s is no regular file", path).WithHint("for a pipe, open it and pass --fd N")
 	}
 
-	f, err := os.CreateTemp(filepath.Dir(path), ".cpctl-*") // mode 0600
-	if err != nil {
-		return nil, Usagef("cannot write in %s", FileReason(filepath.Dir(path), err))
-	}
-
-	return &PendingFile{File: f, Path: path}, nil
+	return beginReplacement(path)
 }
 
 // Write writes the key and completes the file.

@@ -1,11 +1,13 @@
 package cli
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -14,6 +16,9 @@ import (
 // PendingFile is a file that is being written. It has a temporary name and mode 0600
 // until Commit. If the path exists and is not a regular file, such as /dev/null or a
 // pipe, it is written directly.
+//
+// Commands replace files only through a PendingFile. [SaveFile] and [ReplaceFile] are shortcuts
+// for content that is already in memory.
 type PendingFile struct {
 	*os.File
 	Path   string
@@ -49,9 +54,25 @@ func BeginFile(path string) (*PendingFile, error) {
 		return &PendingFile{File: f, Path: path, Direct: true}, nil
 	}
 
-	f, err := os.CreateTemp(filepath.Dir(path), ".cpctl-*") // mode 0600
+	return beginReplacement(path)
+}
+
+// beginReplacement creates a private temporary file that will replace path, and reports a
+// failure as a usage error.
+func beginReplacement(path string) (*PendingFile, error) {
+	p, err := createPending(path, 0o600)
 	if err != nil {
 		return nil, Usagef("cannot write in %s", FileReason(filepath.Dir(path), err))
+	}
+	return p, nil
+}
+
+// createPending creates a temporary file next to path. The umask applies to perm.
+func createPending(path string, perm fs.FileMode) (*PendingFile, error) {
+	name := filepath.Join(filepath.Dir(path), ".cpctl-"+rand.Text())
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
+	if err != nil {
+		return nil, err
 	}
 	return &PendingFile{File: f, Path: path}, nil
 }
@@ -75,14 +96,31 @@ func (p *PendingFile) Commit() error {
 		p.Done = true
 		return p.Close()
 	}
-	if err := errors.Join(p.Sync(), p.Close()); err != nil {
+	if err := p.replace(true); err != nil {
 		return fmt.Errorf("write %s", FileReason(p.Path, err))
 	}
-	if err := os.Rename(p.Name(), p.Path); err != nil {
-		return fmt.Errorf("write %s: %w", p.Path, err)
+	return nil
+}
+
+// replace closes the temporary file and renames it to its final path. If durable is true, it
+// syncs the file before the rename and the directory after it.
+func (p *PendingFile) replace(durable bool) error {
+	if durable {
+		if err := p.Sync(); err != nil {
+			return err
+		}
+	}
+	if err := p.Close(); err != nil {
+		return err
+	}
+	if err := savefile.Rename(p.Name(), p.Path); err != nil {
+		return &fs.PathError{Op: "save", Path: p.Path, Err: errors.Unwrap(err)} // omit the temporary name
 	}
 
 	p.Done = true
+	if !durable {
+		return nil
+	}
 	return savefile.SyncDir(filepath.Dir(p.Path))
 }
 
@@ -95,4 +133,31 @@ func (p *PendingFile) Discard() {
 	if !p.Direct {
 		os.Remove(p.Name())
 	}
+}
+
+// SaveFile atomically replaces the file at path with one that only its owner can read, and
+// returns when it is on disk. It rejects the files of a node.
+func SaveFile(path string, data []byte) error { return writeFile(path, data, 0o600, true) }
+
+// ReplaceFile is like [SaveFile], but the new file has the default permissions and is not synced.
+// It is meant for large numbers of files that can be generated again, such as an export.
+func ReplaceFile(path string, data []byte) error { return writeFile(path, data, 0o666, false) }
+
+func writeFile(path string, data []byte, perm fs.FileMode, durable bool) error {
+	if err := savefile.CheckOutput(path); err != nil {
+		return err
+	}
+	if st, err := os.Lstat(path); err == nil && st.IsDir() { // os.Rename would report "file exists"
+		return &fs.PathError{Op: "save", Path: path, Err: syscall.EISDIR}
+	}
+
+	p, err := createPending(path, perm)
+	if err != nil {
+		return &fs.PathError{Op: "save", Path: path, Err: errors.Unwrap(err)} // omit the temporary name
+	}
+	defer p.Discard()
+	if _, err := p.Write(data); err != nil {
+		return err
+	}
+	return p.replace(durable)
 }

@@ -231,13 +231,7 @@ func replaceFile(path string, text []byte) error {
 		return err
 	}
 
-	unfinished := filepath.Join(filepath.Dir(path), fmt.Sprintf(".cpctl-%d", os.Getpid()))
-	err := os.WriteFile(unfinished, text, 0o666)
-	if err == nil {
-		err = os.Rename(unfinished, path)
-	}
-	if err != nil {
-		os.Remove(unfinished)
+	if err := cli.ReplaceFile(path, text); err != nil {
 		return fmt.Errorf("write %s", cli.FileReason(path, err))
 	}
 	return nil

@@ -12,7 +12,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
-	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -58,7 +57,7 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 	if err != nil {
 		return err
 	}
-	if err := savefile.Save(path, b); err != nil {
+	if err := cli.SaveFile(path, b); err != nil {
 		return cli.Usagef("%s", cli.FileReason(path, err))
 	}
 	return nil

@@ -114,7 +114,7 @@ func saveSecret(path, secret string) error {
 	if err := makeDir(filepath.Dir(path)); err != nil {
 		return cli.Usagef("%s", cli.FileReason(filepath.Dir(path), err))
 	}
-	if err := savefile.Save(path, []byte(secret+"\n")); err != nil {
+	if err := cli.SaveFile(path, []byte(secret+"\n")); err != nil {
 		return cli.Usagef("%s", cli.FileReason(path, err))
 	}
 	return nil

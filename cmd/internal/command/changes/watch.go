@@ -18,7 +18,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/history"
-	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -306,7 +305,7 @@ func (w *watch) handOver(ctx context.Context, whole bool) error {
 	if w.stateFile == "" || !whole {
 		return nil
 	}
-	return savefile.Save(w.stateFile, []byte(w.query.After.String()+"\n"))
+	return cli.SaveFile(w.stateFile, []byte(w.query.After.String()+"\n"))
 }
 
 // lines returns the batch as lines of JSON.

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -170,7 +169,7 @@ func (d *keyDir) saveRecord(old, next keyRecord) error {
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		b = fmt.Appendf(b, "%s cluster/%s\n", name, next[name])
 	}
-	err := savefile.Save(d.file(recordName), b)
+	err := cli.SaveFile(d.file(recordName), b)
 	if err == nil {
 		err = os.Chmod(d.file(recordName), 0o644) // another user may export the next time
 	}

@@ -67,7 +67,12 @@ func generated() ([]generatedFile, error) {
 	root := newRoot(new(cli.Env))
 	root.DisableAutoGenTag = true
 	root.InitDefaultHelpCmd()
-	files = append(files, manPages(root)...)
+	pages, err := manPages(root)
+	if err != nil {
+		return nil, err
+	}
+	files = append(files, pages...)
+
 	openAPI, err := api.OpenAPI()
 	if err != nil {
 		return nil, err

@@ -3,98 +3,74 @@ package cmd
 import (
 	"bytes"
 	"cmp"
-	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/cobra/doc"
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
 )
 
-// This file writes the pages of the manual. cobra's own generator would be part of every
-// start of the program: the tables that it initializes take a millisecond.
+// manDate is the date on every page. It is fixed so that the pages are reproducible.
+var manDate = time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
 
-// manPages returns the pages of a command and of all below it.
-func manPages(cmd *cobra.Command) []generatedFile {
-	files := []generatedFile{{"man/" + manName(cmd) + ".1", []byte(manPage(cmd))}}
-	for _, c := range pagesBelow(cmd) {
-		files = append(files, manPages(c)...)
-	}
-	return files
-}
-
-func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
-
-// pagesBelow returns the subcommands that have a page.
-func pagesBelow(cmd *cobra.Command) (below []*cobra.Command) {
-	for _, c := range cmd.Commands() {
-		if c.IsAvailableCommand() && c.Name() != "help" {
-			below = append(below, c)
-		}
-	}
-	return below
-}
-
-// manPage returns the page of a command. The date on it is fixed, so that all builds are equal.
-func manPage(cmd *cobra.Command) string {
-	name := manName(cmd)
-	usage := cmd.UseLine()
-	if !cmd.Runnable() {
-		usage = cmd.CommandPath() + " COMMAND"
+// manPages returns the manual pages of cmd and its subcommands. It rewrites their help texts as
+// Markdown, so the commands must not be used afterward.
+func manPages(cmd *cobra.Command) ([]generatedFile, error) {
+	convertHelpToMarkdown(cmd)
+	var page bytes.Buffer
+	header := &doc.GenManHeader{Date: &manDate, Source: "cpctl", Manual: "User Commands"}
+	if err := doc.GenMan(cmd, header, &page); err != nil {
+		return nil, err
 	}
 
-	var b strings.Builder
-	fmt.Fprintf(&b, ".TH %s 1 \"January 2026\" cpctl \"User Commands\"\n.nh\n", strings.ToUpper(name))
-	fmt.Fprintf(&b, ".SH NAME\n%s \\- %s\n", roff(name), roff(cmd.Short))
-	fmt.Fprintf(&b, ".SH SYNOPSIS\n\\fB%s\\fP\n", roff(usage))
-
-	b.WriteString(".SH DESCRIPTION\n" + roffText(cmp.Or(cmd.Long, cmd.Short)))
-	if cmd.HasExample() {
-		b.WriteString(".SH EXAMPLES\n" + roffBlock(cmd.Example))
-	}
-	b.WriteString(roffFlags("OPTIONS", cmd.NonInheritedFlags()))
-	b.WriteString(roffFlags("OPTIONS OF ALL COMMANDS", cmd.InheritedFlags()))
-
+	text := page.String()
 	if !cmd.HasParent() {
-		b.WriteString(manual())
+		text = strings.Replace(text, ".SH SEE ALSO", manual()+".SH SEE ALSO", 1)
 	}
+	files := []generatedFile{{"man/" + strings.ReplaceAll(cmd.CommandPath(), " ", "-") + ".1", []byte(text)}}
 
-	related := pagesBelow(cmd)
-	if cmd.HasParent() {
-		related = append([]*cobra.Command{cmd.Parent()}, related...)
+	for _, sub := range cmd.Commands() {
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		pages, err := manPages(sub)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, pages...)
 	}
-	names := make([]string, len(related))
-	for i, c := range related {
-		names[i] = `\fB` + roff(manName(c)) + `\fP(1)`
-	}
-	return b.String() + ".SH SEE ALSO\n" + strings.Join(names, ",\n") + "\n"
+	return files, nil
 }
 
-// roffFlags returns a section about flags, "" if there are none.
-func roffFlags(title string, flags *pflag.FlagSet) string {
-	if !flags.HasAvailableFlags() {
-		return ""
+// escapeMarkdown escapes the characters of plain text that Markdown would interpret.
+var escapeMarkdown = strings.NewReplacer(`\`, `\\`, "*", `\*`, "_", `\_`, "`", "\\`", "<", `\<`, "[", `\[`, "#", `\#`, "|", `\|`, "~", `\~`).Replace
+
+// convertHelpToMarkdown prepares the plain-text help of cmd and of its own flags for cobra/doc,
+// which reads it as Markdown.
+func convertHelpToMarkdown(cmd *cobra.Command) {
+	paragraphs := strings.Split(strings.Trim(cmp.Or(cmd.Long, cmd.Short), "\n"), "\n\n")
+	for i, p := range paragraphs {
+		if strings.HasPrefix(p, "  ") {
+			paragraphs[i] = "```\n" + p + "\n```" // keep the line breaks
+		} else {
+			paragraphs[i] = escapeMarkdown(p)
+		}
 	}
-	var b strings.Builder
-	b.WriteString(".SH " + title + "\n")
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Deprecated != "" {
-			return
+	cmd.Long = strings.Join(paragraphs, "\n\n")
+	cmd.Short = escapeMarkdown(cmd.Short)
+
+	// cobra/doc prints --flag=DEFAULT. Show the placeholder there, and the default in the text.
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		placeholder, usage := pflag.UnquoteUsage(f)
+		f.Usage = escapeMarkdown(usage + shownDefault(f))
+		if placeholder != "" {
+			f.DefValue = escapeMarkdown(placeholder)
 		}
-		value, usage := pflag.UnquoteUsage(f)
-		b.WriteString(".TP\n")
-		if f.Shorthand != "" {
-			b.WriteString(`\fB` + roff("-"+f.Shorthand) + `\fP, `)
-		}
-		b.WriteString(`\fB` + roff("--"+f.Name) + `\fP`)
-		if value != "" {
-			b.WriteString(` \fI` + roff(value) + `\fP`)
-		}
-		b.WriteString("\n" + roff(usage) + roff(shownDefault(f)) + "\n")
 	})
-	return b.String()
 }
 
 // shownDefault returns what help says of a default, "" if it is none.
@@ -104,27 +80,6 @@ func shownDefault(f *pflag.Flag) string {
 		return ""
 	}
 	return " (default " + f.DefValue + ")"
-}
-
-// roffText returns the paragraphs of a help text. One that is indented keeps its lines.
-func roffText(text string) string {
-	var b strings.Builder
-	for i, paragraph := range strings.Split(strings.Trim(text, "\n"), "\n\n") {
-		if strings.HasPrefix(paragraph, "  ") {
-			b.WriteString(roffBlock(paragraph))
-			continue
-		}
-		if i > 0 {
-			b.WriteString(".PP\n")
-		}
-		b.WriteString(roffLines(paragraph) + "\n")
-	}
-	return b.String()
-}
-
-// roffBlock returns lines that stay as they are.
-func roffBlock(text string) string {
-	return ".PP\n.nf\n" + roffLines(strings.Trim(text, "\n")) + "\n.fi\n"
 }
 
 // roffLines escapes text and keeps its lines.

@@ -2,7 +2,6 @@ module github.com/cpctl/cpctl/test/bench/compare/etcd
 
 go 1.26.0
 
-
 tool (
 	go.etcd.io/etcd/etcdctl/v3
 	go.etcd.io/etcd/server/v3

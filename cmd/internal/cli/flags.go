@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -140,20 +141,32 @@ func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 		return Usagef("%v", err)
 	}
 	if err := cmd.ValidateFlagGroups(); err != nil {
-		return groupError(err)
+		return groupError(cmd.Flags(), err)
 	}
 
 	return nil
 }
 
-// groupError shortens cobra's message about flags that exclude each other.
-func groupError(err error) error {
-	_, set, ok := strings.Cut(err.Error(), "none of the others can be; [")
-	set, _, all := strings.Cut(set, "] were all set")
-	if !ok || !all {
-		return Usagef("%v", err)
+// exclusiveAnnotation is where cobra records the groups of MarkFlagsMutuallyExclusive. Each
+// value lists the flag names of one group, separated by spaces.
+const exclusiveAnnotation = "cobra_annotation_mutually_exclusive"
+
+// groupError replaces err, from cobra's flag group validation, with a shorter message if
+// mutually exclusive flags were set.
+func groupError(fs *pflag.FlagSet, err error) error {
+	setByGroup := map[string][]string{}
+	fs.Visit(func(f *pflag.Flag) {
+		for _, group := range f.Annotations[exclusiveAnnotation] {
+			setByGroup[group] = append(setByGroup[group], f.Name)
+		}
+	})
+	for _, group := range slices.Sorted(maps.Keys(setByGroup)) {
+		if names := setByGroup[group]; len(names) > 1 {
+			slices.Sort(names)
+			return Usagef("--%s exclude each other", strings.Join(names, " and --"))
+		}
 	}
-	return Usagef("--%s exclude each other", strings.ReplaceAll(set, " ", " and --"))
+	return Usagef("%v", err)
 }
 
 // FlagError converts an error of the flag parser to a usage error with a suggestion.

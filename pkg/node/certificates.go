@@ -29,7 +29,7 @@ func (n *Node) loadCredentials() error {
 	n.keys = n.newKeys()
 	n.keys.Use(ring)
 
-	n.open = &port.Conns{Dialer: n.cfg.dialer}
+	n.open = &port.Conns{Dialer: n.dialTCP}
 	options := certs.Options{
 		Node:        host{n},
 		Identity:    n.self,

@@ -76,7 +76,7 @@ func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
 	if err := n.cfg.Join.Ready(); err != nil {
 		return nil, fmt.Errorf("join the cluster: %w", err)
 	}
-	if err := port.CheckFree(n.cfg.Listen); err != nil {
+	if err := port.CheckFree(n.network(), n.cfg.Listen); err != nil {
 		return nil, err
 	}
 	return members.Applicant{Name: n.cfg.Name, Voter: !n.cfg.NonVoter, Dir: n.dir, Joiner: n.cfg.Join, Log: n.cfg.Log}.Enrol(ctx)

@@ -2,9 +2,11 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"net"
 
+	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -41,6 +43,14 @@ func checkConfig(c Config) error {
 	return port.CheckReachable(host, number, c.Advertise)
 }
 
+// network returns the network that the node listens and dials on.
+func (n *Node) network() network.Network { return network.For(n.cfg.Dir) }
+
+// dialTCP connects to another member, without TLS.
+func (n *Node) dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return n.network().DialContext(ctx, "tcp", address)
+}
+
 // listen opens the port, if it is not held already, and notes the node's addresses.
 func (n *Node) listen() error {
 	address, err := n.listenAddress()
@@ -51,7 +61,7 @@ func (n *Node) listen() error {
 	ln := n.port
 	n.port = nil
 	if ln == nil {
-		ln, err = port.Open(address)
+		ln, err = port.Open(n.network(), address)
 		if err != nil {
 			return err
 		}

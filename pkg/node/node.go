@@ -24,6 +24,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
 	"github.com/cpctl/cpctl/pkg/node/internal/clustertime"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/disks"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
@@ -89,11 +90,10 @@ type Config struct {
 	step       func(n *Node, at string) error        // in a removal; nothing if nil, tests end a leader there
 	boot       string                                // id of the boot; the kernel's if empty
 
-	keptLog  int64                                                       // bytes that stay of a log that is cut; raftlog.DefaultKeptBytes if zero, tests have less
-	replayed int64                                                       // documents that a restart may change again; fsm's if zero, tests have fewer
-	logged   func()                                                      // is called after each append to the log and each transaction of raft.db; nil, but in tests
-	before   func(*mutation.Command)                                     // is told of each command before this node proposes it; may block
-	dialer   func(ctx context.Context, address string) (net.Conn, error) // to other members; of TCP if nil, tests have others
+	keptLog  int64                   // bytes that stay of a log that is cut; raftlog.DefaultKeptBytes if zero, tests have less
+	replayed int64                   // documents that a restart may change again; fsm's if zero, tests have fewer
+	logged   func()                  // is called after each append to the log and each transaction of raft.db; nil, but in tests
+	before   func(*mutation.Command) // is told of each command before this node proposes it; may block
 
 	between func(raft.BatchingFSM) raft.BatchingFSM // stands between raft and the state machine; nil, but in tests
 
@@ -167,7 +167,7 @@ type Node struct {
 	mux       *port.Mux
 	running   atomic.Pointer[running]      // raft and its transport; replaced by restartRaft
 	restart   chan string                  // why raft has to be replaced
-	lifecycle sync.Mutex                   // one of restartRaft and Close at a time
+	lifecycle core.SlowMutex               // one of restartRaft and Close at a time
 	loaded    bool                         // the state is what it was before the start
 	begun     uint64                       // index of the state that the node started with
 	ends      struct{ index, term uint64 } // the last entry of the log at the start

@@ -302,7 +302,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	case id == nil && n.cfg.Join == nil && n.cfg.NonVoter:
 		return nil, store.Errorf(store.CodeInvalid, "a node without a vote cannot found a cluster").WithHint("name one to join with --join")
 	case id == nil && n.cfg.Join == nil:
-		n.port, err = port.Open(n.cfg.Listen) // a node without a port is not founded
+		n.port, err = port.Open(n.network(), n.cfg.Listen) // a node without a port is not founded
 		if err != nil {
 			return nil, err
 		}

@@ -7,9 +7,11 @@ import (
 	"io"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -119,8 +121,7 @@ func (c *Client) clientTLS(protocol string) (*tls.Config, error) {
 
 // dialSocket connects to a socket and sends the name of the protocol in the first line.
 func dialSocket(ctx context.Context, path, protocol string) (net.Conn, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "unix", wire.SocketName(path))
+	conn, err := network.For(filepath.Dir(path)).DialContext(ctx, "unix", wire.SocketName(path))
 	if err != nil {
 		return nil, err
 	}

@@ -1,12 +1,12 @@
 package certs
 
 import (
-	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/limit"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -22,9 +22,9 @@ type Issuer struct {
 	Options
 	holder *Holder
 
-	renewals sync.Mutex // one renewal of a person at a time: they are counted
-	rollover sync.Mutex // one step of a roll-over of the authority at a time
-	failures limit.Once // what was logged of a roll-over that failed
+	renewals core.SlowMutex // one renewal of a person at a time: they are counted
+	rollover core.SlowMutex // one step of a roll-over of the authority at a time
+	failures limit.Once     // what was logged of a roll-over that failed
 }
 
 func NewIssuer(o Options, h *Holder) *Issuer {

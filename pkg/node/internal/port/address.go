@@ -6,6 +6,7 @@ import (
 	"net"
 	"syscall"
 
+	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -34,8 +35,8 @@ func CheckReachable(host, port, address string) error {
 
 // CheckFree tells whether a port can be opened, before a token is spent on a node
 // that others cannot reach.
-func CheckFree(address string) error {
-	ln, err := Open(address)
+func CheckFree(nw network.Network, address string) error {
+	ln, err := Open(nw, address)
 	if err != nil {
 		return err
 	}
@@ -44,8 +45,8 @@ func CheckFree(address string) error {
 
 // Open listens at the address. If it is taken, such as by another node on this
 // machine, the error names the flag for another one.
-func Open(address string) (net.Listener, error) {
-	ln, err := net.Listen("tcp", address)
+func Open(nw network.Network, address string) (net.Listener, error) {
+	ln, err := nw.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%w: choose another one with --listen HOST:PORT", err)
 	}

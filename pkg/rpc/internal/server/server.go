@@ -9,12 +9,14 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -93,7 +95,7 @@ func (s *Server) Serve(path string) error {
 		return err
 	}
 
-	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: wire.SocketName(path), Net: "unix"}) // the directory is 0700
+	socket, err := network.For(filepath.Dir(path)).Listen("unix", wire.SocketName(path)) // the directory is 0700
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", path, err)
 	}

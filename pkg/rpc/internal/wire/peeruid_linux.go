@@ -9,6 +9,10 @@ import (
 
 // PeerUID returns the user id of the process at the other end of a unix socket.
 func PeerUID(conn net.Conn) (uint32, error) {
+	if simulated, ok := conn.(interface{ PeerUID() uint32 }); ok { // see package network
+		return simulated.PeerUID(), nil
+	}
+
 	socket, ok := conn.(*net.UnixConn)
 	if !ok {
 		return 0, errors.New("not a unix socket")

@@ -1,0 +1,50 @@
+// Package network opens the listeners and connections of a node.
+//
+// The program always uses the operating system's network. Tests that run nodes in
+// simulated time replace it with one in memory (see test/simnet). The replacement is
+// selected by data directory, so that such tests can run in parallel with each other and
+// with tests that use real sockets, and so that the public API needs no option for it.
+package network
+
+import (
+	"context"
+	"net"
+	"path/filepath"
+	"sync"
+)
+
+// Network is the network as one node sees it. The methods behave like [net.Listen] and
+// [net.Dialer.DialContext].
+type Network interface {
+	Listen(network, address string) (net.Listener, error)
+	DialContext(ctx context.Context, network, address string) (net.Conn, error)
+}
+
+// system is the operating system's network.
+type system struct{ net.Dialer }
+
+func (*system) Listen(network, address string) (net.Listener, error) {
+	return net.Listen(network, address)
+}
+
+// replacements maps the roots passed to [Replace] to their functions.
+var replacements sync.Map
+
+// For returns the network of the node with the given data directory.
+func For(dir string) Network {
+	dir = filepath.Clean(dir)
+	for root := dir; root != filepath.Dir(root); root = filepath.Dir(root) {
+		if replacement, ok := replacements.Load(root); ok {
+			return replacement.(func(string) Network)(dir)
+		}
+	}
+	return new(system)
+}
+
+// Replace makes [For] call replacement for every directory below root, until restore is
+// called. It is for tests only.
+func Replace(root string, replacement func(dir string) Network) (restore func()) {
+	root = filepath.Clean(root)
+	replacements.Store(root, replacement)
+	return func() { replacements.Delete(root) }
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // The clocks of a first start that is wrong, as they were off.
@@ -44,28 +45,30 @@ func TestTheOnlyNodeMakesGoodWhatAWrongClockHasSigned(t *testing.T) {
 		for _, restarts := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, restarts %v", fact, restarts), func(t *testing.T) {
 				t.Parallel()
-				c := trioIn(t, "")
-				c.clock.Store(int64(off))
-				c.found("n1")
-				if restarts {
-					c.close("n1")
-				}
-				c.clock.Store(0)
-				if restarts {
-					c.open("n1", false)
-				}
+				simnet.Run(t, func(t *testing.T) {
+					c := trioIn(t, "")
+					c.clock.Store(int64(off))
+					c.found("n1")
+					if restarts {
+						c.close("n1")
+					}
+					c.clock.Store(0)
+					if restarts {
+						c.open("n1", false)
+					}
 
-				c.until("all is good", func() error {
-					n := c.leader()
-					if err := n.unsound(); err != nil {
-						return err
-					}
-					if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Phase != CAOne {
-						return fmt.Errorf("the roll-over is not over: %+v, %v", a, err)
-					}
-					return nil
+					c.until("all is good", func() error {
+						n := c.leader()
+						if err := n.unsound(); err != nil {
+							return err
+						}
+						if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Phase != CAOne {
+							return fmt.Errorf("the roll-over is not over: %+v, %v", a, err)
+						}
+						return nil
+					})
+					c.must(tenantNamed("acme"))
 				})
-				c.must(tenantNamed("acme"))
 			})
 		}
 	}
@@ -74,38 +77,40 @@ func TestTheOnlyNodeMakesGoodWhatAWrongClockHasSigned(t *testing.T) {
 // TestSeveralNodesSayWhatIsWrongWithTheirAuthority, and what an operator types then helps.
 func TestSeveralNodesSayWhatIsWrongWithTheirAuthority(t *testing.T) {
 	t.Parallel()
-	c := trioIn(t, "")
-	c.clock.Store(int64(wrongClocks["that of 1970"]))
-	c.found("n1", "n2")
-	c.clock.Store(0)
-	for _, n := range c.running() {
-		if got := n.Progress().Standing; got != "authority_expired" {
-			t.Errorf("%s says %q of itself", n.Name(), got)
-		}
-	}
-	made, err := pki.NewToken()
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.leader().CreateToken(c.soon(), cluster.TokenRequest{ID: made.ID, Hash: made.Hash(), Role: "node", Name: "n3", TTL: store.Duration(time.Hour)}, access.Local("0"))
-	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeRefused || !strings.Contains(e.Hint, "cpctl cluster rotate-ca") {
-		t.Errorf("a token that nobody can use: %v", err)
-	}
-
-	before := c.phase(CAOne).Signs
-	if _, err := c.leader().Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {
-		t.Fatal(err)
-	}
-	c.until("the next authority signs, and all is good", func() error {
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.clock.Store(int64(wrongClocks["that of 1970"]))
+		c.found("n1", "n2")
+		c.clock.Store(0)
 		for _, n := range c.running() {
-			if err := n.unsound(); err != nil {
-				return err
+			if got := n.Progress().Standing; got != "authority_expired" {
+				t.Errorf("%s says %q of itself", n.Name(), got)
 			}
 		}
-		if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Signs == before {
-			return fmt.Errorf("it does not sign yet: %v", err)
+		made, err := pki.NewToken()
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		_, err = c.leader().CreateToken(c.soon(), cluster.TokenRequest{ID: made.ID, Hash: made.Hash(), Role: "node", Name: "n3", TTL: store.Duration(time.Hour)}, access.Local("0"))
+		var e *store.Error
+		if !errors.As(err, &e) || e.Code != store.CodeRefused || !strings.Contains(e.Hint, "cpctl cluster rotate-ca") {
+			t.Errorf("a token that nobody can use: %v", err)
+		}
+
+		before := c.phase(CAOne).Signs
+		if _, err := c.leader().Rotate(c.soon(), cluster.RotateRequest{}, access.Local("0")); err != nil {
+			t.Fatal(err)
+		}
+		c.until("the next authority signs, and all is good", func() error {
+			for _, n := range c.running() {
+				if err := n.unsound(); err != nil {
+					return err
+				}
+			}
+			if a, err := c.rotate(cluster.RotateRequest{Look: true}); err != nil || a.Signs == before {
+				return fmt.Errorf("it does not sign yet: %v", err)
+			}
+			return nil
+		})
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // damageSnapshots flips a bit in a file of every snapshot that a node keeps.
@@ -77,58 +78,62 @@ func putAside(t *testing.T, file string) {
 
 func TestADamagedSnapshotWithoutItsLogSaysHowToRejoin(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	n := c.leader()
-	if err := n.raft().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if err := n.logs.DeleteRange(1, 2); err != nil { // as raft does when the log has become long
-		t.Fatal(err)
-	}
-	c.close("n1")
-	damageSnapshots(t, c.dirs["n1"], "state.bin")
-	_, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
-	var refusal *store.Error
-	if !errors.As(err, &refusal) || refusal.Code != store.CodeIntegrity || refusal.Hint == "" {
-		t.Fatalf("err = %v, want one of %s that says what to do", err, store.CodeIntegrity)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		n := c.leader()
+		if err := n.raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := n.logs.DeleteRange(1, 2); err != nil { // as raft does when the log has become long
+			t.Fatal(err)
+		}
+		c.close("n1")
+		damageSnapshots(t, c.dirs["n1"], "state.bin")
+		_, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
+		var refusal *store.Error
+		if !errors.As(err, &refusal) || refusal.Code != store.CodeIntegrity || refusal.Hint == "" {
+			t.Fatalf("err = %v, want one of %s that says what to do", err, store.CodeIntegrity)
+		}
+	})
 }
 
 // Another version may read what an earlier one has put aside.
 func TestASnapshotThatWasPutAsideIsTriedAgain(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	n := c.leader()
-	if err := n.raft().Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	_, last, err := n.logs.Bounds()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.logs.DeleteRange(1, last-1); err != nil { // as raft does when the log has become long
-		t.Fatal(err)
-	}
-	c.close("n1")
-
-	damageSnapshots(t, c.dirs["n1"], "state.bin")
-	for range 2 {
-		_, err = Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
-		if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "is damaged") {
-			t.Fatalf("%v, want the snapshot that is damaged", err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		n := c.leader()
+		if err := n.raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
 		}
-	}
+		_, last, err := n.logs.Bounds()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := n.logs.DeleteRange(1, last-1); err != nil { // as raft does when the log has become long
+			t.Fatal(err)
+		}
+		c.close("n1")
 
-	aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft", "bad-*"))
-	if err != nil || len(aside) != 1 {
-		t.Fatalf("put aside: %q, %v", aside, err)
-	}
-	flip(t, filepath.Join(aside[0], "state.bin"))
-	n = c.open("n1", false)
-	if n.Image().Get(store.TenantPath("acme")) == nil {
-		t.Error("the state is not that of the snapshot")
-	}
-	c.must(tenantNamed("globex"))
+		damageSnapshots(t, c.dirs["n1"], "state.bin")
+		for range 2 {
+			_, err = Open(context.Background(), Config{Dir: c.dirs["n1"], Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler), Stop: func(error) {}})
+			if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "is damaged") {
+				t.Fatalf("%v, want the snapshot that is damaged", err)
+			}
+		}
+
+		aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft", "bad-*"))
+		if err != nil || len(aside) != 1 {
+			t.Fatalf("put aside: %q, %v", aside, err)
+		}
+		flip(t, filepath.Join(aside[0], "state.bin"))
+		n = c.open("n1", false)
+		if n.Image().Get(store.TenantPath("acme")) == nil {
+			t.Error("the state is not that of the snapshot")
+		}
+		c.must(tenantNamed("globex"))
+	})
 }

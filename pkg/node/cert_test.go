@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 const day = 24 * time.Hour
@@ -92,179 +93,187 @@ func ends(conn net.Conn) bool {
 // what is new shows the new certificate, and the files are those in use.
 func TestACertificateIsRenewedWhenTwoThirdsOfItsLifeAreOver(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	before := c.serials()
-	leader := c.leader()
-	other := c.nodes["n2"]
-	if other == leader {
-		other = c.nodes["n3"]
-	}
-	accepted := make(chan net.Conn, 8)
-	listener := other.Listener(ProtocolRPC)
-	go func() { // nobody else does in this test
-		for {
-			conn, err := listener.Accept()
-			if err != nil {
-				return
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		before := c.serials()
+		leader := c.leader()
+		other := c.nodes["n2"]
+		if other == leader {
+			other = c.nodes["n3"]
+		}
+		accepted := make(chan net.Conn, 8)
+		listener := other.Listener(ProtocolRPC)
+		go func() { // nobody else does in this test
+			for {
+				conn, err := listener.Accept()
+				if err != nil {
+					return
+				}
+				accepted <- conn
 			}
-			accepted <- conn
+		}()
+		serial, old := c.shown(leader, other)
+		if serial != before[other.Name()] {
+			t.Errorf("it shows %s, and has %s", serial, before[other.Name()])
 		}
-	}()
-	serial, old := c.shown(leader, other)
-	if serial != before[other.Name()] {
-		t.Errorf("it shows %s, and has %s", serial, before[other.Name()])
-	}
-	c.clock.Store(int64(59 * day))
-	for _, n := range c.running() {
-		if n.holder.IsDue() {
-			t.Errorf("%s renews its certificate of 90 days after 59", n.Name())
+		c.clock.Store(int64(59 * day))
+		for _, n := range c.running() {
+			if n.holder.IsDue() {
+				t.Errorf("%s renews its certificate of 90 days after 59", n.Name())
+			}
 		}
-	}
-	term := leader.raft().CurrentTerm()
-	c.clock.Store(int64(61 * day))
-	c.renewed(before)
-	c.must(clientNamed("acme", "web"))
-	serial, _ = c.shown(leader, other)
-	if serial != other.holder.Credentials().ID.Serial || serial == before[other.Name()] {
-		t.Errorf("it shows %s, and has %s", serial, other.holder.Credentials().ID.Serial)
-	}
-	if !alive(old) {
-		t.Error("a connection that was open is gone")
-	}
-	if now := c.leader().raft().CurrentTerm(); now != term {
-		t.Errorf("the renewals made an election: term %d, then %d", term, now)
-	}
-	for _, n := range c.running() {
-		record := n.records()[n.ID()]
-		if record.Serial != n.holder.Credentials().ID.Serial || record.LineOf() != before[n.Name()] || record.Voter != (n.Name() != "n1") || record.Authority == "" {
-			t.Errorf("%s has on record %+v", n.Name(), record)
+		term := leader.raft().CurrentTerm()
+		c.clock.Store(int64(61 * day))
+		c.renewed(before)
+		c.must(clientNamed("acme", "web"))
+		serial, _ = c.shown(leader, other)
+		if serial != other.holder.Credentials().ID.Serial || serial == before[other.Name()] {
+			t.Errorf("it shows %s, and has %s", serial, other.holder.Credentials().ID.Serial)
 		}
-		_, files, err := n.dir.LoadSecrets(n.self)
-		if err != nil || string(files.CertPEM) != string(n.holder.Credentials().CertPEM) {
-			t.Errorf("%s has other files than it uses: %v", n.Name(), err)
+		if !alive(old) {
+			t.Error("a connection that was open is gone")
 		}
-		if _, err := os.Lstat(n.dir.File("tls.new")); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s has left %s behind: %v", n.Name(), "tls.new", err)
+		if now := c.leader().raft().CurrentTerm(); now != term {
+			t.Errorf("the renewals made an election: term %d, then %d", term, now)
 		}
-	}
-	for len(accepted) > 0 {
-		(<-accepted).Close()
-	}
-	c.close(other.Name())
-	c.open(other.Name(), false)
-	c.agree()
+		for _, n := range c.running() {
+			record := n.records()[n.ID()]
+			if record.Serial != n.holder.Credentials().ID.Serial || record.LineOf() != before[n.Name()] || record.Voter != (n.Name() != "n1") || record.Authority == "" {
+				t.Errorf("%s has on record %+v", n.Name(), record)
+			}
+			_, files, err := n.dir.LoadSecrets(n.self)
+			if err != nil || string(files.CertPEM) != string(n.holder.Credentials().CertPEM) {
+				t.Errorf("%s has other files than it uses: %v", n.Name(), err)
+			}
+			if _, err := os.Lstat(n.dir.File("tls.new")); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("%s has left %s behind: %v", n.Name(), "tls.new", err)
+			}
+		}
+		for len(accepted) > 0 {
+			(<-accepted).Close()
+		}
+		c.close(other.Name())
+		c.open(other.Name(), false)
+		c.agree()
+	})
 }
 
 // Off for longer than a certificate lives: all of them, and later one alone.
 func TestWhoseCertificateHasExpiredFindsBack(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	before := c.serials()
-	for name := range before {
-		c.close(name)
-	}
-	c.clock.Store(int64(400 * day))
-	for name := range before {
-		c.open(name, false)
-	}
-	c.must(clientNamed("acme", "web"))
-	c.renewed(before)
-	before = c.serials()
-	c.close("n3")
-	c.clock.Store(int64(470 * day))
-	c.renewed(map[string]string{"n1": before["n1"], "n2": before["n2"]})
-	c.clock.Store(int64(495 * day))
-	c.open("n3", false)
-	c.renewed(map[string]string{"n3": before["n3"]})
-	c.agree()
-	for _, n := range c.running() {
-		if s := n.Progress().Standing; s != "" {
-			t.Errorf("%s is %s", n.Name(), s)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		before := c.serials()
+		for name := range before {
+			c.close(name)
 		}
-	}
+		c.clock.Store(int64(400 * day))
+		for name := range before {
+			c.open(name, false)
+		}
+		c.must(clientNamed("acme", "web"))
+		c.renewed(before)
+		before = c.serials()
+		c.close("n3")
+		c.clock.Store(int64(470 * day))
+		c.renewed(map[string]string{"n1": before["n1"], "n2": before["n2"]})
+		c.clock.Store(int64(495 * day))
+		c.open("n3", false)
+		c.renewed(map[string]string{"n3": before["n3"]})
+		c.agree()
+		for _, n := range c.running() {
+			if s := n.Progress().Standing; s != "" {
+				t.Errorf("%s is %s", n.Name(), s)
+			}
+		}
+	})
 }
 
 // Its own certificate, and everything on record of it, has ended long ago.
 func TestARemovedNodeThatFindsBackIsTurnedAway(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	if c.leader().Name() == "n3" {
-		if err := c.nodes["n3"].raft().LeadershipTransfer().Error(); err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		if c.leader().Name() == "n3" {
+			if err := c.nodes["n3"].raft().LeadershipTransfer().Error(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	c.agree()
-	c.close("n3")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	c.until("n3 is removed", func() error {
-		_, err := c.leader().Remove(ctx, RemoveRequest{Name: "n3"}, access.Local("0"))
-		return err
+		c.agree()
+		c.close("n3")
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		c.until("n3 is removed", func() error {
+			_, err := c.leader().Remove(ctx, RemoveRequest{Name: "n3"}, access.Local("0"))
+			return err
+		})
+		before := c.serials()
+		c.clock.Store(int64(400 * day))
+		c.renewed(before)
+		gone := c.open("n3", false)
+		if !gone.holder.IsSelfSigned() {
+			t.Fatal("it did not make a certificate for itself")
+		}
+		for _, n := range c.running() {
+			if n == gone {
+				continue
+			}
+			id := gone.holder.Credentials().ID
+			if why, removed := n.Farewell(id.Serial, id.NodeID); why == nil || !removed {
+				t.Errorf("%s tells it %v, removed %v", n.Name(), why, removed)
+			}
+			conn, err := gone.Dial(ctx, cluster.Member{ID: n.ID(), Address: n.Address()}, ProtocolRaft)
+			if err == nil && !ends(conn) {
+				t.Errorf("%s takes its raft", n.Name())
+			}
+			if _, err := n.Dial(ctx, cluster.Member{ID: gone.ID(), Address: gone.Address()}, ProtocolRaft); err == nil {
+				t.Errorf("%s reaches for it", n.Name())
+			}
+		}
+		if _, err := c.leader().Renew(ctx, nil, access.Actor{Role: access.Node, Name: "n3", Serial: gone.holder.Credentials().ID.Serial}); !errors.Is(err, store.ErrDenied) {
+			t.Errorf("it asks for a certificate: %v, want denied", err)
+		}
 	})
-	before := c.serials()
-	c.clock.Store(int64(400 * day))
-	c.renewed(before)
-	gone := c.open("n3", false)
-	if !gone.holder.IsSelfSigned() {
-		t.Fatal("it did not make a certificate for itself")
-	}
-	for _, n := range c.running() {
-		if n == gone {
-			continue
-		}
-		id := gone.holder.Credentials().ID
-		if why, removed := n.Farewell(id.Serial, id.NodeID); why == nil || !removed {
-			t.Errorf("%s tells it %v, removed %v", n.Name(), why, removed)
-		}
-		conn, err := gone.Dial(ctx, cluster.Member{ID: n.ID(), Address: n.Address()}, ProtocolRaft)
-		if err == nil && !ends(conn) {
-			t.Errorf("%s takes its raft", n.Name())
-		}
-		if _, err := n.Dial(ctx, cluster.Member{ID: gone.ID(), Address: gone.Address()}, ProtocolRaft); err == nil {
-			t.Errorf("%s reaches for it", n.Name())
-		}
-	}
-	if _, err := c.leader().Renew(ctx, nil, access.Actor{Role: access.Node, Name: "n3", Serial: gone.holder.Credentials().ID.Serial}); !errors.Is(err, store.ErrDenied) {
-		t.Errorf("it asks for a certificate: %v, want denied", err)
-	}
 }
 
 func TestThatOfAVoterIsNotTakenBack(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	n := c.leader()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if _, _, err := n.Revoke(ctx, n.holder.Credentials().ID.Serial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
-		t.Errorf("that of a voter: %v, want refused", err)
-	}
-	if _, _, err := n.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {
-		t.Errorf("one that is not there: %v, want not found", err)
-	}
-	if _, _, err := n.Revoke(ctx, "none", access.Actor{Role: access.Operator, Name: "ana"}); !errors.Is(err, store.ErrDenied) {
-		t.Errorf("by an operator: %v, want denied", err)
-	}
-	record := mutation.Certificate{Serial: "d1", Role: "node", Name: "n9", NodeID: "id9", NotAfter: store.TimeOf(time.Now().Add(time.Hour)), IssuedAt: store.TimeOf(time.Now())}
-	if err := putCertificate(ctx, n, record); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 {
-		if got, _, err := n.Revoke(ctx, "d1", access.Local("7")); err != nil || !got.Revoked || got.Removed() || got.Why != "revoked by unix/7" {
-			t.Errorf("that of a node that is no member: %+v, %v", got, err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		n := c.leader()
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if _, _, err := n.Revoke(ctx, n.holder.Credentials().ID.Serial, access.Local("0")); !errors.Is(err, store.ErrRefused) {
+			t.Errorf("that of a voter: %v, want refused", err)
 		}
-	}
-	if why, removed := n.Farewell("d1", "id9"); why == nil || removed {
-		t.Errorf("its holder is told %v, removed %v", why, removed)
-	}
-	if why, _ := n.Farewell("unknown", "id9"); why == nil {
-		t.Error("a certificate of the node that is not on record is good")
-	}
-	if _, err := n.Remove(ctx, RemoveRequest{Name: "id9"}, access.Local("7")); err != nil {
-		t.Fatal(err)
-	}
-	if why, removed := n.Farewell("d1", "id9"); why == nil || !removed {
-		t.Errorf("once the node is removed its holder is told %v, removed %v", why, removed)
-	}
+		if _, _, err := n.Revoke(ctx, "none", access.Local("0")); !errors.Is(err, store.ErrNotFound) {
+			t.Errorf("one that is not there: %v, want not found", err)
+		}
+		if _, _, err := n.Revoke(ctx, "none", access.Actor{Role: access.Operator, Name: "ana"}); !errors.Is(err, store.ErrDenied) {
+			t.Errorf("by an operator: %v, want denied", err)
+		}
+		record := mutation.Certificate{Serial: "d1", Role: "node", Name: "n9", NodeID: "id9", NotAfter: store.TimeOf(time.Now().Add(time.Hour)), IssuedAt: store.TimeOf(time.Now())}
+		if err := putCertificate(ctx, n, record); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got, _, err := n.Revoke(ctx, "d1", access.Local("7")); err != nil || !got.Revoked || got.Removed() || got.Why != "revoked by unix/7" {
+				t.Errorf("that of a node that is no member: %+v, %v", got, err)
+			}
+		}
+		if why, removed := n.Farewell("d1", "id9"); why == nil || removed {
+			t.Errorf("its holder is told %v, removed %v", why, removed)
+		}
+		if why, _ := n.Farewell("unknown", "id9"); why == nil {
+			t.Error("a certificate of the node that is not on record is good")
+		}
+		if _, err := n.Remove(ctx, RemoveRequest{Name: "id9"}, access.Local("7")); err != nil {
+			t.Fatal(err)
+		}
+		if why, removed := n.Farewell("d1", "id9"); why == nil || !removed {
+			t.Errorf("once the node is removed its holder is told %v, removed %v", why, removed)
+		}
+	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/test/files"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // found is what a check says, without what only this test run knows.
@@ -40,87 +41,91 @@ func wantFound(t *testing.T, c *cluster.SelfCheck, want ...string) {
 
 func TestACheckFindsWhatHandsAndTimeHaveDone(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	c.must(clientNamed("acme", "web"))
-	c.agree()
-	n, dir := c.leader(), c.dirs["n1"]
-	ctx := context.Background()
-	wantFound(t, n.Check(ctx, false))
-	wantFound(t, n.Check(ctx, true))
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		c.must(clientNamed("acme", "web"))
+		c.agree()
+		n, dir := c.leader(), c.dirs["n1"]
+		ctx := context.Background()
+		wantFound(t, n.Check(ctx, false))
+		wantFound(t, n.Check(ctx, true))
 
-	web := filepath.Join(dir, "data/tenants/acme/clients/web.json")
-	err := errors.Join(
-		os.WriteFile(web, []byte(`{"client_id":"web"}`), 0o600),
-		os.Remove(filepath.Join(dir, "data/tenants/acme/tenant.json")),
-		os.WriteFile(filepath.Join(dir, "data/tenants/acme/clients/evil.json"), []byte("{}"), 0o600),
-	)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files.FlipBit(t, filepath.Join(dir, "raft/committed"), 8*700)
-	files.FlipBit(t, filepath.Join(dir, "raft/tail"), 8*100)
-	files.FlipBit(t, filepath.Join(dir, "data/.applied"), 8*100)
-	want := []string{
-		"data/.applied: changed",
-		"data/tenants/acme/clients/evil.json: foreign",
-		"data/tenants/acme/clients/web.json: changed",
-		"data/tenants/acme/tenant.json: missing",
-		"raft/committed: one of its two records is damaged",
-		"raft/tail: one of its two records is damaged",
-	}
-	for range 2 {
-		wantFound(t, n.Check(ctx, false), want...) // looking changes nothing
-	}
-	repaired := slices.Clone(want)
-	for i := range repaired {
-		repaired[i] += " (repaired)"
-	}
-	got := n.Check(ctx, true)
-	wantFound(t, got, repaired...)
-	if got.Hint != "" {
-		t.Errorf("all is repaired, and the hint is %q", got.Hint)
-	}
-	wantFound(t, n.Check(ctx, false))
-	c.agree()
-	c.must(tenantNamed("globex"))
-	c.agree()
-	wantFound(t, n.Check(ctx, false))
+		web := filepath.Join(dir, "data/tenants/acme/clients/web.json")
+		err := errors.Join(
+			os.WriteFile(web, []byte(`{"client_id":"web"}`), 0o600),
+			os.Remove(filepath.Join(dir, "data/tenants/acme/tenant.json")),
+			os.WriteFile(filepath.Join(dir, "data/tenants/acme/clients/evil.json"), []byte("{}"), 0o600),
+		)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files.FlipBit(t, filepath.Join(dir, "raft/committed"), 8*700)
+		files.FlipBit(t, filepath.Join(dir, "raft/tail"), 8*100)
+		files.FlipBit(t, filepath.Join(dir, "data/.applied"), 8*100)
+		want := []string{
+			"data/.applied: changed",
+			"data/tenants/acme/clients/evil.json: foreign",
+			"data/tenants/acme/clients/web.json: changed",
+			"data/tenants/acme/tenant.json: missing",
+			"raft/committed: one of its two records is damaged",
+			"raft/tail: one of its two records is damaged",
+		}
+		for range 2 {
+			wantFound(t, n.Check(ctx, false), want...) // looking changes nothing
+		}
+		repaired := slices.Clone(want)
+		for i := range repaired {
+			repaired[i] += " (repaired)"
+		}
+		got := n.Check(ctx, true)
+		wantFound(t, got, repaired...)
+		if got.Hint != "" {
+			t.Errorf("all is repaired, and the hint is %q", got.Hint)
+		}
+		wantFound(t, n.Check(ctx, false))
+		c.agree()
+		c.must(tenantNamed("globex"))
+		c.agree()
+		wantFound(t, n.Check(ctx, false))
+	})
 }
 
 // What the node cannot make again is named, and what to do.
 func TestACheckNamesWhatCannotBeRepaired(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	n, dir := c.leader(), c.dirs["n1"]
-	c.until("node.json says that the founding has ended", func() error {
-		if id := files.Read(t, filepath.Join(dir, "node.json")); strings.Contains(string(id), home.PhaseFounding) {
-			return errors.New(string(id))
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		n, dir := c.leader(), c.dirs["n1"]
+		c.until("node.json says that the founding has ended", func() error {
+			if id := files.Read(t, filepath.Join(dir, "node.json")); strings.Contains(string(id), home.PhaseFounding) {
+				return errors.New(string(id))
+			}
+			return nil
+		})
+		var e raft.Log
+		if err := n.logs.GetLog(3, &e); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		wantFound(t, n.Check(context.Background(), false)) // the entry is in raft.db from now on
+		damageInPlace(t, filepath.Join(dir, "raft/raft.db"), e.Data)
+		if err := errors.Join(os.Remove(filepath.Join(dir, "tls/ca.crt")), os.Chmod(dir, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		files.FlipBit(t, filepath.Join(dir, "node.json"), 200)
+		files.FlipBit(t, filepath.Join(dir, "cluster.key"), 300)
+		for _, repair := range []bool{false, true} {
+			got := n.Check(context.Background(), repair)
+			wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", "raft/raft.db: raft log "+filepath.Join(dir, "raft/raft.db")+" is damaged: entry 3 ")
+			if !strings.Contains(got.Hint, aloneHint) {
+				t.Errorf("hint %q", got.Hint)
+			}
+		}
+		if len(c.stops["n1"]) > 0 {
+			t.Errorf("the check stopped the node: %v", c.stops["n1"])
+		}
 	})
-	var e raft.Log
-	if err := n.logs.GetLog(3, &e); err != nil {
-		t.Fatal(err)
-	}
-	wantFound(t, n.Check(context.Background(), false)) // the entry is in raft.db from now on
-	damageInPlace(t, filepath.Join(dir, "raft/raft.db"), e.Data)
-	if err := errors.Join(os.Remove(filepath.Join(dir, "tls/ca.crt")), os.Chmod(dir, 0o700)); err != nil {
-		t.Fatal(err)
-	}
-	files.FlipBit(t, filepath.Join(dir, "node.json"), 200)
-	files.FlipBit(t, filepath.Join(dir, "cluster.key"), 300)
-	for _, repair := range []bool{false, true} {
-		got := n.Check(context.Background(), repair)
-		wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", "raft/raft.db: raft log "+filepath.Join(dir, "raft/raft.db")+" is damaged: entry 3 ")
-		if !strings.Contains(got.Hint, aloneHint) {
-			t.Errorf("hint %q", got.Hint)
-		}
-	}
-	if len(c.stops["n1"]) > 0 {
-		t.Errorf("the check stopped the node: %v", c.stops["n1"])
-	}
 }
 
 // damageInPlace flips a bit of some bytes wherever a file has them, while a node has
@@ -158,31 +163,33 @@ func TestACheckReplacesADamagedSnapshot(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"state.bin", "meta.json"} {
 		t.Run(name, func(t *testing.T) {
-			c := newTrio(t, "n1")
-			c.must(tenantNamed("acme"))
-			n := c.leader()
-			if err := n.raft().Snapshot().Error(); err != nil {
-				t.Fatal(err)
-			}
-			if err := n.logs.DeleteRange(1, 2); err != nil { // as raft does when the log has become long
-				t.Fatal(err)
-			}
-			states, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/snapshots/*", name))
-			if err != nil || len(states) != 1 {
-				t.Fatalf("snapshots: %q, %v", states, err)
-			}
-			files.FlipBit(t, states[0], 8*100)
-			id := filepath.Base(filepath.Dir(states[0]))
-			wantFound(t, n.Check(context.Background(), false), "raft/snapshots/"+id+": ")
-			wantFound(t, n.Check(context.Background(), true), "(repaired)")
-			wantFound(t, n.Check(context.Background(), false))
-			shown := n.Image()
-			c.close("n1")
-			wantSettled(t, c.dirs["n1"], shown)
-			wantMembers(t, c.open("n1", false), 1)
-			if aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/bad-*")); err != nil || len(aside) != 1 {
-				t.Errorf("put aside: %q, %v", aside, err)
-			}
+			simnet.Run(t, func(t *testing.T) {
+				c := newTrio(t, "n1")
+				c.must(tenantNamed("acme"))
+				n := c.leader()
+				if err := n.raft().Snapshot().Error(); err != nil {
+					t.Fatal(err)
+				}
+				if err := n.logs.DeleteRange(1, 2); err != nil { // as raft does when the log has become long
+					t.Fatal(err)
+				}
+				states, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/snapshots/*", name))
+				if err != nil || len(states) != 1 {
+					t.Fatalf("snapshots: %q, %v", states, err)
+				}
+				files.FlipBit(t, states[0], 8*100)
+				id := filepath.Base(filepath.Dir(states[0]))
+				wantFound(t, n.Check(context.Background(), false), "raft/snapshots/"+id+": ")
+				wantFound(t, n.Check(context.Background(), true), "(repaired)")
+				wantFound(t, n.Check(context.Background(), false))
+				shown := n.Image()
+				c.close("n1")
+				wantSettled(t, c.dirs["n1"], shown)
+				wantMembers(t, c.open("n1", false), 1)
+				if aside, err := filepath.Glob(filepath.Join(c.dirs["n1"], "raft/bad-*")); err != nil || len(aside) != 1 {
+					t.Errorf("put aside: %q, %v", aside, err)
+				}
+			})
 		})
 	}
 }
@@ -210,14 +217,16 @@ func wantMembers(t *testing.T, n *Node, voters int) {
 // A marker that was removed under the node is written to all the same, and gone.
 func TestACheckFindsAMarkerThatWasRemoved(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	n, path := c.leader(), filepath.Join(c.dirs["n1"], "raft/committed")
-	shown := n.Image()
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
-	wantFound(t, n.Check(context.Background(), true), "raft/committed: it was removed or replaced under the running node")
-	c.close("n1")
-	wantSettled(t, c.dirs["n1"], shown)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		n, path := c.leader(), filepath.Join(c.dirs["n1"], "raft/committed")
+		shown := n.Image()
+		if err := os.Remove(path); err != nil {
+			t.Fatal(err)
+		}
+		wantFound(t, n.Check(context.Background(), true), "raft/committed: it was removed or replaced under the running node")
+		c.close("n1")
+		wantSettled(t, c.dirs["n1"], shown)
+	})
 }

@@ -10,46 +10,49 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // Invariant 2, with a leader whose clock jumps ahead: by its time the request
 // would be forgotten, and its retry, a moment later, be executed again.
 func TestALeaderWhoseClockJumpsAheadTakesTheTimeOfTheOthers(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	c.judged()
-	leader := c.leader()
-	rotate := func(age time.Duration) *mutation.Answer {
-		return c.must(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-	}
-	first := rotate(0)
-	c.off.Store(leader.Name(), 365*24*time.Hour)
-	c.must(clientNamed("acme", "one")) // at once, before anybody has looked at a clock
-	c.until("another leader", func() error {
-		if n := c.leader(); n == leader {
-			return errors.New(n.Name() + " leads on")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		c.judged()
+		leader := c.leader()
+		rotate := func(age time.Duration) *mutation.Answer {
+			return c.must(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		}
-		return nil
+		first := rotate(0)
+		c.off.Store(leader.Name(), 365*24*time.Hour)
+		c.must(clientNamed("acme", "one")) // at once, before anybody has looked at a clock
+		c.until("another leader", func() error {
+			if n := c.leader(); n == leader {
+				return errors.New(n.Name() + " leads on")
+			}
+			return nil
+		})
+		c.must(clientNamed("acme", "two"))
+		if again := rotate(5 * time.Second); !again.Replayed || again.Revision != first.Revision {
+			t.Errorf("the retry was executed: revision %d, the first was %d", again.Revision, first.Revision)
+		}
+		if at, now := c.leader().Image().Counters().Time.Std(), time.Now(); at.After(now.Add(time.Minute)) {
+			t.Errorf("the time of the cluster is %s, %s ahead", at, at.Sub(now))
+		}
+		c.until("n1 says that its clock is off", func() error {
+			if p := leader.Progress(); p.SkewMS < (364 * 24 * time.Hour).Milliseconds() {
+				return fmt.Errorf("%d ms", p.SkewMS)
+			}
+			return nil
+		})
+		for _, n := range c.running() {
+			if off := n.clock.Skew(); n != leader && off != 0 {
+				t.Errorf("%s says that its clock is off by %s", n.Name(), off)
+			}
+		}
 	})
-	c.must(clientNamed("acme", "two"))
-	if again := rotate(5 * time.Second); !again.Replayed || again.Revision != first.Revision {
-		t.Errorf("the retry was executed: revision %d, the first was %d", again.Revision, first.Revision)
-	}
-	if at, now := c.leader().Image().Counters().Time.Std(), time.Now(); at.After(now.Add(time.Minute)) {
-		t.Errorf("the time of the cluster is %s, %s ahead", at, at.Sub(now))
-	}
-	c.until("n1 says that its clock is off", func() error {
-		if p := leader.Progress(); p.SkewMS < (364 * 24 * time.Hour).Milliseconds() {
-			return fmt.Errorf("%d ms", p.SkewMS)
-		}
-		return nil
-	})
-	for _, n := range c.running() {
-		if off := n.clock.Skew(); n != leader && off != 0 {
-			t.Errorf("%s says that its clock is off by %s", n.Name(), off)
-		}
-	}
 }
 
 // judged waits until every node knows the time of the cluster.
@@ -69,59 +72,61 @@ func (c *trio) judged() {
 // leader that follows.
 func TestALeaderWhoseClockIsOffProposesNoExpiry(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	for range 3 {
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-	}
-	c.judged()
-	retiring := func() (count int) {
-		ks, err := store.Stored[store.Keyset](c.leader().Image().Get(store.KeysetPath("acme")))
-		if err != nil {
-			t.Fatal(err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		for range 3 {
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		}
-		for _, k := range ks.Keys {
-			if k.State == store.KeyRetiring {
-				count++
+		c.judged()
+		retiring := func() (count int) {
+			ks, err := store.Stored[store.Keyset](c.leader().Image().Get(store.KeysetPath("acme")))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, k := range ks.Keys {
+				if k.State == store.KeyRetiring {
+					count++
+				}
+			}
+			return count
+		}
+		before := retiring()
+		if before == 0 {
+			t.Fatal("no key is retiring")
+		}
+		leads := c.leader()
+		for _, n := range c.running() { // nobody is better: the leader leads on
+			if n != leads {
+				c.says.Store(n.Name(), func(p *cluster.Progress) { p.Degraded, p.Reason = true, "io_error" })
 			}
 		}
-		return count
-	}
-	before := retiring()
-	if before == 0 {
-		t.Fatal("no key is retiring")
-	}
-	leads := c.leader()
-	for _, n := range c.running() { // nobody is better: the leader leads on
-		if n != leads {
-			c.says.Store(n.Name(), func(p *cluster.Progress) { p.Degraded, p.Reason = true, "io_error" })
+		leader := c.leader()
+		c.off.Store(leader.Name(), 26*time.Hour)
+		c.until("it knows", func() error {
+			if leader.clock.Skew() == 0 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		done := make(chan bool)
+		go func() { done <- leader.writer.RetireKeys(leader.lead.Load().over) }() // what the leader does four times a second
+		select {
+		case <-done:
+		case <-time.After(patience):
+			t.Fatal("it goes on and on")
 		}
-	}
-	leader := c.leader()
-	c.off.Store(leader.Name(), 26*time.Hour)
-	c.until("it knows", func() error {
-		if leader.clock.Skew() == 0 {
-			return errors.New("not yet")
+		if got := retiring(); got != before {
+			t.Errorf("%d keys are retiring, %d were", got, before)
 		}
-		return nil
-	})
-	done := make(chan bool)
-	go func() { done <- leader.writer.RetireKeys(leader.lead.Load().over) }() // what the leader does four times a second
-	select {
-	case <-done:
-	case <-time.After(patience):
-		t.Fatal("it goes on and on")
-	}
-	if got := retiring(); got != before {
-		t.Errorf("%d keys are retiring, %d were", got, before)
-	}
-	c.off.Store(leader.Name(), time.Duration(0))
-	c.clock.Store(int64(26 * time.Hour)) // now it is so late for everybody
-	c.until("the end of the retiring keys", func() error {
-		if got := retiring(); got != 0 {
-			return fmt.Errorf("%d", got)
-		}
-		return nil
+		c.off.Store(leader.Name(), time.Duration(0))
+		c.clock.Store(int64(26 * time.Hour)) // now it is so late for everybody
+		c.until("the end of the retiring keys", func() error {
+			if got := retiring(); got != 0 {
+				return fmt.Errorf("%d", got)
+			}
+			return nil
+		})
 	})
 }
 
@@ -129,37 +134,39 @@ func TestALeaderWhoseClockIsOffProposesNoExpiry(t *testing.T) {
 // nodes were started anew the first leader has heard nobody yet.
 func TestALeaderThatHasHeardNoOtherClockProposesNoExpiry(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	for range 3 {
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-	}
-	_, at, _ := c.leader().Image().NextExpiry()
-	c.until("a leader that has heard nobody looks for expired keys", func() error {
-		leader := c.leader() // which may be another one by now: the machine is busy
-		mute := map[string]bool{}
-		for _, n := range c.running() {
-			mute[n.Name()] = n != leader
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		for range 3 {
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
 		}
-		c.mu.Lock()
-		c.mute = mute
-		c.mu.Unlock()
+		_, at, _ := c.leader().Image().NextExpiry()
+		c.until("a leader that has heard nobody looks for expired keys", func() error {
+			leader := c.leader() // which may be another one by now: the machine is busy
+			mute := map[string]bool{}
+			for _, n := range c.running() {
+				mute[n.Name()] = n != leader
+			}
+			c.mu.Lock()
+			c.mute = mute
+			c.mu.Unlock()
 
-		leader.clock.Forget()
-		lead := leader.lead.Load()
-		if leader.clock.Known() || lead == nil {
-			return errors.New("it has heard others, or leads no longer")
-		}
-		c.off.Store(leader.Name(), 26*time.Hour)
-		defer c.off.Delete(leader.Name())
-		leader.writer.RetireKeys(lead.over)
-		if _, is, ok := leader.Image().NextExpiry(); !ok || is != at {
-			t.Errorf("the next key to end is that of %s, %v, it was that of %s", is, ok, at)
-		}
-		if leader.lead.Load() != lead {
-			return errors.New("it leads no longer")
-		}
-		return nil
+			leader.clock.Forget()
+			lead := leader.lead.Load()
+			if leader.clock.Known() || lead == nil {
+				return errors.New("it has heard others, or leads no longer")
+			}
+			c.off.Store(leader.Name(), 26*time.Hour)
+			defer c.off.Delete(leader.Name())
+			leader.writer.RetireKeys(lead.over)
+			if _, is, ok := leader.Image().NextExpiry(); !ok || is != at {
+				t.Errorf("the next key to end is that of %s, %v, it was that of %s", is, ok, at)
+			}
+			if leader.lead.Load() != lead {
+				return errors.New("it leads no longer")
+			}
+			return nil
+		})
 	})
 }
 
@@ -167,25 +174,27 @@ func TestALeaderThatHasHeardNoOtherClockProposesNoExpiry(t *testing.T) {
 // it back.
 func TestALeaderWhoseClockIsOffIsFollowedByOneThatTellsTheTime(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.judged()
-	leader := c.leader()
-	var other string
-	for _, n := range c.running() {
-		if n != leader {
-			other = n.Name()
-			break
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.judged()
+		leader := c.leader()
+		var other string
+		for _, n := range c.running() {
+			if n != leader {
+				other = n.Name()
+				break
+			}
 		}
-	}
-	c.off.Store(other, 4*time.Second) // tolerable, but it would soon think the same of itself
-	c.off.Store(leader.Name(), -time.Hour)
-	c.until("the third leads", func() error {
-		if n := c.leader(); n == leader || n.Name() == other {
-			return errors.New(n.Name() + " leads")
+		c.off.Store(other, 4*time.Second) // tolerable, but it would soon think the same of itself
+		c.off.Store(leader.Name(), -time.Hour)
+		c.until("the third leads", func() error {
+			if n := c.leader(); n == leader || n.Name() == other {
+				return errors.New(n.Name() + " leads")
+			}
+			return nil
+		})
+		if _, err := c.leader().handover.Choose(leader.Name()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "off the others' by -1h0m") {
+			t.Errorf("the one whose clock is off may lead again: %v", err)
 		}
-		return nil
 	})
-	if _, err := c.leader().handover.Choose(leader.Name()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "off the others' by -1h0m") {
-		t.Errorf("the one whose clock is off may lead again: %v", err)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // errDismissal is what a member says to a node that was removed.
@@ -34,33 +35,37 @@ func (c *trio) told(name string) (stopped, again error) {
 // What two members say is so for good.
 func TestTwoMembersEndANode(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	n, others := c.others()[0], c.leader().Members()
-	for i, m := range append(others, others...) {
-		if m.ID == n.ID() {
-			continue
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		n, others := c.others()[0], c.leader().Members()
+		for i, m := range append(others, others...) {
+			if m.ID == n.ID() {
+				continue
+			}
+			n.membership.HandleRefusal(m, errDismissal)
+			n.membership.HandleRefusal(m, errDismissal) // by the same one: no second word
+			c.mu.Lock()
+			stops := len(c.stops[n.Name()])
+			c.mu.Unlock()
+			if first := i == 0 || i == 1 && others[0].ID == n.ID(); first && stops > 0 {
+				t.Fatal("one member's word ends it")
+			}
 		}
-		n.membership.HandleRefusal(m, errDismissal)
-		n.membership.HandleRefusal(m, errDismissal) // by the same one: no second word
-		c.mu.Lock()
-		stops := len(c.stops[n.Name()])
-		c.mu.Unlock()
-		if first := i == 0 || i == 1 && others[0].ID == n.ID(); first && stops > 0 {
-			t.Fatal("one member's word ends it")
+		if stopped, again := c.told(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
+			t.Errorf("it stops with %v, and started again: %v", stopped, again)
 		}
-	}
-	if stopped, again := c.told(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
-		t.Errorf("it stops with %v, and started again: %v", stopped, again)
-	}
+	})
 }
 
 // In a cluster of two there is no other one to ask.
 func TestTheOnlyOtherMemberEndsANode(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2")
-	n, says := c.others()[0], c.leader()
-	n.membership.HandleRefusal(cluster.Member{ID: says.ID()}, errDismissal)
-	if stopped, again := c.told(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
-		t.Errorf("it stops with %v, and started again: %v", stopped, again)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		n, says := c.others()[0], c.leader()
+		n.membership.HandleRefusal(cluster.Member{ID: says.ID()}, errDismissal)
+		if stopped, again := c.told(n.Name()); !errors.Is(stopped, ErrRemoved) || !errors.Is(again, ErrRemoved) {
+			t.Errorf("it stops with %v, and started again: %v", stopped, again)
+		}
+	})
 }

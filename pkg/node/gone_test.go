@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // A node that is gone says so at its next start, by itself.
@@ -42,27 +43,29 @@ func TestADirectoryOfWhoIsGoneIsNotStarted(t *testing.T) {
 		}, ErrLeft, 1, store.ErrRefused, "as admin/ana asked"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := newTrio(t, "n1")
-			n := c.leader()
-			tt.part(n)
-			c.mu.Lock()
-			stops := c.stops["n1"]
-			c.mu.Unlock()
-			if len(stops) != 1 || !errors.Is(stops[0], tt.want) {
-				t.Fatalf("it stops with %v", stops)
-			}
-			if text := stops[0].Error(); strings.Count(text, "left the cluster") > 1 {
-				t.Errorf("it says twice that it has left: %s", text)
-			}
-			c.close("n1")
-			n, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
-			if err == nil {
-				n.Close()
-			}
-			var e *store.Error
-			if !errors.Is(err, tt.is) || !strings.Contains(err.Error(), tt.says) || ExitCode(err) != tt.exit || !errors.As(err, &e) || !strings.Contains(e.Hint, "--join") {
-				t.Errorf("started again: %v", err)
-			}
+			simnet.Run(t, func(t *testing.T) {
+				c := newTrio(t, "n1")
+				n := c.leader()
+				tt.part(n)
+				c.mu.Lock()
+				stops := c.stops["n1"]
+				c.mu.Unlock()
+				if len(stops) != 1 || !errors.Is(stops[0], tt.want) {
+					t.Fatalf("it stops with %v", stops)
+				}
+				if text := stops[0].Error(); strings.Count(text, "left the cluster") > 1 {
+					t.Errorf("it says twice that it has left: %s", text)
+				}
+				c.close("n1")
+				n, err := Open(context.Background(), Config{Dir: c.dirs["n1"], Name: "n1", Listen: "127.0.0.1:0", Log: slog.New(slog.DiscardHandler)})
+				if err == nil {
+					n.Close()
+				}
+				var e *store.Error
+				if !errors.Is(err, tt.is) || !strings.Contains(err.Error(), tt.says) || ExitCode(err) != tt.exit || !errors.As(err, &e) || !strings.Contains(e.Hint, "--join") {
+					t.Errorf("started again: %v", err)
+				}
+			})
 		})
 	}
 }
@@ -70,45 +73,49 @@ func TestADirectoryOfWhoIsGoneIsNotStarted(t *testing.T) {
 // A node that was removed is not told to have itself removed first.
 func TestTheFarewellKnowsWhatWasDone(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2")
-	gone := c.others()[0]
-	serial := gone.holder.Credentials().ID.Serial
-	if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
-		t.Fatal(err)
-	}
-	why, removed := c.leader().Farewell(serial, gone.ID())
-	if why == nil || !removed || !strings.Contains(why.Hint, "an empty data directory") || strings.Contains(why.Hint, "remove it first") {
-		t.Errorf("%v, removed %v", why, removed)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		gone := c.others()[0]
+		serial := gone.holder.Credentials().ID.Serial
+		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
+			t.Fatal(err)
+		}
+		why, removed := c.leader().Farewell(serial, gone.ID())
+		if why == nil || !removed || !strings.Contains(why.Hint, "an empty data directory") || strings.Contains(why.Hint, "remove it first") {
+			t.Errorf("%v, removed %v", why, removed)
+		}
+	})
 }
 
 // Whoever has lost its directory does not come back as the member that it was.
 func TestAWipedNodeIsSomebodyElse(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2")
-	leader := c.leader()
-	csr, _, err := pki.NewCSR("n2")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, n := range c.nodes {
-		token := c.makeToken(access.Node, name+"b", "")
-		for what, req := range map[string]cluster.EnrolRequest{
-			"at a socket":  {NodeID: n.ID(), Name: name, CSR: csr, Voter: true},
-			"with a token": {NodeID: n.ID(), Name: name + "b", CSR: csr, Voter: true, Token: token.ID, Secret: token.Secret[:]},
-		} {
-			by := access.Local("0")
-			if req.Token != "" {
-				by = access.Newcomer(req.Token, "")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		leader := c.leader()
+		csr, _, err := pki.NewCSR("n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, n := range c.nodes {
+			token := c.makeToken(access.Node, name+"b", "")
+			for what, req := range map[string]cluster.EnrolRequest{
+				"at a socket":  {NodeID: n.ID(), Name: name, CSR: csr, Voter: true},
+				"with a token": {NodeID: n.ID(), Name: name + "b", CSR: csr, Voter: true, Token: token.ID, Secret: token.Secret[:]},
+			} {
+				by := access.Local("0")
+				if req.Token != "" {
+					by = access.Newcomer(req.Token, "")
+				}
+				if _, err := leader.Enrol(c.soon(), req, by); !errors.Is(err, store.ErrExists) || !strings.Contains(err.Error(), "which is a member") {
+					t.Errorf("%s %s, under its old id: %v", name, what, err)
+				}
 			}
-			if _, err := leader.Enrol(c.soon(), req, by); !errors.Is(err, store.ErrExists) || !strings.Contains(err.Error(), "which is a member") {
-				t.Errorf("%s %s, under its old id: %v", name, what, err)
+			_, err := leader.Enrol(c.soon(), cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true}, access.Local("0"))
+			var e *store.Error
+			if !errors.Is(err, store.ErrExists) || !errors.As(err, &e) || !strings.Contains(e.Hint, "cpctl cluster remove "+name) {
+				t.Errorf("%s under its old name: %v", name, err)
 			}
 		}
-		_, err := leader.Enrol(c.soon(), cluster.EnrolRequest{NodeID: uuid.NewString(), Name: name, CSR: csr, Voter: true}, access.Local("0"))
-		var e *store.Error
-		if !errors.Is(err, store.ErrExists) || !errors.As(err, &e) || !strings.Contains(e.Hint, "cpctl cluster remove "+name) {
-			t.Errorf("%s under its old name: %v", name, err)
-		}
-	}
+	})
 }

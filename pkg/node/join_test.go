@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // doorway lets a node in with a token, and loses answers as a test says.
@@ -84,82 +85,86 @@ func TestAPortThatIsTakenCostsNoToken(t *testing.T) {
 // that it had then, and gets the certificate that it did not get.
 func TestACrashBeforeTheAnswerDoesNotCostTheToken(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), lost: 2}
-	dir := filepath.Join(t.TempDir(), "n2")
-	for range 2 {
-		if n, err := Open(context.Background(), d.config(dir)); !errors.Is(err, errLost) {
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), lost: 2}
+		dir := filepath.Join(t.TempDir(), "n2")
+		for range 2 {
+			if n, err := Open(context.Background(), d.config(dir)); !errors.Is(err, errLost) {
+				if err == nil {
+					n.Close()
+				}
+				t.Fatalf("opened, %v", err)
+			}
+			if info, err := os.Stat(filepath.Join(dir, members.ApplicantFile)); err != nil || info.Mode().Perm() != 0o600 {
+				t.Fatalf("%v, %v", info, err)
+			}
+		}
+		// Nothing else may be made of this directory meanwhile.
+		founder := d.config(dir)
+		founder.Join = nil
+		if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "on its way into a cluster") {
 			if err == nil {
 				n.Close()
 			}
-			t.Fatalf("opened, %v", err)
+			t.Fatalf("founds a cluster: %v", err)
 		}
-		if info, err := os.Stat(filepath.Join(dir, members.ApplicantFile)); err != nil || info.Mode().Perm() != 0o600 {
-			t.Fatalf("%v, %v", info, err)
+		n, err := Open(context.Background(), d.config(dir))
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	// Nothing else may be made of this directory meanwhile.
-	founder := d.config(dir)
-	founder.Join = nil
-	if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "on its way into a cluster") {
-		if err == nil {
-			n.Close()
-		}
-		t.Fatalf("founds a cluster: %v", err)
-	}
-	n, err := Open(context.Background(), d.config(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.mu.Lock()
-	c.nodes["n2"], c.dirs["n2"] = n, dir
-	c.mu.Unlock()
-	for _, req := range d.asked[1:] {
-		if req.NodeID != d.asked[0].NodeID {
-			t.Errorf("asked as %s, and as %s before", req.NodeID, d.asked[0].NodeID)
-		}
-	}
-	c.until("the node is a voter", func() error {
-		for _, m := range c.leader().Members() {
-			if m.Name == "n2" && m.Voter && m.ID == d.asked[0].NodeID {
-				return nil
+		c.mu.Lock()
+		c.nodes["n2"], c.dirs["n2"] = n, dir
+		c.mu.Unlock()
+		for _, req := range d.asked[1:] {
+			if req.NodeID != d.asked[0].NodeID {
+				t.Errorf("asked as %s, and as %s before", req.NodeID, d.asked[0].NodeID)
 			}
 		}
-		return errors.New("it is not")
+		c.until("the node is a voter", func() error {
+			for _, m := range c.leader().Members() {
+				if m.Name == "n2" && m.Voter && m.ID == d.asked[0].NodeID {
+					return nil
+				}
+			}
+			return errors.New("it is not")
+		})
+		if _, err := os.Lstat(filepath.Join(dir, members.ApplicantFile)); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("%s is left: %v", members.ApplicantFile, err)
+		}
+		certs := 0
+		for range c.leader().Image().Scan(applier.CertsPrefix) {
+			certs++
+		}
+		if certs != 2 {
+			t.Errorf("%d certificates are on record for two nodes", certs)
+		}
 	})
-	if _, err := os.Lstat(filepath.Join(dir, members.ApplicantFile)); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("%s is left: %v", members.ApplicantFile, err)
-	}
-	certs := 0
-	for range c.leader().Image().Scan(applier.CertsPrefix) {
-		certs++
-	}
-	if certs != 2 {
-		t.Errorf("%d certificates are on record for two nodes", certs)
-	}
 }
 
 // TestANodeThatIsDeniedMembershipEnds instead of asking for ever.
 func TestANodeThatIsDeniedMembershipEnds(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), denied: true}
-	stopped := make(chan error, 1)
-	cfg := d.config(filepath.Join(t.TempDir(), "n2"))
-	cfg.Stop = func(err error) { stopped <- err }
-	n, err := Open(context.Background(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	select {
-	case err := <-stopped:
-		if !errors.Is(err, store.ErrDenied) {
-			t.Errorf("it ends with %v", err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), denied: true}
+		stopped := make(chan error, 1)
+		cfg := d.config(filepath.Join(t.TempDir(), "n2"))
+		cfg.Stop = func(err error) { stopped <- err }
+		n, err := Open(context.Background(), cfg)
+		if err != nil {
+			t.Fatal(err)
 		}
-	case <-c.soon().Done():
-		t.Error("it goes on asking")
-	}
+		defer n.Close()
+		select {
+		case err := <-stopped:
+			if !errors.Is(err, store.ErrDenied) {
+				t.Errorf("it ends with %v", err)
+			}
+		case <-c.soon().Done():
+			t.Error("it goes on asking")
+		}
+	})
 }
 
 // The first start of a node changes nothing if others have files where it would publish.

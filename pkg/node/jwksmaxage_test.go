@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // setKeyPolicy creates or updates a tenant with fields of its key policy.
@@ -52,132 +53,138 @@ func (c *trio) rotationWait(slug string) time.Duration {
 
 func TestJWKSMaxAgeLoweredByAnyPathDoesNotShortenTheWait(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	const lower = `{"key_policy":{"jwks_max_age":"5m"}}`
-	apply := func(req cluster.ApplyRequest, wanted ...plan.Wanted) {
-		t.Helper()
-		req.RequestID = uuid.NewString()
-		if _, err := c.leader().Apply(c.soon(), &req, wanted, access.Local("0")); err != nil {
-			t.Fatal(err)
-		}
-	}
-	manifest := func(slug string) plan.Wanted {
-		return plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage(lower)}
-	}
-	owned := cluster.ApplyRequest{Options: plan.Options{Owner: "default"}}
-
-	// Each path gets the state in which its tenant had the shorter max-age.
-	for _, path := range []struct {
-		slug  string
-		lower func(slug string, earlier *store.Image)
-	}{
-		{"restore", func(_ string, earlier *store.Image) { // first, so that it finds the cluster at level 1
-			var archive bytes.Buffer
-			if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		const lower = `{"key_policy":{"jwks_max_age":"5m"}}`
+		apply := func(req cluster.ApplyRequest, wanted ...plan.Wanted) {
+			t.Helper()
+			req.RequestID = uuid.NewString()
+			if _, err := c.leader().Apply(c.soon(), &req, wanted, access.Local("0")); err != nil {
 				t.Fatal(err)
 			}
-			restored, err := c.leader().Restore(c.soon(), &archive, RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if restored.RaisedLevel != 2 {
-				t.Errorf("the restore reports the raised level %d, want 2", restored.RaisedLevel)
-			}
-		}},
-		{"update", func(slug string, _ *store.Image) {
-			c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"5m"`)
-		}},
-		{"twice", func(slug string, _ *store.Image) {
-			c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"30m"`)
-			c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"5m"`)
-		}},
-		{"apply", func(slug string, _ *store.Image) { apply(owned, manifest(slug)) }},
-		{"staged", func(slug string, _ *store.Image) {
-			wanted := []plan.Wanted{manifest(slug)}
-			for i := range 150 { // too large for one command
-				name := fmt.Sprint("web-", i)
-				wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: slug, Name: name,
-					Manifest: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/cb"]}`)})
-			}
-			apply(owned, wanted...)
-		}},
-		{"undo", func(slug string, _ *store.Image) {
-			apply(cluster.ApplyRequest{Undo: c.leader().Image().Revision()}, manifest(slug))
-		}},
-		{"partial", func(slug string, earlier *store.Image) {
-			doc := earlier.Get(store.TenantPath(slug))
-			apply(cluster.ApplyRequest{Restore: true, Options: owned.Options},
-				plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: doc.Bytes, Archived: &plan.Archived{TenantUID: doc.Head.(*store.Tenant).UID}})
-		}},
-	} {
-		c.setKeyPolicy(mutation.OpTenantCreate, path.slug, `"jwks_max_age":"5m"`)
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: path.slug})
-		earlier := c.leader().Image()
-		c.setKeyPolicy(mutation.OpTenantUpdate, path.slug, `"jwks_max_age":"1h"`)
+		}
+		manifest := func(slug string) plan.Wanted {
+			return plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: json.RawMessage(lower)}
+		}
+		owned := cluster.ApplyRequest{Options: plan.Options{Owner: "default"}}
 
-		path.lower(path.slug, earlier)
-		tenant := c.leader().Image().Get(store.TenantPath(path.slug)).Head.(*store.Tenant)
-		if got := time.Duration(tenant.KeyPolicy.JWKSMaxAge); got != 5*time.Minute {
-			t.Fatalf("%s: jwks_max_age is %s, want 5m", path.slug, got)
+		// Each path gets the state in which its tenant had the shorter max-age.
+		for _, path := range []struct {
+			slug  string
+			lower func(slug string, earlier *store.Image)
+		}{
+			{"restore", func(_ string, earlier *store.Image) { // first, so that it finds the cluster at level 1
+				var archive bytes.Buffer
+				if err := snapshot.Write(&archive, earlier, c.leader().ClusterID()); err != nil {
+					t.Fatal(err)
+				}
+				restored, err := c.leader().Restore(c.soon(), &archive, RestoreRequest{ID: uuid.NewString()}, access.Local("0"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if restored.RaisedLevel != 2 {
+					t.Errorf("the restore reports the raised level %d, want 2", restored.RaisedLevel)
+				}
+			}},
+			{"update", func(slug string, _ *store.Image) {
+				c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"5m"`)
+			}},
+			{"twice", func(slug string, _ *store.Image) {
+				c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"30m"`)
+				c.setKeyPolicy(mutation.OpTenantUpdate, slug, `"jwks_max_age":"5m"`)
+			}},
+			{"apply", func(slug string, _ *store.Image) { apply(owned, manifest(slug)) }},
+			{"staged", func(slug string, _ *store.Image) {
+				wanted := []plan.Wanted{manifest(slug)}
+				for i := range 150 { // too large for one command
+					name := fmt.Sprint("web-", i)
+					wanted = append(wanted, plan.Wanted{Kind: "client", Tenant: slug, Name: name,
+						Manifest: json.RawMessage(`{"token_endpoint_auth_method":"none","redirect_uris":["https://app.example/cb"]}`)})
+				}
+				apply(owned, wanted...)
+			}},
+			{"undo", func(slug string, _ *store.Image) {
+				apply(cluster.ApplyRequest{Undo: c.leader().Image().Revision()}, manifest(slug))
+			}},
+			{"partial", func(slug string, earlier *store.Image) {
+				doc := earlier.Get(store.TenantPath(slug))
+				apply(cluster.ApplyRequest{Restore: true, Options: owned.Options},
+					plan.Wanted{Kind: "tenant", Tenant: slug, Manifest: doc.Bytes, Archived: &plan.Archived{TenantUID: doc.Head.(*store.Tenant).UID}})
+			}},
+		} {
+			c.setKeyPolicy(mutation.OpTenantCreate, path.slug, `"jwks_max_age":"5m"`)
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: path.slug})
+			earlier := c.leader().Image()
+			c.setKeyPolicy(mutation.OpTenantUpdate, path.slug, `"jwks_max_age":"1h"`)
+
+			path.lower(path.slug, earlier)
+			tenant := c.leader().Image().Get(store.TenantPath(path.slug)).Head.(*store.Tenant)
+			if got := time.Duration(tenant.KeyPolicy.JWKSMaxAge); got != 5*time.Minute {
+				t.Fatalf("%s: jwks_max_age is %s, want 5m", path.slug, got)
+			}
+			if got := c.rotationWait(path.slug); got != time.Hour {
+				t.Errorf("%s: the next key signs %s after its publication, want 1h", path.slug, got)
+			}
 		}
-		if got := c.rotationWait(path.slug); got != time.Hour {
-			t.Errorf("%s: the next key signs %s after its publication, want 1h", path.slug, got)
-		}
-	}
+	})
 }
 
 func TestJWKSMaxAgeOfCachedSetsCountsUntilTheyExpire(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.setKeyPolicy(mutation.OpTenantCreate, "acme", `"jwks_max_age":"1h"`)
-	emergency := func() { c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}) }
-	emergency()
-	c.setKeyPolicy(mutation.OpTenantUpdate, "acme", `"jwks_max_age":"5m"`)
-	if level := c.leader().level(); level != 2 {
-		t.Errorf("lowering jwks_max_age left the cluster at level %d, want 2", level)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.setKeyPolicy(mutation.OpTenantCreate, "acme", `"jwks_max_age":"1h"`)
+		emergency := func() { c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme"}) }
+		emergency()
+		c.setKeyPolicy(mutation.OpTenantUpdate, "acme", `"jwks_max_age":"5m"`)
+		if level := c.leader().level(); level != 2 {
+			t.Errorf("lowering jwks_max_age left the cluster at level %d, want 2", level)
+		}
 
-	// The record survives a restart, and also holds for keys that are published afterwards.
-	c.close("n1")
-	c.open("n1", false)
-	c.clock.Add(int64(20 * time.Minute))
-	emergency()
-	if got := c.rotationWait("acme"); got < 30*time.Minute || got > 41*time.Minute {
-		t.Errorf("20m after the change, the wait is %s, want the remaining 40m", got)
-	}
+		// The record survives a restart, and also holds for keys that are published afterwards.
+		c.close("n1")
+		c.open("n1", false)
+		c.clock.Add(int64(20 * time.Minute))
+		emergency()
+		if got := c.rotationWait("acme"); got < 30*time.Minute || got > 41*time.Minute {
+			t.Errorf("20m after the change, the wait is %s, want the remaining 40m", got)
+		}
 
-	emergency() // cancels the scheduled rotation
-	c.clock.Add(int64(time.Hour))
-	emergency()
-	if got := c.rotationWait("acme"); got != 5*time.Minute {
-		t.Errorf("after the cached sets have expired, the wait is %s, want 5m", got)
-	}
+		emergency() // cancels the scheduled rotation
+		c.clock.Add(int64(time.Hour))
+		emergency()
+		if got := c.rotationWait("acme"); got != 5*time.Minute {
+			t.Errorf("after the cached sets have expired, the wait is %s, want 5m", got)
+		}
+	})
 }
 
 func TestJWKSMaxAgeOfCachedSetsDelaysAutomaticRotation(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	const short = `"auto_rotate":true,"rotation_period":"1h","prepublish":"10m","jwks_max_age":"10m"`
-	c.setKeyPolicy(mutation.OpTenantCreate, "lowered", `"auto_rotate":true,"rotation_period":"3h","prepublish":"2h","jwks_max_age":"2h"`)
-	c.setKeyPolicy(mutation.OpTenantCreate, "unchanged", short) // checked after "lowered"
-	waitForKeys := func(slug string, keys int) {
-		t.Helper()
-		c.until("the keys of "+slug, func() error {
-			if c.leader().Image().Get(store.KeysetPath(slug)) == nil || len(c.states(slug)) != keys {
-				return fmt.Errorf("there are not %d", keys)
-			}
-			return nil
-		})
-	}
-	waitForKeys("lowered", 2)
-	waitForKeys("unchanged", 2)
-	c.setKeyPolicy(mutation.OpTenantUpdate, "lowered", short)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		const short = `"auto_rotate":true,"rotation_period":"1h","prepublish":"10m","jwks_max_age":"10m"`
+		c.setKeyPolicy(mutation.OpTenantCreate, "lowered", `"auto_rotate":true,"rotation_period":"3h","prepublish":"2h","jwks_max_age":"2h"`)
+		c.setKeyPolicy(mutation.OpTenantCreate, "unchanged", short) // checked after "lowered"
+		waitForKeys := func(slug string, keys int) {
+			t.Helper()
+			c.until("the keys of "+slug, func() error {
+				if c.leader().Image().Get(store.KeysetPath(slug)) == nil || len(c.states(slug)) != keys {
+					return fmt.Errorf("there are not %d", keys)
+				}
+				return nil
+			})
+		}
+		waitForKeys("lowered", 2)
+		waitForKeys("unchanged", 2)
+		c.setKeyPolicy(mutation.OpTenantUpdate, "lowered", short)
 
-	c.clock.Add(int64(61 * time.Minute))
-	waitForKeys("unchanged", 3)
-	if got := c.states("lowered"); len(got) != 2 {
-		t.Errorf("the keys rotated while sets with a max-age of 2h were cached: %v", got)
-	}
-	c.clock.Add(int64(time.Hour))
-	waitForKeys("lowered", 3)
+		c.clock.Add(int64(61 * time.Minute))
+		waitForKeys("unchanged", 3)
+		if got := c.states("lowered"); len(got) != 2 {
+			t.Errorf("the keys rotated while sets with a max-age of 2h were cached: %v", got)
+		}
+		c.clock.Add(int64(time.Hour))
+		waitForKeys("lowered", 3)
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // states returns the states of the keys of a tenant.
@@ -34,114 +35,118 @@ func (c *trio) states(tenant string) (states []string) {
 // next leader takes over in the middle of it.
 func TestKeysRotateByThemselves(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	const tenants = 12
-	slug := func(i int) string { return fmt.Sprintf("t%02d", i) }
-	for i := range tenants {
-		policy := `{"key_policy":{"alg":"ES256","rotation_period":"1h","prepublish":"10m","auto_rotate":` + fmt.Sprint(i > 0) + `}}`
-		req := tenantNamed(slug(i))
-		req.Patch = json.RawMessage(policy)
-		c.must(req)
-	}
-	c.until("the first keys", func() error {
-		for i := 1; i < tenants; i++ {
-			if c.leader().Image().Get(store.KeysetPath(slug(i))) == nil {
-				return fmt.Errorf("%s has no keys", slug(i))
-			}
-		}
-		return nil
-	})
-	if c.leader().Image().Get(store.KeysetPath(slug(0))) != nil {
-		t.Error("without auto_rotate a tenant was given keys")
-	}
-	for i := range 2 { // somebody who asks for the first keys gets them, whoever was faster
-		a := c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug(i), Safe: true})
-		if want := []mutation.Outcome{mutation.Rotated, mutation.Unchanged}[i]; a.Outcome != want {
-			t.Errorf("key rotate of %s: %s, want %s", slug(i), a.Outcome, want)
-		}
-	}
-	rotated := []string{store.KeyActive, store.KeyNext, store.KeyRetiring}
-	count := func() (n int) {
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		const tenants = 12
+		slug := func(i int) string { return fmt.Sprintf("t%02d", i) }
 		for i := range tenants {
-			if slices.Equal(c.states(slug(i)), rotated) {
-				n++
+			policy := `{"key_policy":{"alg":"ES256","rotation_period":"1h","prepublish":"10m","auto_rotate":` + fmt.Sprint(i > 0) + `}}`
+			req := tenantNamed(slug(i))
+			req.Patch = json.RawMessage(policy)
+			c.must(req)
+		}
+		c.until("the first keys", func() error {
+			for i := 1; i < tenants; i++ {
+				if c.leader().Image().Get(store.KeysetPath(slug(i))) == nil {
+					return fmt.Errorf("%s has no keys", slug(i))
+				}
+			}
+			return nil
+		})
+		if c.leader().Image().Get(store.KeysetPath(slug(0))) != nil {
+			t.Error("without auto_rotate a tenant was given keys")
+		}
+		for i := range 2 { // somebody who asks for the first keys gets them, whoever was faster
+			a := c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug(i), Safe: true})
+			if want := []mutation.Outcome{mutation.Rotated, mutation.Unchanged}[i]; a.Outcome != want {
+				t.Errorf("key rotate of %s: %s, want %s", slug(i), a.Outcome, want)
 			}
 		}
-		return n
-	}
-	if n := count(); n != 0 {
-		t.Errorf("%d keysets were rotated at once", n)
-	}
+		rotated := []string{store.KeyActive, store.KeyNext, store.KeyRetiring}
+		count := func() (n int) {
+			for i := range tenants {
+				if slices.Equal(c.states(slug(i)), rotated) {
+					n++
+				}
+			}
+			return n
+		}
+		if n := count(); n != 0 {
+			t.Errorf("%d keysets were rotated at once", n)
+		}
 
-	c.clock.Add(int64(61 * time.Minute))
-	c.until("rotation", func() error {
-		if count() == 0 {
-			return fmt.Errorf("no keyset was rotated")
+		c.clock.Add(int64(61 * time.Minute))
+		c.until("rotation", func() error {
+			if count() == 0 {
+				return fmt.Errorf("no keyset was rotated")
+			}
+			return nil
+		})
+		first := c.leader()
+		c.close(first.Name())
+		c.until("rotations by the next leader", func() error {
+			if n := count(); n != tenants-1 {
+				return fmt.Errorf("%d of %d keysets are rotated", n, tenants-1)
+			}
+			return nil
+		})
+		if got := c.states(slug(0)); len(got) != 2 {
+			t.Errorf("without auto_rotate the keys are %v", got)
 		}
-		return nil
-	})
-	first := c.leader()
-	c.close(first.Name())
-	c.until("rotations by the next leader", func() error {
-		if n := count(); n != tenants-1 {
-			return fmt.Errorf("%d of %d keysets are rotated", n, tenants-1)
-		}
-		return nil
-	})
-	if got := c.states(slug(0)); len(got) != 2 {
-		t.Errorf("without auto_rotate the keys are %v", got)
-	}
 
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := 1; i < tenants; i++ {
-		e := audit.Event{Actor: core.System, Type: "key.rotate", Target: "keyset/" + slug(i), Index: 1, Revision: 1, Result: audit.OK}
-		if n := c.recorded[e]; n > 2 {
-			t.Errorf("the keys of %s were made and rotated %d times", slug(i), n)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for i := 1; i < tenants; i++ {
+			e := audit.Event{Actor: core.System, Type: "key.rotate", Target: "keyset/" + slug(i), Index: 1, Revision: 1, Result: audit.OK}
+			if n := c.recorded[e]; n > 2 {
+				t.Errorf("the keys of %s were made and rotated %d times", slug(i), n)
+			}
 		}
-	}
+	})
 }
 
 // A rotation that relying parties could not follow yet waits, and is carried out by whoever
 // leads then.
 func TestARotationWaitsUntilTheNextKeyIsKnown(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	early := tenantNamed("early")
-	early.Patch = json.RawMessage(`{"key_policy":{"jwks_max_age":"13m"}}`)
-	c.must(early)
-	c.must(tenantNamed("acme"))
-	rotate := &mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "ES256", Safe: true}
-	c.must(rotate)
-	again := *rotate
-	again.ID = ""
-	a := c.must(&again)
-	if a.Outcome != mutation.Scheduled || a.EffectiveAt == 0 {
-		t.Errorf("the second rotation is %s, effective at %s", a.Outcome, a.EffectiveAt)
-	}
-	if repeated := c.must(&again); !repeated.Replayed || repeated.Outcome != mutation.Scheduled || repeated.EffectiveAt != a.EffectiveAt {
-		t.Errorf("the same request again gets %+v", repeated)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		early := tenantNamed("early")
+		early.Patch = json.RawMessage(`{"key_policy":{"jwks_max_age":"13m"}}`)
+		c.must(early)
+		c.must(tenantNamed("acme"))
+		rotate := &mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "ES256", Safe: true}
+		c.must(rotate)
+		again := *rotate
+		again.ID = ""
+		a := c.must(&again)
+		if a.Outcome != mutation.Scheduled || a.EffectiveAt == 0 {
+			t.Errorf("the second rotation is %s, effective at %s", a.Outcome, a.EffectiveAt)
+		}
+		if repeated := c.must(&again); !repeated.Replayed || repeated.Outcome != mutation.Scheduled || repeated.EffectiveAt != a.EffectiveAt {
+			t.Errorf("the same request again gets %+v", repeated)
+		}
 
-	for range 2 {
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "early", Alg: "ES256", Safe: true})
-	}
-	c.clock.Add(int64(14 * time.Minute))
-	c.until("rotation of what is due", func() error {
-		if got := c.states("early"); len(got) != 3 {
-			return fmt.Errorf("the keys are %v", got)
+		for range 2 {
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "early", Alg: "ES256", Safe: true})
 		}
-		return nil
-	})
-	if got := c.states("acme"); len(got) != 2 {
-		t.Errorf("a minute too early the keys are %v", got)
-	}
-	c.close(c.leader().Name())
-	c.clock.Add(int64(2 * time.Minute))
-	c.until("rotation", func() error {
-		if got := c.states("acme"); len(got) != 3 {
-			return fmt.Errorf("the keys are %v", got)
+		c.clock.Add(int64(14 * time.Minute))
+		c.until("rotation of what is due", func() error {
+			if got := c.states("early"); len(got) != 3 {
+				return fmt.Errorf("the keys are %v", got)
+			}
+			return nil
+		})
+		if got := c.states("acme"); len(got) != 2 {
+			t.Errorf("a minute too early the keys are %v", got)
 		}
-		return nil
+		c.close(c.leader().Name())
+		c.clock.Add(int64(2 * time.Minute))
+		c.until("rotation", func() error {
+			if got := c.states("acme"); len(got) != 3 {
+				return fmt.Errorf("the keys are %v", got)
+			}
+			return nil
+		})
 	})
 }

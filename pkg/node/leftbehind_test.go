@@ -7,41 +7,44 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // Removed, and the authority replaced, while it was down: nobody can tell it so
 // over TLS, and it says what it sees.
 func TestANodeThatTheAuthorityLeftBehindSaysSo(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	away := "n1"
-	if c.leader().Name() == away {
-		away = "n2"
-	}
-	c.close(away)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if _, err := c.leader().Remove(ctx, RemoveRequest{Name: away}, access.Local("0")); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.rotate(cluster.RotateRequest{}); err != nil {
-		t.Fatal(err)
-	}
-	c.phase(CASwitched)
-	c.until("nobody needs the old authority", func() error {
-		_, err := c.rotate(cluster.RotateRequest{Retire: true})
-		return err
-	})
-	gone := c.open(away, false)
-	c.until("it says that the authority was replaced", func() error {
-		if s := gone.Progress().Standing; s != "authority_replaced" {
-			return fmt.Errorf("%q", s)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		away := "n1"
+		if c.leader().Name() == away {
+			away = "n2"
 		}
-		return nil
-	})
-	for _, n := range c.running() {
-		if s := n.Progress().Standing; n != gone && s != "" {
-			t.Errorf("%s, which went along, says %s", n.Name(), s)
+		c.close(away)
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if _, err := c.leader().Remove(ctx, RemoveRequest{Name: away}, access.Local("0")); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if _, err := c.rotate(cluster.RotateRequest{}); err != nil {
+			t.Fatal(err)
+		}
+		c.phase(CASwitched)
+		c.until("nobody needs the old authority", func() error {
+			_, err := c.rotate(cluster.RotateRequest{Retire: true})
+			return err
+		})
+		gone := c.open(away, false)
+		c.until("it says that the authority was replaced", func() error {
+			if s := gone.Progress().Standing; s != "authority_replaced" {
+				return fmt.Errorf("%q", s)
+			}
+			return nil
+		})
+		for _, n := range c.running() {
+			if s := n.Progress().Standing; n != gone && s != "" {
+				t.Errorf("%s, which went along, says %s", n.Name(), s)
+			}
+		}
+	})
 }

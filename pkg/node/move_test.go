@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 func notRaced(t *testing.T) {
@@ -64,81 +65,89 @@ func (c *trio) known(voters int) {
 func TestAMemberMovesToAnotherAddress(t *testing.T) {
 	notRaced(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.quiet["n4"], c.dirs["n4"] = true, t.TempDir()+"/n4"
-	c.open("n4", true)
-	c.until("n4 is a member", func() error {
-		if len(c.leader().Members()) != 4 {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-	follower := ""
-	leads := c.leader()
-	for _, n := range c.running() {
-		if n != leads && n.Name() != "n4" {
-			follower = n.Name()
-		}
-	}
-	for i, name := range []string{follower, "n4", c.leader().Name()} {
-		c.close(name)
-		n := c.moved(name, fmt.Sprintf("127.0.0.%d", i+2))
-		c.known(3)
-		for _, m := range c.leader().Members() {
-			if m.ID == n.ID() && m.Voter == (name == "n4") {
-				t.Errorf("%s votes: %v", name, m.Voter)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.quiet["n4"], c.dirs["n4"] = true, t.TempDir()+"/n4"
+		c.open("n4", true)
+		c.until("n4 is a member", func() error {
+			if len(c.leader().Members()) != 4 {
+				return errors.New("not yet")
+			}
+			return nil
+		})
+		follower := ""
+		leads := c.leader()
+		for _, n := range c.running() {
+			if n != leads && n.Name() != "n4" {
+				follower = n.Name()
 			}
 		}
-	}
+		for i, name := range []string{follower, "n4", c.leader().Name()} {
+			c.close(name)
+			n := c.moved(name, fmt.Sprintf("127.0.0.%d", i+2))
+			c.known(3)
+			for _, m := range c.leader().Members() {
+				if m.ID == n.ID() && m.Voter == (name == "n4") {
+					t.Errorf("%s votes: %v", name, m.Voter)
+				}
+			}
+		}
+	})
 }
 
 func TestAMajorityMovesAtOnce(t *testing.T) {
 	notRaced(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	for _, name := range []string{"n1", "n2"} {
-		c.close(name)
-	}
-	c.moved("n1", "127.0.0.2")
-	c.moved("n2", "127.0.0.3")
-	c.known(3)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		for _, name := range []string{"n1", "n2"} {
+			c.close(name)
+		}
+		c.moved("n1", "127.0.0.2")
+		c.moved("n2", "127.0.0.3")
+		c.known(3)
+	})
 }
 
 // The member is where it was, and somebody with a copy of its directory asks to be
 // found elsewhere: nothing is moved, this way or that.
 func TestACopyOfAMemberMovesNothing(t *testing.T) {
 	t.Parallel()
-	c := trioIn(t, "")
-	c.where = map[string]string{"n1": "127.0.0.1:0", "n2": "127.0.0.1:0", "n3": "127.0.0.1:0"} // which has a name, too
-	c.found("n1", "n2", "n3")
-	leader, n := c.leader(), c.others()[0]
-	was := n.Address()
-	at := func() string {
-		m, _ := members.Find(leader.Members(), n.ID())
-		return m.Address
-	}
-	// It stands for the copy as well: it answers as itself at any of its addresses.
-	elsewhere := strings.Replace(was, "127.0.0.1", "localhost", 1)
-	err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
-	var e *store.Error
-	if !errors.Is(err, store.ErrRefused) || !errors.As(err, &e) || !strings.Contains(e.Message, was+" and at "+elsewhere) || e.Hint == "" || at() != was {
-		t.Errorf("with the first one still there: %v; it is at %s", err, at())
-	}
-	// One that is reached at both addresses, and means the new one, is no copy.
-	notRaced(t)
-	c.says.Store(n.Name(), func(p *cluster.Progress) { p.Address = elsewhere })
-	if err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true}); err != nil || at() != elsewhere {
-		t.Errorf("when it has moved: %v; it is at %s", err, at())
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.where = map[string]string{"n1": "127.0.0.1:0", "n2": "127.0.0.1:0", "n3": "127.0.0.1:0"} // which has a name, too
+		c.found("n1", "n2", "n3")
+		leader, n := c.leader(), c.others()[0]
+		was := n.Address()
+		at := func() string {
+			m, _ := members.Find(leader.Members(), n.ID())
+			return m.Address
+		}
+		// It stands for the copy as well: it answers as itself at any of its addresses.
+		elsewhere := strings.Replace(was, "127.0.0.1", "localhost", 1)
+		err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
+		var e *store.Error
+		if !errors.Is(err, store.ErrRefused) || !errors.As(err, &e) || !strings.Contains(e.Message, was+" and at "+elsewhere) || e.Hint == "" || at() != was {
+			t.Errorf("with the first one still there: %v; it is at %s", err, at())
+		}
+		// One that is reached at both addresses, and means the new one, is no copy.
+		notRaced(t)
+		c.says.Store(n.Name(), func(p *cluster.Progress) { p.Address = elsewhere })
+		if err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true}); err != nil || at() != elsewhere {
+			t.Errorf("when it has moved: %v; it is at %s", err, at())
+		}
+	})
 }
 
 func TestTheOnlyMemberMoves(t *testing.T) {
 	notRaced(t)
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.close("n1")
-	c.moved("n1", "127.0.0.2")
-	c.known(1)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.close("n1")
+		c.moved("n1", "127.0.0.2")
+		c.known(1)
+	})
 }
 
 // When all have moved, each with an address that nobody knows, one of them is told
@@ -146,15 +155,17 @@ func TestTheOnlyMemberMoves(t *testing.T) {
 func TestAllMembersMoveAtOnce(t *testing.T) {
 	notRaced(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	for _, name := range []string{"n1", "n2", "n3"} {
-		c.close(name)
-	}
-	n2, n3 := c.moved("n2", "127.0.0.3"), c.moved("n3", "127.0.0.4")
-	c.names = map[string][]string{"n2.example": {"127.0.0.9", "127.0.0.3"}, "n3.example": {"127.0.0.9", "127.0.0.4"}}
-	c.seek = map[string][]string{"n1": {"127.0.0.9:1", underName("n2.example", n2), underName("n3.example", n3)}}
-	c.moved("n1", "127.0.0.2")
-	c.known(3)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		for _, name := range []string{"n1", "n2", "n3"} {
+			c.close(name)
+		}
+		n2, n3 := c.moved("n2", "127.0.0.3"), c.moved("n3", "127.0.0.4")
+		c.names = map[string][]string{"n2.example": {"127.0.0.9", "127.0.0.3"}, "n3.example": {"127.0.0.9", "127.0.0.4"}}
+		c.seek = map[string][]string{"n1": {"127.0.0.9:1", underName("n2.example", n2), underName("n3.example", n3)}}
+		c.moved("n1", "127.0.0.2")
+		c.known(3)
+	})
 }
 
 // underName is the address of a node under a name of its host.

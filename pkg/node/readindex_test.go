@@ -8,68 +8,73 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // A read that began before the other voter was removed is answered, and so are
 // those after it.
 func TestARemovalHoldsUpNoRead(t *testing.T) {
 	t.Parallel()
-	c := trioIn(t, "")
-	c.wires, c.timeout = newWires(), 4*time.Second // it leads on for two seconds without the other one
-	c.found("n1", "n2")
-	leader, gone := c.leader(), c.others()[0]
-	read := make(chan error, 1)
-	c.mu.Lock()
-	c.step = func(n *Node, at string) error {
-		switch at {
-		case "decided":
-			c.wires.cut(leader.Name(), gone.Name())
-			c.wires.cut(gone.Name(), leader.Name())
-			before := n.confirm.Next(n.confirmIndex)
-			go func() { read <- before.Wait() }()
-			c.until("that read is under way", func() error {
-				if n.confirm.Waiting() {
-					return errors.New("it waits for the one before")
-				}
-				return nil
-			})
-		case "revoked":
-			c.wires.heal()
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.timeout = 4 * time.Second // it leads on for two seconds without the other one
+		c.found("n1", "n2")
+		leader, gone := c.leader(), c.others()[0]
+		read := make(chan error, 1)
+		c.mu.Lock()
+		c.step = func(n *Node, at string) error {
+			switch at {
+			case "decided":
+				c.network().Cut(leader.Name(), gone.Name())
+				c.network().Cut(gone.Name(), leader.Name())
+				before := n.confirm.Next(n.confirmIndex)
+				go func() { read <- before.Wait() }()
+				c.until("that read is under way", func() error {
+					if n.confirm.Waiting() {
+						return errors.New("it waits for the one before")
+					}
+					return nil
+				})
+			case "revoked":
+				c.network().Heal()
+			}
+			return nil
 		}
-		return nil
-	}
-	c.mu.Unlock()
-	if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := leader.ReadIndex(c.soon()); err != nil {
-		t.Errorf("a read after it: %v", err)
-	}
-	select {
-	case err := <-read:
-		if err != leadership.ErrMembersChanged && err != nil {
-			t.Errorf("the read before it: %v", err)
+		c.mu.Unlock()
+		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); err != nil {
+			t.Fatal(err)
 		}
-	case <-time.After(patience):
-		t.Error("the read before it has no answer")
-	}
+		if _, err := leader.ReadIndex(c.soon()); err != nil {
+			t.Errorf("a read after it: %v", err)
+		}
+		select {
+		case err := <-read:
+			if err != leadership.ErrMembersChanged && err != nil {
+				t.Errorf("the read before it: %v", err)
+			}
+		case <-time.After(patience):
+			t.Error("the read before it has no answer")
+		}
+	})
 }
 
 // A leader that the others no longer hear answers no read, though it takes itself for the
 // leader until its lease is over: they may have another one by then.
 func TestALeaderThatIsCutOffAnswersNoRead(t *testing.T) {
 	t.Parallel()
-	c := trioIn(t, "")
-	c.wires, c.timeout = newWires(), 4*time.Second // it leads on for two seconds
-	c.found("n1", "n2", "n3")
-	leader := c.leader()
-	for _, n := range c.others() {
-		c.wires.cut(leader.Name(), n.Name())
-		c.wires.cut(n.Name(), leader.Name())
-	}
-	if index, err := leader.ReadIndex(c.soon()); err == nil {
-		t.Errorf("it answers alone, for index %d", index)
-	}
-	c.wires.heal()
-	c.leader()
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.timeout = 4 * time.Second // it leads on for two seconds
+		c.found("n1", "n2", "n3")
+		leader := c.leader()
+		for _, n := range c.others() {
+			c.network().Cut(leader.Name(), n.Name())
+			c.network().Cut(n.Name(), leader.Name())
+		}
+		if index, err := leader.ReadIndex(c.soon()); err == nil {
+			t.Errorf("it answers alone, for index %d", index)
+		}
+		c.network().Heal()
+		c.leader()
+	})
 }

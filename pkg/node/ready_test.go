@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // ready asks the leader until it says what is wanted; of a state that lasts.
@@ -34,40 +35,42 @@ func (c *trio) ready(n *Node, by access.Actor, want string) {
 // Whatever turns a change away, a leader says before it is asked for one.
 func TestALeaderIsReadyWhenItWouldMakeAChange(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	leader, follower := c.leader(), c.others()[0]
-	c.ready(leader, access.Local("0"), "")
-	c.ready(follower, access.Local("0"), "not the leader")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		leader, follower := c.leader(), c.others()[0]
+		c.ready(leader, access.Local("0"), "")
+		c.ready(follower, access.Local("0"), "not the leader")
 
-	name := follower.Name()
-	for _, n := range c.others() {
-		c.free.Store(n.Name(), roomForNothing)
-	}
-	c.ready(leader, access.Local("0"), `nodes "`+name+`" and "`+c.others()[1].Name()+`" have too little disk space`)
-	c.free.Clear()
-	c.ready(leader, access.Local("0"), "")
+		name := follower.Name()
+		for _, n := range c.others() {
+			c.free.Store(n.Name(), roomForNothing)
+		}
+		c.ready(leader, access.Local("0"), `nodes "`+name+`" and "`+c.others()[1].Name()+`" have too little disk space`)
+		c.free.Clear()
+		c.ready(leader, access.Local("0"), "")
 
-	end, _ := leader.handover.Begin(name)
-	c.ready(leader, access.Local("0"), "leadership is being handed over to node "+name)
-	end()
+		end, _ := leader.handover.Begin(name)
+		c.ready(leader, access.Local("0"), "leadership is being handed over to node "+name)
+		end()
 
-	end = leader.proposer.InFlight.Begin() // as an entry that no majority stores
-	c.ready(leader, access.Local("0"), "for a majority of the voters to store them")
-	end()
-	c.ready(leader, access.Local("0"), "")
+		end = leader.proposer.InFlight.Begin() // as an entry that no majority stores
+		c.ready(leader, access.Local("0"), "for a majority of the voters to store them")
+		end()
+		c.ready(leader, access.Local("0"), "")
 
-	ana := access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:4711"}
-	large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)} // it counts before it is refused
-	if _, err := leader.Write(context.Background(), large, ana); err == nil {
-		t.Error("8 MiB of zeros are a client")
-	}
-	if _, err := leader.Ready(context.Background(), ana); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "too many changes at once") {
-		t.Errorf("who has had too many changes: %v", err)
-	}
-	c.ready(leader, access.Actor{Role: access.Operator, Name: "ben", Source: "10.0.0.9:4711"}, "")
+		ana := access.Actor{Role: access.Operator, Name: "ana", Source: "10.0.0.9:4711"}
+		large := &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Patch: make([]byte, 8<<20)} // it counts before it is refused
+		if _, err := leader.Write(context.Background(), large, ana); err == nil {
+			t.Error("8 MiB of zeros are a client")
+		}
+		if _, err := leader.Ready(context.Background(), ana); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "too many changes at once") {
+			t.Errorf("who has had too many changes: %v", err)
+		}
+		c.ready(leader, access.Actor{Role: access.Operator, Name: "ben", Source: "10.0.0.9:4711"}, "")
 
-	for _, n := range c.others() { // no majority, while the leader does not know yet
-		c.close(n.Name())
-	}
-	c.ready(leader, access.Local("0"), "lead") // "leads no longer", then "not the leader"
+		for _, n := range c.others() { // no majority, while the leader does not know yet
+			c.close(n.Name())
+		}
+		c.ready(leader, access.Local("0"), "lead") // "leads no longer", then "not the leader"
+	})
 }

@@ -15,56 +15,61 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // What nobody asked for is on record as well, at the leader and once.
 func TestWhatALeaderDoesOfItsOwnAccordIsOnRecord(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2")
-	c.must(tenantNamed("acme"))
-	for range 3 {
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "ES256"})
-	}
-	c.clock.Store(int64(26 * time.Hour))
-	want := []audit.Event{
-		{Actor: "system", Type: "member.promote", Target: "node/n2", Result: "ok"},
-		{Actor: "system", Type: "key.retire", Target: "keyset/acme", Index: 1, Revision: 1, Result: "ok", TenantUID: c.leader().Image().TenantUID("acme")},
-	}
-	c.until("both are on record", func() error {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		for _, e := range want {
-			if c.recorded[e] == 0 {
-				return errors.New(e.Type + " is not")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		c.must(tenantNamed("acme"))
+		for range 3 {
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "ES256"})
+		}
+		c.clock.Store(int64(26 * time.Hour))
+		want := []audit.Event{
+			{Actor: "system", Type: "member.promote", Target: "node/n2", Result: "ok"},
+			{Actor: "system", Type: "key.retire", Target: "keyset/acme", Index: 1, Revision: 1, Result: "ok", TenantUID: c.leader().Image().TenantUID("acme")},
+		}
+		c.until("both are on record", func() error {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			for _, e := range want {
+				if c.recorded[e] == 0 {
+					return errors.New(e.Type + " is not")
+				}
+			}
+			return nil
+		})
+		c.close("n1")
+		c.close("n2")
+		for e, n := range c.recorded {
+			if n != 1 || !slices.Contains(want, e) {
+				t.Errorf("%d times %+v", n, e)
 			}
 		}
-		return nil
 	})
-	c.close("n1")
-	c.close("n2")
-	for e, n := range c.recorded {
-		if n != 1 || !slices.Contains(want, e) {
-			t.Errorf("%d times %+v", n, e)
-		}
-	}
 }
 
 // The leader renews its own certificate with no call that could be on record.
 func TestTheRenewalOfALeaderIsOnRecord(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	before := c.serials()
-	c.clock.Store(int64(61 * day))
-	c.renewed(before)
-	c.close("n1")
-	if len(c.recorded) != 1 {
-		t.Errorf("on record are %v", c.recorded)
-	}
-	for e, n := range c.recorded {
-		if n != 1 || e.Actor != "node/n1" || e.Serial != before["n1"] || e.Type != "cert.renew" || e.Target != "node/n1" || e.Result != "ok" || len(e.Message) != len("certificate ")+32 {
-			t.Errorf("%d times %+v", n, e)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		before := c.serials()
+		c.clock.Store(int64(61 * day))
+		c.renewed(before)
+		c.close("n1")
+		if len(c.recorded) != 1 {
+			t.Errorf("on record are %v", c.recorded)
 		}
-	}
+		for e, n := range c.recorded {
+			if n != 1 || e.Actor != "node/n1" || e.Serial != before["n1"] || e.Type != "cert.renew" || e.Target != "node/n1" || e.Result != "ok" || len(e.Message) != len("certificate ")+32 {
+				t.Errorf("%d times %+v", n, e)
+			}
+		}
+	})
 }
 
 // A holder of a certificate of ours is named when it is refused, and nobody else.

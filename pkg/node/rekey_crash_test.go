@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // TestALeaderMayDieAtEveryStepOfARollOver ends the leader behind each step. The
@@ -35,32 +36,34 @@ func TestALeaderMayDieAtEveryStepOfARollOver(t *testing.T) {
 	} {
 		t.Run(tt.step, func(t *testing.T) {
 			t.Parallel()
-			c := newTrio(t, "n1", "n2", "n3")
-			c.must(tenantNamed("acme"))
-			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-			before := c.exported("acme")
-			leader := c.leader()
-			old := leader.keys.Ring().First().ID()
-			r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
-			tt.take(c, r)
-			made := c.madeKey(r)
-			c.close(leader.Name())
-			if got := c.exported("acme"); got != before {
-				t.Error("the private key is another one")
-			}
-			c.must(tenantNamed("globex"))
-			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"})
-			c.open(leader.Name(), false)
-			done := c.rekey()
-			if done.OldKeyID != old || (done.KeyID == made) != tt.same {
-				t.Errorf("it came to %s from %s; %s was made first, from %s", done.KeyID, done.OldKeyID, made, old)
-			}
-			c.withheld.Store(nil)
-			c.wantOneKey(done.KeyID)
-			c.agree()
-			if got := c.exported("acme"); got != before {
-				t.Error("the private key is another one behind the roll-over")
-			}
+			simnet.Run(t, func(t *testing.T) {
+				c := newTrio(t, "n1", "n2", "n3")
+				c.must(tenantNamed("acme"))
+				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+				before := c.exported("acme")
+				leader := c.leader()
+				old := leader.keys.Ring().First().ID()
+				r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
+				tt.take(c, r)
+				made := c.madeKey(r)
+				c.close(leader.Name())
+				if got := c.exported("acme"); got != before {
+					t.Error("the private key is another one")
+				}
+				c.must(tenantNamed("globex"))
+				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"})
+				c.open(leader.Name(), false)
+				done := c.rekey()
+				if done.OldKeyID != old || (done.KeyID == made) != tt.same {
+					t.Errorf("it came to %s from %s; %s was made first, from %s", done.KeyID, done.OldKeyID, made, old)
+				}
+				c.withheld.Store(nil)
+				c.wantOneKey(done.KeyID)
+				c.agree()
+				if got := c.exported("acme"); got != before {
+					t.Error("the private key is another one behind the roll-over")
+				}
+			})
 		})
 	}
 }
@@ -170,30 +173,32 @@ func TestAFollowerMayDieAtEveryStepOfARollOver(t *testing.T) {
 	} {
 		t.Run(tt.step, func(t *testing.T) {
 			t.Parallel()
-			c := newTrio(t, "n1", "n2", "n3")
-			c.must(tenantNamed("acme"))
-			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-			before := c.exported("acme")
-			leader := c.leader()
-			r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
-			tt.take(c, r)
-			var gone string
-			for _, n := range c.running() {
-				if n != leader {
-					gone = n.Name()
+			simnet.Run(t, func(t *testing.T) {
+				c := newTrio(t, "n1", "n2", "n3")
+				c.must(tenantNamed("acme"))
+				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+				before := c.exported("acme")
+				leader := c.leader()
+				r := &clusterkeys.Call{Keys: leader.keys, Actor: "test", Began: time.Now()}
+				tt.take(c, r)
+				var gone string
+				for _, n := range c.running() {
+					if n != leader {
+						gone = n.Name()
+					}
 				}
-			}
-			c.close(gone)
-			tt.then(c, r)
-			c.open(gone, false)
-			if records.Rollover(leader.Image()).Phase != "" {
-				c.rekey()
-			}
-			c.wantOneKey(records.ClusterKeys(c.leader().Image())[0].ID)
-			c.agree()
-			if got := c.exported("acme"); got != before {
-				t.Error("the private key is another one")
-			}
+				c.close(gone)
+				tt.then(c, r)
+				c.open(gone, false)
+				if records.Rollover(leader.Image()).Phase != "" {
+					c.rekey()
+				}
+				c.wantOneKey(records.ClusterKeys(c.leader().Image())[0].ID)
+				c.agree()
+				if got := c.exported("acme"); got != before {
+					t.Error("the private key is another one")
+				}
+			})
 		})
 	}
 }

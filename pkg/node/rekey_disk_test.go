@@ -20,6 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/files"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // keyDisk notes when cluster.key is saved before raft/committed was synced, and
@@ -85,111 +86,117 @@ func (d *keyDisk) Exchange(a int, name string, b int, other string) error {
 // it is sealed under the old key, and a process beside the node may open it.
 func TestANodeKeepsTheKeyThatItsFilesNeed(t *testing.T) {
 	t.Parallel()
-	d := &keyDisk{marker: map[int]bool{}}
-	c := aloneCluster(t, func(*founding.Record) {})
-	c.must(tenantNamed("acme"))
-	c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-	c.close("n1")
-	c.disk = d
-	n := c.open("n1", false)
-	c.agree()
-	old := n.keys.Ring().First()
-	d.mu.Lock()
-	d.files = unix.EIO
-	d.mu.Unlock()
-	r := c.rekey()
-	if len(r.Waiting) != 1 || !strings.Contains(r.Waiting[0], "n1 still has the old key") {
-		t.Errorf("the roll-over ends with %+v", r)
-	}
-	if _, kept := n.keys.Ring().Key(old.ID(), old.Check()); !kept || !strings.Contains(string(files.Read(t, filepath.Join(c.dirs["n1"], "data/keys/acme/keyset.json"))), old.ID()) {
-		t.Error("the old key is gone, or the files were written")
-	}
-	d.mu.Lock()
-	d.files = nil
-	d.mu.Unlock()
-	c.wantOneKey(r.KeyID)
-	c.agree()
+	simnet.Run(t, func(t *testing.T) {
+		d := &keyDisk{marker: map[int]bool{}}
+		c := aloneCluster(t, func(*founding.Record) {})
+		c.must(tenantNamed("acme"))
+		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+		c.close("n1")
+		c.disk = d
+		n := c.open("n1", false)
+		c.agree()
+		old := n.keys.Ring().First()
+		d.mu.Lock()
+		d.files = unix.EIO
+		d.mu.Unlock()
+		r := c.rekey()
+		if len(r.Waiting) != 1 || !strings.Contains(r.Waiting[0], "n1 still has the old key") {
+			t.Errorf("the roll-over ends with %+v", r)
+		}
+		if _, kept := n.keys.Ring().Key(old.ID(), old.Check()); !kept || !strings.Contains(string(files.Read(t, filepath.Join(c.dirs["n1"], "data/keys/acme/keyset.json"))), old.ID()) {
+			t.Error("the old key is gone, or the files were written")
+		}
+		d.mu.Lock()
+		d.files = nil
+		d.mu.Unlock()
+		c.wantOneKey(r.KeyID)
+		c.agree()
+	})
 }
 
 // TestAKeyIsGivenUpOnceTheStateThatRetiredItIsOnTheDisk: after a power cut the
 // node is back at an older state, which must not name a key that is gone.
 func TestAKeyIsGivenUpOnceTheStateThatRetiredItIsOnTheDisk(t *testing.T) {
 	t.Parallel()
-	d := &keyDisk{marker: map[int]bool{}}
-	c := aloneCluster(t, func(*founding.Record) {})
-	c.close("n1")
-	c.disk = d
-	n := c.open("n1", false)
-	c.leader()
-	r := &clusterkeys.Call{Keys: n.keys, Actor: "test", Began: time.Now()}
-	c.begun(r)
-	c.switchNow(r)
-	c.all(r)
-	if _, err := n.keys.Update(n.Image()); err != nil { // now, and not later
-		t.Fatal(err)
-	}
-	d.mu.Lock()
-	d.early, d.synced = nil, false // a key that comes needs no older state
-	d.mu.Unlock()
-	c.retireNow(r)
-	c.until("the old key to go", func() error {
-		if _, err := n.keys.Update(n.Image()); err != nil {
-			return err
+	simnet.Run(t, func(t *testing.T) {
+		d := &keyDisk{marker: map[int]bool{}}
+		c := aloneCluster(t, func(*founding.Record) {})
+		c.close("n1")
+		c.disk = d
+		n := c.open("n1", false)
+		c.leader()
+		r := &clusterkeys.Call{Keys: n.keys, Actor: "test", Began: time.Now()}
+		c.begun(r)
+		c.switchNow(r)
+		c.all(r)
+		if _, err := n.keys.Update(n.Image()); err != nil { // now, and not later
+			t.Fatal(err)
 		}
-		if len(n.keys.Ring().Keys()) > 1 {
-			return errors.New(n.keys.Ring().IDs())
+		d.mu.Lock()
+		d.early, d.synced = nil, false // a key that comes needs no older state
+		d.mu.Unlock()
+		c.retireNow(r)
+		c.until("the old key to go", func() error {
+			if _, err := n.keys.Update(n.Image()); err != nil {
+				return err
+			}
+			if len(n.keys.Ring().Keys()) > 1 {
+				return errors.New(n.keys.Ring().IDs())
+			}
+			return nil
+		})
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if len(d.early) > 0 {
+			t.Errorf("%d saves of cluster.key came before the sync of raft/committed", len(d.early))
 		}
-		return nil
 	})
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.early) > 0 {
-		t.Errorf("%d saves of cluster.key came before the sync of raft/committed", len(d.early))
-	}
 }
 
 // TestAKeyThatCannotBeWrittenIsNobodys: a node whose disk is full does not say
 // that it has the key, and the roll-over waits for it.
 func TestAKeyThatCannotBeWrittenIsNobodys(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	var full *Node
-	leads := c.leader()
-	for _, n := range c.running() {
-		if n != leads {
-			full = n
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		var full *Node
+		leads := c.leader()
+		for _, n := range c.running() {
+			if n != leads {
+				full = n
+			}
 		}
-	}
-	name := full.Name()
-	c.close(name)
-	d := &keyDisk{marker: map[int]bool{}, fail: unix.ENOSPC}
-	c.disk = d
-	full = c.open(name, false)
-	c.disk = nil
-	r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now().Add(-time.Hour)} // a voter is waited for however long it takes
-	c.begun(r)
-	next := records.Rollover(c.leader().Image()).Next
-	c.until("the others to have it, and this one to try", func() error {
+		name := full.Name()
+		c.close(name)
+		d := &keyDisk{marker: map[int]bool{}, fail: unix.ENOSPC}
+		c.disk = d
+		full = c.open(name, false)
+		c.disk = nil
+		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now().Add(-time.Hour)} // a voter is waited for however long it takes
+		c.begun(r)
+		next := records.Rollover(c.leader().Image()).Next
+		c.until("the others to have it, and this one to try", func() error {
+			d.mu.Lock()
+			saves := d.saves
+			d.mu.Unlock()
+			waiting := r.WaitingFor(next)
+			if saves < 3 || len(waiting) != 1 || !strings.HasPrefix(waiting[0], name) {
+				return fmt.Errorf("%d saves, waiting for %v", saves, waiting)
+			}
+			return nil
+		})
+		if _, ok := full.keys.Ring().Key(next.ID, next.Check); ok {
+			t.Error("it says that it has the key")
+		}
 		d.mu.Lock()
-		saves := d.saves
+		d.fail = nil
 		d.mu.Unlock()
-		waiting := r.WaitingFor(next)
-		if saves < 3 || len(waiting) != 1 || !strings.HasPrefix(waiting[0], name) {
-			return fmt.Errorf("%d saves, waiting for %v", saves, waiting)
+		done := c.rekey()
+		if done.KeyID != next.ID {
+			t.Errorf("it came to %s, %s had begun", done.KeyID, next.ID)
 		}
-		return nil
+		c.wantOneKey(done.KeyID)
 	})
-	if _, ok := full.keys.Ring().Key(next.ID, next.Check); ok {
-		t.Error("it says that it has the key")
-	}
-	d.mu.Lock()
-	d.fail = nil
-	d.mu.Unlock()
-	done := c.rekey()
-	if done.KeyID != next.ID {
-		t.Errorf("it came to %s, %s had begun", done.KeyID, next.ID)
-	}
-	c.wantOneKey(done.KeyID)
 }
 
 // TestEveryFileThatACrashMayLeaveWorks: behind each step a node is started with
@@ -208,51 +215,53 @@ func TestEveryFileThatACrashMayLeaveWorks(t *testing.T) {
 	} {
 		t.Run(tt.phase, func(t *testing.T) {
 			t.Parallel()
-			c := aloneCluster(t, func(*founding.Record) {})
-			c.must(tenantNamed("acme"))
-			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-			before := c.exported("acme")
-			old := c.leader().keys.Ring().First()
-			r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
-			tt.take(c, r)
-			other := old
-			for _, k := range c.leader().keys.Ring().Keys() {
-				if k != old {
-					other = k
-				}
-			}
-			if other == old {
-				var err error
-				if other, err = pki.NewClusterKey(); err != nil { // made, and not put on record
-					t.Fatal(err)
-				}
-			}
-			c.close("n1")
-			whole := c.dirs["n1"]
-			for _, file := range tt.files {
-				var b []byte
-				for _, k := range file {
-					if k == 'o' {
-						b = append(b, old.Encode()...)
-					} else {
-						b = append(b, other.Encode()...)
+			simnet.Run(t, func(t *testing.T) {
+				c := aloneCluster(t, func(*founding.Record) {})
+				c.must(tenantNamed("acme"))
+				c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+				before := c.exported("acme")
+				old := c.leader().keys.Ring().First()
+				r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+				tt.take(c, r)
+				other := old
+				for _, k := range c.leader().keys.Ring().Keys() {
+					if k != old {
+						other = k
 					}
 				}
-				dir := filepath.Join(filepath.Dir(whole), "crash-"+file)
-				copyTo(t, dir, whole)
-				c.dirs["n1"] = dir
-				c.putKeyFile("n1", b)
-				c.open("n1", false)
-				if got := c.exported("acme"); got != before {
-					t.Errorf("with %s the private key is another one", file)
-				}
-				done := c.rekey()
-				c.wantOneKey(done.KeyID)
-				if got := c.exported("acme"); got != before {
-					t.Errorf("with %s the private key is another one behind the roll-over", file)
+				if other == old {
+					var err error
+					if other, err = pki.NewClusterKey(); err != nil { // made, and not put on record
+						t.Fatal(err)
+					}
 				}
 				c.close("n1")
-			}
+				whole := c.dirs["n1"]
+				for _, file := range tt.files {
+					var b []byte
+					for _, k := range file {
+						if k == 'o' {
+							b = append(b, old.Encode()...)
+						} else {
+							b = append(b, other.Encode()...)
+						}
+					}
+					dir := filepath.Join(filepath.Dir(whole), "crash-"+file)
+					copyTo(t, dir, whole)
+					c.dirs["n1"] = dir
+					c.putKeyFile("n1", b)
+					c.open("n1", false)
+					if got := c.exported("acme"); got != before {
+						t.Errorf("with %s the private key is another one", file)
+					}
+					done := c.rekey()
+					c.wantOneKey(done.KeyID)
+					if got := c.exported("acme"); got != before {
+						t.Errorf("with %s the private key is another one behind the roll-over", file)
+					}
+					c.close("n1")
+				}
+			})
 		})
 	}
 }

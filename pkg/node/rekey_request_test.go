@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // TestARequestIsKnownAcrossARollOver: the digest by which a repeated request is
@@ -29,52 +30,54 @@ func TestARequestIsKnownAcrossARollOver(t *testing.T) {
 	}{{"of a cluster of today", false}, {"of an older cluster", true}} {
 		t.Run(tt.fact, func(t *testing.T) {
 			t.Parallel()
-			c := aloneCluster(t, func(f *founding.Record) {
-				if tt.old {
-					f.Found.RequestKey = nil
+			simnet.Run(t, func(t *testing.T) {
+				c := aloneCluster(t, func(f *founding.Record) {
+					if tt.old {
+						f.Found.RequestKey = nil
+					}
+				})
+				c.must(tenantNamed("acme"))
+				archive := archiveOf(t, c.leader())
+				ask := func(id string) *mutation.Request { r := clientNamed("acme", "web"); r.ID = id; return r }
+				first := c.must(ask("the-request"))
+				c.must(tenantNamed("globex"))
+				if _, err := restoreArchive(c.leader(), archive, "the-restore", false); err != nil {
+					t.Fatal(err)
 				}
+				c.must(tenantNamed("initech"))
+				known := func(when string) {
+					t.Helper()
+					if a := c.must(ask("the-request")); !a.Replayed || a.Index != first.Index {
+						t.Errorf("%s: the request that came again is %+v", when, a)
+					}
+					other := ask("the-request")
+					other.Name = "other"
+					if _, err := c.write(other); err == nil {
+						t.Errorf("%s: another request has its id", when)
+					}
+					if r, err := restoreArchive(c.leader(), archive, "the-restore", false); err != nil || !r.Replayed {
+						t.Errorf("%s: the restore that came again: %+v, %v", when, r, err)
+					}
+				}
+				known("before")
+				if has := foundOf(c.leader()).RequestKey != nil; has == tt.old {
+					t.Errorf("a request key is on record: %v", has)
+				}
+				r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+				c.begun(r)
+				known("begun")
+				c.switchNow(r)
+				known("switched")
+				c.all(r)
+				c.retireNow(r)
+				known("retired")
+				c.wantOneKey(records.ClusterKeys(c.leader().Image())[0].ID)
+				c.close("n1")
+				c.open("n1", false)
+				known("after a start")
+				c.rekey()
+				known("after another roll-over")
 			})
-			c.must(tenantNamed("acme"))
-			archive := archiveOf(t, c.leader())
-			ask := func(id string) *mutation.Request { r := clientNamed("acme", "web"); r.ID = id; return r }
-			first := c.must(ask("the-request"))
-			c.must(tenantNamed("globex"))
-			if _, err := restoreArchive(c.leader(), archive, "the-restore", false); err != nil {
-				t.Fatal(err)
-			}
-			c.must(tenantNamed("initech"))
-			known := func(when string) {
-				t.Helper()
-				if a := c.must(ask("the-request")); !a.Replayed || a.Index != first.Index {
-					t.Errorf("%s: the request that came again is %+v", when, a)
-				}
-				other := ask("the-request")
-				other.Name = "other"
-				if _, err := c.write(other); err == nil {
-					t.Errorf("%s: another request has its id", when)
-				}
-				if r, err := restoreArchive(c.leader(), archive, "the-restore", false); err != nil || !r.Replayed {
-					t.Errorf("%s: the restore that came again: %+v, %v", when, r, err)
-				}
-			}
-			known("before")
-			if has := foundOf(c.leader()).RequestKey != nil; has == tt.old {
-				t.Errorf("a request key is on record: %v", has)
-			}
-			r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
-			c.begun(r)
-			known("begun")
-			c.switchNow(r)
-			known("switched")
-			c.all(r)
-			c.retireNow(r)
-			known("retired")
-			c.wantOneKey(records.ClusterKeys(c.leader().Image())[0].ID)
-			c.close("n1")
-			c.open("n1", false)
-			known("after a start")
-			c.rekey()
-			known("after another roll-over")
 		})
 	}
 }
@@ -123,43 +126,45 @@ func aloneCluster(t *testing.T, change func(*founding.Record), keyFile ...string
 // switch and is applied behind the retirement does not bring the old key back.
 func TestAKeyMadeBeforeTheSwitchIsMadeAnew(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	n := c.leader()
-	c.must(tenantNamed("acme"))
-	c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
-	c.must(tenantNamed("globex"))
-	completer := complete.Completer{Keys: n.keys, Clock: n.clock.ForCommand}
-	d, err := completer.Begin(n.Image(), n.proposer.Now(), &mutation.Request{ID: "late", Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"}, access.Local("0").String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := d.Complete(n.Image(), n.proposer.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	command := p.Command
-	r := c.rekey()
-	if res := applier.Check(n.Image(), command); !res.Stale {
-		t.Errorf("a key under the retired one: %+v", res)
-	}
-	if p, err = d.Complete(n.Image(), n.proposer.Now()); err != nil {
-		t.Fatal(err)
-	}
-	keyset, err := store.DecodeDoc(store.KeysetPath("globex"), p.Command.Mutations[0].Payload)
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys := keyset.(*store.Keyset).Keys
-	for _, k := range keys {
-		if k.PrivateKey.KeyID != r.KeyID {
-			t.Errorf("completed again, %s is sealed under %s, want %s", k.KID, k.PrivateKey.KeyID, r.KeyID)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		n := c.leader()
+		c.must(tenantNamed("acme"))
+		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})
+		c.must(tenantNamed("globex"))
+		completer := complete.Completer{Keys: n.keys, Clock: n.clock.ForCommand}
+		d, err := completer.Begin(n.Image(), n.proposer.Now(), &mutation.Request{ID: "late", Op: mutation.OpKeyRotate, Tenant: "globex", Alg: "EdDSA"}, access.Local("0").String())
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	if res := applier.Check(n.Image(), p.Command); res.Refusal != nil {
-		t.Error(res.Refusal)
-	}
-	k := keys[0]
-	if private, err := n.keys.Ring().Open(*k.PrivateKey, complete.SigningKeyLabel("globex", k.KID, "EdDSA")...); err != nil || len(private) == 0 {
-		t.Errorf("it does not open: %v", err)
-	}
+		p, err := d.Complete(n.Image(), n.proposer.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		command := p.Command
+		r := c.rekey()
+		if res := applier.Check(n.Image(), command); !res.Stale {
+			t.Errorf("a key under the retired one: %+v", res)
+		}
+		if p, err = d.Complete(n.Image(), n.proposer.Now()); err != nil {
+			t.Fatal(err)
+		}
+		keyset, err := store.DecodeDoc(store.KeysetPath("globex"), p.Command.Mutations[0].Payload)
+		if err != nil {
+			t.Fatal(err)
+		}
+		keys := keyset.(*store.Keyset).Keys
+		for _, k := range keys {
+			if k.PrivateKey.KeyID != r.KeyID {
+				t.Errorf("completed again, %s is sealed under %s, want %s", k.KID, k.PrivateKey.KeyID, r.KeyID)
+			}
+		}
+		if res := applier.Check(n.Image(), p.Command); res.Refusal != nil {
+			t.Error(res.Refusal)
+		}
+		k := keys[0]
+		if private, err := n.keys.Ring().Open(*k.PrivateKey, complete.SigningKeyLabel("globex", k.KID, "EdDSA")...); err != nil || len(private) == 0 {
+			t.Errorf("it does not open: %v", err)
+		}
+	})
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // rekey goes on until the cluster has a new key: what package rpc's client does.
@@ -109,76 +110,82 @@ func activeKid(t *testing.T, n *Node, tenant string) string {
 
 func TestAClusterGoesOverToANewKey(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	for i := range 5 {
-		slug := fmt.Sprintf("t%d", i)
-		c.must(tenantNamed(slug))
-		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug, Alg: "EdDSA"})
-	}
-	before, old := c.exported("t0"), c.leader().keys.Ring().First().ID()
-	r := c.rekey()
-	if r.OldKeyID != old || r.KeyID == old || r.Values != 12 { // two keys a tenant, the authority's, the requests'
-		t.Errorf("rekeyed: %+v, old key %s", r, old)
-	}
-	c.wantOneKey(r.KeyID)
-	if got := c.exported("t0"); got != before {
-		t.Error("the private key is another one")
-	}
-	c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "t0", Alg: "EdDSA"})
-	c.agree()
-	second := c.rekey()
-	if second.OldKeyID != r.KeyID {
-		t.Errorf("the second roll-over retired %s, want %s", second.OldKeyID, r.KeyID)
-	}
-	c.wantOneKey(second.KeyID)
-	c.agree()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		for i := range 5 {
+			slug := fmt.Sprintf("t%d", i)
+			c.must(tenantNamed(slug))
+			c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: slug, Alg: "EdDSA"})
+		}
+		before, old := c.exported("t0"), c.leader().keys.Ring().First().ID()
+		r := c.rekey()
+		if r.OldKeyID != old || r.KeyID == old || r.Values != 12 { // two keys a tenant, the authority's, the requests'
+			t.Errorf("rekeyed: %+v, old key %s", r, old)
+		}
+		c.wantOneKey(r.KeyID)
+		if got := c.exported("t0"); got != before {
+			t.Error("the private key is another one")
+		}
+		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "t0", Alg: "EdDSA"})
+		c.agree()
+		second := c.rekey()
+		if second.OldKeyID != r.KeyID {
+			t.Errorf("the second roll-over retired %s, want %s", second.OldKeyID, r.KeyID)
+		}
+		c.wantOneKey(second.KeyID)
+		c.agree()
+	})
 }
 
 // TestACallThatEndsWithTheRollOverSaysSo: its time may be over with the last
 // step. What it says is about that roll-over, and the next call begins no other.
 func TestACallThatEndsWithTheRollOverSaysSo(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
-	if p := r.Progress("first", nil); p.Roll != "first" || p.Done {
-		t.Errorf("before it begins: %+v", p)
-	}
-	if err := r.Begin(t.Context(), c.leader().Image(), "first", ""); err != nil {
-		t.Fatal(err)
-	}
-	if p := r.Progress("second", nil); p.Roll != "first" || p.Phase != mutation.RollBegun || p.Done {
-		t.Errorf("begun: %+v", p)
-	}
-	c.switchNow(r)
-	c.all(r)
-	c.retireNow(r)
-	p := r.Progress("first", nil)
-	if p.Roll != "first" || !p.Done || p.Phase != "retired" || p.KeyID != records.ClusterKeys(c.leader().Image())[0].ID {
-		t.Errorf("at its end: %+v", p)
-	}
-	if again, err := c.leader().Rekey(t.Context(), "first", access.Local("0")); err != nil || again.KeyID != p.KeyID || !again.Done {
-		t.Errorf("asked again: %+v, %v", again, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+		if p := r.Progress("first", nil); p.Roll != "first" || p.Done {
+			t.Errorf("before it begins: %+v", p)
+		}
+		if err := r.Begin(t.Context(), c.leader().Image(), "first", ""); err != nil {
+			t.Fatal(err)
+		}
+		if p := r.Progress("second", nil); p.Roll != "first" || p.Phase != mutation.RollBegun || p.Done {
+			t.Errorf("begun: %+v", p)
+		}
+		c.switchNow(r)
+		c.all(r)
+		c.retireNow(r)
+		p := r.Progress("first", nil)
+		if p.Roll != "first" || !p.Done || p.Phase != "retired" || p.KeyID != records.ClusterKeys(c.leader().Image())[0].ID {
+			t.Errorf("at its end: %+v", p)
+		}
+		if again, err := c.leader().Rekey(t.Context(), "first", access.Local("0")); err != nil || again.KeyID != p.KeyID || !again.Done {
+			t.Errorf("asked again: %+v, %v", again, err)
+		}
+	})
 }
 
 // TestTheAuthorityAndTheClusterKeyAreRolledOverAtOnce: the next authority's key
 // is sealed anew like the present one's, whichever of the two comes first.
 func TestTheAuthorityAndTheClusterKeyAreRolledOverAtOnce(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
-	c.begun(r)
-	if _, err := c.leader().Rotate(t.Context(), cluster.RotateRequest{}, access.Local("0")); err != nil {
-		t.Fatal(err)
-	}
-	done := c.rekey()
-	c.wantOneKey(done.KeyID)
-	c.until("the next authority to sign", func() error {
-		if f := records.Found(c.leader().Image()); f.OldCA == "" {
-			return errors.New("the one before signs")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		r := &clusterkeys.Call{Keys: c.leader().keys, Actor: "test", Began: time.Now()}
+		c.begun(r)
+		if _, err := c.leader().Rotate(t.Context(), cluster.RotateRequest{}, access.Local("0")); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		done := c.rekey()
+		c.wantOneKey(done.KeyID)
+		c.until("the next authority to sign", func() error {
+			if f := records.Found(c.leader().Image()); f.OldCA == "" {
+				return errors.New("the one before signs")
+			}
+			return nil
+		})
+		c.wantOneKey(done.KeyID)
+		c.agree()
 	})
-	c.wantOneKey(done.KeyID)
-	c.agree()
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 var errKilled = errors.New("this leader is dead")
@@ -85,58 +86,60 @@ func TestAKillAtEveryStepOfARemoval(t *testing.T) {
 		leads bool // it is the leader that is to go
 	}{{"decided", false}, {"taken out", false}, {"revoked", false}, {"decided", true}, {"taken out", true}} {
 		t.Run(fmt.Sprintf("%s, it leads: %v", tt.step, tt.leads), func(t *testing.T) {
-			c := newTrio(t, "n1", "n2", "n3", "n4")
-			gone := c.leader()
-			leads := c.leader()
-			for _, n := range c.running() {
-				if !tt.leads && n != leads {
-					gone = n
-				}
-			}
-			dead := c.killAt(tt.step)
-			req := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}
-			for {
-				_, err := c.leader().Remove(c.soon(), req, access.Local("0"))
-				if errors.Is(err, errKilled) {
-					if !errors.Is(err, store.ErrUnknown) {
-						t.Errorf("it was decided, and whether it comes to pass nobody knows: %v", err)
+			simnet.Run(t, func(t *testing.T) {
+				c := newTrio(t, "n1", "n2", "n3", "n4")
+				gone := c.leader()
+				leads := c.leader()
+				for _, n := range c.running() {
+					if !tt.leads && n != leads {
+						gone = n
 					}
-					break
 				}
-				if err != nil && strings.Contains(err.Error(), "handed over") && strings.Contains(err.Error(), "nothing was changed") {
-					t.Errorf("it was decided, and is said to be nothing: %v", err)
+				dead := c.killAt(tt.step)
+				req := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}
+				for {
+					_, err := c.leader().Remove(c.soon(), req, access.Local("0"))
+					if errors.Is(err, errKilled) {
+						if !errors.Is(err, store.ErrUnknown) {
+							t.Errorf("it was decided, and whether it comes to pass nobody knows: %v", err)
+						}
+						break
+					}
+					if err != nil && strings.Contains(err.Error(), "handed over") && strings.Contains(err.Error(), "nothing was changed") {
+						t.Errorf("it was decided, and is said to be nothing: %v", err)
+					}
+					// A leader that removes itself hands over, and it is the next one's
+					// chore, or this call's, to come to the step.
+					if err == nil && len(dead) == 0 || err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
+						t.Fatalf("it is not killed: %v", err)
+					}
+					if len(dead) > 0 {
+						break
+					}
 				}
-				// A leader that removes itself hands over, and it is the next one's
-				// chore, or this call's, to come to the step.
-				if err == nil && len(dead) == 0 || err != nil && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
-					t.Fatalf("it is not killed: %v", err)
+				killed := <-dead
+				c.close(killed)
+				c.goneFrom(gone.Name(), gone.ID()) // by whoever leads, with nobody asking
+				spare := 1                         // of three voters
+				if killed != gone.Name() {
+					spare = 0 // of them one is dead
 				}
-				if len(dead) > 0 {
-					break
+				if r, err := c.removal(req); err != nil || r.Gone.Name != gone.Name() || r.Voters != 3 || r.CanLose != spare {
+					t.Errorf("asked again: %+v, %v; want that of 3 voters %d may be lost", r, err, spare)
 				}
-			}
-			killed := <-dead
-			c.close(killed)
-			c.goneFrom(gone.Name(), gone.ID()) // by whoever leads, with nobody asking
-			spare := 1                         // of three voters
-			if killed != gone.Name() {
-				spare = 0 // of them one is dead
-			}
-			if r, err := c.removal(req); err != nil || r.Gone.Name != gone.Name() || r.Voters != 3 || r.CanLose != spare {
-				t.Errorf("asked again: %+v, %v; want that of 3 voters %d may be lost", r, err, spare)
-			}
-			if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), "any more: removed by unix/0") {
-				t.Errorf("asked under another id: %v", err)
-			}
-			if _, err := c.removal(RemoveRequest{Name: "n9", ID: req.ID}); !errors.Is(err, store.ErrRequestReused) {
-				t.Errorf("of another node under the same id: %v", err)
-			}
-			c.close(gone.Name())
-			if killed != gone.Name() {
-				c.open(killed, false)
-			}
-			c.must(tenantNamed("acme"))
-			c.agree()
+				if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), "any more: removed by unix/0") {
+					t.Errorf("asked under another id: %v", err)
+				}
+				if _, err := c.removal(RemoveRequest{Name: "n9", ID: req.ID}); !errors.Is(err, store.ErrRequestReused) {
+					t.Errorf("of another node under the same id: %v", err)
+				}
+				c.close(gone.Name())
+				if killed != gone.Name() {
+					c.open(killed, false)
+				}
+				c.must(tenantNamed("acme"))
+				c.agree()
+			})
 		})
 	}
 }
@@ -144,28 +147,30 @@ func TestAKillAtEveryStepOfARemoval(t *testing.T) {
 // Raft itself does not tell the index of a configuration, and takes none for any.
 func TestAChangeOfMembersIsOfTheOnesThatWereSeen(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2")
-	leader := c.leader()
-	all, index := leader.Roster()
-	if index == 0 || len(all) != 2 {
-		t.Fatalf("entry %d: %+v", index, all)
-	}
-	gone := all[0]
-	if gone.ID == leader.ID() {
-		gone = all[1]
-	}
-	remove := func(index uint64) error {
-		return host{leader}.RemoveMember(gone, index)
-	}
-	if err := remove(index - 1); !errors.Is(err, store.ErrUnavailable) || !leader.isMember(gone.ID) {
-		t.Errorf("of members before those: %v", err)
-	}
-	if err := remove(index); err != nil || leader.isMember(gone.ID) {
-		t.Errorf("of those: %v", err)
-	}
-	if _, now := leader.Roster(); now <= index {
-		t.Errorf("they are of entry %d, and were of %d", now, index)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2")
+		leader := c.leader()
+		all, index := leader.Roster()
+		if index == 0 || len(all) != 2 {
+			t.Fatalf("entry %d: %+v", index, all)
+		}
+		gone := all[0]
+		if gone.ID == leader.ID() {
+			gone = all[1]
+		}
+		remove := func(index uint64) error {
+			return host{leader}.RemoveMember(gone, index)
+		}
+		if err := remove(index - 1); !errors.Is(err, store.ErrUnavailable) || !leader.isMember(gone.ID) {
+			t.Errorf("of members before those: %v", err)
+		}
+		if err := remove(index); err != nil || leader.isMember(gone.ID) {
+			t.Errorf("of those: %v", err)
+		}
+		if _, now := leader.Roster(); now <= index {
+			t.Errorf("they are of entry %d, and were of %d", now, index)
+		}
+	})
 }
 
 func (c *trio) indexOfMembers() uint64 {
@@ -177,135 +182,143 @@ func (c *trio) indexOfMembers() uint64 {
 // them gets his way.
 func TestTwoOperatorsCannotInterleave(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	seen := c.indexOfMembers()
-	leader := c.leader()
-	var followers []*Node
-	for _, n := range c.running() {
-		if n != leader {
-			followers = append(followers, n)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		seen := c.indexOfMembers()
+		leader := c.leader()
+		var followers []*Node
+		for _, n := range c.running() {
+			if n != leader {
+				followers = append(followers, n)
+			}
 		}
-	}
-	errs := make([]error, len(followers))
-	var done sync.WaitGroup
-	for i, f := range followers {
-		done.Go(func() {
-			_, errs[i] = c.removal(RemoveRequest{Name: f.Name(), ID: uuid.NewString(), Members: seen})
-		})
-	}
-	done.Wait()
-	refused := errors.Join(errs...)
-	if (errs[0] == nil) == (errs[1] == nil) || !errors.Is(refused, store.ErrRefused) {
-		t.Fatalf("%v and %v", errs[0], errs[1])
-	}
-	for i, err := range errs {
-		if want := fmt.Sprintf("there are 2 voters; without node %q there would be 1, of which 1 answers (%s), and 1 is needed to decide", followers[i].Name(), leader.Name()); err != nil && !strings.Contains(err.Error(), want) {
-			t.Errorf("refused with %q, want the arithmetic: %q", err, want)
+		errs := make([]error, len(followers))
+		var done sync.WaitGroup
+		for i, f := range followers {
+			done.Go(func() {
+				_, errs[i] = c.removal(RemoveRequest{Name: f.Name(), ID: uuid.NewString(), Members: seen})
+			})
 		}
-	}
-	if n := len(c.leader().Members()); n != 2 {
-		t.Errorf("%d members are left", n)
-	}
+		done.Wait()
+		refused := errors.Join(errs...)
+		if (errs[0] == nil) == (errs[1] == nil) || !errors.Is(refused, store.ErrRefused) {
+			t.Fatalf("%v and %v", errs[0], errs[1])
+		}
+		for i, err := range errs {
+			if want := fmt.Sprintf("there are 2 voters; without node %q there would be 1, of which 1 answers (%s), and 1 is needed to decide", followers[i].Name(), leader.Name()); err != nil && !strings.Contains(err.Error(), want) {
+				t.Errorf("refused with %q, want the arithmetic: %q", err, want)
+			}
+		}
+		if n := len(c.leader().Members()); n != 2 {
+			t.Errorf("%d members are left", n)
+		}
+	})
 }
 
 // Nor is it another when the leader dies between the two.
 func TestTwoOperatorsCannotInterleaveOverAnElection(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3", "n4")
-	seen := c.indexOfMembers()
-	var followers []*Node
-	leads := c.leader()
-	for _, n := range c.running() {
-		if n != leads {
-			followers = append(followers, n)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3", "n4")
+		seen := c.indexOfMembers()
+		var followers []*Node
+		leads := c.leader()
+		for _, n := range c.running() {
+			if n != leads {
+				followers = append(followers, n)
+			}
 		}
-	}
-	dead := c.killAt("decided")
-	first := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: seen}
-	if _, err := c.leader().Remove(c.soon(), first, access.Local("0")); !errors.Is(err, errKilled) {
-		t.Fatal(err)
-	}
-	c.close(<-dead)
-	if _, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the members have changed") {
-		t.Errorf("the second removal: %v", err)
-	}
-	if _, err := c.removal(first); err != nil {
-		t.Errorf("the first one, again: %v", err)
-	}
-	c.goneFrom(followers[0].Name(), followers[0].ID())
-	if n := len(c.leader().Members()); n != 3 {
-		t.Errorf("%d members are left", n)
-	}
+		dead := c.killAt("decided")
+		first := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: seen}
+		if _, err := c.leader().Remove(c.soon(), first, access.Local("0")); !errors.Is(err, errKilled) {
+			t.Fatal(err)
+		}
+		c.close(<-dead)
+		if _, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the members have changed") {
+			t.Errorf("the second removal: %v", err)
+		}
+		if _, err := c.removal(first); err != nil {
+			t.Errorf("the first one, again: %v", err)
+		}
+		c.goneFrom(followers[0].Name(), followers[0].ID())
+		if n := len(c.leader().Members()); n != 3 {
+			t.Errorf("%d members are left", n)
+		}
+	})
 }
 
 // What was refused stays refused: an attempt that comes late finds that its caller
 // was told so, although it could be done by then.
 func TestARemovalThatWasRefusedIsNotMadeLater(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	gone, away := c.others()[0], c.others()[1]
-	c.mu.Lock()
-	c.mute = map[string]bool{away.Name(): true}
-	c.mu.Unlock()
-	c.until("no answer is on its way", func() error {
-		if p, _ := c.leader().LastHeard(away.ID()); time.Since(p.Seen) < 2*watchEvery {
-			return errors.New("it was heard a moment ago")
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		gone, away := c.others()[0], c.others()[1]
+		c.mu.Lock()
+		c.mute = map[string]bool{away.Name(): true}
+		c.mu.Unlock()
+		c.until("no answer is on its way", func() error {
+			if p, _ := c.leader().LastHeard(away.ID()); time.Since(p.Seen) < 2*watchEvery {
+				return errors.New("it was heard a moment ago")
+			}
+			return nil
+		})
+		once, twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}, RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
+		stranger := RemoveRequest{Name: "n9", ID: uuid.NewString(), Again: true}
+		for _, req := range []RemoveRequest{once, twice} {
+			if _, err := c.removal(req); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
+				t.Fatalf("with one of two away: %v", err)
+			}
 		}
-		return nil
+		if _, err := c.removal(stranger); !errors.Is(err, store.ErrNotFound) {
+			t.Fatalf("a stranger: %v", err)
+		}
+		if got := c.leader().Image().Request(once.ID); got != nil {
+			t.Errorf("a request of which there is no other attempt is on record: %+v", got)
+		}
+		c.mu.Lock()
+		c.mute = nil
+		c.mu.Unlock()
+		twice.Again = false
+		if _, err := c.removal(twice); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
+			t.Errorf("the attempt that comes late: %v", err)
+		}
+		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: stranger.ID}); !errors.Is(err, store.ErrNotFound) {
+			t.Errorf("under the id of another one: %v", err)
+		}
+		if !c.leader().isMember(gone.ID()) || len(records.Leaving(c.leader().Image()).Nodes) > 0 {
+			t.Error("it is made")
+		}
+		if _, err := c.removal(once); err != nil {
+			t.Errorf("one that was asked once, later: %v", err)
+		}
 	})
-	once, twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}, RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
-	stranger := RemoveRequest{Name: "n9", ID: uuid.NewString(), Again: true}
-	for _, req := range []RemoveRequest{once, twice} {
-		if _, err := c.removal(req); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
-			t.Fatalf("with one of two away: %v", err)
-		}
-	}
-	if _, err := c.removal(stranger); !errors.Is(err, store.ErrNotFound) {
-		t.Fatalf("a stranger: %v", err)
-	}
-	if got := c.leader().Image().Request(once.ID); got != nil {
-		t.Errorf("a request of which there is no other attempt is on record: %+v", got)
-	}
-	c.mu.Lock()
-	c.mute = nil
-	c.mu.Unlock()
-	twice.Again = false
-	if _, err := c.removal(twice); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
-		t.Errorf("the attempt that comes late: %v", err)
-	}
-	if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: stranger.ID}); !errors.Is(err, store.ErrNotFound) {
-		t.Errorf("under the id of another one: %v", err)
-	}
-	if !c.leader().isMember(gone.ID()) || len(records.Leaving(c.leader().Image()).Nodes) > 0 {
-		t.Error("it is made")
-	}
-	if _, err := c.removal(once); err != nil {
-		t.Errorf("one that was asked once, later: %v", err)
-	}
 }
 
 // A voter that has died a moment ago, and was heard a moment before, is not
 // counted on.
 func TestAVoterThatHasJustDiedIsNotCountedOn(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	var followers []string
-	leads := c.leader()
-	for _, n := range c.running() {
-		if n != leads {
-			followers = append(followers, n.Name())
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		var followers []string
+		leads := c.leader()
+		for _, n := range c.running() {
+			if n != leads {
+				followers = append(followers, n.Name())
+			}
 		}
-	}
-	c.close(followers[0])
-	_, err := c.removal(RemoveRequest{Name: followers[1], ID: uuid.NewString()})
-	want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 answers (%s) and 1 does not (%s), and 2 are needed to decide", followers[1], c.leader().Name(), followers[0])
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
-		t.Errorf("refused with %v, want %q", err, want)
-	}
-	if r, err := c.removal(RemoveRequest{Name: followers[0], ID: uuid.NewString()}); err != nil || r.Voters != 2 || r.CanLose != 0 {
-		t.Errorf("the dead one: %+v, %v", r, err)
-	}
-	c.must(tenantNamed("acme"))
+		c.close(followers[0])
+		_, err := c.removal(RemoveRequest{Name: followers[1], ID: uuid.NewString()})
+		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 answers (%s) and 1 does not (%s), and 2 are needed to decide", followers[1], c.leader().Name(), followers[0])
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
+			t.Errorf("refused with %v, want %q", err, want)
+		}
+		if r, err := c.removal(RemoveRequest{Name: followers[0], ID: uuid.NewString()}); err != nil || r.Voters != 2 || r.CanLose != 0 {
+			t.Errorf("the dead one: %+v, %v", r, err)
+		}
+		c.must(tenantNamed("acme"))
+	})
 }
 
 // A removal that was decided and cannot be done, because another was lost

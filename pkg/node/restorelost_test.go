@@ -17,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // large makes tenants whose documents fill a put with a few of them.
@@ -50,8 +51,8 @@ var losses = []struct {
 	{"cut off", func(c *trio, leader *Node) <-chan struct{} {
 		for _, n := range c.running() {
 			if n != leader {
-				c.wires.cut(leader.Name(), n.Name())
-				c.wires.cut(n.Name(), leader.Name())
+				c.network().Cut(leader.Name(), n.Name())
+				c.network().Cut(n.Name(), leader.Name())
 			}
 		}
 		return nil
@@ -60,7 +61,7 @@ var losses = []struct {
 	{"deaf", func(c *trio, leader *Node) <-chan struct{} {
 		for _, n := range c.running() {
 			if n != leader {
-				c.wires.cut(n.Name(), leader.Name())
+				c.network().Cut(n.Name(), leader.Name())
 			}
 		}
 		return nil
@@ -79,38 +80,37 @@ var losses = []struct {
 func TestALeaderLostAtEveryStepOfARestore(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := trioIn(t, "")
-	c.wires, c.timeout = newWires(), 400*time.Millisecond
-	if long.Raced { // several times slower: heartbeats must be heard all the same
-		c.timeout = time.Second
-	}
-	c.found("n1", "n2", "n3")
-	c.large(9)
-	archive := archiveOf(t, c.leader())
-	want := c.leader().Image().DataDigest()
-	// begin, three puts of three documents, commit; and one behind the last.
-	const steps = 5
-	seen := map[string]int{} // what callers were told, and what was so
-	for _, stop := range losses {
-		for step := 1; step <= steps+1; step++ {
-			said := c.loseLeader(archive, want, step, steps, stop.name, stop.to)
-			seen[said]++
-			if t.Failed() {
-				t.Fatalf("leader %s at step %d", stop.name, step)
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.timeout = 400 * time.Millisecond
+		c.found("n1", "n2", "n3")
+		c.large(9)
+		archive := archiveOf(t, c.leader())
+		want := c.leader().Image().DataDigest()
+		// begin, three puts of three documents, commit; and one behind the last.
+		const steps = 5
+		seen := map[string]int{} // what callers were told, and what was so
+		for _, stop := range losses {
+			for step := 1; step <= steps+1; step++ {
+				said := c.loseLeader(archive, want, step, steps, stop.name, stop.to)
+				seen[said]++
+				if t.Failed() {
+					t.Fatalf("leader %s at step %d", stop.name, step)
+				}
 			}
 		}
-	}
-	// A deaf leader that still waits for an answer sends nothing more: whether the
-	// others get the commit is a matter of moments.
-	for tries := 0; seen["unknown_outcome, done"] == 0 && tries < 20; tries++ {
-		seen[c.loseLeader(archive, want, steps, steps, losses[1].name, losses[1].to)]++
-	}
-	t.Logf("%v", seen)
-	for _, outcome := range []string{"unavailable, not done", "unknown_outcome, done"} {
-		if seen[outcome] == 0 {
-			t.Errorf("nobody was told %s: %v", outcome, seen)
+		// A deaf leader that still waits for an answer sends nothing more: whether the
+		// others get the commit is a matter of moments.
+		for tries := 0; seen["unknown_outcome, done"] == 0 && tries < 20; tries++ {
+			seen[c.loseLeader(archive, want, steps, steps, losses[1].name, losses[1].to)]++
 		}
-	}
+		t.Logf("%v", seen)
+		for _, outcome := range []string{"unavailable, not done", "unknown_outcome, done"} {
+			if seen[outcome] == 0 {
+				t.Errorf("nobody was told %s: %v", outcome, seen)
+			}
+		}
+	})
 }
 
 // loseLeader restores over an empty state and loses the leader when it is about to
@@ -191,7 +191,7 @@ func (c *trio) loseLeader(archive, want string, step, steps int, how string, los
 	if step%2 == 0 { // the lost one hears of it only afterwards
 		c.finish(archive, id, revision)
 	}
-	c.wires.heal()
+	c.network().Heal()
 	if ended != nil {
 		<-ended
 		c.open(leader.Name(), false)

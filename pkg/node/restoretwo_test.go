@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // halted is a restore that was stopped in front of a command.
@@ -83,94 +84,98 @@ func soon(t *testing.T) context.Context {
 // same request waits and gets the first answer.
 func TestASecondRestoreIsToldWhoseTheFirstIs(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.large(4)
-	archive := archiveOf(t, c.leader())
-	c.emptied()
-	h := c.halt(soon(t), archive, RestoreRequest{ID: "first"}, mutation.SysStageCommit, 1)
-	since := c.leader().Image().OpenStage().Since
-	_, err := restoreArchive(c.leader(), "no archive at all", "second", false)
-	if !errors.Is(err, store.ErrConflict) {
-		t.Fatalf("a second restore: %v, want a conflict", err)
-	}
-	for _, said := range []string{"request first of ", access.Local("0").String(), since.String()[:10]} {
-		if !strings.Contains(err.Error(), said) {
-			t.Errorf("%q does not say %q", err, said)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.large(4)
+		archive := archiveOf(t, c.leader())
+		c.emptied()
+		h := c.halt(soon(t), archive, RestoreRequest{ID: "first"}, mutation.SysStageCommit, 1)
+		since := c.leader().Image().OpenStage().Since
+		_, err := restoreArchive(c.leader(), "no archive at all", "second", false)
+		if !errors.Is(err, store.ErrConflict) {
+			t.Fatalf("a second restore: %v, want a conflict", err)
 		}
-	}
-	again := make(chan error, 1)
-	go func() {
-		r, err := restoreArchive(c.leader(), archive, "first", false)
-		if err == nil && !r.Replayed {
-			err = errors.New("it was done a second time")
+		for _, said := range []string{"request first of ", access.Local("0").String(), since.String()[:10]} {
+			if !strings.Contains(err.Error(), said) {
+				t.Errorf("%q does not say %q", err, said)
+			}
 		}
-		again <- err
-	}()
-	h.on()
-	if err := errors.Join(<-h.over, <-again); err != nil {
-		t.Error(err)
-	}
-	if _, err := restoreArchive(c.leader(), archive, "third", false); err != nil {
-		t.Errorf("afterwards: %v", err)
-	}
+		again := make(chan error, 1)
+		go func() {
+			r, err := restoreArchive(c.leader(), archive, "first", false)
+			if err == nil && !r.Replayed {
+				err = errors.New("it was done a second time")
+			}
+			again <- err
+		}()
+		h.on()
+		if err := errors.Join(<-h.over, <-again); err != nil {
+			t.Error(err)
+		}
+		if _, err := restoreArchive(c.leader(), archive, "third", false); err != nil {
+			t.Errorf("afterwards: %v", err)
+		}
+	})
 }
 
 // TestARestoreReplacesTheExpectedRevisionOnly: it is decided when the archive takes
 // the state's place, whatever was so before.
 func TestARestoreReplacesTheExpectedRevisionOnly(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.large(4)
-	archive := archiveOf(t, c.leader())
-	want := c.leader().Image().DataDigest()
-	c.emptied()
-	now := c.leader().Image()
-	expecting := func(id string, revision uint64, dry bool) error {
-		_, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &revision, DryRun: dry}, access.Local("0"))
-		return err
-	}
-	for _, dry := range []bool{true, false} {
-		if err := expecting("early", now.Revision()-1, dry); !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), fmt.Sprintf("at revision %d, not %d", now.Revision(), now.Revision()-1)) {
-			t.Errorf("over an earlier revision (dry %v): %v", dry, err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.large(4)
+		archive := archiveOf(t, c.leader())
+		want := c.leader().Image().DataDigest()
+		c.emptied()
+		now := c.leader().Image()
+		expecting := func(id string, revision uint64, dry bool) error {
+			_, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &revision, DryRun: dry}, access.Local("0"))
+			return err
 		}
-	}
-	if got := c.leader().Image(); got.StateDigest() != now.StateDigest() {
-		t.Error("what was refused early is in the state")
-	}
+		for _, dry := range []bool{true, false} {
+			if err := expecting("early", now.Revision()-1, dry); !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), fmt.Sprintf("at revision %d, not %d", now.Revision(), now.Revision()-1)) {
+				t.Errorf("over an earlier revision (dry %v): %v", dry, err)
+			}
+		}
+		if got := c.leader().Image(); got.StateDigest() != now.StateDigest() {
+			t.Error("what was refused early is in the state")
+		}
 
-	revision := now.Revision()
-	for _, stop := range []mutation.Kind{mutation.SysStagePut, mutation.SysStageCommit} {
-		id := "late-" + string(stop)
-		h := c.halt(soon(t), archive, RestoreRequest{ID: id, Expect: &revision}, stop, 1)
-		if stop == mutation.SysStageCommit { // writers are held back; this one had given up waiting for its answer
-			c.slip("slipped")
-		} else {
-			c.must(tenantNamed("meanwhile"))
+		revision := now.Revision()
+		for _, stop := range []mutation.Kind{mutation.SysStagePut, mutation.SysStageCommit} {
+			id := "late-" + string(stop)
+			h := c.halt(soon(t), archive, RestoreRequest{ID: id, Expect: &revision}, stop, 1)
+			if stop == mutation.SysStageCommit { // writers are held back; this one had given up waiting for its answer
+				c.slip("slipped")
+			} else {
+				c.must(tenantNamed("meanwhile"))
+			}
+			before := c.leader().Image().DataDigest()
+			h.on()
+			if err := <-h.over; !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), "nothing was changed") {
+				t.Errorf("changed at %s: %v, want a conflict", stop, err)
+			}
+			if got := c.leader().Image(); got.DataDigest() != before {
+				t.Errorf("changed at %s: it was restored", stop)
+			}
+			c.upToDate(false)
+			other := revision + 1
+			if _, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &other}, access.Local("0")); !errors.Is(err, store.ErrRequestReused) {
+				t.Errorf("the same request with another expectation: %v", err)
+			}
+			revision = c.leader().Image().Revision()
 		}
-		before := c.leader().Image().DataDigest()
-		h.on()
-		if err := <-h.over; !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), "nothing was changed") {
-			t.Errorf("changed at %s: %v, want a conflict", stop, err)
+		if err := expecting("good", revision, true); err != nil {
+			t.Error(err)
 		}
-		if got := c.leader().Image(); got.DataDigest() != before {
-			t.Errorf("changed at %s: it was restored", stop)
+		if err := expecting("good", revision, false); err != nil || c.leader().Image().DataDigest() != want {
+			t.Errorf("over the expected one: %v", err)
 		}
-		c.upToDate(false)
-		other := revision + 1
-		if _, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: id, Expect: &other}, access.Local("0")); !errors.Is(err, store.ErrRequestReused) {
-			t.Errorf("the same request with another expectation: %v", err)
+		if err := expecting("good", revision, false); err != nil {
+			t.Errorf("once more: %v", err)
 		}
-		revision = c.leader().Image().Revision()
-	}
-	if err := expecting("good", revision, true); err != nil {
-		t.Error(err)
-	}
-	if err := expecting("good", revision, false); err != nil || c.leader().Image().DataDigest() != want {
-		t.Errorf("over the expected one: %v", err)
-	}
-	if err := expecting("good", revision, false); err != nil {
-		t.Errorf("once more: %v", err)
-	}
+	})
 }
 
 // slip puts a change into the log as somebody does who does not wait for a restore.
@@ -197,20 +202,22 @@ func (c *trio) slip(slug string) {
 // compared again.
 func TestAChangeThatSlipsInIsNoConflict(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.large(4)
-	archive := archiveOf(t, c.leader())
-	want := c.leader().Image().DataDigest()
-	c.emptied()
-	h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStageCommit, 1)
-	c.slip("slipped")
-	h.on()
-	if err := <-h.over; err != nil {
-		t.Fatal(err)
-	}
-	if got := c.leader().Image(); got.DataDigest() != want || got.OpenStage() != nil {
-		t.Error("the state is not the archive's")
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.large(4)
+		archive := archiveOf(t, c.leader())
+		want := c.leader().Image().DataDigest()
+		c.emptied()
+		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStageCommit, 1)
+		c.slip("slipped")
+		h.on()
+		if err := <-h.over; err != nil {
+			t.Fatal(err)
+		}
+		if got := c.leader().Image(); got.DataDigest() != want || got.OpenStage() != nil {
+			t.Error("the state is not the archive's")
+		}
+	})
 }
 
 // TestAnUploadIsPartOfEveryNodesState: one that gets a snapshot in the middle of it,
@@ -218,117 +225,121 @@ func TestAChangeThatSlipsInIsNoConflict(t *testing.T) {
 func TestAnUploadIsPartOfEveryNodesState(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.large(9)
-	archive := archiveOf(t, c.leader())
-	want := c.leader().Image().DataDigest()
-	c.emptied()
-	c.agree()
-	var away, other *Node
-	leads := c.leader()
-	for _, n := range c.running() {
-		switch {
-		case n == leads:
-		case away == nil:
-			away = n
-		default:
-			other = n
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.large(9)
+		archive := archiveOf(t, c.leader())
+		want := c.leader().Image().DataDigest()
+		c.emptied()
+		c.agree()
+		var away, other *Node
+		leads := c.leader()
+		for _, n := range c.running() {
+			switch {
+			case n == leads:
+			case away == nil:
+				away = n
+			default:
+				other = n
+			}
 		}
-	}
-	c.close(away.Name())
-	h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 3)
-	leader := c.leader()
-	c.upToDate(true)
-	// All of the log goes into a snapshot, the half of the upload with it.
-	cfg := leader.raft().ReloadableConfig()
-	cfg.TrailingLogs = 0
-	if err := leader.raft().ReloadConfig(cfg); err != nil {
-		t.Fatal(err)
-	}
-	if err := leader.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		t.Fatal(err)
-	}
-	behind := leader.Image().Index
-	c.open(away.Name(), false)
-	c.upToDate(true)
-	c.until("log that begins behind a snapshot", func() error {
-		first, err := c.nodes[away.Name()].logs.FirstIndex()
-		if err != nil || first != 0 && first <= behind {
-			return fmt.Errorf("that of %s begins at %d, the snapshot is at %d; %v", away.Name(), first, behind, err)
-		}
-		return nil
-	})
-	for _, name := range []string{away.Name(), other.Name()} { // from a snapshot with the stage in it, and from the log
-		c.close(name)
-		c.open(name, false)
+		c.close(away.Name())
+		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 3)
+		leader := c.leader()
 		c.upToDate(true)
-	}
-	if c.leader() != leader {
-		t.Fatal("the leader is another one: nothing was tested")
-	}
-	h.on()
-	if err := <-h.over; err != nil {
-		t.Fatal(err)
-	}
-	c.agree()
-	for _, n := range c.running() {
-		if got := n.Image(); got.DataDigest() != want || got.OpenStage() != nil || got.StageBytes() != 0 {
-			t.Errorf("%s does not hold the archive's state", n.Name())
+		// All of the log goes into a snapshot, the half of the upload with it.
+		cfg := leader.raft().ReloadableConfig()
+		cfg.TrailingLogs = 0
+		if err := leader.raft().ReloadConfig(cfg); err != nil {
+			t.Fatal(err)
 		}
-	}
+		if err := leader.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+			t.Fatal(err)
+		}
+		behind := leader.Image().Index
+		c.open(away.Name(), false)
+		c.upToDate(true)
+		c.until("log that begins behind a snapshot", func() error {
+			first, err := c.nodes[away.Name()].logs.FirstIndex()
+			if err != nil || first != 0 && first <= behind {
+				return fmt.Errorf("that of %s begins at %d, the snapshot is at %d; %v", away.Name(), first, behind, err)
+			}
+			return nil
+		})
+		for _, name := range []string{away.Name(), other.Name()} { // from a snapshot with the stage in it, and from the log
+			c.close(name)
+			c.open(name, false)
+			c.upToDate(true)
+		}
+		if c.leader() != leader {
+			t.Fatal("the leader is another one: nothing was tested")
+		}
+		h.on()
+		if err := <-h.over; err != nil {
+			t.Fatal(err)
+		}
+		c.agree()
+		for _, n := range c.running() {
+			if got := n.Image(); got.DataDigest() != want || got.OpenStage() != nil || got.StageBytes() != 0 {
+				t.Errorf("%s does not hold the archive's state", n.Name())
+			}
+		}
+	})
 }
 
 // TestAnAbandonedUploadIsDropped, whoever abandons it, and with no restore after it.
 func TestAnAbandonedUploadIsDropped(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.large(9)
-	archive := archiveOf(t, c.leader())
-	c.emptied()
-	c.agree()
-	before := c.leader().Image().DataDigest()
-	for name, abandon := range map[string]func(context.CancelFunc){
-		"the caller leaves": func(gone context.CancelFunc) { gone() },
-		"the leader changes": func(context.CancelFunc) {
-			if _, err := c.transfer(cluster.TransferRequest{}); err != nil {
-				t.Error(err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.large(9)
+		archive := archiveOf(t, c.leader())
+		c.emptied()
+		c.agree()
+		before := c.leader().Image().DataDigest()
+		for name, abandon := range map[string]func(context.CancelFunc){
+			"the caller leaves": func(gone context.CancelFunc) { gone() },
+			"the leader changes": func(context.CancelFunc) {
+				if _, err := c.transfer(cluster.TransferRequest{}); err != nil {
+					t.Error(err)
+				}
+			},
+			"the leader ends": func(context.CancelFunc) {
+				name := c.leader().Name()
+				c.close(name)
+				c.open(name, false)
+			},
+		} {
+			ctx, gone := context.WithCancel(soon(t))
+			h := c.halt(ctx, archive, RestoreRequest{ID: strings.ReplaceAll(name, " ", "-")}, mutation.SysStagePut, 3)
+			c.upToDate(true)
+			abandon(gone)
+			c.before.Store(nil)
+			h.on()
+			if err := <-h.over; !errors.Is(err, store.ErrUnavailable) {
+				t.Errorf("%s: %v, want that nothing was changed", name, err)
 			}
-		},
-		"the leader ends": func(context.CancelFunc) {
-			name := c.leader().Name()
-			c.close(name)
-			c.open(name, false)
-		},
-	} {
-		ctx, gone := context.WithCancel(soon(t))
-		h := c.halt(ctx, archive, RestoreRequest{ID: strings.ReplaceAll(name, " ", "-")}, mutation.SysStagePut, 3)
-		c.upToDate(true)
-		abandon(gone)
-		c.before.Store(nil)
-		h.on()
-		if err := <-h.over; !errors.Is(err, store.ErrUnavailable) {
-			t.Errorf("%s: %v, want that nothing was changed", name, err)
+			c.upToDate(false)
+			if got := c.leader().Image().DataDigest(); got != before {
+				t.Errorf("%s: the state changed", name)
+			}
+			gone()
+		}
+		// One of which nobody could say that it is over.
+		m, err := records.Change(mutation.SysStageBegin, mutation.StageBegin{Stage: "forsaken"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := c.leader().system(soon(t), "", "test", m); err != nil {
+			t.Fatal(err)
 		}
 		c.upToDate(false)
-		if got := c.leader().Image().DataDigest(); got != before {
-			t.Errorf("%s: the state changed", name)
+		if _, err := restoreArchive(c.leader(), archive, "last", false); err != nil {
+			t.Errorf("another restore: %v", err)
 		}
-		gone()
-	}
-	// One of which nobody could say that it is over.
-	m, err := records.Change(mutation.SysStageBegin, mutation.StageBegin{Stage: "forsaken"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := c.leader().system(soon(t), "", "test", m); err != nil {
-		t.Fatal(err)
-	}
-	c.upToDate(false)
-	if _, err := restoreArchive(c.leader(), archive, "last", false); err != nil {
-		t.Errorf("another restore: %v", err)
-	}
-	c.agree()
+		c.agree()
+	})
 }
 
 // TestARestoreThatDoesNotFitIsRefusedFirst: with figures, and nothing staged. A voter that has
@@ -336,35 +347,37 @@ func TestAnAbandonedUploadIsDropped(t *testing.T) {
 func TestARestoreThatDoesNotFitIsRefusedFirst(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.large(9)
-	archive := archiveOf(t, c.leader())
-	c.emptied()
-	c.agree()
-	c.restarted("n1", "n2", "n3") // so that raft.db has what is in the logs, and takes no more room for it
-	for _, n := range c.running() {
-		name := n.Name()
-		c.free.Clear()
-		c.free.Store(name, uint64(64<<20+512<<10))
-		c.until("note of the disk of "+name, func() error {
-			if least, _ := c.leader().disk.Least(); least.Name != name || least.Free > diskSize/4 {
-				return fmt.Errorf("noted: %+v", least)
-			}
-			return nil
-		})
-		for _, dry := range []bool{true, false} {
-			before := c.leader().Image()
-			_, err := restoreArchive(c.leader(), archive, "r-"+name, dry)
-			for errors.Is(err, store.ErrUnavailable) { // it leads no longer
-				_, err = restoreArchive(c.leader(), archive, "r-"+name, dry)
-			}
-			want := fmt.Sprintf("node %q has too little disk space for the restore: it takes about ", name)
-			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), " MiB are free there beyond the 64.0 MiB") {
-				t.Errorf("dry %v: %v, want it refused for the disk of %s", dry, err, name)
-			}
-			if now := c.leader().Image(); now.DataDigest() != before.DataDigest() || now.OpenStage() != nil {
-				t.Errorf("something was staged though the disk of %s is full", name)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.large(9)
+		archive := archiveOf(t, c.leader())
+		c.emptied()
+		c.agree()
+		c.restarted("n1", "n2", "n3") // so that raft.db has what is in the logs, and takes no more room for it
+		for _, n := range c.running() {
+			name := n.Name()
+			c.free.Clear()
+			c.free.Store(name, uint64(64<<20+512<<10))
+			c.until("note of the disk of "+name, func() error {
+				if least, _ := c.leader().disk.Least(); least.Name != name || least.Free > diskSize/4 {
+					return fmt.Errorf("noted: %+v", least)
+				}
+				return nil
+			})
+			for _, dry := range []bool{true, false} {
+				before := c.leader().Image()
+				_, err := restoreArchive(c.leader(), archive, "r-"+name, dry)
+				for errors.Is(err, store.ErrUnavailable) { // it leads no longer
+					_, err = restoreArchive(c.leader(), archive, "r-"+name, dry)
+				}
+				want := fmt.Sprintf("node %q has too little disk space for the restore: it takes about ", name)
+				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), " MiB are free there beyond the 64.0 MiB") {
+					t.Errorf("dry %v: %v, want it refused for the disk of %s", dry, err, name)
+				}
+				if now := c.leader().Image(); now.DataDigest() != before.DataDigest() || now.OpenStage() != nil {
+					t.Errorf("something was staged though the disk of %s is full", name)
+				}
 			}
 		}
-	}
+	})
 }

@@ -13,53 +13,58 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 func TestTheTwinOfARequestInFlightGetsItsAnswer(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	c.must(clientNamed("acme", "web"))
-	for i := range 10 { // a second one after each would be refused: two secrets are good already
-		rotate := func() *mutation.Request {
-			return &mutation.Request{ID: fmt.Sprintf("rotate-%d", i), Seed: []byte(strings.Repeat("s", 32)), Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web"}
-		}
-		var twins sync.WaitGroup
-		secrets := make(chan string, 4)
-		for range 4 {
-			twins.Go(func() {
-				a, err := c.write(rotate())
-				if err != nil {
-					t.Errorf("rotation %d: %v", i, err)
-					return
-				}
-				secrets <- a.Secret
-			})
-		}
-		twins.Wait()
-		close(secrets)
-		first := <-secrets
-		for s := range secrets {
-			if s != first || s == "" {
-				t.Errorf("rotation %d: secrets %q and %q", i, first, s)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		c.must(clientNamed("acme", "web"))
+		for i := range 10 { // a second one after each would be refused: two secrets are good already
+			rotate := func() *mutation.Request {
+				return &mutation.Request{ID: fmt.Sprintf("rotate-%d", i), Seed: []byte(strings.Repeat("s", 32)), Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web"}
 			}
+			var twins sync.WaitGroup
+			secrets := make(chan string, 4)
+			for range 4 {
+				twins.Go(func() {
+					a, err := c.write(rotate())
+					if err != nil {
+						t.Errorf("rotation %d: %v", i, err)
+						return
+					}
+					secrets <- a.Secret
+				})
+			}
+			twins.Wait()
+			close(secrets)
+			first := <-secrets
+			for s := range secrets {
+				if s != first || s == "" {
+					t.Errorf("rotation %d: secrets %q and %q", i, first, s)
+				}
+			}
+			old := fmt.Sprintf("s%d", i+1)
+			c.must(&mutation.Request{Op: mutation.OpClientSecretRevoke, Tenant: "acme", Name: "web", SecretID: old})
 		}
-		old := fmt.Sprintf("s%d", i+1)
-		c.must(&mutation.Request{Op: mutation.OpClientSecretRevoke, Tenant: "acme", Name: "web", SecretID: old})
-	}
+	})
 }
 
 func TestWhatNoNodeCouldReadIsNotProposed(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	req := tenantNamed("acme")
-	req.ID = "x"
-	if _, err := c.leader().Write(ctx, req, access.Actor{Role: access.Admin, Name: strings.Repeat("a", 300)}); !errors.Is(err, store.ErrInvalid) {
-		t.Errorf("an actor of 300 bytes: %v, want invalid", err)
-	}
-	c.must(tenantNamed("acme"))
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		req := tenantNamed("acme")
+		req.ID = "x"
+		if _, err := c.leader().Write(ctx, req, access.Actor{Role: access.Admin, Name: strings.Repeat("a", 300)}); !errors.Is(err, store.ErrInvalid) {
+			t.Errorf("an actor of 300 bytes: %v, want invalid", err)
+		}
+		c.must(tenantNamed("acme"))
+	})
 }
 
 func TestARestoreThatRunsOutOfTimeLeavesNothingBehind(t *testing.T) {
@@ -105,41 +110,45 @@ func TestARestoreThatRunsOutOfTimeLeavesNothingBehind(t *testing.T) {
 
 func TestALateRetryOfARestoreIsRefused(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.must(tenantNamed("acme"))
-	archive := archiveOf(t, c.leader())
-	c.must(&mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
-	if _, err := restoreArchive(c.leader(), archive, "r", false); err != nil {
-		t.Fatal(err)
-	}
-	c.clock.Add(int64(25 * time.Minute))
-	c.must(tenantNamed("newer"))
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	_, err := c.leader().Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (25 * time.Minute).Microseconds()}, access.Local("0"))
-	if !errors.Is(err, store.ErrRequestReused) {
-		t.Errorf("got %v, want it refused", err)
-	}
-	if c.leader().Image().Get(store.TenantPath("newer")) == nil {
-		t.Error("it was executed again")
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.must(tenantNamed("acme"))
+		archive := archiveOf(t, c.leader())
+		c.must(&mutation.Request{Op: mutation.OpTenantDelete, Name: "acme"})
+		if _, err := restoreArchive(c.leader(), archive, "r", false); err != nil {
+			t.Fatal(err)
+		}
+		c.clock.Add(int64(25 * time.Minute))
+		c.must(tenantNamed("newer"))
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		_, err := c.leader().Restore(ctx, strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (25 * time.Minute).Microseconds()}, access.Local("0"))
+		if !errors.Is(err, store.ErrRequestReused) {
+			t.Errorf("got %v, want it refused", err)
+		}
+		if c.leader().Image().Get(store.TenantPath("newer")) == nil {
+			t.Error("it was executed again")
+		}
+	})
 }
 
 func TestAnUploadMayTakeLongerThanRequestsAreRemembered(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	c.large(4)
-	archive := archiveOf(t, c.leader())
-	c.emptied()
-	h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 1)
-	c.clock.Add(int64(25 * time.Minute))
-	c.must(tenantNamed("meanwhile"))
-	h.on()
-	if err := <-h.over; err != nil {
-		t.Fatal(err)
-	}
-	r, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (26 * time.Minute).Microseconds()}, access.Local("0"))
-	if err != nil || !r.Replayed {
-		t.Errorf("the same request again: %+v, %v", r, err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		c.large(4)
+		archive := archiveOf(t, c.leader())
+		c.emptied()
+		h := c.halt(soon(t), archive, RestoreRequest{ID: "r"}, mutation.SysStagePut, 1)
+		c.clock.Add(int64(25 * time.Minute))
+		c.must(tenantNamed("meanwhile"))
+		h.on()
+		if err := <-h.over; err != nil {
+			t.Fatal(err)
+		}
+		r, err := c.leader().Restore(soon(t), strings.NewReader(archive), RestoreRequest{ID: "r", AgeUS: (26 * time.Minute).Microseconds()}, access.Local("0"))
+		if err != nil || !r.Replayed {
+			t.Errorf("the same request again: %+v, %v", r, err)
+		}
+	})
 }

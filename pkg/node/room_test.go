@@ -12,6 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // change makes a change, and does not try again if it is refused for want of disk space.
@@ -67,113 +68,121 @@ func (c *trio) noted(full int) {
 // A voter without disk space counts as lost: it takes no entries, and the others go on.
 func TestAFullVoterHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	c.agree()
-	full := c.others()[0]
-	c.free.Store(full.Name(), roomForRemovals)
-	c.noted(1)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		c.agree()
+		full := c.others()[0]
+		c.free.Store(full.Name(), roomForRemovals)
+		c.noted(1)
 
-	before := full.raft().LastIndex()
-	for range 3 {
+		before := full.raft().LastIndex()
+		for range 3 {
+			if err := c.change(); err != nil {
+				t.Fatalf("a change while %s is full: %v", full.Name(), err)
+			}
+		}
+		if now := full.raft().LastIndex(); now != before {
+			t.Errorf("the log of %s ended with entry %d, and ends with %d", full.Name(), before, now)
+		}
+		late, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := full.WaitApplied(late, before+1); err == nil || !strings.Contains(err.Error(), "too little disk space is left for its log") {
+			t.Errorf("%s does not say why it has not applied a change: %v", full.Name(), err)
+		}
+		c.until("refusal to remove the other follower", func() error {
+			for _, n := range c.others() {
+				if n == full {
+					continue
+				}
+				_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: n.Name()}, access.Local("0"))
+				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "1 has too little disk space ("+full.Name()+")") {
+					return fmt.Errorf("%s: %v", n.Name(), err)
+				}
+			}
+			return nil
+		})
+
+		c.free.Clear()
+		c.agree()
+
+		c.free.Store(full.Name(), roomForNothing)
+		c.removes(full)
 		if err := c.change(); err != nil {
-			t.Fatalf("a change while %s is full: %v", full.Name(), err)
+			t.Errorf("a change after that: %v", err)
 		}
-	}
-	if now := full.raft().LastIndex(); now != before {
-		t.Errorf("the log of %s ended with entry %d, and ends with %d", full.Name(), before, now)
-	}
-	late, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if err := full.WaitApplied(late, before+1); err == nil || !strings.Contains(err.Error(), "too little disk space is left for its log") {
-		t.Errorf("%s does not say why it has not applied a change: %v", full.Name(), err)
-	}
-	c.until("refusal to remove the other follower", func() error {
-		for _, n := range c.others() {
-			if n == full {
-				continue
-			}
-			_, err := c.leader().Remove(t.Context(), RemoveRequest{Name: n.Name()}, access.Local("0"))
-			if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "1 has too little disk space ("+full.Name()+")") {
-				return fmt.Errorf("%s: %v", n.Name(), err)
-			}
-		}
-		return nil
 	})
-
-	c.free.Clear()
-	c.agree()
-
-	c.free.Store(full.Name(), roomForNothing)
-	c.removes(full)
-	if err := c.change(); err != nil {
-		t.Errorf("a change after that: %v", err)
-	}
 }
 
 // Without room on a majority the cluster takes no changes, but a member can be removed.
 func TestAFullMajorityTakesRemovalsOnly(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	full := c.others()
-	for _, n := range full {
-		c.free.Store(n.Name(), roomForRemovals)
-	}
-	c.noted(2)
-
-	c.until("refusal that names both", func() error { // it names one if the other has not answered for a moment
-		err := c.change()
-		if want := fmt.Sprintf("nodes %q and %q have too little disk space", full[0].Name(), full[1].Name()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), want) {
-			return fmt.Errorf("a change: %v", err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		full := c.others()
+		for _, n := range full {
+			c.free.Store(n.Name(), roomForRemovals)
 		}
-		return nil
+		c.noted(2)
+
+		c.until("refusal that names both", func() error { // it names one if the other has not answered for a moment
+			err := c.change()
+			if want := fmt.Sprintf("nodes %q and %q have too little disk space", full[0].Name(), full[1].Name()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), want) {
+				return fmt.Errorf("a change: %v", err)
+			}
+			return nil
+		})
+		for _, n := range full {
+			c.removes(n)
+		}
+		c.until("change without the full ones", c.change)
 	})
-	for _, n := range full {
-		c.removes(n)
-	}
-	c.until("change without the full ones", c.change)
 }
 
 // Full voters elect the one that is not, also when they are a majority.
 func TestAFullMajorityElectsALeader(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	c.agree()
-	healthy := c.leader().Name()
-	full := c.others()
-	for _, n := range full {
-		c.free.Store(n.Name(), roomForRemovals)
-	}
-	c.noted(2)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		c.agree()
+		healthy := c.leader().Name()
+		full := c.others()
+		for _, n := range full {
+			c.free.Store(n.Name(), roomForRemovals)
+		}
+		c.noted(2)
 
-	c.restarted(healthy)
-	if name := c.leader().Name(); name != healthy {
-		t.Errorf("%s leads, want %s", name, healthy)
-	}
-	for _, n := range full {
-		c.removes(n)
-	}
-	c.until("change without the full ones", c.change)
+		c.restarted(healthy)
+		if name := c.leader().Name(); name != healthy {
+			t.Errorf("%s leads, want %s", name, healthy)
+		}
+		for _, n := range full {
+			c.removes(n)
+		}
+		c.until("change without the full ones", c.change)
+	})
 }
 
 // A leader whose disk becomes full takes changes until another voter leads.
 func TestALeaderWithoutRoomHandsOver(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	full := c.leader()
-	c.free.Store(full.Name(), roomForRelief)
-	c.until("change", c.change) // the leader may not know the others' disks yet
-	c.until("another leader", func() error {
-		if err := c.change(); errors.Is(err, store.ErrUnavailable) && strings.Contains(err.Error(), "disk space") {
-			t.Errorf("a change meanwhile: %v", err)
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		full := c.leader()
+		c.free.Store(full.Name(), roomForRelief)
+		c.until("change", c.change) // the leader may not know the others' disks yet
+		c.until("another leader", func() error {
+			if err := c.change(); errors.Is(err, store.ErrUnavailable) && strings.Contains(err.Error(), "disk space") {
+				t.Errorf("a change meanwhile: %v", err)
+			}
+			if c.leader() == full {
+				return errors.New("it leads")
+			}
+			return nil
+		})
+		if _, err := c.transfer(TransferRequest{Name: full.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "too little disk space") {
+			t.Errorf("it is asked to lead: %v", err)
 		}
-		if c.leader() == full {
-			return errors.New("it leads")
-		}
-		return nil
 	})
-	if _, err := c.transfer(TransferRequest{Name: full.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "too little disk space") {
-		t.Errorf("it is asked to lead: %v", err)
-	}
 }

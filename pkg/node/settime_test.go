@@ -10,82 +10,85 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // After a clock was ahead, lifetimes count from the real time, and a repair sets the time back. A
 // request from before is refused then, and never executed again.
 func TestATimeThatIsAheadIsSetBackByARepair(t *testing.T) {
 	t.Parallel()
-	const ahead = 2200 * time.Hour
-	c := newTrio(t, "n1")
-	n := c.leader()
+	simnet.Run(t, func(t *testing.T) {
+		const ahead = 2200 * time.Hour
+		c := newTrio(t, "n1")
+		n := c.leader()
 
-	// 1. The clock is ahead for a moment.
-	c.clock.Store(int64(ahead))
-	c.must(tenantNamed("acme"))
-	c.must(&mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
-	c.must(&mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "api", Patch: []byte(`{"grant_types": ["client_credentials"], "scopes": ["orders"]}`)})
-	rotate := func(age time.Duration) (*mutation.Answer, error) {
-		return c.write(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme"})
-	}
-	first, err := rotate(0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.clock.Store(0)
-	if got := time.Duration(n.Progress().AheadMS) * time.Millisecond; got < ahead-time.Minute {
-		t.Errorf("the time is ahead by %s, want about %s", got, ahead)
-	}
-
-	// 2. What is made now ends in time.
-	made, err := n.CreateToken(t.Context(), cluster.TokenRequest{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Role: "reader", Name: "ana", TTL: store.Duration(time.Hour)}, access.Local("0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if left := time.Until(made.Record.ExpiresAt.Std()); left > time.Hour || left < 50*time.Minute {
-		t.Errorf("a token for an hour is good for %s", left)
-	}
-
-	// 3. Looking changes nothing, and a clock from before the cluster is no time to go back to.
-	was := n.Image().Counters().Time
-	for _, tt := range []struct {
-		off    time.Duration
-		repair bool
-	}{{0, false}, {-30 * 365 * 24 * time.Hour, true}} {
-		c.clock.Store(int64(tt.off))
-		wantTimeFault(t, n.Check(t.Context(), tt.repair), false)
-		if now := n.Image().Counters().Time; now < was {
-			t.Fatalf("with a clock off by %s the time was set to %s", tt.off, now)
+		// 1. The clock is ahead for a moment.
+		c.clock.Store(int64(ahead))
+		c.must(tenantNamed("acme"))
+		c.must(&mutation.Request{Op: mutation.OpScopeCreate, Tenant: "acme", Name: "orders"})
+		c.must(&mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "api", Patch: []byte(`{"grant_types": ["client_credentials"], "scopes": ["orders"]}`)})
+		rotate := func(age time.Duration) (*mutation.Answer, error) {
+			return c.write(&mutation.Request{ID: "rotate", AgeUS: age.Microseconds(), Op: mutation.OpKeyRotate, Tenant: "acme"})
 		}
-	}
-	c.clock.Store(0)
-
-	// 4. A repair sets it back, and returns when requests can be told from those of before.
-	done := make(chan *cluster.SelfCheck)
-	go func() { done <- n.Check(t.Context(), true) }()
-	c.until("the time to be set back", func() error {
-		if n.Progress().AheadMS != 0 {
-			return errors.New("it is ahead")
+		first, err := rotate(0)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		c.clock.Store(0)
+		if got := time.Duration(n.Progress().AheadMS) * time.Millisecond; got < ahead-time.Minute {
+			t.Errorf("the time is ahead by %s, want about %s", got, ahead)
+		}
+
+		// 2. What is made now ends in time.
+		made, err := n.CreateToken(t.Context(), cluster.TokenRequest{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Role: "reader", Name: "ana", TTL: store.Duration(time.Hour)}, access.Local("0"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if left := time.Until(made.Record.ExpiresAt.Std()); left > time.Hour || left < 50*time.Minute {
+			t.Errorf("a token for an hour is good for %s", left)
+		}
+
+		// 3. Looking changes nothing, and a clock from before the cluster is no time to go back to.
+		was := n.Image().Counters().Time
+		for _, tt := range []struct {
+			off    time.Duration
+			repair bool
+		}{{0, false}, {-30 * 365 * 24 * time.Hour, true}} {
+			c.clock.Store(int64(tt.off))
+			wantTimeFault(t, n.Check(t.Context(), tt.repair), false)
+			if now := n.Image().Counters().Time; now < was {
+				t.Fatalf("with a clock off by %s the time was set to %s", tt.off, now)
+			}
+		}
+		c.clock.Store(0)
+
+		// 4. A repair sets it back, and returns when requests can be told from those of before.
+		done := make(chan *cluster.SelfCheck)
+		go func() { done <- n.Check(t.Context(), true) }()
+		c.until("the time to be set back", func() error {
+			if n.Progress().AheadMS != 0 {
+				return errors.New("it is ahead")
+			}
+			return nil
+		})
+		c.clock.Store(int64(11 * time.Second))
+		wantTimeFault(t, <-done, true)
+
+		if _, err := rotate(20 * time.Second); !errors.Is(err, store.ErrRequestReused) {
+			t.Errorf("a retry from before: %v, want that nobody knows", err)
+		}
+		if ks := n.Image().Get(store.KeysetPath("acme")); ks.Revision != first.Revision {
+			t.Errorf("the keyset is at revision %d, want %d", ks.Revision, first.Revision)
+		}
+
+		// 5. What was made before can still be changed, and the state can be saved and read.
+		c.must(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: []byte(`{"display_name": "Acme"}`)})
+		c.must(&mutation.Request{Op: mutation.OpScopeDelete, Tenant: "acme", Name: "orders", Detach: true})
+		archiveOf(t, n)
+		if at := n.Image().Counters().Time.Std(); time.Until(at) > time.Minute {
+			t.Errorf("the time of the cluster is %s again", at)
+		}
 	})
-	c.clock.Store(int64(11 * time.Second))
-	wantTimeFault(t, <-done, true)
-
-	if _, err := rotate(20 * time.Second); !errors.Is(err, store.ErrRequestReused) {
-		t.Errorf("a retry from before: %v, want that nobody knows", err)
-	}
-	if ks := n.Image().Get(store.KeysetPath("acme")); ks.Revision != first.Revision {
-		t.Errorf("the keyset is at revision %d, want %d", ks.Revision, first.Revision)
-	}
-
-	// 5. What was made before can still be changed, and the state can be saved and read.
-	c.must(&mutation.Request{Op: mutation.OpTenantUpdate, Name: "acme", Patch: []byte(`{"display_name": "Acme"}`)})
-	c.must(&mutation.Request{Op: mutation.OpScopeDelete, Tenant: "acme", Name: "orders", Detach: true})
-	archiveOf(t, n)
-	if at := n.Image().Counters().Time.Std(); time.Until(at) > time.Minute {
-		t.Errorf("the time of the cluster is %s again", at)
-	}
 }
 
 func wantTimeFault(t *testing.T, got *cluster.SelfCheck, repaired bool) {

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // enrolled is a person with a certificate of the leader's.
@@ -46,11 +47,15 @@ func (c *trio) calls(who pki.Credentials, n *Node) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := tls.Dial("tcp", n.Address(), cfg)
+	raw, err := c.dial(context.Background(), n.Address())
 	if err != nil {
 		return nil, err
 	}
+	conn := tls.Client(raw, cfg)
 	c.t.Cleanup(func() { conn.Close() })
+	if err := conn.Handshake(); err != nil {
+		return nil, err
+	}
 	if !alive(conn) {
 		return conn, errors.New("the server closed the connection")
 	}
@@ -97,195 +102,201 @@ func (c *trio) phase(want string) *cluster.Authorities {
 // switch up, people who have not renewed go on, and only the last step ends them.
 func TestTheAuthorityIsRolledOver(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	c.must(tenantNamed("acme"))
-	ana, eve := c.enrolled("ana"), c.enrolledIn("eve", "acme")
-	before := c.serials()
-	first := c.phase(CAOne).Signs
-	away := "n1"
-	leads := c.leader()
-	for _, n := range c.running() {
-		if n != leads {
-			away = n.Name()
-		}
-	}
-	c.close(away)
-	a, err := c.rotate(cluster.RotateRequest{})
-	if err != nil || a.Phase != CAAnnounced || a.Signs != first {
-		t.Fatalf("%+v, %v", a, err)
-	}
-	second := a.Other
-	c.until("only "+away+" is waited for", func() error {
-		a, err := c.rotate(cluster.RotateRequest{}) // given again, it begins nothing
-		if err == nil && (len(a.Waiting) != 1 || a.Waiting[0] != away || a.Other != second) {
-			err = fmt.Errorf("%+v", a)
-		}
-		return err
-	})
-	was := c.leader()
-	was.issuer.AdvanceRollover(t.Context()) // as it does by itself
-	if a, err := c.rotate(cluster.RotateRequest{}); err != nil || a.Phase != CAAnnounced || a.Signs != first {
-		t.Errorf("while %s is waited for: %+v, %v", away, a, err)
-	}
-	if _, err := c.rotate(cluster.RotateRequest{Retire: true}); !errors.Is(err, store.ErrRefused) {
-		t.Errorf("retired before the switch: %v, want refused", err)
-	}
-	if err := was.raft().LeadershipTransfer().Error(); err != nil {
-		t.Fatal(err)
-	}
-	c.open(away, false)
-	c.renewed(before)
-	if a := c.phase(CASwitched); a.Signs != second || a.Other != first {
-		t.Errorf("%+v, want %s after %s", a, second, first)
-	}
-	c.must(clientNamed("acme", "web"))
-	for _, n := range c.running() {
-		if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != first || !pki.Trusts(o.CAPEM, good(o.Leaf())) || records.Certificate(n.Image(), o.ID.Serial).Authority != second {
-			t.Errorf("%s has a certificate of %s", n.Name(), records.Certificate(n.Image(), o.ID.Serial).Authority)
-		}
-		c.takes(n)
-	}
-
-	n := c.leader()
-	var open net.Conn
-	c.until("ana is let in, who knows the old one only", func() (err error) { // and somebody accepts
-		open, err = c.calls(ana, n)
-		return err
-	})
-	bob := c.enrolled("bob")
-	c.until("bob is let in, who was enrolled by the new one", func() error {
-		_, err := c.calls(bob, n)
-		return err
-	})
-	_, err = c.rotate(cluster.RotateRequest{Retire: true})
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "operator/ana, operator/eve@acme") || strings.Contains(err.Error(), "bob") {
-		t.Errorf("retired while ana and eve need it: %v", err)
-	}
-	if _, err := c.rotate(cluster.RotateRequest{}); !errors.Is(err, store.ErrRefused) {
-		t.Errorf("a third one: %v, want refused", err)
-	}
-	if a, err := c.rotate(cluster.RotateRequest{Retire: true, Force: true}); err != nil || a.Phase != CAOne || a.Signs != second {
-		t.Fatalf("%+v, %v", a, err)
-	}
-	c.until("every node trusts the new one only", func() error {
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		ana, eve := c.enrolled("ana"), c.enrolledIn("eve", "acme")
+		before := c.serials()
+		first := c.phase(CAOne).Signs
+		away := "n1"
+		leads := c.leader()
 		for _, n := range c.running() {
-			if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, good(ana.Leaf())) {
-				return errors.New(n.Name())
+			if n != leads {
+				away = n.Name()
 			}
 		}
-		return nil
-	})
-	c.until("ana's connection has ended", func() error {
-		if alive(open) {
-			return errors.New("it is open")
+		c.close(away)
+		a, err := c.rotate(cluster.RotateRequest{})
+		if err != nil || a.Phase != CAAnnounced || a.Signs != first {
+			t.Fatalf("%+v, %v", a, err)
 		}
-		return nil
+		second := a.Other
+		c.until("only "+away+" is waited for", func() error {
+			a, err := c.rotate(cluster.RotateRequest{}) // given again, it begins nothing
+			if err == nil && (len(a.Waiting) != 1 || a.Waiting[0] != away || a.Other != second) {
+				err = fmt.Errorf("%+v", a)
+			}
+			return err
+		})
+		was := c.leader()
+		was.issuer.AdvanceRollover(t.Context()) // as it does by itself
+		if a, err := c.rotate(cluster.RotateRequest{}); err != nil || a.Phase != CAAnnounced || a.Signs != first {
+			t.Errorf("while %s is waited for: %+v, %v", away, a, err)
+		}
+		if _, err := c.rotate(cluster.RotateRequest{Retire: true}); !errors.Is(err, store.ErrRefused) {
+			t.Errorf("retired before the switch: %v, want refused", err)
+		}
+		if err := was.raft().LeadershipTransfer().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.open(away, false)
+		c.renewed(before)
+		if a := c.phase(CASwitched); a.Signs != second || a.Other != first {
+			t.Errorf("%+v, want %s after %s", a, second, first)
+		}
+		c.must(clientNamed("acme", "web"))
+		for _, n := range c.running() {
+			if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != first || !pki.Trusts(o.CAPEM, good(o.Leaf())) || records.Certificate(n.Image(), o.ID.Serial).Authority != second {
+				t.Errorf("%s has a certificate of %s", n.Name(), records.Certificate(n.Image(), o.ID.Serial).Authority)
+			}
+			c.takes(n)
+		}
+
+		n := c.leader()
+		var open net.Conn
+		c.until("ana is let in, who knows the old one only", func() (err error) { // and somebody accepts
+			open, err = c.calls(ana, n)
+			return err
+		})
+		bob := c.enrolled("bob")
+		c.until("bob is let in, who was enrolled by the new one", func() error {
+			_, err := c.calls(bob, n)
+			return err
+		})
+		_, err = c.rotate(cluster.RotateRequest{Retire: true})
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "operator/ana, operator/eve@acme") || strings.Contains(err.Error(), "bob") {
+			t.Errorf("retired while ana and eve need it: %v", err)
+		}
+		if _, err := c.rotate(cluster.RotateRequest{}); !errors.Is(err, store.ErrRefused) {
+			t.Errorf("a third one: %v, want refused", err)
+		}
+		if a, err := c.rotate(cluster.RotateRequest{Retire: true, Force: true}); err != nil || a.Phase != CAOne || a.Signs != second {
+			t.Fatalf("%+v, %v", a, err)
+		}
+		c.until("every node trusts the new one only", func() error {
+			for _, n := range c.running() {
+				if o := n.holder.Credentials(); pki.AuthorityID(o.CAPEM) != second || pki.Trusts(o.CAPEM, good(ana.Leaf())) {
+					return errors.New(n.Name())
+				}
+			}
+			return nil
+		})
+		c.until("ana's connection has ended", func() error {
+			if alive(open) {
+				return errors.New("it is open")
+			}
+			return nil
+		})
+		if conn, err := c.calls(eve, n); err == nil && !ends(conn) {
+			t.Error("eve's certificate of the old authority is taken")
+		}
+		for name := range c.dirs {
+			c.close(name)
+		}
+		for name := range c.dirs {
+			c.open(name, false)
+		}
+		c.must(clientNamed("acme", "after"))
+		c.agree()
 	})
-	if conn, err := c.calls(eve, n); err == nil && !ends(conn) {
-		t.Error("eve's certificate of the old authority is taken")
-	}
-	for name := range c.dirs {
-		c.close(name)
-	}
-	for name := range c.dirs {
-		c.open(name, false)
-	}
-	c.must(clientNamed("acme", "after"))
-	c.agree()
 }
 
 // An open connection ends on every node, whoever dialled it, and no new one comes up. How long
 // that takes is measured in test/cluster.
 func TestARevokedHolderIsDisconnectedEverywhere(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	ana, bob := c.enrolled("ana"), c.enrolled("bob")
-	var conns []net.Conn
-	var others []net.Conn
-	for _, n := range c.running() {
-		c.takes(n)
-		conn, err := c.calls(ana, n)
-		if err != nil {
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		ana, bob := c.enrolled("ana"), c.enrolled("bob")
+		var conns []net.Conn
+		var others []net.Conn
+		for _, n := range c.running() {
+			c.takes(n)
+			conn, err := c.calls(ana, n)
+			if err != nil {
+				t.Fatal(err)
+			}
+			other, err := c.calls(bob, n)
+			if err != nil {
+				t.Fatal(err)
+			}
+			conns, others = append(conns, conn), append(others, other)
+		}
+		serial := good(ana.Identity()).Serial
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if _, _, err := c.leader().Revoke(ctx, serial, access.Local("0")); err != nil {
 			t.Fatal(err)
 		}
-		other, err := c.calls(bob, n)
-		if err != nil {
-			t.Fatal(err)
+		for i, conn := range conns {
+			conn.SetReadDeadline(time.Now().Add(patience))
+			_, err := conn.Read(make([]byte, 1))
+			var timeout net.Error
+			if errors.As(err, &timeout) && timeout.Timeout() {
+				t.Fatalf("connection %d is open", i)
+			}
 		}
-		conns, others = append(conns, conn), append(others, other)
-	}
-	serial := good(ana.Identity()).Serial
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if _, _, err := c.leader().Revoke(ctx, serial, access.Local("0")); err != nil {
-		t.Fatal(err)
-	}
-	for i, conn := range conns {
-		conn.SetReadDeadline(time.Now().Add(patience))
-		_, err := conn.Read(make([]byte, 1))
-		var timeout net.Error
-		if errors.As(err, &timeout) && timeout.Timeout() {
-			t.Fatalf("connection %d is open", i)
+		for i, n := range c.running() {
+			if conn, err := c.calls(ana, n); err == nil && !ends(conn) {
+				t.Errorf("%s takes a new one", n.Name())
+			}
+			if !alive(others[i]) {
+				t.Error("bob was disconnected, too")
+			}
 		}
-	}
-	for i, n := range c.running() {
-		if conn, err := c.calls(ana, n); err == nil && !ends(conn) {
-			t.Errorf("%s takes a new one", n.Name())
-		}
-		if !alive(others[i]) {
-			t.Error("bob was disconnected, too")
-		}
-	}
+	})
 }
 
 // A node that is no longer good is cut off in both directions: what it dialled,
 // what it was dialled, and what raft keeps open.
 func TestARemovedNodeIsCutOffInBothDirections(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1", "n2", "n3")
-	leader := c.leader()
-	var gone *Node
-	for _, n := range c.running() {
-		if n != leader {
-			gone = n
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		leader := c.leader()
+		var gone *Node
+		for _, n := range c.running() {
+			if n != leader {
+				gone = n
+			}
+			c.takes(n)
 		}
-		c.takes(n)
-	}
-	dial := func(from, to *Node) (net.Conn, error) {
-		return from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, ProtocolStream)
-	}
-	there := good(dial(leader, gone))
-	back := good(dial(gone, leader))
-	t.Cleanup(func() { there.Close(); back.Close() })
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	if _, err := leader.Remove(ctx, RemoveRequest{Name: gone.Name()}, access.Local("0")); err != nil {
-		t.Fatal(err)
-	}
-	for _, conn := range []net.Conn{there, back} {
-		c.until("the end of both connections", func() error {
-			if alive(conn) {
-				return errors.New("one is open")
-			}
-			return nil
+		dial := func(from, to *Node) (net.Conn, error) {
+			return from.Dial(context.Background(), cluster.Member{ID: to.ID(), Address: to.Address()}, ProtocolStream)
+		}
+		there := good(dial(leader, gone))
+		back := good(dial(gone, leader))
+		t.Cleanup(func() { there.Close(); back.Close() })
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if _, err := leader.Remove(ctx, RemoveRequest{Name: gone.Name()}, access.Local("0")); err != nil {
+			t.Fatal(err)
+		}
+		for _, conn := range []net.Conn{there, back} {
+			c.until("the end of both connections", func() error {
+				if alive(conn) {
+					return errors.New("one is open")
+				}
+				return nil
+			})
+		}
+		c.until("no connection of the removed node", func() error {
+			var err error
+			leader.open.CloseIf(func(c *port.Conn) bool {
+				if c.Peer.NodeID == gone.ID() {
+					err = fmt.Errorf("%s is open", c.RemoteAddr())
+				}
+				return false
+			})
+			return err
 		})
-	}
-	c.until("no connection of the removed node", func() error {
-		var err error
-		leader.open.CloseIf(func(c *port.Conn) bool {
-			if c.Peer.NodeID == gone.ID() {
-				err = fmt.Errorf("%s is open", c.RemoteAddr())
-			}
-			return false
-		})
-		return err
+		if _, err := dial(leader, gone); err == nil {
+			t.Error("the removed node is dialled")
+		}
+		if conn, err := dial(gone, leader); err == nil && !ends(conn) {
+			t.Error("the removed node is let in")
+		}
 	})
-	if _, err := dial(leader, gone); err == nil {
-		t.Error("the removed node is dialled")
-	}
-	if conn, err := dial(gone, leader); err == nil && !ends(conn) {
-		t.Error("the removed node is let in")
-	}
 }
 
 // good is a value that a test can do nothing without.

@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // strictDisk belongs to a user who is in no other group.
@@ -108,14 +109,16 @@ func TestTheElectionTimeoutFollowsALongerHeartbeatTimeout(t *testing.T) {
 // founding and for a restart.
 func TestTheOnlyVoterLeadsAtOnce(t *testing.T) {
 	t.Parallel()
-	c := trioIn(t, "")
-	c.timeout = time.Hour
-	c.found("n1")
-	c.must(tenantNamed("acme"))
+	simnet.Run(t, func(t *testing.T) {
+		c := trioIn(t, "")
+		c.timeout = time.Hour
+		c.found("n1")
+		c.must(tenantNamed("acme"))
 
-	c.close("n1")
-	c.open("n1", false)
-	c.must(tenantNamed("globex"))
+		c.close("n1")
+		c.open("n1", false)
+		c.must(tenantNamed("globex"))
+	})
 }
 
 // TestANodeKeepsItsNameWhateverItsHostIsCalled: no start fails for it, and a --name
@@ -159,23 +162,25 @@ func TestANodeKeepsItsNameWhateverItsHostIsCalled(t *testing.T) {
 // host gets another one before the cluster has answered.
 func TestANewcomerKeepsTheNameThatItHasAskedUnder(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), lost: 1}
-	dir := filepath.Join(t.TempDir(), "n2")
-	if _, err := Open(context.Background(), d.config(dir)); !errors.Is(err, errLost) {
-		t.Fatalf("got %v, want an answer that is lost", err)
-	}
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		d := &doorway{trio: c, token: c.makeToken(access.Node, "n2", ""), lost: 1}
+		dir := filepath.Join(t.TempDir(), "n2")
+		if _, err := Open(context.Background(), d.config(dir)); !errors.Is(err, errLost) {
+			t.Fatalf("got %v, want an answer that is lost", err)
+		}
 
-	cfg := d.config(dir)
-	cfg.Name, cfg.hostName = "-web-", true
-	n, err := Open(context.Background(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
-	if n.Name() != "n2" {
-		t.Errorf("it is called %q", n.Name())
-	}
+		cfg := d.config(dir)
+		cfg.Name, cfg.hostName = "-web-", true
+		n, err := Open(context.Background(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
+		if n.Name() != "n2" {
+			t.Errorf("it is called %q", n.Name())
+		}
+	})
 }
 
 func TestAPortThatIsNamedIsOne(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // makeToken has the leader take a token that is good for an hour.
@@ -56,34 +57,36 @@ func (c *trio) use(req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 // nothing of it.
 func TestTheSecretOfATokenIsNowhere(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	used, open := c.makeToken(access.Operator, "ana", ""), c.makeToken(access.Operator, "bob", "")
-	if _, err := c.use(show(t, used, "", "")); err != nil {
-		t.Fatal(err)
-	}
-	files := 0
-	hashes := map[string]bool{}
-	err := filepath.WalkDir(c.dirs["n1"], func(path string, d os.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() {
-			return err
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		used, open := c.makeToken(access.Operator, "ana", ""), c.makeToken(access.Operator, "bob", "")
+		if _, err := c.use(show(t, used, "", "")); err != nil {
+			t.Fatal(err)
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			return err
-		}
-		files++
-		for _, token := range []pki.Token{used, open} {
-			text := strings.Split(string(token.Encode()), ":")[2]
-			if bytes.Contains(b, token.Secret[:]) || bytes.Contains(b, []byte(text)) {
-				t.Errorf("the secret of a token is in %s", path)
+		files := 0
+		hashes := map[string]bool{}
+		err := filepath.WalkDir(c.dirs["n1"], func(path string, d os.DirEntry, err error) error {
+			if err != nil || !d.Type().IsRegular() {
+				return err
 			}
-			if bytes.Contains(b, []byte(token.Hash())) {
-				hashes[token.Hash()] = true
+			b, err := os.ReadFile(path)
+			if err != nil {
+				return err
 			}
+			files++
+			for _, token := range []pki.Token{used, open} {
+				text := strings.Split(string(token.Encode()), ":")[2]
+				if bytes.Contains(b, token.Secret[:]) || bytes.Contains(b, []byte(text)) {
+					t.Errorf("the secret of a token is in %s", path)
+				}
+				if bytes.Contains(b, []byte(token.Hash())) {
+					hashes[token.Hash()] = true
+				}
+			}
+			return nil
+		})
+		if err != nil || files < 5 || len(hashes) != 2 {
+			t.Errorf("%d files, %v; the hashes of %d tokens are there, want 2", files, err, len(hashes))
 		}
-		return nil
 	})
-	if err != nil || files < 5 || len(hashes) != 2 {
-		t.Errorf("%d files, %v; the hashes of %d tokens are there, want 2", files, err, len(hashes))
-	}
 }

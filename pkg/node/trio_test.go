@@ -21,6 +21,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -30,6 +31,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // diskSize is the size of each node's disk. 64 MiB of it are reserved.
@@ -46,8 +48,11 @@ const (
 // race detector take their time.
 const patience = 60 * time.Second
 
-// trio is a cluster of real nodes in one process: real raft over real TCP, real
-// files. It also is the wire between them, which package rpc is elsewhere.
+// trio is a cluster of real nodes in one process, with real raft, TLS and files. Direct
+// calls between the nodes take the place of package rpc.
+//
+// Most tests create it inside [simnet.Run], where it uses simulated time and an in-memory
+// network. Tests of processes and disks create it outside, where it uses real time and TCP.
 type trio struct {
 	t          *testing.T
 	timeout    time.Duration // of heartbeats and elections
@@ -74,7 +79,6 @@ type trio struct {
 	step  func(n *Node, at string) error // in a removal
 	mute  map[string]bool                // nodes that answer no probe
 
-	wires    *wires                                          // between the nodes that are opened from now on; nil: they cannot be cut
 	before   atomic.Pointer[func(string, *mutation.Command)] // is told who proposes what; may block
 	disk     disk.FS                                         // of the nodes that are opened from now on; the real one if nil
 	stale    []byte                                          // the cluster.key that a new node gets; the leader's if nil
@@ -169,11 +173,6 @@ func (c *trio) open(name string, join bool) *Node {
 	}
 	cfg.keptLog, cfg.logged, cfg.stuck, cfg.replayed = c.keptLog, c.logged, c.stuck, c.replay
 	cfg.behind, cfg.standstill = c.behind, c.standstill
-	if c.wires != nil {
-		cfg.dialer = func(ctx context.Context, address string) (net.Conn, error) {
-			return c.wires.dial(ctx, name, c.at(address), address)
-		}
-	}
 	if c.log != nil {
 		cfg.Log = c.log
 	}
@@ -211,14 +210,12 @@ func (c *trio) close(name string) {
 	}
 }
 
-// at names the node that has an address.
-func (c *trio) at(address string) string {
-	for _, n := range c.running() {
-		if n.Address() == address {
-			return n.Name()
-		}
-	}
-	return ""
+// network returns the in-memory network of a test that runs in simulated time.
+func (c *trio) network() *simnet.Network { return simnet.Of(c.t) }
+
+// dial connects to a node from outside of the cluster.
+func (c *trio) dial(ctx context.Context, address string) (net.Conn, error) {
+	return network.For(filepath.Dir(c.dirs["n1"])).DialContext(ctx, "tcp", address)
 }
 
 func (c *trio) running() (out []*Node) {
@@ -261,6 +258,7 @@ func (c *trio) renew(ctx context.Context, name string, csr []byte) (*cluster.Enr
 }
 
 func (c *trio) probe(_ context.Context, m cluster.Member) (cluster.Progress, error) {
+	time.Sleep(2 * simnet.DefaultLatency) // a round trip: callers ignore responses that are not newer than the request
 	for _, n := range c.running() {
 		c.mu.Lock()
 		mute := c.mute[n.Name()]

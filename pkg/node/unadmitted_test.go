@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/simnet"
 )
 
 // hesitant admits a node after it has given some reasons not to.
@@ -39,27 +40,29 @@ func (h *hesitant) Admit(ctx context.Context, req cluster.AdmitRequest, own pki.
 // TestTheLogSaysWhyANodeIsNotAdmitted, each reason once.
 func TestTheLogSaysWhyANodeIsNotAdmitted(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, "n1")
-	const address, clock = "does not answer at 10.0.0.9:7700", "its certificate is not good yet"
-	h := &hesitant{doorway: &doorway{trio: c, token: c.makeToken(access.Node, "n2", "")}, reasons: []string{address, address, clock, clock}}
-	var log journal
-	cfg := h.config(filepath.Join(t.TempDir(), "n2"))
-	cfg.Join, cfg.Log = h, log.logger()
-	n, err := Open(context.Background(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Close()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		const address, clock = "does not answer at 10.0.0.9:7700", "its certificate is not good yet"
+		h := &hesitant{doorway: &doorway{trio: c, token: c.makeToken(access.Node, "n2", "")}, reasons: []string{address, address, clock, clock}}
+		var log journal
+		cfg := h.config(filepath.Join(t.TempDir(), "n2"))
+		cfg.Join, cfg.Log = h, log.logger()
+		n, err := Open(context.Background(), cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Close()
 
-	c.until("the node is admitted", func() error {
-		if len(log.lines("admitted to the cluster")) == 0 {
-			return errors.New("it is not")
+		c.until("the node is admitted", func() error {
+			if len(log.lines("admitted to the cluster")) == 0 {
+				return errors.New("it is not")
+			}
+			return nil
+		})
+		for _, reason := range []string{address, clock} {
+			if lines := log.lines("not admitted yet", reason, fmt.Sprintf("advertise=%s", n.Address())); len(lines) != 1 {
+				t.Errorf("%q stands in %d lines:\n%s", reason, len(lines), log.String())
+			}
 		}
-		return nil
 	})
-	for _, reason := range []string{address, clock} {
-		if lines := log.lines("not admitted yet", reason, fmt.Sprintf("advertise=%s", n.Address())); len(lines) != 1 {
-			t.Errorf("%q stands in %d lines:\n%s", reason, len(lines), log.String())
-		}
-	}
 }

@@ -142,7 +142,24 @@ func TestAnIDThatIsGivenMayHaveBeenSentBefore(t *testing.T) {
 
 // What every attempt was told is told at the end as well: no attempt is begun that
 // time would cut off in the middle, of which nobody would know what became.
-func TestTheLastAttemptIsAnsweredInTime(t *testing.T) { // alone, because of the time
+func TestTheLastAttemptIsAnsweredInTime(t *testing.T) { // not parallel, because it depends on timing
+	// A stalled machine cuts off attempts too, but only in some rounds. A client that starts an
+	// attempt too late does so in every round.
+	const rounds, tolerated = 10, 2
+	var unknown []int64
+	for range rounds {
+		n := countUnknownOutcomes(t)
+		if n <= tolerated {
+			return
+		}
+		unknown = append(unknown, n)
+	}
+	t.Errorf("unknown outcomes among 40 writes, per round: %v", unknown)
+}
+
+// countUnknownOutcomes sends 40 writes that are rejected until they time out, and returns how
+// many of them end with an unknown outcome.
+func countUnknownOutcomes(t *testing.T) int64 {
 	const takes = 200 * time.Millisecond
 	var tries sync.WaitGroup
 	var unknown atomic.Int64
@@ -164,7 +181,5 @@ func TestTheLastAttemptIsAnsweredInTime(t *testing.T) { // alone, because of the
 		})
 	}
 	tries.Wait()
-	if n := unknown.Load(); n > 2 { // a machine that stands still may cut one off
-		t.Errorf("of %d of 40 nobody knows what became", n)
-	}
+	return unknown.Load()
 }

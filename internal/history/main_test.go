@@ -9,5 +9,6 @@ import (
 
 func TestMain(m *testing.M) {
 	long.TempInMemory()
+	long.CollectLessOften()
 	os.Exit(m.Run())
 }

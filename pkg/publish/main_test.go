@@ -10,5 +10,6 @@ import (
 func TestMain(m *testing.M) {
 	long.Waiting(4)
 	long.TempInMemory()
+	long.CollectLessOften()
 	os.Exit(m.Run())
 }

@@ -20,9 +20,15 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 )
 
-func TestMain(m *testing.M) { live.Main(m) }
+func TestMain(m *testing.M) {
+	if !live.AsCpctl() {
+		long.TempInMemory()
+	}
+	live.Main(m)
+}
 
 // place is a way to a node, for one caller.
 type place struct {

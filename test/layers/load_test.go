@@ -107,10 +107,16 @@ type source struct {
 	info  *types.Info
 }
 
+// All packages share one importer, so that each dependency is read only once.
+var (
+	fileSet        = token.NewFileSet()
+	sharedImporter = compiled(fileSet)
+)
+
 // check parses and type-checks files of one package. A nil text is read from
 // the file's name.
 func check(path string, names []string, text func(name string) any) (*source, error) {
-	s := &source{path: path, fset: token.NewFileSet(),
+	s := &source{path: path, fset: fileSet,
 		info: &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}}
 	for _, name := range names {
 		f, err := parser.ParseFile(s.fset, name, text(name), parser.SkipObjectResolution)
@@ -119,7 +125,7 @@ func check(path string, names []string, text func(name string) any) (*source, er
 		}
 		s.files = append(s.files, f)
 	}
-	conf := types.Config{Importer: compiled(s.fset)}
+	conf := types.Config{Importer: sharedImporter}
 	_, err := conf.Check(path, s.fset, s.files, s.info)
 	return s, err
 }

@@ -78,6 +78,19 @@ func TempInMemory() {
 	}
 }
 
+// ballast raises the heap size at which the garbage collector starts. Its pages are never
+// touched, so it uses no physical memory.
+var ballast []byte
+
+// CollectLessOften makes garbage collection less frequent, for packages whose tests allocate
+// a lot but keep little. By default they would collect after every 4 MiB, and spend most of
+// their CPU time on that. Unlike a higher GOGC, it does not multiply the size of a large heap.
+// Call it from TestMain.
+func CollectLessOften() {
+	ballast = make([]byte, 32<<20)
+	runtime.KeepAlive(ballast)
+}
+
 // Waiting lets so many parallel tests run at once for each core, for packages whose
 // tests wait more than they compute. The -parallel of the command line goes before
 // it, and the race detector leaves no processor time for more. TestMain calls it before

@@ -4,6 +4,12 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 )
 
-func TestMain(m *testing.M) { live.Main(m) }
+func TestMain(m *testing.M) {
+	if !live.AsCpctl() {
+		long.TempInMemory()
+	}
+	live.Main(m)
+}

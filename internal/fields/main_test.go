@@ -1,0 +1,13 @@
+package fields
+
+import (
+	"os"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/long"
+)
+
+func TestMain(m *testing.M) {
+	long.CollectLessOften()
+	os.Exit(m.Run())
+}

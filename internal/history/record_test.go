@@ -23,7 +23,7 @@ import (
 // Whatever is done to a record, it has each change once, from wherever one reads: files that are full, stops, crashes in
 // the middle of a command that has changed many objects or that tear the end of a file, and a log that is applied again.
 func TestARecordHasEachChangeOnce(t *testing.T) {
-	seeds := 4
+	seeds := 2
 	if long.Run() {
 		seeds = 40
 	}

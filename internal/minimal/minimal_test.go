@@ -100,7 +100,7 @@ func wantManifest(t *testing.T, ref store.Ref, doc []byte) {
 }
 
 func TestCreateMakesTheDocumentOfItsManifest(t *testing.T) {
-	size := dataset.Size{Tenants: 10, Clients: 300, Scopes: 100, Rotations: 1}
+	size := dataset.Size{Tenants: 5, Clients: 100, Scopes: 34, Rotations: 1}
 	if long.Run() {
 		size = dataset.Full
 	}
@@ -144,10 +144,14 @@ func TestCreateMakesEveryDocumentOfItsManifest(t *testing.T) {
 		},
 	}
 
+	attempts, wantValid := 300, 40
+	if long.Run() {
+		attempts, wantValid = 1500, 200
+	}
 	for kind, members := range choices {
 		ref := store.Ref{Kind: kind, Tenant: "acme", Name: "x"}
 		valid := 0
-		for range 1500 {
+		for range attempts {
 			var parts []string
 			if kind == "tenant" {
 				parts = append(parts, `"slug":"acme"`)
@@ -164,7 +168,7 @@ func TestCreateMakesEveryDocumentOfItsManifest(t *testing.T) {
 			valid++
 			wantManifest(t, ref, doc)
 		}
-		if valid < 200 {
+		if valid < wantValid {
 			t.Errorf("only %d documents of kind %s are valid", valid, kind)
 		}
 	}

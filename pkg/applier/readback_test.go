@@ -23,7 +23,7 @@ import (
 // of a request and past them. Whatever is accepted has to be readable in an archive, or no node
 // would start from it.
 func TestWhatIsAppliedCanBeReadBack(t *testing.T) {
-	seeds := uint64(6) // two for each level
+	seeds := uint64(3) // one for each level
 	if long.Run() {
 		seeds = 18
 	}

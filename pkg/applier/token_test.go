@@ -8,6 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/long"
 )
 
 // oneUse is a token that is good for an hour from when the populated state is made.
@@ -118,6 +119,7 @@ func TestTokens(t *testing.T) {
 }
 
 func TestTheNumberOfTokensIsBounded(t *testing.T) {
+	long.Test(t) // each new token scans all existing ones
 	w := populated(t)
 	for i := range MaxTokens {
 		w.now = begin // no second between them

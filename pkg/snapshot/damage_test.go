@@ -10,7 +10,17 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/long"
 )
+
+// stride returns the step of the loops over the bytes of an archive. Only the long run tries
+// every byte, and not with the race detector, which makes each step ten times slower.
+func stride() int {
+	if long.Run() && !long.Raced {
+		return 1
+	}
+	return 7
+}
 
 // Of a flipped bit the best answer is a refusal. But DEFLATE can say the same in
 // many ways (code lengths of symbols that do not occur, distances inside a run),
@@ -21,7 +31,7 @@ func TestNoFlippedBitChangesTheContent(t *testing.T) {
 	img := small(t)
 	good := pack(t, img)
 	accepted := 0
-	for i := 0; i < len(good); i += stride {
+	for i := 0; i < len(good); i += stride() {
 		b := bytes.Clone(good)
 		b[i] ^= 1 << (i % 8)
 		c, err := Read(bytes.NewReader(b), Limits{})
@@ -45,7 +55,7 @@ func TestNoFlippedBitChangesTheContent(t *testing.T) {
 func TestNoFlippedBitOfTheTarIsAccepted(t *testing.T) {
 	t.Parallel()
 	plain := tarOf(parts(t, pack(t, small(t))))
-	for i := 0; i < len(plain); i += stride {
+	for i := 0; i < len(plain); i += stride() {
 		if plain[i] == 0 && i%16 > 0 {
 			continue // of the many zeros of headers and padding, some
 		}
@@ -65,14 +75,14 @@ func readTar(plain []byte) (*Contents, error) {
 func TestEveryTruncationIsRefused(t *testing.T) {
 	t.Parallel()
 	good := pack(t, small(t))
-	for n := 0; n < len(good); n += stride {
+	for n := 0; n < len(good); n += stride() {
 		c, err := Read(bytes.NewReader(good[:n]), Limits{})
 		if !errors.Is(err, store.ErrIntegrity) || c != nil {
 			t.Fatalf("%d of %d bytes: err = %v, want class integrity", n, len(good), err)
 		}
 	}
 	plain := tarOf(parts(t, good))
-	for n := 0; n < len(plain); n += 13 * stride { // odd: no common factor with 512
+	for n := 0; n < len(plain); n += 13 * stride() { // odd: no common factor with 512
 		if _, err := readTar(plain[:n]); !errors.Is(err, store.ErrIntegrity) {
 			t.Fatalf("%d of %d bytes of tar: err = %v, want class integrity", n, len(plain), err)
 		}
@@ -85,7 +95,7 @@ var errDisk = errors.New("disk error")
 func TestAnErrorOfTheReaderIsReturned(t *testing.T) {
 	t.Parallel()
 	good := pack(t, small(t))
-	for n := 0; n < len(good); n += stride {
+	for n := 0; n < len(good); n += stride() {
 		_, err := Read(io.MultiReader(bytes.NewReader(good[:n]), iotest.ErrReader(errDisk)), Limits{})
 		if !errors.Is(err, errDisk) || errors.Is(err, store.ErrIntegrity) {
 			t.Fatalf("after %d of %d bytes: err = %v, want %v", n, len(good), err, errDisk)
@@ -123,7 +133,7 @@ func TestWriteReturnsTheErrorOfItsWriter(t *testing.T) {
 	t.Parallel()
 	img := store.NewImage() // every step of writing is there, and it is short
 	size := len(pack(t, img))
-	for n := 0; n < size; n += stride {
+	for n := 0; n < size; n += stride() {
 		if err := Write(&fullDisk{room: n}, img, testCluster); !errors.Is(err, errDisk) {
 			t.Fatalf("room for %d bytes: err = %v, want %v", n, err, errDisk)
 		}

@@ -313,6 +313,9 @@ func callsByHTTP(c *live.Cluster, clients int) (manifest string) {
 func TestApplyRaisesTheLevelThatItsManifestsNeed(t *testing.T) {
 	for _, clients := range []int{1, 10} {
 		t.Run(fmt.Sprint(clients), func(t *testing.T) {
+			if clients > 1 {
+				long.Test(t)
+			}
 			t.Parallel()
 			c := live.Found(t, 1, "--max-level", "2")
 			n := c.Nodes[0]

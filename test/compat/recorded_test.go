@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/compat/earlier"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 )
 
 // recorded is what the script record kept of one version, in a directory of a
@@ -31,7 +33,7 @@ type recorded struct {
 // level returns the level of the recorded data.
 func (r *recorded) level() uint32 { return levels[r.version] }
 
-// eachRecorded runs a test with what was kept of every version.
+// eachRecorded runs a test with the recorded data of every version. The short run uses only the version with the highest level.
 func eachRecorded(t *testing.T, test func(t *testing.T, r *recorded)) {
 	t.Parallel()
 	archives, err := filepath.Glob("testdata/*.tgz")
@@ -41,6 +43,9 @@ func eachRecorded(t *testing.T, test func(t *testing.T, r *recorded)) {
 	for _, archive := range archives {
 		version := strings.TrimSuffix(filepath.Base(archive), ".tgz")
 		t.Run(version, func(t *testing.T) {
+			if levels[version] < slices.Max(slices.Collect(maps.Values(levels))) {
+				long.Test(t)
+			}
 			t.Parallel()
 			r := &recorded{live.New(t), t, version}
 			if err := unpack(archive, r.Dir); err != nil {

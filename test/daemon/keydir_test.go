@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
 )
 
@@ -171,6 +172,7 @@ func TestADirectoryFollowsTheKeysOfAllTenants(t *testing.T) {
 
 // Without a leader the right files need nothing, the last keys stay, and revoked ones go.
 func TestADirectoryOfKeysWithoutALeader(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := live.Found(t, 2)
 	d := &keyDir{t, filepath.Join(t.TempDir(), "keys"), c.Nodes[0].Server(), c}

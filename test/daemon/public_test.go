@@ -409,6 +409,7 @@ func TestTheSameRegistrationIsTheSameClient(t *testing.T) {
 }
 
 func TestRegistrationGoesOnWithAnotherLeader(t *testing.T) {
+	long.Test(t)
 	t.Parallel()
 	c := live.Found(t, 3, publicFlags...)
 	v := openTenant(t, c, c.Nodes[0])

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
 )
 
@@ -16,6 +17,7 @@ const mostLines = 5
 
 // A warning in the log of a node that is well teaches people to read none.
 func TestAClusterThatIsWellLogsNoWarning(t *testing.T) {
+	long.Test(t)
 	c := live.Found(t, 3)
 	for _, n := range c.Nodes {
 		info := 0

@@ -42,9 +42,9 @@ func writeTenants(t *testing.T, dir string, tenants, clients int) {
 // same, or is run again, and nothing is done in part.
 func TestManyFilesAreOneChange(t *testing.T) {
 	t.Parallel()
-	clients, rounds := 20, 2
+	tenants, clients, rounds := 4, 20, 1
 	if long.Run() {
-		clients, rounds = 100, 6
+		tenants, clients, rounds = 20, 100, 6
 	}
 	if *seed == 0 {
 		*seed = rand.Uint64()
@@ -56,7 +56,7 @@ func TestManyFilesAreOneChange(t *testing.T) {
 	if err := os.Mkdir(files, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	writeTenants(t, files, 20, clients)
+	writeTenants(t, files, tenants, clients)
 	apply := func(args ...string) *live.Result {
 		t.Helper()
 		r, err := live.Run(c.Dir, nil, append([]string{"apply", "-f", files, "-o", "json", "-s", c.Servers(random.IntN(3)), "--timeout", (2 * live.Patience).String()}, args...)...)
@@ -68,11 +68,11 @@ func TestManyFilesAreOneChange(t *testing.T) {
 
 	// 1. All of it at one revision, and nothing the second time.
 	first := live.Decode[applied](t, apply("--wait"))
-	if first.Created != 20*(clients+1) || first.Revision != 1 {
-		t.Fatalf("%d created at revision %d, want %d at 1", first.Created, first.Revision, 20*(clients+1))
+	if first.Created != tenants*(clients+1) || first.Revision != 1 {
+		t.Fatalf("%d created at revision %d, want %d at 1", first.Created, first.Revision, tenants*(clients+1))
 	}
 	again := live.Decode[applied](t, apply())
-	if again.Changes() || again.Unchanged != 20*(clients+1) || again.Revision != 1 {
+	if again.Changes() || again.Unchanged != tenants*(clients+1) || again.Revision != 1 {
 		t.Errorf("a second time: %+v", again)
 	}
 	c.Identical()

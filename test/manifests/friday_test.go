@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/long"
 )
 
 // Somebody deletes a client on a Friday evening. It comes back from the last archive in one
@@ -38,7 +39,11 @@ func TestADeletedClientComesBackWhileOthersWrite(t *testing.T) {
 	var mu sync.Mutex
 	var acknowledged []string
 	w := load.NewWriters(t, load.Open(t, c))
-	for i := range 64 {
+	writers := 4
+	if long.Run() {
+		writers = 64
+	}
+	for i := range writers {
 		w.Go(load.Writer{
 			Name:   fmt.Sprintf("writer %d", i),
 			Client: rpc.NewClient(rpc.Options{Servers: strings.Split(c.Servers(i), ",")}),

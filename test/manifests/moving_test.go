@@ -17,6 +17,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
 )
 
 // TestClientsAreWhatTheyWere moves the clients of each server: import, apply, and back through the files
@@ -33,9 +34,14 @@ func TestClientsAreWhatTheyWere(t *testing.T) {
 		t.Fatal(wanted, err)
 	}
 
+	// The importer's own tests cover the other formats in the short run.
+	inShortRun := []string{"appauth", "keycloak", "maester", "matrix", "zitadel"}
 	for _, file := range wanted {
 		format := strings.TrimSuffix(filepath.Base(file), ".want.yaml")
 		t.Run(format, func(t *testing.T) {
+			if !slices.Contains(inShortRun, format) {
+				long.Test(t)
+			}
 			m := move{Cluster: c.As(t), t: t, tenant: format, files: files}
 			m.run(file)
 		})

@@ -4,6 +4,6 @@
 // with the right words while a writer beside it goes on being answered, and has
 // to leave nothing behind: no memory, no connection, no file.
 //
-// docs/security.md says which test stands for which threat. Strangers
+// README.md lists which test covers which threat. Strangers
 // with the wrong protocol, version or authority are in package cluster.
 package attacks

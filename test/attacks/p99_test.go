@@ -19,7 +19,7 @@ import (
 )
 
 // measureFor is the environment variable with the time for which each flood is
-// measured. What docs/security.md says was measured with 10s.
+// measured. The figures in README.md were measured with 10s.
 const measureFor = "CPCTL_TEST_MEASURE"
 
 // Writes go on during floods. How long they take is printed with -v: whoever

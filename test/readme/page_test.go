@@ -181,8 +181,11 @@ func TestTestsThatAreNamedExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	count := 0
-	for _, path := range pages {
-		page := "docs/" + filepath.Base(path)
+	for _, path := range append(pages, filepath.Join(root, "test", "attacks", "README.md")) {
+		page, err := filepath.Rel(root, path)
+		if err != nil {
+			t.Fatal(err)
+		}
 		for _, m := range testName.FindAllStringSubmatch(read(t, page), -1) {
 			count++
 			if !strings.Contains(defined.String(), "\nfunc "+m[1]+"(t *testing.T)") {

@@ -28,6 +28,13 @@ var scrubs = []struct {
 	{regexp.MustCompile(`^cluster key +[0-9a-f]{16}$`), "cluster key ID"},
 	{regexp.MustCompile(` /\S+/before/revision-\d+\.tgz$`), " ARCHIVE"},
 	{regexp.MustCompile(` /\S+/deleted/revision-\S+\.tgz `), " ARCHIVE "},
+	{regexp.MustCompile(` /\S+/deleted/revision-(\d+-[a-z]+)-[0-9a-f]+\.tgz$`), " ARCHIVE $1"},
+	{regexp.MustCompile(`^cert/[0-9a-f]{32} `), "cert/SERIAL "},
+	{regexp.MustCompile(`\bkey [0-9a-f]{16}\b`), "key ID"},
+	{regexp.MustCompile(`\b[0-9a-f]{12} (signs|is still trusted|AGE)`), "DIGEST $1"},
+	// The Raft term and indexes in the output of recover.
+	{regexp.MustCompile(`^(n\d) \d+ \d+ - \d+ (\d+ DIGEST)`), "$1 TERM INDEX - INDEX $2"},
+	{regexp.MustCompile(`\bup to \d+$`), "up to N"},
 	// Any of the three may lead, and be heard of at another time.
 	{regexp.MustCompile(`\bleader n\d\b`), "leader NAME"},
 	{regexp.MustCompile(`^node n\d is ready`), "node NAME is ready"},

@@ -129,8 +129,12 @@ func (w *terminal) run(command string) ([]string, error) {
 }
 
 // look says whether a command only looks at what happens beside it: a person
-// who sees less than expected looks again.
+// who sees less than expected looks again. Retiring the CA is retried too, as the
+// manual advises, because it fails until every node has renewed its certificate.
 func look(command string) bool {
+	if command == "cpctl cluster rotate-ca --retire" {
+		return true
+	}
 	return strings.HasPrefix(command, "cpctl cluster status") || strings.HasPrefix(command, "diff ")
 }
 

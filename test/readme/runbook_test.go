@@ -1,0 +1,233 @@
+package readme_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// startThreeNodes starts a cluster in the directories n1 to n3 and directs later commands to it.
+var startThreeNodes = []string{
+	slowElections,
+	"cpctl node --data-dir n1 --name n1 --listen 127.0.0.1:0 >n1.log 2>&1 &",
+	"cpctl node --data-dir n2 --name n2 --listen 127.0.0.1:0 --join unix:n1/cpctl.sock >n2.log 2>&1 &",
+	"cpctl node --data-dir n3 --name n3 --listen 127.0.0.1:0 --join unix:n1/cpctl.sock >n3.log 2>&1 &",
+	"export CPCTL_SERVER=unix:n1/cpctl.sock,unix:n2/cpctl.sock,unix:n3/cpctl.sock",
+	"cpctl cluster health --wait --can-lose 1",
+}
+
+// slowElections keeps a busy machine from causing an election that a page does not expect.
+const slowElections = "export CPCTL_HEARTBEAT_TIMEOUT=3s"
+
+// must runs commands and fails the test if one of them exits with an error.
+func (w *terminal) must(commands ...string) {
+	w.t.Helper()
+	for _, command := range commands {
+		out, err := w.run(command)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		status, err := w.run("echo $?")
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		if status[0] != "0" {
+			w.t.Fatalf("$ %s\nexited %s:\n%s", command, status[0], strings.Join(out, "\n"))
+		}
+	}
+}
+
+// section runs the console blocks between a second-level heading of a page and the next one.
+func (w *terminal) section(page, heading string) {
+	w.t.Helper()
+	lines := strings.Split(read(w.t, page), "\n")
+	ran := false
+	for _, b := range blocks(w.t, page, "console") {
+		for _, line := range slices.Backward(lines[:b.line]) {
+			if !strings.HasPrefix(line, "## ") {
+				continue
+			}
+			if line == "## "+heading {
+				w.block(b)
+				ran = true
+			}
+			break
+		}
+	}
+	if !ran {
+		w.t.Fatalf("%s has no example under %q", page, heading)
+	}
+}
+
+// login returns the commands that log a person in at address and save the context in NAME.yaml.
+func login(role, name, address string) []string {
+	return []string{
+		"cpctl token create --role " + role + " --name " + name + " --out first.token",
+		"env -u CPCTL_SERVER cpctl login " + address + " --token-file first.token --name prod --config " + name + ".yaml",
+	}
+}
+
+// TestIncidentsPage stages each incident on a new cluster, follows the procedure in the
+// manual, and checks that the procedure has the promised effect.
+func TestIncidentsPage(t *testing.T) {
+	t.Parallel()
+	const (
+		page      = "docs/incidents.md"
+		addressN1 = `"$(sed -n 's/^ready: .* //p' n1.log)"`
+		// noOldKeyIsPublished needs the key IDs from before the incident in old.kids.
+		noOldKeyIsPublished = `test -s old.kids && grep -q kid "$data"/keys/acme/jwks.json && ! grep -F -f old.kids "$data"/keys/*/jwks.json`
+	)
+	incidents := []struct {
+		heading    string
+		threeNodes bool
+		stage      []string
+		verify     []string
+	}{
+		{
+			heading: "A client secret leaked",
+			stage: []string{
+				"cpctl tenant create acme",
+				"cpctl client create batch -t acme --grant-type client_credentials --secret-out s1.secret",
+				"cpctl client secret rotate batch -t acme --secret-out s2.secret",
+			},
+			verify: []string{
+				"cpctl client verify-secret batch -t acme <s1.secret; test $? = 3",
+				"cpctl client verify-secret batch -t acme <s2.secret; test $? = 3",
+				"cpctl client verify-secret batch -t acme <new.secret",
+			},
+		},
+		{
+			heading: "A signing key leaked",
+			stage: []string{
+				"cpctl tenant create acme",
+				"cpctl key rotate -t acme",
+				"cpctl key list -A --no-headers --columns kid >old.kids",
+			},
+			verify: []string{`data="$CPCTL_DATA_DIR/data"`, noOldKeyIsPublished},
+		},
+		{
+			heading: "A tenant was deleted",
+			stage: []string{
+				"cpctl tenant create acme",
+				"cpctl tenant create globex",
+				"cpctl key rotate -t globex",
+				"cpctl client create batch -t globex --grant-type client_credentials --secret-out batch.secret",
+				"cpctl key list -t globex -o name >keys",
+				"cpctl tenant delete globex --yes",
+			},
+			verify: []string{
+				"cpctl client verify-secret batch -t globex <batch.secret",
+				"cpctl key list -t globex -o name | cmp - keys",
+			},
+		},
+		{
+			heading: "A bad apply",
+			stage: slices.Concat(login("operator", "ci", defaultAddress), []string{
+				"cpctl tenant create acme",
+				"mkdir tenants",
+				"echo '{kind: client, tenant: acme, client_id: mail, grant_types: [client_credentials]}' >tenants/mail.yaml",
+				`echo '{kind: client, tenant: acme, client_id: web, token_endpoint_auth_method: none, redirect_uris: ["https://app.acme.example/cb"]}' >tenants/web.yaml`,
+				"cpctl apply -f tenants --secrets-out secrets",
+				"cpctl snapshot save backup.tgz",
+				"mkdir bad && sed s/app.acme/typo.acme/ tenants/web.yaml >bad/web.yaml",
+				"cpctl --config ci.yaml --context prod apply -f bad --prune --yes",
+			}),
+			verify: []string{
+				"cpctl client verify-secret mail -t acme <secrets/acme/mail.secret",
+				"cpctl client get web -t acme -o json | grep -F https://app.acme.example/cb",
+				"cpctl apply -f tenants --prune",
+			},
+		},
+		{
+			heading:    "A node was stolen",
+			threeNodes: true,
+			stage: slices.Concat(login("admin", "ana", addressN1), []string{
+				"cpctl tenant create acme",
+				"cpctl key rotate -t acme",
+				"cpctl key rotate --global",
+				"cpctl key list -A --no-headers --columns kid >old.kids",
+				"kill -9 $(cat n3/lock)",
+			}),
+			verify: []string{
+				"data=n1/data", noOldKeyIsPublished,
+				"cpctl snapshot verify after-theft.tgz --cluster-key-file n1/cluster.key --require-authentic",
+				"cpctl snapshot verify after-theft.tgz --cluster-key-file n3/cluster.key; test $? = 11",
+				"env -u CPCTL_SERVER cpctl login " + addressN1 + " --token-file ana.token --name prod --config ana.yaml --replace",
+				"cpctl --config ana.yaml --context prod tenant get acme",
+			},
+		},
+		{
+			heading: "A person left",
+			stage: slices.Concat(login("operator", "bob", defaultAddress), []string{
+				"cpctl tenant create acme",
+				"cpctl --config bob.yaml --context prod client create batch -t acme --grant-type client_credentials --secret-out batch.secret",
+			}),
+			verify: []string{"cpctl --config bob.yaml --context prod tenant list; test $? = 7"},
+		},
+	}
+	if headings := strings.Count(read(t, page), "\n## "); headings != len(incidents) {
+		t.Errorf("%s describes %d incidents, and %d are tested", page, headings, len(incidents))
+	}
+
+	for _, incident := range incidents {
+		t.Run(incident.heading, func(t *testing.T) {
+			t.Parallel()
+			w := open(t)
+			if incident.threeNodes {
+				w.must(startThreeNodes...)
+			} else {
+				w.serve()
+			}
+			// This raises the level, so that no example prints a note about doing so.
+			w.must("cpctl cluster policy --key-import admins")
+			w.must(incident.stage...)
+			w.section(page, incident.heading)
+			w.must(incident.verify...)
+		})
+	}
+}
+
+func TestRecoveryPage(t *testing.T) {
+	t.Parallel()
+	const page = "docs/recovery.md"
+
+	t.Run("lost majority", func(t *testing.T) {
+		t.Parallel()
+		w := open(t)
+		w.must(startThreeNodes...)
+		w.must(
+			"cpctl -s unix:n3/cpctl.sock tenant create acme",
+			"kill -9 $(cat n1/lock) $(cat n2/lock) $(cat n3/lock); wait",
+			"rm -r n1 n2",
+		)
+		w.section(page, "Recover from a lost majority")
+	})
+
+	t.Run("archive", func(t *testing.T) {
+		t.Parallel()
+		w := open(t)
+		w.serve()
+		w.section("docs/backup.md", "Save an archive")
+		w.must(slowElections)
+		w.section(page, "Rebuild from an archive")
+		w.section(page, "Repair a node whose state differs")
+	})
+}
+
+func TestClusterPage(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	w.must(slowElections)
+	for _, b := range blocks(t, "docs/cluster.md", "console") {
+		w.block(b)
+	}
+}
+
+func TestSecurityPage(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	w.serve()
+	for _, b := range blocks(t, "docs/security.md", "console") {
+		w.block(b)
+	}
+}

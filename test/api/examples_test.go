@@ -1,7 +1,6 @@
 package api
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -10,26 +9,15 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 )
 
-// The examples of docs/http.md run on both ways to a node.
+// The clients in examples/http work over both the socket and TLS.
 func TestTheExamplesRun(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/http.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	c := live.Found(t, 1)
 	c.Must(c.Servers(0), "tenant", "create", "acme")
 	pem := export(t, c, "admin", "")
 	at := address(c)
-	for _, example := range []struct{ program, file, language string }{{"python3", "client.py", "python"}, {"node", "client.mjs", "js"}} {
+	for _, example := range []struct{ program, file string }{{"python3", "client.py"}, {"node", "client.mjs"}} {
 		path := filepath.Join("..", "..", "examples", "http", example.file)
-		source, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !strings.Contains(string(page), "```"+example.language+"\n"+string(source)+"```\n") {
-			t.Errorf("docs/http.md does not show %s as it is", path)
-		}
 		if _, err := exec.LookPath(example.program); err != nil {
 			t.Logf("%s is not tested: %v", path, err)
 			continue

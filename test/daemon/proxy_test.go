@@ -23,7 +23,7 @@ func TestTheDocumentedProxies(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := need(t, strings.ToLower(name))
-			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\n(.*?)```").FindStringSubmatch(read(t, "../../docs/registration.md"))[1]
+			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\\w+\n(.*?)```").FindStringSubmatch(read(t, "../../docs/registration.md"))[1]
 
 			c := live.Found(t, 3, publicFlags...)
 			leader := c.Leader()

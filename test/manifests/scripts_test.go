@@ -117,7 +117,7 @@ func TestTheShellScriptOfTheDocsWorks(t *testing.T) {
 
 func TestOneFolderIsForTwoClusters(t *testing.T) {
 	t.Parallel()
-	const heading = "One folder for two clusters"
+	const heading = "One directory for two clusters"
 	clusters := map[string]*live.Cluster{"test": one(t), "production": one(t)}
 	w := newCheckout(t, clusters["test"])
 	w.env = append(w.env, "CPCTL_SERVER=", "CPCTL_CONFIG="+filepath.Join(w.dir, "contexts"))

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// readTogether returns files of data/ as they were at one moment. Settled is
-// false when the state kept changing: then each file is whole, and no more.
+// readTogether reads files in data/ from one consistent state. If the state keeps changing,
+// settled is false: each file is still complete, but they may belong to different states.
 func readTogether(dataDir string, names ...string) (files map[string][]byte, settled bool, err error) {
 	for range 5 {
 		data, err := os.OpenRoot(filepath.Join(dataDir, "data"))

@@ -14,12 +14,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// scopesOf reads a client and the scopes that it may ask for, as they were at
-// one moment: the function is called again when the files change under it.
+// scopesOf returns a client and its scopes from one consistent state. View calls the
+// function again if the files change while it runs.
 func scopesOf(files *reader.Reader, tenant, id string) (client *reader.Client, scopes []*reader.Scope, err error) {
 	_, err = files.View(func(v *reader.View) (err error) {
 		if client, err = v.Client(tenant, id); err != nil {
-			return err // reader.ErrNotFound, perhaps
+			return err // for example, reader.ErrNotFound
 		}
 		scopes = nil
 		for _, name := range client.Scopes {
@@ -34,7 +34,7 @@ func scopesOf(files *reader.Reader, tenant, id string) (client *reader.Client, s
 	return client, scopes, err
 }
 
-// follow calls load now and after every change, until the context ends.
+// follow calls load once, and again after every change, until ctx is canceled.
 func follow(ctx context.Context, files *reader.Reader, load func(*reader.View) error) error {
 	for {
 		moment, err := files.View(load)
@@ -47,23 +47,30 @@ func follow(ctx context.Context, files *reader.Reader, load func(*reader.View) e
 	}
 }
 
-// authenticate returns the client that asks a tenant for a token, and how long the token is
-// good. files.Issuer(r.Host, r.URL.Path) finds the tenant.
+// authenticate checks the Basic credentials of a token request. It returns the client and
+// the lifetime of its access tokens. Use files.Issuer(r.Host, r.URL.Path) to find the tenant.
 func authenticate(files *reader.Cache, slug string, r *http.Request) (*reader.Client, time.Duration, error) {
-	id, secret, _ := r.BasicAuth()
+	// Clients form-encode both values (RFC 6749 section 2.3.1).
+	encodedID, encodedSecret, _ := r.BasicAuth()
+	id, idErr := url.QueryUnescape(encodedID)
+	secret, secretErr := url.QueryUnescape(encodedSecret)
+	if idErr != nil || secretErr != nil {
+		return nil, 0, errors.New("malformed credentials")
+	}
+
 	client, tenant, err := files.Usable(slug, id)
 	if err != nil {
-		return nil, 0, err // reader.ErrNotFound, ErrDisabled or ErrSuspended, perhaps
+		return nil, 0, err // for example, reader.ErrNotFound, ErrDisabled or ErrSuspended
 	}
 	if !client.CheckSecret([]byte(secret), time.Now()) {
-		return nil, 0, errors.New("another secret")
+		return nil, 0, errors.New("wrong client secret")
 	}
 	access, _, _ := client.Lifetimes(tenant)
 	return client, access, nil
 }
 
-// authorize checks a request for a code (RFC 6749 section 4.1.1) before the login page is shown.
-// Browsers may be sent back with an error only if redirect is true.
+// authorize validates an authorization request (RFC 6749 section 4.1.1) before the login page
+// is shown. An error may be sent to the redirect URI only if redirect is true.
 func authorize(files *reader.Cache, slug string, request url.Values) (client *reader.Client, redirect bool, err error) {
 	client, _, err = files.Usable(slug, request.Get("client_id"))
 	if err != nil {
@@ -89,14 +96,14 @@ func authorize(files *reader.Cache, slug string, request url.Values) (client *re
 }
 
 // openSettings calls use with each secret in the settings of a tenant. clusterKey is the
-// content of the file cluster.key in the node's directory.
+// content of cluster.key in the node's data directory.
 func openSettings(t *reader.Tenant, clusterKey []byte, use func(path []string, secret []byte)) error {
 	ring, err := pki.ParseKeyring(clusterKey)
 	if err != nil {
 		return err
 	}
 	for _, s := range store.SettingSecrets(t.Raw) {
-		label := append([]string{"cpctl setting", t.Slug, ""}, s.Path...) // of a client: its id, not ""
+		label := append([]string{"cpctl setting", t.Slug, ""}, s.Path...) // for a client's settings, use its ID instead of ""
 		secret, err := ring.Open(s.Value, label...)
 		if err != nil {
 			return err

@@ -119,11 +119,13 @@ func wantClient(t *testing.T, dir, id, secret string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, try := range []string{secret, "another"} {
+	// Some OAuth libraries encode "_", which every generated secret contains.
+	encoded := strings.ReplaceAll(secret, "_", "%5F")
+	for try, valid := range map[string]bool{secret: true, encoded: true, "another": false, "%zz": false} {
 		r := httptest.NewRequest("POST", "/token", nil)
 		r.SetBasicAuth(id, try)
 		client, ttl, err := authenticate(reader.NewCache(files), "acme", r)
-		if good := err == nil && client.ClientID == id && ttl > 0; good != (try == secret) {
+		if good := err == nil && client.ClientID == id && ttl > 0; good != valid {
 			t.Errorf("with the secret %q: %+v, %v, %v", try, client, ttl, err)
 		}
 	}

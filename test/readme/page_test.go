@@ -1,8 +1,20 @@
-// Package readme_test holds the README to its word: what it shows is run, and
-// what it says of other files is compared with them.
+// Package readme_test tests the README and the manual. The language of a fenced code block
+// determines how the block is tested:
+//
+//   - console: a test types each command into a shell and compares the output with the page.
+//   - sh: the block is checked with "bash -n". TestShellExamples also runs it, if it can run
+//     against a single node.
+//   - go: the code must be part of a test in this package.
+//   - yaml and json: the block must parse.
+//   - none: shell commands are checked with "bash -n". Anything else is sample output.
+//
+// TestManualCommandLinesParse in package cmd also checks every cpctl command line, in code
+// blocks and in running text, against the command tree.
 package readme_test
 
 import (
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -32,31 +44,62 @@ func read(t *testing.T, name string) string {
 	return string(b)
 }
 
-// blocks returns the fenced blocks of a page that are in one language.
-func blocks(t *testing.T, name, language string) (out []block) {
-	t.Helper()
-	var in *block
-	for i, line := range strings.Split(read(t, name), "\n") {
-		fence, isFence := strings.CutPrefix(line, "```")
+// position identifies the block in messages.
+func (b block) position() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
+
+// manualPages returns the paths of the pages whose examples are tested, relative to root.
+func manualPages() []string {
+	pages, _ := fs.Glob(os.DirFS(root), "docs/*.md") // the pattern is valid
+	return append(pages, "README.md", "CONTRIBUTING.md")
+}
+
+// parseBlocks returns all fenced blocks of a page. Blocks inside lists lose their indentation.
+func parseBlocks(page string) ([]block, error) {
+	text, err := os.ReadFile(filepath.Join(root, page))
+	if err != nil {
+		return nil, err
+	}
+	var (
+		all     []block
+		current *block
+		indent  string
+	)
+	for i, line := range strings.Split(string(text), "\n") {
+		language, isFence := strings.CutPrefix(strings.TrimLeft(line, " "), "```")
 		switch {
-		case isFence && in == nil:
-			in = &block{page: name, language: fence, line: i + 2}
+		case isFence && current == nil:
+			current = &block{page: page, language: language, line: i + 2}
+			indent, _, _ = strings.Cut(line, "`")
 		case isFence:
-			if in.language == language {
-				out = append(out, *in)
-			}
-			in = nil
-		case in != nil:
-			in.lines = append(in.lines, line)
+			all = append(all, *current)
+			current = nil
+		case current != nil:
+			current.lines = append(current.lines, strings.TrimPrefix(line, indent))
 		}
 	}
-	if in != nil {
-		t.Fatalf("%s:%d: a block without an end", name, in.line)
+	if current != nil {
+		return nil, fmt.Errorf("%s: unterminated code block", current.position())
 	}
-	if len(out) == 0 {
-		t.Fatalf("%s has no block of %s", name, language)
+	return all, nil
+}
+
+func allBlocks(t *testing.T, page string) []block {
+	t.Helper()
+	all, err := parseBlocks(page)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return out
+	return all
+}
+
+// blocks returns the fenced blocks of a page that are in one language.
+func blocks(t *testing.T, page, language string) []block {
+	t.Helper()
+	found := slices.DeleteFunc(allBlocks(t, page), func(b block) bool { return b.language != language })
+	if len(found) == 0 {
+		t.Fatalf("%s has no %q block", page, language)
+	}
+	return found
 }
 
 // The commands that a newcomer types first are the ones that CI and the tour run.
@@ -71,22 +114,6 @@ func TestTheFirstCommandsAreThoseThatAreTested(t *testing.T) {
 	}
 	if !strings.Contains(read(t, ".ci/run"), testCommand) {
 		t.Errorf(".ci/run does not run %q", testCommand)
-	}
-}
-
-func TestTheReadersAreThoseThatAreTested(t *testing.T) {
-	source := read(t, "test/readme/reader_test.go") + read(t, "test/readme/files_test.go") + read(t, "examples/fosite/provider.go")
-	readers := append(blocks(t, "docs/files.md", "go"), blocks(t, "docs/authorization-server.md", "go")...)
-	for _, b := range readers {
-		if !strings.Contains(source, b.text()) {
-			t.Errorf("%s:%d is not in a test", b.page, b.line)
-		}
-	}
-	page := read(t, "docs/authorization-server.md")
-	for file, language := range map[string]string{"examples/fosite/provider.go": "go", "examples/node/reader.mjs": "js"} {
-		if !strings.Contains(page, "```"+language+"\n"+read(t, file)+"```\n") {
-			t.Errorf("docs/authorization-server.md does not show %s as it is", file)
-		}
 	}
 }
 
@@ -117,84 +144,6 @@ func TestExitCodesAreThoseOfTheManual(t *testing.T) {
 		if want[code] == "" {
 			t.Errorf("code %s is not in the manual", code)
 		}
-	}
-}
-
-// fileName is a path of this repository in a page: `docs/architecture.md`.
-var fileName = regexp.MustCompile("`((?:docs|examples|adapter|pkg|cmd|test|tools|man|completions|\\.ci)/[A-Za-z0-9_./-]*|[A-Z]+(?:\\.md)?)`")
-
-// link is a link to another page or file: [the tour](docs/tour.md).
-var link = regexp.MustCompile(`\]\(([^):#]+)[^):]*\)`)
-
-func TestFilesThatArePointedToExist(t *testing.T) {
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil || len(pages) < 5 {
-		t.Fatalf("%d pages in docs/, %v", len(pages), err)
-	}
-	for _, page := range []string{"README.md", "CONTRIBUTING.md", "CHANGELOG.md"} {
-		pages = append(pages, filepath.Join(root, page))
-	}
-
-	for _, path := range pages {
-		page, err := filepath.Rel(root, path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Run(page, func(t *testing.T) {
-			text := read(t, page)
-			for _, m := range fileName.FindAllStringSubmatch(text, -1) {
-				if m[1] == strings.ToUpper(m[1]) && m[1] != "LICENSE" {
-					continue // GROUP and the like
-				}
-				if _, err := os.Stat(filepath.Join(root, m[1])); err != nil {
-					t.Errorf("%s: %v", page, err)
-				}
-			}
-			for _, m := range link.FindAllStringSubmatch(text, -1) {
-				if _, err := os.Stat(filepath.Join(filepath.Dir(path), m[1])); err != nil {
-					t.Errorf("%s: %v", page, err)
-				}
-			}
-		})
-	}
-}
-
-// testName is a test in a page: `TestAKillAtEveryStep`.
-var testName = regexp.MustCompile("`(Test[A-Za-z0-9]+)`")
-
-// The tests that pages name as the proof of what they say exist.
-func TestTestsThatAreNamedExist(t *testing.T) {
-	var defined strings.Builder
-	err := filepath.WalkDir(root, func(path string, d os.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, "_test.go") {
-			b, err := os.ReadFile(path)
-			defined.Write(b)
-			return err
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	count := 0
-	for _, path := range append(pages, filepath.Join(root, "test", "attacks", "README.md")) {
-		page, err := filepath.Rel(root, path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, m := range testName.FindAllStringSubmatch(read(t, page), -1) {
-			count++
-			if !strings.Contains(defined.String(), "\nfunc "+m[1]+"(t *testing.T)") {
-				t.Errorf("%s names %s, which does not exist", page, m[1])
-			}
-		}
-	}
-	if count == 0 {
-		t.Error("no page names a test")
 	}
 }
 

@@ -35,7 +35,14 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "cpctl" {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
-	os.Exit(m.Run())
+	code := m.Run()
+	if code == 0 && ranAllTests() {
+		if err := checkConsoleBlocksRan(); err != nil {
+			fmt.Println(err)
+			code = 1
+		}
+	}
+	os.Exit(code)
 }
 
 // terminal is the shell in which the README's commands are typed.
@@ -159,6 +166,7 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 // block types all commands of a block.
 func (w *terminal) block(b block) {
 	w.t.Helper()
+	ranBlocks.Store(b.position(), true)
 	for i := 0; i < len(b.lines); {
 		command, ok := strings.CutPrefix(b.lines[i], "$ ")
 		if !ok {

@@ -1,0 +1,179 @@
+package cmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+)
+
+var (
+	codeFence    = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
+	codeSpan     = regexp.MustCompile("`([^`]+)`")
+	promptedLine = regexp.MustCompile(`(?m)^ *[\w.]*\$ (.*)$`)
+
+	// shellToken matches a comment, a redirection with its target, an operator, or a word.
+	// A word may contain quoted strings and command substitutions.
+	shellToken = regexp.MustCompile(`#.*|\d?[<>]+&? *[^\s;|&()]+|[;|&()\n]|(?:'[^']*'|"(?:\\.|[^"\\])*"|[$<]\([^)]*\)|\\.|[^\s;|&()<>'"])+`)
+
+	substitution = regexp.MustCompile(`[$<]\(([^)]*)\)`)
+
+	// placeholderValue matches a value that the reader or the shell replaces.
+	placeholderValue = regexp.MustCompile(`^[A-Z][A-Z:_-]*$|\$`)
+
+	// commandPrefix matches the words that may precede the name of a program.
+	commandPrefix = regexp.MustCompile(`^(|(.* )?(sudo|env|xargs|ssh)( .*)?|(.* )?(--|do|then|if|until|while|exec|run:|\w+=\S*))$`)
+)
+
+// TestManualCommandLinesParse checks every cpctl command line in the manual against the
+// command tree, including the ones that test/readme cannot run.
+func TestManualCommandLinesParse(t *testing.T) {
+	pages, err := filepath.Glob("../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checked := 0
+	for _, page := range append(pages, "../README.md", "../CONTRIBUTING.md") {
+		content, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		check := func(script string, complete bool) {
+			for _, args := range cpctlInvocations(script) {
+				checked++
+				if err := parseCommandLine(args, complete); err != nil {
+					t.Errorf("%s: cpctl %s: %v", page, strings.Join(args, " "), err)
+				}
+			}
+		}
+
+		text := strings.ReplaceAll(string(content), "\\\n", " ")
+		for _, block := range codeFence.FindAllStringSubmatch(text, -1) {
+			language, body := block[1], block[2]
+			if prompts := promptedLine.FindAllStringSubmatch(body, -1); prompts != nil {
+				for _, prompt := range prompts {
+					check(prompt[1], true)
+				}
+			} else if slices.Contains([]string{"", "sh", "yaml"}, language) {
+				check(body, true)
+			}
+		}
+		// Running text often names a command without its arguments.
+		for _, span := range codeSpan.FindAllStringSubmatch(codeFence.ReplaceAllString(text, ""), -1) {
+			check(strings.ReplaceAll(span[1], "\n", " "), false)
+		}
+	}
+	if checked < 100 {
+		t.Errorf("found only %d command lines", checked)
+	}
+}
+
+// cpctlInvocations returns the arguments of each call to cpctl in a shell script.
+func cpctlInvocations(script string) (invocations [][]string) {
+	var words []string
+	for _, token := range shellToken.FindAllString(script+"\n", -1) {
+		for _, inner := range substitution.FindAllStringSubmatch(token, -1) {
+			invocations = append(invocations, cpctlInvocations(inner[1])...)
+		}
+		isRedirection := strings.IndexAny(strings.TrimLeft(token, "012"), "<>") == 0 && !strings.HasPrefix(token, "<(")
+		if isRedirection || strings.HasPrefix(token, "#") {
+			continue
+		}
+		if !strings.Contains(";|&()\n", token) {
+			words = append(words, strings.NewReplacer(`'`, "", `"`, "").Replace(token))
+			continue
+		}
+
+		i := slices.IndexFunc(words, func(word string) bool { return word == "cpctl" || word == "/cpctl" || word == "./cpctl" })
+		if i >= 0 && runsNextWord(words[:i]) {
+			args := words[i+1:]
+			if words[0] == "xargs" {
+				args = append(args, "ARG")
+			}
+			invocations = append(invocations, args)
+		}
+		words = nil
+	}
+	return invocations
+}
+
+// runsNextWord reports whether the word after prefix is a program. It is true for "sudo" and
+// false for "sudo systemctl restart".
+func runsNextWord(prefix []string) bool {
+	takesName := slices.ContainsFunc(prefix, func(word string) bool {
+		return slices.Contains([]string{"systemctl", "journalctl", "install", "useradd", "usermod", "chown", "apt", "dnf"}, word)
+	})
+	return !takesName && commandPrefix.MatchString(strings.Join(prefix, " "))
+}
+
+// parseCommandLine validates args without running the command. Unless complete is set,
+// arguments and the value of the last flag may be missing.
+func parseCommandLine(args []string, complete bool) error {
+	env := cli.System().Begin(args)
+	command, rest, err := newRoot(env).Find(args)
+	if err != nil {
+		return err
+	}
+	command.InitDefaultHelpFlag()
+	command.InitDefaultVersionFlag()
+	flags := command.Flags()
+	err = flags.ParseAll(rest, func(flag *pflag.Flag, value string) error {
+		err := flags.Set(flag.Name, value)
+		if err != nil && placeholderValue.MatchString(value) {
+			return nil
+		}
+		return err
+	})
+	var missing *pflag.ValueRequiredError
+	if !complete && errors.As(err, &missing) {
+		err = nil
+	}
+	if err != nil {
+		return err
+	}
+
+	positional := flags.Args()
+	if command.HasSubCommands() && len(positional) > 0 {
+		// Cobra adds the help command only when it executes.
+		if positional[0] == "help" || placeholderValue.MatchString(positional[0]) {
+			return nil
+		}
+		return fmt.Errorf("unknown command %q", positional[0])
+	}
+	if !complete || flags.Changed("help") {
+		return nil
+	}
+	return errors.Join(command.ValidateArgs(positional), command.ValidateFlagGroups(), cli.CheckSwitches(command, args, len(positional)))
+}
+
+func TestManualCheckFindsBrokenCommandLines(t *testing.T) {
+	for script, valid := range map[string]bool{
+		"sudo cpctl cluster health --can-lose N >log 2>&1 # --comment": true,
+		"cpctl key list -A -o name | xargs -n 20 cpctl key revoke":     true,
+		"cpctl tenant lisst":                                false,
+		"sudo cpctl tenant list --no-such-flag":             false,
+		"cpctl cluster health --can-lose many":              false,
+		"cpctl undo":                                        false,
+		"cpctl undo 1 2":                                    false,
+		"cpctl cluster health --live --wait":                false,
+		"echo $(cpctl tenant lisst)":                        false,
+		"kubectl exec cpctl-0 -- /cpctl token create --rol": false,
+	} {
+		invocations := cpctlInvocations(script)
+		var err error
+		for _, args := range invocations {
+			err = errors.Join(err, parseCommandLine(args, true))
+		}
+		if len(invocations) == 0 || (err == nil) != valid {
+			t.Errorf("%s: found %q, error %v, want valid = %v", script, invocations, err, valid)
+		}
+	}
+}

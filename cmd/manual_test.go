@@ -17,7 +17,7 @@ import (
 
 var (
 	codeFence    = regexp.MustCompile("(?ms)^ *```(\\w*)\n(.*?)^ *```$")
-	codeSpan     = regexp.MustCompile("`([^`]+)`")
+	codeSpan     = regexp.MustCompile("``.*?``|`([^`]+)`")
 	promptedLine = regexp.MustCompile(`(?m)^ *[\w.]*\$ (.*)$`)
 
 	// shellToken matches a comment, a redirection with its target, an operator, or a word.
@@ -117,6 +117,9 @@ func runsNextWord(prefix []string) bool {
 // parseCommandLine validates args without running the command. Unless complete is set,
 // arguments and the value of the last flag may be missing.
 func parseCommandLine(args []string, complete bool) error {
+	if !complete && len(args) > 0 && placeholderValue.MatchString(args[0]) {
+		return nil // stands for several commands, as in "cpctl KIND create"
+	}
 	env := cli.System().Begin(args)
 	command, rest, err := newRoot(env).Find(args)
 	if err != nil {
@@ -143,7 +146,7 @@ func parseCommandLine(args []string, complete bool) error {
 	positional := flags.Args()
 	if command.HasSubCommands() && len(positional) > 0 {
 		// Cobra adds the help command only when it executes.
-		if positional[0] == "help" || placeholderValue.MatchString(positional[0]) {
+		if positional[0] == "help" || positional[0] == "$@" {
 			return nil
 		}
 		return fmt.Errorf("unknown command %q", positional[0])

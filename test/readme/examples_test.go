@@ -1,6 +1,7 @@
 package readme_test
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +15,7 @@ import (
 const startExampleNode = `
 cpctl node --name n1 --listen 127.0.0.1:0 --public 127.0.0.1:0 >node.log 2>&1 &
 cpctl cluster health --wait
-until grep -q '^ready: ' node.log; do sleep 0.1; done
+timeout 60 sh -c 'until grep -q ^ready: node.log; do sleep 0.05; done'
 node=$(sed -n 's/^ready: .* //p' node.log)
 public=$(grep 'public HTTP' node.log | grep -o '127.0.0.1:[0-9]*')
 curl() { command curl --silent --show-error --fail "$@"; }
@@ -46,9 +47,12 @@ func TestShellExamples(t *testing.T) {
 		skip []string
 	}{
 		{
-			name:   "ci",
+			name: "ci",
+			setup: logInAsAna("admin") + `
+				mkdir -p tenants/acme/clients
+				echo example-secret-of-the-batch-client >tenants/acme/clients/batch.secret
+				echo example-password >tenants/acme/smtp.password`,
 			verify: "cpctl client verify-secret batch -t acme <tenants/acme/clients/batch.secret; grep -q invoices comment.md",
-			setup:  "mkdir -p tenants/acme/clients; echo cps-example-secret-of-the-batch-client >tenants/acme/clients/batch.secret; echo hunter2 >tenants/acme/smtp.password",
 			skip:   []string{"tenants.sh", "--values"}, // test/manifests runs these
 		},
 		{
@@ -133,6 +137,34 @@ END
 			w.script("verification", page.verify)
 		})
 	}
+}
+
+// TestWatchExamplePostsToChat runs the chat example with a curl that saves what it would post.
+func TestWatchExamplePostsToChat(t *testing.T) {
+	t.Parallel()
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip(err)
+	}
+	scripts := blocks(t, "docs/history.md", "sh")
+	i := slices.IndexFunc(scripts, func(b block) bool { return strings.Contains(b.text(), "chat.example") })
+	if i < 0 {
+		t.Fatal("docs/history.md has no chat example")
+	}
+
+	w := open(t)
+	if err := os.WriteFile(filepath.Join(w.home, "bin", "curl"), []byte("#!/bin/sh\ncat >>posted\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	w.script("starting the node", startExampleNode)
+	w.script(scripts[i].position(), strings.TrimSpace(scripts[i].text())+" >watch.log 2>&1 &")
+	w.script("waiting for the first batch", waitUntil("test -s seen"))
+	w.script("changing a client", "cpctl client update web -t acme --enabled=false")
+	w.script("waiting for the message", waitUntil("grep -qs 'update client/acme/web' posted"))
+}
+
+// waitUntil returns a command that polls condition, and fails if it stays false for too long.
+func waitUntil(condition string) string {
+	return fmt.Sprintf("timeout %d sh -c %q", int(patience.Seconds()), "until "+condition+"; do sleep 0.05; done")
 }
 
 // logInAsAna returns commands that make later commands run as the user ana.

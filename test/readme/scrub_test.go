@@ -21,6 +21,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(`\bapplied\s+(\d+) of (\d+)`), "applied N of N"},
 	{regexp.MustCompile(`\s+`), " "},
 	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
+	{regexp.MustCompile(`\bunix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`\btoken/[0-9a-f]{16}\b`), "token/ID"},
 	{regexp.MustCompile(`\brevoke [0-9a-f]{32}$`), "revoke SERIAL"},
 	{regexp.MustCompile(` in /\S+/config\.yaml$`), " in FILE"},

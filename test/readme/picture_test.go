@@ -1,0 +1,108 @@
+package readme_test
+
+import (
+	"flag"
+	"fmt"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+)
+
+var updatePicture = flag.Bool("update", false, "regenerate "+picturePath)
+
+const picturePath = "docs/terminal.svg"
+
+// pictureSetup starts three nodes, and edits a folder of manifests after applying it.
+const pictureSetup = `cpctl node --data-dir n1 --name n1 --listen 127.0.0.1:0 --heartbeat-timeout 2s >n1.log 2>&1 &
+for n in n2 n3; do
+	cpctl node --data-dir $n --name $n --listen 127.0.0.1:0 --heartbeat-timeout 2s --join unix:n1/cpctl.sock >$n.log 2>&1 &
+done
+export CPCTL_DATA_DIR=n1
+cpctl cluster health --wait --can-lose 1 &&
+cpctl tenant create acme &&
+cpctl client create web -t acme --public --redirect-uri https://app.acme.example/cb &&
+cpctl export --out tenants &&
+cpctl apply -f tenants --yes &&
+sed -i s,/cb,/callback, tenants/acme/clients/web.yaml &&
+printf 'kind: scope\ntenant: acme\nname: orders:read\n' >tenants/acme/orders.yaml &&
+echo done`
+
+// The picture in the README shows real output. To regenerate it, run
+//
+//	go test ./test/readme -run Picture -update
+func TestPictureShowsCurrentOutput(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	if out, err := w.run(pictureSetup); err != nil || !strings.Contains(strings.Join(out, "\n"), "\ndone") {
+		t.Fatalf("setup failed: %v\n%s", err, strings.Join(out, "\n"))
+	}
+
+	// A follower can lag for a moment, so repeat until the output matches.
+	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+		var lines []string
+		for _, command := range []string{"cpctl diff -f tenants", "cpctl cluster status"} {
+			out, err := w.run(command + " --color always 2>/dev/null")
+			if err != nil {
+				t.Fatal(err)
+			}
+			lines = append(append(lines, "\x1b[34m$\x1b[0m "+command), out...)
+		}
+		got := drawTerminal(lines[:len(lines)-1])
+
+		if *updatePicture {
+			if err := os.WriteFile(filepath.Join(root, picturePath), []byte(got), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if pictureText(got) == pictureText(read(t, picturePath)) {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s is out of date; run this test with -update. The output is:\n%s", picturePath, strings.Join(lines, "\n"))
+		}
+	}
+}
+
+var (
+	colorSequence = regexp.MustCompile("\x1b\\[(\\d+)m([^\x1b]*)\x1b\\[0m")
+	otherSequence = regexp.MustCompile("\x1b\\[\\d*m")
+	svgTag        = regexp.MustCompile(`<[^>]*>`)
+
+	terminalColors = map[string]string{"31": "#ff7b72", "32": "#7ee787", "33": "#e3b341", "34": "#79c0ff"}
+)
+
+// drawTerminal renders lines with ANSI colors as SVG.
+func drawTerminal(lines []string) string {
+	const margin, lineHeight, charWidth = 20, 20, 9
+
+	var text strings.Builder
+	columns := 0
+	for i, line := range lines {
+		columns = max(columns, utf8.RuneCountInString(otherSequence.ReplaceAllString(line, "")))
+		line = colorSequence.ReplaceAllStringFunc(html.EscapeString(line), func(s string) string {
+			m := colorSequence.FindStringSubmatch(s)
+			if color := terminalColors[m[1]]; color != "" {
+				return fmt.Sprintf(`<tspan fill="%s">%s</tspan>`, color, m[2])
+			}
+			return m[2]
+		})
+		fmt.Fprintf(&text, "<text x=\"%d\" y=\"%d\" xml:space=\"preserve\">%s</text>\n", margin, margin+14+i*lineHeight, otherSequence.ReplaceAllString(line, ""))
+	}
+
+	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" width="%d" height="%d">
+<rect width="100%%" height="100%%" rx="8" fill="#161b22"/>
+<g font-family="ui-monospace, Menlo, Consolas, monospace" font-size="14" fill="#e6edf3">
+%s</g>
+</svg>
+`, 2*margin+columns*charWidth, 2*margin+len(lines)*lineHeight, text.String())
+}
+
+// pictureText returns the text of a picture, without the parts that differ between runs.
+func pictureText(svg string) string {
+	return scrub(strings.Split(svgTag.ReplaceAllString(svg, ""), "\n"))
+}

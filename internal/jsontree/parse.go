@@ -8,21 +8,22 @@ import (
 	"unicode/utf8"
 )
 
-// MaxDepth is how many lists and objects may stand in one another.
+// MaxDepth is the maximum nesting depth of lists and objects.
 const MaxDepth = 32
 
-// Fault is a fault of a text, with its place. The path is empty for the text as a whole.
+// Fault is an error in a JSON text, and its position. Path is empty if the error applies to the
+// whole text.
 type Fault struct{ Path, Message string }
 
-// maxFaults limits the faults of one text.
+// maxFaults is the maximum number of errors reported for one text.
 const maxFaults = 101
 
-// Parse parses one JSON value. It refuses some input that encoding/json accepts: invalid
-// UTF-8, lone surrogates (which would become U+FFFD), a member that is given twice, and nesting
-// deeper than MaxDepth. The node is nil if the text cannot be parsed at all.
+// Parse parses one JSON value. It is stricter than encoding/json: it rejects invalid UTF-8, lone
+// surrogates (which would become U+FFFD), duplicate member names, and nesting deeper than
+// [MaxDepth]. The node is nil if the text cannot be parsed at all.
 func Parse(b []byte) (*Node, []Fault) { return ParseIn(nil, b) }
 
-// ParseIn is Parse with memory for the first nodes; room may be nil.
+// ParseIn is like [Parse] but allocates the first nodes from room, which may be nil.
 func ParseIn(room *Room, b []byte) (*Node, []Fault) {
 	p := parser{b: string(b)}
 	if room != nil {
@@ -35,8 +36,7 @@ func ParseIn(room *Room, b []byte) (*Node, []Fault) {
 	return n, p.faults
 }
 
-// Room is memory for what most documents have. It is for trees that are needed only for a
-// moment.
+// Room is a pooled arena for short-lived trees. It is large enough for most documents.
 type Room struct {
 	nodes   [32]Node
 	members [32]Member
@@ -44,10 +44,10 @@ type Room struct {
 
 var rooms = sync.Pool{New: func() any { return new(Room) }}
 
-// NewRoom returns an empty room.
+// NewRoom returns an empty [Room] from the pool.
 func NewRoom() *Room { return rooms.Get().(*Room) }
 
-// Free gives the room back. The tree in it must not be used any more. r may be nil.
+// Free returns r to the pool. The tree allocated from r must not be used afterward. r may be nil.
 func (r *Room) Free() {
 	if r != nil {
 		*r = Room{}
@@ -63,10 +63,10 @@ func describeParseError(b []byte) string {
 	case exceedsDepth(b, MaxDepth):
 		return fmt.Sprintf("is nested deeper than %d levels", MaxDepth)
 	}
-	return "is not JSON: " + syntaxError(b)
+	return "is not valid JSON: " + syntaxError(b)
 }
 
-// syntaxError returns the syntax error in a text and its position.
+// syntaxError describes the syntax error in b, with its byte offset.
 func syntaxError(b []byte) string {
 	var whole json.RawMessage
 	err := json.Unmarshal(b, &whole)

@@ -10,19 +10,19 @@ import (
 // for each check. It accepts the same texts as json.Valid (RFC 8259), except for
 // invalid UTF-8 and deep nesting.
 type parser struct {
-	b           string // the text; strings of nodes are parts of it
+	b           string // the input; node strings are slices of it
 	i           int
 	depth       int
 	nonASCII    bool     // the text has bytes above 0x7f
-	invalid     bool     // the text is not JSON; all nodes must be thrown away
-	freeNodes   []Node   // allocated in advance
-	freeMembers []Member // likewise, for the outermost object
+	invalid     bool     // the text is not JSON, so all nodes must be discarded
+	freeNodes   []Node   // preallocated nodes
+	freeMembers []Member // preallocated members for the outermost object
 	path        Path
 	faults      []Fault
 }
 
-// fault adds a fault at the current path.
-func (p *parser) fault(message string) {
+// addError records an error at the current path.
+func (p *parser) addError(message string) {
 	if len(p.faults) < maxFaults {
 		p.faults = append(p.faults, Fault{p.path.String(), message})
 	}
@@ -35,7 +35,7 @@ func (p *parser) document() *Node {
 		return nil
 	}
 	p.skipSpace()
-	if p.i < len(p.b) || p.nonASCII && !utf8.ValidString(p.b) {
+	if p.i < len(p.b) || (p.nonASCII && !utf8.ValidString(p.b)) {
 		return nil
 	}
 	return n
@@ -151,7 +151,7 @@ func (p *parser) digits() {
 	p.invalid = p.invalid || p.i == start
 }
 
-// object parses the object that begins here.
+// object parses the object at the current position.
 func (p *parser) object() *Node {
 	n := p.newNode(Object, "")
 	if p.depth == 1 {
@@ -160,7 +160,7 @@ func (p *parser) object() *Node {
 			n.Members = make([]Member, 0, 32) // most documents have fewer
 		}
 	}
-	var seen map[string]bool // made when a search of the members would be slow
+	var seen map[string]bool // created once a linear search would be slow
 	p.i++
 	for first := true; p.skipSpace() != '}' && !p.invalid; first = false {
 		if !first {
@@ -185,8 +185,8 @@ func (p *parser) object() *Node {
 				seen[m.Name] = true
 			}
 		}
-		if seen[name] || seen == nil && n.Get(name) != nil {
-			p.fault("is given twice")
+		if seen[name] || (seen == nil && n.Get(name) != nil) {
+			p.addError("is specified more than once")
 		} else {
 			n.Members = append(n.Members, Member{name, value})
 		}
@@ -200,7 +200,7 @@ func (p *parser) object() *Node {
 	return n
 }
 
-// list parses the list that begins here.
+// list parses the list at the current position.
 func (p *parser) list() *Node {
 	n := p.newNode(List, "")
 	p.i++
@@ -221,8 +221,7 @@ func (p *parser) list() *Node {
 	return n
 }
 
-// stringText parses the string that begins here and returns it without quotes and
-// escapes.
+// stringText parses the string at the current position and returns its decoded value.
 func (p *parser) stringText() string {
 	start, plain := p.i, true
 	for p.i++; p.i < len(p.b) && p.b[p.i] != '"'; p.i++ {
@@ -248,7 +247,7 @@ func (p *parser) stringText() string {
 		s = unescape(p.b[start:p.i])
 	}
 	if (p.nonASCII || !plain) && strings.ContainsRune(s, utf8.RuneError) {
-		p.fault("has a character that could not be decoded (U+FFFD)")
+		p.addError("contains a character that could not be decoded (U+FFFD)")
 	}
 	return s
 }
@@ -259,7 +258,7 @@ func unescape(quoted string) (s string) {
 	return s
 }
 
-// escape checks an escape and moves to its last byte.
+// escape validates an escape sequence and advances to its last byte.
 func (p *parser) escape() {
 	p.i++
 	switch {

@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// Path is the position of a value in a document. It is turned into text only for a fault.
+// Path is the position of a value in a document. It is formatted only when an error is reported.
 type Path []pathStep
 
 // pathStep is a member name or a list index.
 type pathStep struct {
 	name  string
-	index int // of a list item; negative for a member
+	index int // list index; negative for an object member
 }
 
-// PathTo returns the path that leads through these members.
+// PathTo returns the path made of the given member names.
 func PathTo(names ...string) Path {
 	var t Path
 	for _, name := range names {
@@ -51,13 +51,13 @@ func (t Path) First() string {
 	return t[0].name
 }
 
-// PushMember goes down to a member.
+// PushMember appends a member name to the path.
 func (t *Path) PushMember(name string) { *t = append(*t, pathStep{name, -1}) }
 
-// PushIndex goes down to an item of a list.
+// PushIndex appends a list index to the path.
 func (t *Path) PushIndex(index int) { *t = append(*t, pathStep{"", index}) }
 
-// Pop goes up again.
+// Pop removes the last step from the path.
 func (t *Path) Pop() { *t = (*t)[:len(*t)-1] }
 
 // isPlainName reports whether a member name can be shown in a path without quotes.

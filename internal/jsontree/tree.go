@@ -1,7 +1,6 @@
-// Package jsontree reads JSON as a tree of values that keeps the order of the text, and says of
-// each fault where it is. It also writes such trees, in the form that documents have.
-//
-// Begin with Parse.
+// Package jsontree parses JSON into a tree that preserves the order of object members, and reports
+// the position of each error. It also encodes such trees in the format of stored documents. Start
+// reading at [Parse].
 package jsontree
 
 import "slices"
@@ -16,10 +15,10 @@ const (
 	Object = '{'
 )
 
-// Node is a JSON value. Its members are in the order of the text.
+// Node is a JSON value. Object members are kept in source order.
 type Node struct {
 	Kind    byte
-	Text    string // a string without quotes and escapes; the literal of null, a boolean or a number
+	Text    string // the decoded string, or the literal text of a number, boolean or null
 	Items   []*Node
 	Members []Member
 }
@@ -39,7 +38,8 @@ func NewNull() *Node { return &Node{Kind: Null, Text: "null"} }
 // NewString returns a string.
 func NewString(text string) *Node { return &Node{Kind: String, Text: text} }
 
-// Get returns the member with a name, or nil. n may be nil or no object.
+// Get returns the value of the named member. It returns nil if there is no such member, or if n is
+// nil or not an object.
 func (n *Node) Get(name string) *Node {
 	if n != nil {
 		for _, m := range n.Members {
@@ -59,7 +59,7 @@ func (n *Node) Find(names []string) *Node {
 	return n
 }
 
-// Add adds a member behind the others. The caller must know that there is none with this name.
+// Add appends a member. The caller must ensure that the name is not already present.
 func (n *Node) Add(name string, value *Node) { n.Members = append(n.Members, Member{name, value}) }
 
 // Remove removes a member. n may be nil.

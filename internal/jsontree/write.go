@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// Append appends the value with its members in their current order. depth is the number of
-// objects and lists around it.
+// Append appends the JSON encoding of n to b, keeping the order of its members. depth is the
+// nesting depth, which determines the indentation.
 func (n *Node) Append(b []byte, depth int) []byte {
 	colon := ": "
 	if depth < 0 {
@@ -29,11 +29,12 @@ func (n *Node) Append(b []byte, depth int) []byte {
 	return append(b, n.Text...)
 }
 
-// Compact is a depth for Append that stays negative at any nesting: no white space is written.
+// Compact is a depth for [Node.Append] that disables white space. It stays negative at any nesting
+// depth.
 const Compact = -1 << 20
 
-// AppendBlock appends a list or an object of n parts, one a line, or "[]" or "{}" if it
-// is empty. part appends the part with the given index.
+// AppendBlock appends a list or object with n elements, one per line, between the brackets first
+// and last. An empty block is "[]" or "{}". part appends the element with the given index.
 func AppendBlock(b []byte, first, last byte, n, depth int, part func([]byte, int) []byte) []byte {
 	b = append(b, first)
 	for i := range n {
@@ -49,7 +50,8 @@ func AppendBlock(b []byte, first, last byte, n, depth int, part func([]byte, int
 	return append(b, last)
 }
 
-// AppendIndent begins a new line at a depth. It does nothing if the depth is negative.
+// AppendIndent appends a newline and the indentation for depth. It does nothing if depth is
+// negative.
 func AppendIndent(b []byte, depth int) []byte {
 	if depth < 0 {
 		return b
@@ -61,8 +63,8 @@ func AppendIndent(b []byte, depth int) []byte {
 	return b
 }
 
-// AppendString appends a JSON string with the escapes of encoding/json without HTML
-// escaping, so that both write the same bytes.
+// AppendString appends s as a JSON string. The output is identical to that of encoding/json with
+// HTML escaping disabled.
 func AppendString(b []byte, s string) []byte {
 	b = append(b, '"')
 	if IsLiteral(s) {
@@ -93,8 +95,7 @@ func AppendString(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// IsLiteral reports whether a text is the same in JSON, between quotes, and has nothing but
-// ASCII.
+// IsLiteral reports whether text is ASCII and needs no escaping in a JSON string.
 func IsLiteral[T ~string | ~[]byte](text T) bool {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c >= utf8.RuneSelf || c == '"' || c == '\\' {

@@ -1,7 +1,6 @@
-// Package requests has the table of executed requests: a line of text for each, the oldest
-// first, found by the request's id. Only the caller reads the lines.
-//
-// Begin with Table.
+// Package requests stores the table of executed requests, which the cluster uses to deduplicate
+// retries. A [Table] holds one line of text per request, oldest first, indexed by request ID. The
+// lines are opaque to this package.
 package requests
 
 import (
@@ -16,22 +15,21 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Table has up to half a million records, and hardly one is ever read. So they are kept as
-// lines, many in one piece of memory: a garbage collection takes longer the more pieces there
-// are.
+// Table holds up to half a million records, which are rarely read. It packs many records into each
+// allocation, because garbage collection time grows with the number of heap objects.
 //
-// A copy of a table may be read while the original is changed, see Fork.
+// A copy made with [Table.Fork] may be read while the original is modified.
 type Table struct {
 	trees   any   // a *trees, or nil in an empty table; see [treesOf]
-	last    *page // gets the next records; nil before the first one
-	removed int   // deleted records at the beginning of the first page
+	last    *page // the page that receives new records; nil if there is none
+	removed int   // number of removed records at the start of the first page
 	count   int   // records in the table
 }
 
 // trees holds the copy-on-write maps of a table.
 type trees struct {
-	pages  btree.Map[uint64, *page]  // first sequence -> full page
-	newest btree.Map[uint64, uint64] // keyOf an id -> sequence of the newest record with that key
+	pages  btree.Map[uint64, *page]  // first sequence -> closed page
+	newest btree.Map[uint64, uint64] // key of an ID (see keyOf) -> sequence of the newest record with that key
 }
 
 // treesOf returns the trees of a table. They are kept in an interface so that the packages that
@@ -43,44 +41,44 @@ func treesOf(t *Table) *trees {
 	return t.trees.(*trees)
 }
 
-// Record is a request without its line.
+// Record identifies a request. Its line is passed separately.
 type Record struct {
-	Sequence uint64 // higher than that of the record before
+	Sequence uint64 // must be greater than that of the previous record
 	ID       string
 	Mark
 }
 
-// Mark is what the caller needs of a record without reading its line.
+// Mark holds the parts of a record that the caller needs without decoding its line.
 type Mark struct {
 	Time int64     // microseconds since the Unix epoch
 	Sum  [4]uint64 // digest of the record
 }
 
-// page has the records of consecutive sequences.
+// page holds records with consecutive sequence numbers.
 type page struct {
-	first uint64
-	marks []mark
-	lines []byte
-	ended bool // the page is full, and the lines are compressed
+	first  uint64
+	marks  []mark
+	lines  []byte
+	closed bool // the page takes no more records, and lines is compressed
 }
 
 type mark struct {
 	Mark
-	key    uint64 // keyOf the id, with check
-	before uint64 // 1 + the sequence of the record before it with the same key; 0: there is none
-	check  uint32
-	end    uint32 // of the line
+	key      uint64 // key and check are the results of keyOf
+	previous uint64 // 1 + the sequence of the previous record with the same key; 0 if none
+	check    uint32
+	end      uint32 // offset of the end of the record's line
 }
 
 const (
 	pageRecords = 64
-	pageBytes   = pageRecords * 288 // the usual line has 270
+	pageBytes   = pageRecords * 288 // a typical line has 270 bytes
 )
 
 // Len returns the number of records.
 func (t *Table) Len() int { return t.count }
 
-// Fork returns a copy. Only the owner of t may call it.
+// Fork returns a copy-on-write copy of t. Only the goroutine that owns t may call it.
 func (t *Table) Fork() Table {
 	c := *t
 	c.trees = &trees{pages: *treesOf(t).pages.Copy(), newest: *treesOf(t).newest.Copy()}
@@ -88,7 +86,8 @@ func (t *Table) Fork() Table {
 	return c
 }
 
-// Overlay returns a copy that must not be forked. Many may be made of one table at a time.
+// Overlay returns a writable copy of t that must not be forked. Unlike [Table.Fork], it may be
+// called concurrently.
 func (t *Table) Overlay() Table {
 	c := *t
 	private := *treesOf(t)
@@ -97,7 +96,7 @@ func (t *Table) Overlay() Table {
 	return c
 }
 
-// copy returns a page that can get other records than p, which may be nil.
+// copy returns a page that can be appended to without affecting p. p may be nil.
 func (p *page) copy() *page {
 	if p == nil {
 		return nil
@@ -105,18 +104,18 @@ func (p *page) copy() *page {
 	return &page{first: p.first, marks: slices.Clip(p.marks), lines: slices.Clip(p.lines)}
 }
 
-// Add adds a record with its line behind all others.
+// Add appends a record and its line to the table.
 func (t *Table) Add(r Record, line []byte) {
 	t.trees = treesOf(t)
 	if p := t.last; p == nil || len(p.marks) == pageRecords || r.Sequence != p.first+uint64(len(p.marks)) {
-		t.endPage()
+		t.closePage()
 		t.last = &page{first: r.Sequence, marks: make([]mark, 0, pageRecords), lines: make([]byte, 0, pageBytes)}
 	}
 
 	m := mark{Mark: r.Mark}
 	m.key, m.check = keyOf(r.ID)
-	if before, found := treesOf(t).newest.Set(m.key, r.Sequence); found {
-		m.before = 1 + before
+	if previous, found := treesOf(t).newest.Set(m.key, r.Sequence); found {
+		m.previous = 1 + previous
 	}
 	p := t.last
 	p.lines = append(p.lines, line...)
@@ -125,10 +124,10 @@ func (t *Table) Add(r Record, line []byte) {
 	t.count++
 }
 
-// endPage puts the last page to the full ones.
-func (t *Table) endPage() {
+// closePage compresses the last page and adds it to the closed pages.
+func (t *Table) closePage() {
 	if p := t.last; p != nil {
-		treesOf(t).pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), ended: true})
+		treesOf(t).pages.Set(p.first, &page{first: p.first, marks: p.marks, lines: bytes.Clone(s2.Encode(nil, p.lines)), closed: true})
 	}
 }
 
@@ -161,7 +160,7 @@ func (t *Table) RemoveOldest() {
 	t.count--
 	if t.removed == len(p.marks) {
 		t.removed = 0
-		if p.ended {
+		if p.closed {
 			treesOf(t).pages.Delete(p.first)
 		} else {
 			t.last = nil
@@ -169,8 +168,8 @@ func (t *Table) RemoveOldest() {
 	}
 }
 
-// Find yields the records that may have a request id, the newest first. Nearly always there is
-// one at most, but the caller must compare the id.
+// Find yields the records that may have the given request ID, newest first. There is almost never
+// more than one, but hashes can collide, so the caller must compare the ID.
 //
 //go:noinline
 func (t *Table) Find(id string) iter.Seq2[[]byte, Mark] {
@@ -180,18 +179,19 @@ func (t *Table) Find(id string) iter.Seq2[[]byte, Mark] {
 		for found {
 			p, i := t.find(sequence)
 			if p == nil {
-				return // deleted
+				return // the record was removed
 			}
 			m := p.marks[i]
 			if m.check == check && !yield(p.line(p.text(), i), m.Mark) {
 				return
 			}
-			found, sequence = m.before > 0, m.before-1
+			found, sequence = m.previous > 0, m.previous-1
 		}
 	}
 }
 
-// find returns the page of a record and its index there, nil if it is not remembered.
+// find returns a record's page and its index in that page. The page is nil if the record was
+// removed.
 func (t *Table) find(sequence uint64) (p *page, index int) {
 	if t.last != nil && sequence >= t.last.first {
 		p = t.last
@@ -232,19 +232,19 @@ func (t *Table) All() iter.Seq2[[]byte, Mark] {
 	}
 }
 
-// text returns the lines of the page.
+// text returns the page's lines, decompressing them if necessary.
 func (p *page) text() []byte {
-	if !p.ended {
+	if !p.closed {
 		return p.lines
 	}
 	text, err := s2.Decode(nil, p.lines)
 	if err != nil {
-		panic(err) // impossible: endPage has compressed it
+		panic(err) // impossible: closePage compressed the data
 	}
 	return text
 }
 
-// line returns the line of a record in the text of the page.
+// line returns the line of the record at index. text is the result of p.text.
 func (p *page) line(text []byte, index int) []byte {
 	begin := uint32(0)
 	if index > 0 {
@@ -253,18 +253,18 @@ func (p *page) line(text []byte, index int) []byte {
 	return text[begin:p.marks[index].end]
 }
 
-// keySeed keeps callers from choosing ids with equal keys.
+// keySeed prevents callers from choosing IDs whose keys collide.
 var keySeed = maphash.MakeSeed()
 
-// keyOf returns two numbers by which a request id is found. Different ids rarely have the
-// same key, and hardly ever both. A UUIDv7 begins with its time, and so does its key: new records
-// are neighbours in the tree, of which fewer nodes change then.
+// keyOf hashes a request ID into an index key and a check value. Different IDs rarely share a key,
+// and almost never share both. The key of a UUIDv7 starts with its timestamp, so new records are
+// adjacent in the B-tree and an insert copies fewer tree nodes.
 func keyOf(id string) (key uint64, check uint32) {
 	sum := maphash.String(keySeed, id)
 	var b [8]byte
 	binary.BigEndian.PutUint64(b[:], sum)
 	if len(id) == 36 {
-		_, _ = hex.Decode(b[:6], []byte(id[:8]+id[9:13])) // the time in milliseconds; other ids may have any key
+		_, _ = hex.Decode(b[:6], []byte(id[:8]+id[9:13])) // the timestamp in milliseconds; an error is harmless, because any key works
 	}
 	return binary.BigEndian.Uint64(b[:]), uint32(sum >> 32)
 }

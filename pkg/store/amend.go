@@ -9,23 +9,23 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// Element is one --set, --add or --remove: a dotted path of member names and a JSON
-// value. Below labels and annotations the rest of the path is one key, because those
-// keys contain dots.
+// Element is the argument of one --set, --add or --remove flag: a dotted path of field names and a
+// JSON value. Under labels and annotations the rest of the path is a single key, because those keys
+// may contain dots.
 type Element struct {
 	Path  string          `json:"path"`
 	Value json.RawMessage `json:"value"`
 }
 
-// Amend adds the changes of --set, --add and --remove to a merge patch.
+// Amend folds the --set, --add and --remove flags into a merge patch.
 //
-// A set puts the value at its path. An add appends it to the list there, unless the
-// list has it already. A remove takes it out of the list, and it is a fault if the list
-// does not have it. The lists are those of the patch, or else those of current
-// (canonical bytes, nil on create), and the returned patch has them whole.
+// A set stores the value at its path. An add appends the value to the list at its path, unless the
+// list already contains it. A remove deletes the value from the list, and fails if the list does
+// not contain it. Each list is taken from the patch, or else from current (the canonical document,
+// nil on create). The returned patch contains every edited list in full.
 //
-// Without any changes the patch is returned as it is, and its faults are found where it
-// is applied. The error is an *Error that lists every fault.
+// If there are no elements, the patch is returned unchanged and is validated later, when it is
+// applied. The error is an [*Error] that lists every invalid field.
 func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 	if len(set)+len(add)+len(remove) == 0 {
 		return patch, nil
@@ -37,10 +37,10 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 		listOf:       map[*jsontree.Node]*editedList{},
 	}
 	if len(current) > 0 {
-		p.current = parse(current, len(current), &p.faults)
+		p.current = parse(current, len(current), &p.fieldErrors)
 	}
-	if len(p.faults) > 0 {
-		return nil, p.refusal("document")
+	if len(p.fieldErrors) > 0 {
+		return nil, p.asError("document")
 	}
 
 	for _, e := range set {
@@ -61,7 +61,7 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 		}
 	}
 
-	if err := p.refusal("document"); err != nil {
+	if err := p.asError("document"); err != nil {
 		return nil, err
 	}
 	for _, list := range p.lists {
@@ -74,24 +74,24 @@ func Amend(current, patch []byte, set, add, remove []Element) ([]byte, error) {
 // so the editor indexes the objects and lists that it edits instead of searching them.
 type patchEditor struct {
 	*patchDecoder
-	current *jsontree.Node // nil on create
+	current *jsontree.Node // the stored document; nil on create
 
 	members map[*jsontree.Node]map[string]int // positions by name, for large objects
 	lists   []*editedList
 	listOf  map[*jsontree.Node]*editedList
 }
 
-// parseElement returns the value and the path of an element. The value is nil after a
-// fault.
+// parseElement returns an element's value and the steps of its path. If the element is invalid,
+// parseElement records an error and returns a nil value.
 func (p *patchDecoder) parseElement(e Element) (*jsontree.Node, []string) {
-	var fs faults
-	if len(p.faults) > maxFaults {
-		return nil, nil // enough faults are listed
+	var errs fieldErrors
+	if len(p.fieldErrors) > maxFieldErrors {
+		return nil, nil // the error list is full
 	}
 
-	v := parse(e.Value, maxPatch, &fs)
-	if len(fs) > 0 {
-		p.add(e.Path, "%s", fs[0].Message)
+	v := parse(e.Value, maxPatch, &errs)
+	if len(errs) > 0 {
+		p.add(e.Path, "%s", errs[0].Message)
 		return nil, nil
 	}
 
@@ -100,16 +100,16 @@ func (p *patchDecoder) parseElement(e Element) (*jsontree.Node, []string) {
 		steps = []string{steps[0], strings.Join(steps[1:], ".")}
 	}
 	if len(steps) > jsontree.MaxDepth || contains(steps, "") || !utf8.ValidString(e.Path) {
-		p.add(quote(e.Path), "is not a path such as token_policy.access_token_ttl")
+		p.add(quote(e.Path), "must be a field path such as token_policy.access_token_ttl")
 		return nil, nil
 	}
 	return v, steps
 }
 
-// indexedMembers is the number of members from which an object gets an index.
+// indexedMembers is the number of fields at which an object becomes large enough to index.
 const indexedMembers = 32
 
-// position returns the position of a member in n, or -1.
+// position returns the index of the named field in n.Members, or -1.
 func (p *patchEditor) position(n *jsontree.Node, name string) int {
 	if len(n.Members) < indexedMembers {
 		return slices.IndexFunc(n.Members, func(m jsontree.Member) bool { return m.Name == name })
@@ -120,7 +120,7 @@ func (p *patchEditor) position(n *jsontree.Node, name string) int {
 		index = map[string]int{}
 		p.members[n] = index
 	}
-	for i := len(index); i < len(n.Members); i++ { // members are only ever appended
+	for i := len(index); i < len(n.Members); i++ { // fields are only ever appended
 		index[n.Members[i].Name] = i
 	}
 	if i, found := index[name]; found {
@@ -144,8 +144,7 @@ func (p *patchEditor) find(n *jsontree.Node, steps ...string) *jsontree.Node {
 	return n
 }
 
-// setMember sets the member of the patch at a path, and creates the missing objects
-// above it.
+// setMember sets the field at a path in the patch, creating parent objects as needed.
 func (p *patchEditor) setMember(path string, steps []string, v *jsontree.Node) {
 	n := p.root
 	for _, name := range steps[:len(steps)-1] {
@@ -155,7 +154,7 @@ func (p *patchEditor) setMember(path string, steps []string, v *jsontree.Node) {
 			n.Add(name, next)
 		}
 		if next.Kind != jsontree.Object {
-			p.add(path, "cannot be set: %s is no object in the document given", quote(name))
+			p.add(path, "cannot be set: %s is not an object in the input", quote(name))
 			return
 		}
 		n = next
@@ -188,7 +187,7 @@ func (p *patchEditor) listFor(e Element) (*editedList, *jsontree.Node) {
 		n = &jsontree.Node{Kind: jsontree.List}
 	}
 	if n.Kind != jsontree.List {
-		p.add(e.Path, "is not a list; set it instead")
+		p.add(e.Path, "is not a list; use --set instead")
 		return nil, nil
 	}
 
@@ -203,10 +202,10 @@ func (p *patchEditor) listFor(e Element) (*editedList, *jsontree.Node) {
 	return list, v
 }
 
-// editedList is a list in a patch. Removed items stay in it as nil until Amend ends.
+// editedList is a list in a patch. Removed items are set to nil, and [Amend] drops them at the end.
 type editedList struct {
 	*jsontree.Node
-	positions map[string][]int // of the items, by their canonical JSON
+	positions map[string][]int // item indexes, keyed by the item's canonical JSON
 }
 
 // add appends v unless the list has it already.

@@ -7,15 +7,16 @@ import (
 	"github.com/cpctl/cpctl/internal/lazy"
 )
 
-// Applied says which manifest a document follows: who applied it last, and the fields
-// that the manifest named. A field that a later manifest of the same owner no longer
-// names goes back to its default.
+// Applied records the owner that last applied a manifest to a document, and the fields that the
+// manifest set. If a later manifest from the same owner omits one of these fields, the field is
+// reset to its default.
 type Applied struct {
 	Owner  string   `json:"owner"`
 	Fields []string `json:"fields"` // sorted; such as client_name, token_policy.access_token_ttl, labels.env
 }
 
-// Applied returns which manifest the document follows, nil if it follows none. d may be nil.
+// Applied returns the document's [Applied] record, or nil if no manifest manages the document. d
+// may be nil.
 func (d *Doc) Applied() (applied *Applied, err error) {
 	if d == nil {
 		return nil, nil
@@ -36,28 +37,28 @@ const (
 
 var ownerPattern = lazy.Regexp(`^[A-Za-z0-9](?:[A-Za-z0-9._/-]*[A-Za-z0-9])?$`)
 
-// CheckOwner refuses what cannot be the name of an owner of manifests.
+// CheckOwner returns an error if name is not a valid name for the owner of applied objects.
 func CheckOwner(name string) error {
 	if len(name) > maxOwner || !ownerPattern().MatchString(name) {
-		return Errorf(CodeInvalid, `%s cannot be an owner: it is 1 to %d of A-Z, a-z, 0-9, ".", "_", "/" and "-", the first and last a letter or digit`, quote(name), maxOwner)
+		return Errorf(CodeInvalid, `%s cannot be an owner: the name must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, quote(name), maxOwner)
 	}
 	return nil
 }
 
-// check judges the owner of a document; a is nil if it was not applied.
-func (a *Applied) check(fs *faults) {
+// check validates the owner and the field list. a is nil if no manifest manages the document.
+func (a *Applied) check(errs *fieldErrors) {
 	if a == nil {
 		return
 	}
 
-	fs.addErr("applied.owner", CheckOwner(a.Owner))
-	checkList("applied.fields", a.Fields, maxAppliedFields, fs, func(s string) error {
+	errs.addErr("applied.owner", CheckOwner(a.Owner))
+	checkList("applied.fields", a.Fields, maxAppliedFields, errs, func(s string) error {
 		if strings.TrimSpace(s) == "" {
-			return Errorf(CodeInvalid, "is empty")
+			return Errorf(CodeInvalid, "must not be empty")
 		}
 		return nil
 	})
 	if !slices.IsSorted(a.Fields) {
-		fs.add("applied.fields", "must be sorted")
+		errs.add("applied.fields", "must be sorted")
 	}
 }

@@ -105,10 +105,10 @@ func BenchmarkReadClient(b *testing.B) {
 	})
 	b.Run("parsed", func(b *testing.B) {
 		for b.Loop() {
-			var fm decoder
-			fm.decode(parse(doc, MaxDocument, &fm.faults), reflect.ValueOf(new(Client)).Elem(), reflect.Value{})
-			if len(fm.faults) > 0 {
-				b.Fatal(fm.faults)
+			var dec decoder
+			dec.decode(parse(doc, MaxDocument, &dec.fieldErrors), reflect.ValueOf(new(Client)).Elem(), reflect.Value{})
+			if len(dec.fieldErrors) > 0 {
+				b.Fatal(dec.fieldErrors)
 			}
 		}
 	})

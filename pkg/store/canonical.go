@@ -14,32 +14,31 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// Limits of a document, in bytes of its canonical form.
+// Size limits for a document in canonical form, in bytes.
 const (
 	MaxDocument = 64 << 10  // a tenant, client or scope
 	MaxKeyset   = 128 << 10 // a keyset or jwks.json
 )
 
-// Encode returns a document in its one canonical form: fields in declared order,
-// two-space indent, no HTML escaping, one final newline. Lists and maps are never null.
-// Raw JSON inside a document has its members sorted and its numbers unchanged. A JWK
-// (an object with a "kty") begins with the members in the order of jwkOrder, as in RFC
-// 7517.
+// Encode returns the canonical form of a document: fields in declaration order, two-space
+// indentation, no HTML escaping, and a final newline. Lists and maps are never null. In embedded
+// raw JSON, fields are sorted and numbers are left unchanged. A JWK (an object with a "kty" field)
+// starts with the fields in jwkOrder, as in RFC 7517.
 //
-// It panics if a json.RawMessage field does not hold JSON. The decoder refuses such
-// documents, so none can come from outside.
+// Encode panics if a [json.RawMessage] field holds invalid JSON. The decoder rejects such
+// documents, so external input cannot cause the panic.
 func Encode(doc any) []byte {
-	room := rooms.Get().(*[]byte)
-	defer rooms.Put(room)
-	*room = append(appendValue((*room)[:0], reflect.ValueOf(doc), 0), '\n')
-	return bytes.Clone(*room)
+	buf := encodeBuffers.Get().(*[]byte)
+	defer encodeBuffers.Put(buf)
+	*buf = append(appendValue((*buf)[:0], reflect.ValueOf(doc), 0), '\n')
+	return bytes.Clone(*buf)
 }
 
-// rooms are buffers for documents whose size is not known yet.
-var rooms = sync.Pool{New: func() any { return new([]byte) }}
+// encodeBuffers holds scratch buffers for [Encode], which does not know a document's size in
+// advance.
+var encodeBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// appendValue appends the canonical form of v. depth is the number of objects and lists
-// around it.
+// appendValue appends the canonical form of v at the given nesting depth.
 func appendValue(b []byte, v reflect.Value, depth int) []byte {
 	switch v.Type() {
 	case timeType:
@@ -85,8 +84,7 @@ func appendValue(b []byte, v reflect.Value, depth int) []byte {
 	panic(fmt.Sprintf("store: a document cannot hold a %s", v.Type()))
 }
 
-// appendStruct writes the members of a document in declared order, without the optional
-// ones that are not set.
+// appendStruct appends a struct's fields in declaration order, omitting unset optional fields.
 func appendStruct(b []byte, v reflect.Value, depth int) []byte {
 	b = append(b, '{')
 	for _, f := range fieldsOf(v.Type()) {
@@ -107,43 +105,41 @@ func appendStruct(b []byte, v reflect.Value, depth int) []byte {
 	return append(b, '}')
 }
 
-// Types with a JSON form of their own.
+// Types with a custom JSON encoding.
 var (
 	timeType     = reflect.TypeFor[Time]()
 	durationType = reflect.TypeFor[Duration]()
 	rawType      = reflect.TypeFor[json.RawMessage]()
 )
 
-// IsLiteral reports whether a text is the same in JSON, between quotes, and has nothing but
-// ASCII.
+// IsLiteral reports whether text is ASCII and needs no escaping in a JSON string.
 func IsLiteral[T ~string | ~[]byte](text T) bool { return jsontree.IsLiteral(text) }
 
-// appendRaw appends the canonical form of raw JSON, null if there is none.
+// appendRaw appends the canonical form of raw JSON, or null if raw is empty.
 func appendRaw(b []byte, raw json.RawMessage, depth int) []byte {
 	if len(raw) == 0 {
 		return append(b, "null"...)
 	}
 
-	var fs faults
-	n := parse(raw, len(raw), &fs)
-	if len(fs) > 0 {
-		panic("store: raw JSON in a document is not valid: " + fs[0].Message)
+	var errs fieldErrors
+	n := parse(raw, len(raw), &errs)
+	if len(errs) > 0 {
+		panic("store: invalid raw JSON in document: " + errs[0].Message)
 	}
 	return sortMembers(n).Append(b, depth)
 }
 
-// Stamp sets the two revisions of a canonical document in which both are 0, without
-// encoding it again. It searches for their lines: only members of the document itself
-// begin with exactly two spaces, because deeper ones have four and strings contain no
-// line break.
+// Stamp sets create_revision and revision in a canonical document, where both must be 0. It
+// replaces the two lines instead of encoding the document again. The search is safe because only
+// top-level fields are indented by exactly two spaces, and strings contain no raw newlines.
 func Stamp(payload []byte, create, revision uint64) ([]byte, error) {
 	before, after, err := cutRevisions(payload)
 	if err != nil {
 		return nil, err
 	}
 
-	var room [128]byte
-	revisions := append(room[:0], "\n  \"create_revision\": "...)
+	var buf [128]byte
+	revisions := append(buf[:0], "\n  \"create_revision\": "...)
 	revisions = strconv.AppendUint(revisions, create, 10)
 	revisions = append(revisions, ",\n  \"revision\": "...)
 	revisions = strconv.AppendUint(revisions, revision, 10)
@@ -151,41 +147,41 @@ func Stamp(payload []byte, create, revision uint64) ([]byte, error) {
 	return slices.Concat(before, revisions, after), nil
 }
 
-// cutRevisions returns the parts before and after the revisions of a document for Stamp.
+// cutRevisions splits a document around the two revision lines that [Stamp] replaces.
 func cutRevisions(payload []byte) (before, after []byte, err error) {
 	mark := []byte("\n  \"create_revision\": 0,\n  \"revision\": 0,\n")
 	before, after, found := bytes.Cut(payload, mark)
 	if !found || bytes.Contains(payload[len(before)+1:], mark) {
-		return nil, nil, Errorf(CodeInternal, "payload has no place for its revisions")
+		return nil, nil, Errorf(CodeInternal, "payload must contain exactly one pair of zero revision fields")
 	}
 	return before, after, nil
 }
 
-// DecodeDoc decodes the document that an archive or a mutation has for path: *Tenant,
-// *Client, *Scope, *Keyset, or *JWKS.
+// DecodeDoc decodes the document at path from an archive or a mutation. It returns a *Tenant,
+// *Client, *Scope, *Keyset or *JWKS.
 //
-// It accepts only the exact output of Encode, for a document that belongs to the path
-// and is valid on its own. Both revisions may still be 0. The error is an *Error:
-// CodeNewer for a format version above FormatVersion, and otherwise CodeInvalid with
-// every fault.
+// The input must be exactly the output of [Encode], for a document that matches the path and is
+// valid on its own. Both revisions may still be 0. The error is an [*Error]. Its code is CodeNewer
+// if the format version is above [FormatVersion]. Otherwise the code is CodeInvalid and the error
+// lists every invalid field.
 func DecodeDoc(path string, b []byte) (any, error) {
 	ref, err := ParsePath(path)
 	if err != nil {
 		return nil, Errorf(CodeInvalid, "%v", err)
 	}
 	if doc := newDocument(ref.Kind); len(b) <= DocumentLimit(ref.Kind) && decodeCanonical(b, reflect.ValueOf(doc).Elem()) {
-		var fs faults
-		doc.checkIdentity(ref, &fs)
-		doc.checkStored(&fs)
-		if len(fs) == 0 && bytes.Equal(Encode(doc), b) {
+		var errs fieldErrors
+		doc.checkIdentity(ref, &errs)
+		doc.checkStored(&errs)
+		if len(errs) == 0 && bytes.Equal(Encode(doc), b) {
 			return doc, nil
 		}
 	}
 
-	return parseDoc(ref, b) // finds every fault, and reads documents that are not plain ASCII
+	return parseDoc(ref, b) // reports every error, and handles documents that are not plain ASCII
 }
 
-// newDocument returns an empty document of a kind.
+// newDocument returns an empty document of the given kind.
 func newDocument(kind string) document {
 	switch kind {
 	case "tenant":
@@ -201,7 +197,7 @@ func newDocument(kind string) document {
 	return new(JWKS)
 }
 
-// DocumentLimit returns the largest size of a document of that kind, in bytes.
+// DocumentLimit returns the maximum size in bytes of a document of the given kind.
 func DocumentLimit(kind string) int {
 	if kind == "keyset" || kind == "jwks" {
 		return MaxKeyset
@@ -209,25 +205,25 @@ func DocumentLimit(kind string) int {
 	return MaxDocument
 }
 
-// parseDoc is DecodeDoc for any text. It is slower and finds every fault.
+// parseDoc is the slow path of [DecodeDoc]. It handles any input and reports every error.
 func parseDoc(ref Ref, b []byte) (any, error) {
 	doc := newDocument(ref.Kind)
-	fm := new(decoder)
-	n := parse(b, DocumentLimit(ref.Kind), &fm.faults)
+	dec := new(decoder)
+	n := parse(b, DocumentLimit(ref.Kind), &dec.fieldErrors)
 	if n != nil && ref.Kind != "jwks" {
 		if v := n.Get("format_version"); v != nil && v.Kind == jsontree.String && v.Text != FormatVersion && newerFormat(v.Text) {
-			return nil, Errorf(CodeNewer, "%s has format version %s; this build reads up to %s", ref, quote(v.Text), FormatVersion)
+			return nil, Errorf(CodeNewer, "%s has format version %s; this version of cpctl supports up to %s", ref, quote(v.Text), FormatVersion)
 		}
 	}
 	if n != nil {
-		fm.decode(n, reflect.ValueOf(doc).Elem(), reflect.Value{})
+		dec.decode(n, reflect.ValueOf(doc).Elem(), reflect.Value{})
 	}
-	if len(fm.faults) == 0 {
-		doc.checkIdentity(ref, &fm.faults)
-		doc.checkStored(&fm.faults)
+	if len(dec.fieldErrors) == 0 {
+		doc.checkIdentity(ref, &dec.fieldErrors)
+		doc.checkStored(&dec.fieldErrors)
 	}
-	if len(fm.faults) > 0 {
-		return nil, Invalid(ref.String(), fm.faults)
+	if len(dec.fieldErrors) > 0 {
+		return nil, Invalid(ref.String(), dec.fieldErrors)
 	}
 	if !bytes.Equal(Encode(doc), b) {
 		return nil, Errorf(CodeInvalid, "%s is not in canonical form", ref)
@@ -235,10 +231,10 @@ func parseDoc(ref Ref, b []byte) (any, error) {
 	return doc, nil
 }
 
-// document is the interface that DecodeDoc needs of each kind.
+// document is implemented by every type that [DecodeDoc] returns.
 type document interface {
-	checkIdentity(Ref, *faults) // adds a fault if the document does not belong to the path of the Ref
-	checkStored(*faults)        // adds the faults of this document alone, with the fields that the server sets
+	checkIdentity(Ref, *fieldErrors) // checks that the document matches the Ref of its path
+	checkStored(*fieldErrors)        // validates the document on its own, including server-set fields
 }
 
 // newerFormat reports whether the version s ("major.minor") is above FormatVersion. A
@@ -249,14 +245,13 @@ func newerFormat(s string) bool {
 		return false
 	}
 	fmt.Sscanf(FormatVersion, "%d.%d", &ourMajor, &ourMinor)
-	return major > ourMajor || major == ourMajor && minor > ourMinor
+	return major > ourMajor || (major == ourMajor && minor > ourMinor)
 }
 
-// jwkOrder are the first members of a JWK, in canonical order.
+// jwkOrder lists the fields that come first in a canonical JWK.
 var jwkOrder = []string{"kty", "crv", "x", "y", "n", "e", "kid", "use", "alg"}
 
-// sortMembers sorts the members of n and of all objects below it into canonical order,
-// and returns n.
+// sortMembers recursively sorts the fields of n into canonical order and returns n.
 func sortMembers(n *jsontree.Node) *jsontree.Node {
 	rank := func(string) int { return 0 }
 	if n.Get("kty") != nil {
@@ -280,8 +275,8 @@ func sortMembers(n *jsontree.Node) *jsontree.Node {
 	return n
 }
 
-// canonicalJSON returns the node as raw JSON in a document: members in canonical order,
-// no white space.
+// canonicalJSON returns n as compact JSON with its fields in canonical order. Documents hold raw
+// JSON in this form.
 func canonicalJSON(n *jsontree.Node) json.RawMessage {
 	return sortMembers(n).Append(nil, jsontree.Compact)
 }

@@ -1,7 +1,7 @@
 package store
 
-// charset is a set of ASCII characters. Names are checked many times in a change, and a
-// regular expression takes ten times as long.
+// charset is a set of ASCII characters. It is used instead of regular expressions, which are ten
+// times slower, because each write validates names many times.
 type charset [256]bool
 
 // newCharset returns the set of the given characters.

@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/internal/lazy"
 )
 
-// Limits that several kinds of document share. Characters are runes.
+// Limits shared by several kinds of document. Characters are counted as runes.
 const (
 	maxTitle       = 200  // characters of a display name or client name
 	maxDescription = 1000 // characters
@@ -22,9 +22,9 @@ const (
 	maxContacts    = 20
 	maxContact     = 254 // characters
 	maxLabels      = 32
-	maxLabel       = 63 // characters of a key, and of a value
+	maxLabel       = 63 // characters in a key or value
 	maxAnnotations = 64
-	maxAnnotation  = 4096 // characters of a value; 128 of a key
+	maxAnnotation  = 4096 // characters in a value; a key may have 128
 )
 
 var (
@@ -34,57 +34,57 @@ var (
 
 func contains(list []string, s string) bool { return slices.Contains(list, s) }
 
-// checkEqual adds a fault if a member does not have the one value that is allowed.
-func checkEqual(path, got, want string, fs *faults) {
+// checkEqual records an error if got differs from want.
+func checkEqual(path, got, want string, errs *fieldErrors) {
 	if got != want {
-		fs.add(path, "is %s; must be %s", quote(got), quote(want))
+		errs.add(path, "must be %s, not %s", quote(want), quote(got))
 	}
 }
 
-// checkHeader checks format_version and kind, the first members of every document.
-func checkHeader(format, kind string, ref Ref, fs *faults) {
-	checkEqual("format_version", format, FormatVersion, fs)
-	checkEqual("kind", kind, ref.Kind, fs)
+// checkHeader validates format_version and kind, the first fields of every document.
+func checkHeader(format, kind string, ref Ref, errs *fieldErrors) {
+	checkEqual("format_version", format, FormatVersion, errs)
+	checkEqual("kind", kind, ref.Kind, errs)
 }
 
-// checkOneOf adds a fault if the value is not allowed.
-func checkOneOf(path, got string, allowed []string, fs *faults) {
+// checkOneOf records an error if got is not an allowed value.
+func checkOneOf(path, got string, allowed []string, errs *fieldErrors) {
 	if !contains(allowed, got) {
-		fs.add(path, "is %s; must be one of %s%s", quote(got), strings.Join(allowed, ", "), didYouMean(got, allowed))
+		errs.add(path, "invalid value %s: must be one of %s%s", quote(got), strings.Join(allowed, ", "), didYouMean(got, allowed))
 	}
 }
 
-// checkText checks the length of a text, and that it has no control characters.
-func checkText(path, s string, maxLen int, fs *faults) {
+// checkText checks that s has at most maxLen characters and no control characters.
+func checkText(path, s string, maxLen int, errs *fieldErrors) {
 	if n := utf8.RuneCountInString(s); n > maxLen {
-		fs.add(path, "has %d characters; at most %d are allowed", n, maxLen)
+		errs.add(path, "has %d characters; at most %d are allowed", n, maxLen)
 	}
 	if r, bad := firstControlChar(s, false); bad {
-		fs.add(path, "has the control character U+%04X", r)
+		errs.add(path, "must not contain the control character U+%04X", r)
 	}
 }
 
-// checkList checks the length of a list, each item with check, and that no item is
-// repeated.
-func checkList(path string, items []string, maxItems int, fs *faults, check func(string) error) {
+// checkList checks that a list has at most maxItems items and no duplicates, and validates each
+// item with check.
+func checkList(path string, items []string, maxItems int, errs *fieldErrors, check func(string) error) {
 	if len(items) > maxItems {
-		fs.add(path, "has %d items; at most %d are allowed", len(items), maxItems)
+		errs.add(path, "has %d items; at most %d are allowed", len(items), maxItems)
 		return
 	}
 
-	var seen map[string]bool // only for long lists, in which a search would be slow
+	var seen map[string]bool // used only for long lists, where a linear search would be slow
 	if len(items) > 16 {
 		seen = make(map[string]bool, len(items))
 	}
 	for i, s := range items {
 		err := check(s)
-		if seen[s] || seen == nil && contains(items[:i], s) {
-			err = fmt.Errorf("%s is in the list already", quote(s))
+		if seen[s] || (seen == nil && contains(items[:i], s)) {
+			err = fmt.Errorf("%s is listed more than once", quote(s))
 		} else if seen != nil {
 			seen[s] = true
 		}
 		if err != nil {
-			fs.addErr(path+"["+strconv.Itoa(i)+"]", err)
+			errs.addErr(path+"["+strconv.Itoa(i)+"]", err)
 		}
 	}
 }
@@ -99,64 +99,64 @@ func choiceCheck(allowed []string) func(string) error {
 	}
 }
 
-// lengthCheck returns a check for checkList that accepts 1 to maxLen characters without
-// spaces around them.
+// lengthCheck returns a check for [checkList] that accepts 1 to maxLen characters with no leading
+// or trailing white space.
 func lengthCheck(maxLen int) func(string) error {
 	return func(s string) error {
 		if n := utf8.RuneCountInString(s); n < 1 || n > maxLen || strings.TrimSpace(s) != s {
-			return fmt.Errorf("must be 1 to %d characters, with no space before or after them", maxLen)
+			return fmt.Errorf("must be 1 to %d characters with no leading or trailing spaces", maxLen)
 		}
 		return nil
 	}
 }
 
-// checkLabelsAndAnnotations checks the keys and values of both. The key of a label has
-// no "=" and does not end in "-", because the command line uses "k=v" to set and "k-"
-// to remove it.
-func checkLabelsAndAnnotations(labels, annotations map[string]string, fs *faults) {
+// checkLabelsAndAnnotations validates the keys and values of both maps. A label key must not
+// contain "=" or end in "-", because the command line sets a label with "k=v" and removes it with
+// "k-".
+func checkLabelsAndAnnotations(labels, annotations map[string]string, errs *fieldErrors) {
 	if len(labels) > maxLabels {
-		fs.add("labels", "has %d labels; at most %d are allowed", len(labels), maxLabels)
+		errs.add("labels", "has %d labels; at most %d are allowed", len(labels), maxLabels)
 	}
 	if len(annotations) > maxAnnotations {
-		fs.add("annotations", "has %d annotations; at most %d are allowed", len(annotations), maxAnnotations)
+		errs.add("annotations", "has %d annotations; at most %d are allowed", len(annotations), maxAnnotations)
 	}
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		at := jsontree.PathTo("labels", k).String()
 		if len(k) > maxLabel || !labelPattern().MatchString(k) {
-			fs.add(at, `key must be 1 to %d of A-Z, a-z, 0-9, ".", "_", "/" and "-", the first and last a letter or digit`, maxLabel)
+			errs.add(at, `key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, maxLabel)
 		}
 		if n := utf8.RuneCountInString(labels[k]); n > maxLabel {
-			fs.add(at, "has %d characters; at most %d are allowed", n, maxLabel)
+			errs.add(at, "has %d characters; at most %d are allowed", n, maxLabel)
 		}
 	}
 
 	for _, k := range slices.Sorted(maps.Keys(annotations)) {
 		at := jsontree.PathTo("annotations", k).String()
 		if len(k) > 2*maxLabel+2 || !labelPattern().MatchString(k) {
-			fs.add(at, `key must be 1 to %d of A-Z, a-z, 0-9, ".", "_", "/" and "-", the first and last a letter or digit`, 2*maxLabel+2)
+			errs.add(at, `key must be 1 to %d letters, digits, ".", "_", "/" or "-", and start and end with a letter or digit`, 2*maxLabel+2)
 		}
 		if n := utf8.RuneCountInString(annotations[k]); n > maxAnnotation {
-			fs.add(at, "has %d characters; at most %d are allowed", n, maxAnnotation)
+			errs.add(at, "has %d characters; at most %d are allowed", n, maxAnnotation)
 		}
 	}
 }
 
-// checkUID checks that uid is a UUIDv7 in its usual form.
-func checkUID(uid string, fs *faults) {
+// checkUID checks that uid is a UUIDv7 in the standard lowercase form.
+func checkUID(uid string, errs *fieldErrors) {
 	if id, err := uuid.Parse(uid); err != nil || id.Version() != 7 || id.Variant() != uuid.RFC4122 || id.String() != uid {
-		fs.add("uid", "must be a UUIDv7 in lower case")
+		errs.add("uid", "must be a lowercase UUIDv7")
 	}
 }
 
-// check checks the fields that the server sets.
-func (m *Meta) check(fs *faults) {
+// check validates the server-set fields.
+func (m *Meta) check(errs *fieldErrors) {
 	if m.CreateRevision > m.Revision {
-		fs.add("create_revision", "is above revision")
+		errs.add("create_revision", "must not be greater than revision")
 	}
 	if m.CreatedAt > m.UpdatedAt {
-		fs.add("created_at", "is after updated_at")
+		errs.add("created_at", "must not be later than updated_at")
 	}
 	if !actorPattern().MatchString(m.UpdatedBy) {
-		fs.add("updated_by", `must be "system", "unix/UID" or "ROLE/NAME"`)
+		errs.add("updated_by", `must be "system", "unix/UID" or "ROLE/NAME"`)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// Client is the document tenants/<slug>/clients/<client_id>.json: an OAuth 2.0 / OpenID
-// Connect client, with the member names of RFC 7591.
+// Client is the document tenants/<slug>/clients/<client_id>.json: an OAuth 2.0 or OpenID Connect
+// client, with the field names of RFC 7591.
 type Client struct {
 	FormatVersion           string                     `json:"format_version"`
 	Kind                    string                     `json:"kind"`
@@ -52,8 +52,9 @@ type Client struct {
 	ClientMetadata
 	EndedSecrets []EndedSecret `json:"ended_secrets,omitempty" level:"3"`
 
-	// Registered says that a program has registered the client over HTTP. With the token of which this is the SHA-256, in hex, it
-	// may change and delete it (RFC 7592).
+	// Registered is true if the client registered itself over HTTP. RegistrationTokenHash is the
+	// hex SHA-256 of the registration access token, which lets the client update or delete itself
+	// (RFC 7592).
 	Registered            bool   `json:"registered,omitempty" level:"3"`
 	RegistrationTokenHash string `json:"registration_token_hash,omitempty" level:"3"`
 
@@ -64,13 +65,13 @@ type Client struct {
 	Meta
 }
 
-// Secret is one client secret, hashed; State is "active" or "retiring".
+// Secret is a hashed client secret. State is "active" or "retiring".
 type Secret struct {
 	ID        string `json:"id"`
 	State     string `json:"state"`
 	Hint      string `json:"hint"`
 	Hash      string `json:"hash"`
-	Mark      string `json:"mark,omitempty"` // keyed digest of the secret, by which the leader knows it again
+	Mark      string `json:"mark,omitempty"` // keyed digest that lets the leader recognize the same secret later
 	CreatedAt Time   `json:"created_at"`
 	ExpiresAt Time   `json:"expires_at"`
 }
@@ -85,7 +86,7 @@ type EndedSecret struct {
 	EndedBy string `json:"ended_by"` // who revoked or replaced it; empty if it expired
 }
 
-// Bounds of a client.
+// Limits for a client.
 const (
 	maxRedirectURIs      = 50
 	maxOrigins           = 50
@@ -94,7 +95,7 @@ const (
 	maxAudienceItem      = 255 // characters
 	maxIdentityProviders = 50
 	maxClientKeys        = 20
-	maxSecrets           = 10 // at most two of them valid; the others have expired and await their removal
+	maxSecrets           = 10 // at most two are valid; the rest have expired and await removal
 	maxEndedSecrets      = 10
 	maxHint              = 16 // characters
 	secretMarkBytes      = 16
@@ -119,11 +120,11 @@ var (
 	secretHashPattern = lazy.Regexp(`^sha256\$([A-Za-z0-9_-]{22})\$([A-Za-z0-9_-]{43})$`)
 	argonHashPattern  = lazy.Regexp(`^\$argon2id\$v=19\$m=[1-9][0-9]{0,9},t=[1-9][0-9]{0,9},p=[1-9][0-9]{0,2}\$[A-Za-z0-9+/]{11,86}\$[A-Za-z0-9+/]{16,86}$`)
 
-	// A hash that came with the client: $FORM$ and what the form says, in visible ASCII.
+	// An imported hash is $FORMAT$ followed by format-specific data in visible ASCII.
 	importedHashPattern = lazy.Regexp(`^\$[a-z0-9-]{1,32}\$[!-~]{1,480}$`)
 )
 
-// defaultClient returns a new client with the default of every field.
+// defaultClient returns a new client with every field set to its default.
 func defaultClient(tenant, id string) *Client {
 	return &Client{
 		FormatVersion: FormatVersion, Kind: "client", Tenant: tenant, ClientID: id, Enabled: true,
@@ -135,146 +136,145 @@ func defaultClient(tenant, id string) *Client {
 	}
 }
 
-// clientDefaults are what null in a patch resets the fields of a client to.
+// clientDefaults holds the values to which null in a patch resets a client's fields.
 var clientDefaults = defaultClient("", "")
 
-// checkIdentity adds a fault for each member that disagrees with the document's path.
-func (c *Client) checkIdentity(ref Ref, fs *faults) {
-	checkHeader(c.FormatVersion, c.Kind, ref, fs)
-	checkEqual("tenant", c.Tenant, ref.Tenant, fs)
-	checkEqual("client_id", c.ClientID, ref.Name, fs)
+// checkIdentity records an error for each field that does not match the document's path.
+func (c *Client) checkIdentity(ref Ref, errs *fieldErrors) {
+	checkHeader(c.FormatVersion, c.Kind, ref, errs)
+	checkEqual("tenant", c.Tenant, ref.Tenant, errs)
+	checkEqual("client_id", c.ClientID, ref.Name, errs)
 }
 
-// checkStored checks the whole document, with the fields that only the server sets.
-func (c *Client) checkStored(fs *faults) {
-	c.checkFields(fs)
-	c.checkSecrets(fs)
+// checkStored validates the whole document, including server-set fields.
+func (c *Client) checkStored(errs *fieldErrors) {
+	c.checkFields(errs)
+	c.checkSecrets(errs)
 	if c.RegistrationTokenHash != "" && (!c.Registered || !tokenHashPattern().MatchString(c.RegistrationTokenHash)) {
-		fs.add("registration_token_hash", "must be 64 hex digits, of a client that was registered")
+		errs.add("registration_token_hash", "must be 64 hex digits, and is allowed only for a self-registered client")
 	}
-	checkUID(c.UID, fs)
-	c.Meta.check(fs)
+	checkUID(c.UID, errs)
+	c.Meta.check(errs)
 }
 
-// checkFields checks the fields that a request can set.
-func (c *Client) checkFields(fs *faults) {
-	fs.addErr("tenant", CheckSlug(c.Tenant))
-	fs.addErr("client_id", CheckClientID(c.ClientID))
-	checkText("client_name", c.ClientName, maxTitle, fs)
-	checkText("description", c.Description, maxDescription, fs)
+// checkFields validates the fields that a request can set.
+func (c *Client) checkFields(errs *fieldErrors) {
+	errs.addErr("tenant", CheckSlug(c.Tenant))
+	errs.addErr("client_id", CheckClientID(c.ClientID))
+	checkText("client_name", c.ClientName, maxTitle, errs)
+	checkText("description", c.Description, maxDescription, errs)
 
-	fs.addErr("client_uri", checkPageURI(c.ClientURI))
-	fs.addErr("logo_uri", checkPageURI(c.LogoURI))
-	fs.addErr("tos_uri", checkPageURI(c.TosURI))
-	fs.addErr("policy_uri", checkPageURI(c.PolicyURI))
+	errs.addErr("client_uri", checkPageURI(c.ClientURI))
+	errs.addErr("logo_uri", checkPageURI(c.LogoURI))
+	errs.addErr("tos_uri", checkPageURI(c.TosURI))
+	errs.addErr("policy_uri", checkPageURI(c.PolicyURI))
 
-	checkList("contacts", c.Contacts, maxContacts, fs, lengthCheck(maxContact))
-	checkOneOf("application_type", c.ApplicationType, applicationTypes, fs)
+	checkList("contacts", c.Contacts, maxContacts, errs, lengthCheck(maxContact))
+	checkOneOf("application_type", c.ApplicationType, applicationTypes, errs)
 
 	redirect := func(s string) error { return CheckRedirectURI(c.ApplicationType, s) }
-	checkList("redirect_uris", c.RedirectURIs, maxRedirectURIs, fs, redirect)
-	checkList("post_logout_redirect_uris", c.PostLogoutRedirectURIs, maxRedirectURIs, fs, func(s string) error {
+	checkList("redirect_uris", c.RedirectURIs, maxRedirectURIs, errs, redirect)
+	checkList("post_logout_redirect_uris", c.PostLogoutRedirectURIs, maxRedirectURIs, errs, func(s string) error {
 		if rest, plain := strings.CutPrefix(s, "http://"); plain && c.TokenEndpointAuthMethod != AuthNone {
 			s = "https://" + rest // OpenID Connect RP-Initiated Logout 1.0 section 3.1
 		}
 		return redirect(s)
 	})
-	checkList("allowed_cors_origins", c.AllowedCORSOrigins, maxOrigins, fs, checkOrigin)
+	checkList("allowed_cors_origins", c.AllowedCORSOrigins, maxOrigins, errs, checkOrigin)
 
-	c.checkGrants(fs)
-	checkList("scopes", c.Scopes, maxClientScopes, fs, CheckScopeName)
+	c.checkGrants(errs)
+	checkList("scopes", c.Scopes, maxClientScopes, errs, CheckScopeName)
 	if !slices.IsSorted(c.Scopes) {
-		fs.add("scopes", "must be sorted")
+		errs.add("scopes", "must be sorted")
 	}
-	checkList("audience", c.Audience, maxAudience, fs, func(s string) error {
+	checkList("audience", c.Audience, maxAudience, errs, func(s string) error {
 		if strings.ContainsAny(s, " \t") {
-			return errors.New("must not have a space")
+			return errors.New("must not contain spaces")
 		}
 		return lengthCheck(maxAudienceItem)(s)
 	})
 
-	c.checkAuthentication(fs)
+	c.checkAuthentication(errs)
 	for _, d := range []struct {
 		path string
 		d    Duration
 	}{{"access_token_ttl", c.AccessTokenTTL}, {"id_token_ttl", c.IDTokenTTL}, {"refresh_token_ttl", c.RefreshTokenTTL}} {
 		if d.d < 0 {
-			fs.add(d.path, `must be longer than zero, or "" for the tenant's`)
+			errs.add(d.path, `must be greater than zero, or "" to use the tenant's default`)
 		}
 	}
 
-	checkList("identity_providers", c.IdentityProviders, maxIdentityProviders, fs, func(s string) error {
+	checkList("identity_providers", c.IdentityProviders, maxIdentityProviders, errs, func(s string) error {
 		if !providerPattern().MatchString(s) {
-			return fmt.Errorf(`%s must be 1 to 128 of A-Z, a-z, 0-9, ".", "_", ":" and "-", the first a letter or digit`, quote(s))
+			return fmt.Errorf(`%s must be 1 to 128 letters, digits, ".", "_", ":" or "-", and start with a letter or digit`, quote(s))
 		}
 		return nil
 	})
-	checkLabelsAndAnnotations(c.Labels, c.Annotations, fs)
-	checkText("managed_by", c.ManagedBy, maxManagedBy, fs)
-	c.ClientMetadata.check(c.Scopes, fs)
-	c.Applied.check(fs)
+	checkLabelsAndAnnotations(c.Labels, c.Annotations, errs)
+	checkText("managed_by", c.ManagedBy, maxManagedBy, errs)
+	c.ClientMetadata.check(c.Scopes, errs)
+	c.Applied.check(errs)
 }
 
-// checkGrants checks grant and response types against the table of RFC 7591 section
-// 2.1: "code" and authorization_code need each other. The other response types belong
-// to the implicit grant, which is not supported.
-func (c *Client) checkGrants(fs *faults) {
-	checkList("grant_types", c.GrantTypes, len(grantTypes), fs, checkGrant)
-	checkList("response_types", c.ResponseTypes, len(responseTypes), fs, choiceCheck(responseTypes))
+// checkGrants validates grant and response types against the table in RFC 7591 section 2.1: "code"
+// and authorization_code require each other. The other response types belong to the implicit grant,
+// which is not supported.
+func (c *Client) checkGrants(errs *fieldErrors) {
+	checkList("grant_types", c.GrantTypes, len(grantTypes), errs, checkGrant)
+	checkList("response_types", c.ResponseTypes, len(responseTypes), errs, choiceCheck(responseTypes))
 
 	grant := contains(c.GrantTypes, GrantAuthorizationCode)
 	response := contains(c.ResponseTypes, "code")
 	switch {
 	case grant && !response:
-		fs.add("response_types", `must have "code", which grant_types with "authorization_code" needs`)
+		errs.add("response_types", `must include "code" when grant_types includes "authorization_code"`)
 	case response && !grant:
-		fs.add("grant_types", `must have "authorization_code", which response_types with "code" needs`)
+		errs.add("grant_types", `must include "authorization_code" when response_types includes "code"`)
 	}
 
 	if grant && len(c.RedirectURIs) == 0 {
-		fs.add("redirect_uris", `must have at least one, which grant_types with "authorization_code" needs`)
+		errs.add("redirect_uris", `at least one is required when grant_types includes "authorization_code"`)
 	}
 }
 
 // checkAuthentication checks the authentication method against the client's keys, grant
 // types and PKCE.
-func (c *Client) checkAuthentication(fs *faults) {
+func (c *Client) checkAuthentication(errs *fieldErrors) {
 	method := c.TokenEndpointAuthMethod
 	keys := len(c.JWKS) > 0 && string(c.JWKS) != "null"
 
-	checkOneOf("token_endpoint_auth_method", method, authMethods, fs)
-	fs.addErr("jwks_uri", checkPageURI(c.JWKSURI))
+	checkOneOf("token_endpoint_auth_method", method, authMethods, errs)
+	errs.addErr("jwks_uri", checkPageURI(c.JWKSURI))
 	if keys {
-		checkClientJWKS(c.JWKS, fs)
+		checkClientJWKS(c.JWKS, errs)
 	}
 
 	switch {
 	case keys && c.JWKSURI != "": // RFC 7591 section 2
-		fs.add("jwks", "cannot be given together with jwks_uri")
+		errs.add("jwks", "cannot be combined with jwks_uri")
 	case (method == AuthPrivateKeyJWT || method == AuthSelfSignedTLS) && !keys && c.JWKSURI == "":
-		fs.add("token_endpoint_auth_method", "%s needs jwks or jwks_uri (RFC 7591 section 2)", method)
+		errs.add("token_endpoint_auth_method", "%s requires jwks or jwks_uri (RFC 7591 section 2)", method)
 	case method == AuthTLS && !c.hasTLSSubject():
-		fs.add("token_endpoint_auth_method", "%s needs the subject of the certificate, such as tls_client_auth_subject_dn", method)
+		errs.add("token_endpoint_auth_method", "%s requires a field that names the certificate's subject, such as tls_client_auth_subject_dn", method)
 	}
 
 	if method == AuthNone {
 		if contains(c.GrantTypes, GrantClientCredentials) { // RFC 6749 section 4.4
-			fs.add("token_endpoint_auth_method", `cannot be "none" with the grant type client_credentials`)
+			errs.add("token_endpoint_auth_method", `cannot be "none" with the grant type client_credentials`)
 		}
 		if uri := c.BackchannelLogoutURI; strings.HasPrefix(uri, "http://") && checkPageURI(uri) != nil { // Back-Channel Logout 1.0 section 2.2
-			fs.add("backchannel_logout_uri", `must be https with the token_endpoint_auth_method "none"`)
+			errs.add("backchannel_logout_uri", `must use https when token_endpoint_auth_method is "none"`)
 		}
 		if !c.RequirePKCE { // RFC 9700 section 2.1.1
-			fs.add("require_pkce", `cannot be false with the token_endpoint_auth_method "none"`)
+			errs.add("require_pkce", `must be true when token_endpoint_auth_method is "none"`)
 		}
 	}
 }
 
-// checkSecrets checks the form of the hashed secrets, and that at most one of them is
-// active.
-func (c *Client) checkSecrets(fs *faults) {
+// checkSecrets validates the format of the hashed secrets and checks that at most one is active.
+func (c *Client) checkSecrets(errs *fieldErrors) {
 	if len(c.Secrets) > maxSecrets {
-		fs.add("secrets", "has %d secrets; at most %d are allowed", len(c.Secrets), maxSecrets)
+		errs.add("secrets", "has %d secrets; at most %d are allowed", len(c.Secrets), maxSecrets)
 		return
 	}
 
@@ -284,43 +284,43 @@ func (c *Client) checkSecrets(fs *faults) {
 		s := &c.Secrets[i]
 		at := fmt.Sprintf("secrets[%d]", i)
 		if !secretIDPattern().MatchString(s.ID) || seen[s.ID] {
-			fs.add(at+".id", `must be "s" and a number, and not the id of an earlier secret`)
+			errs.add(at+".id", `must be unique and consist of "s" followed by a number`)
 		}
 		seen[s.ID] = true
-		checkOneOf(at+".state", s.State, secretStates, fs)
-		checkText(at+".hint", s.Hint, maxHint, fs)
+		checkOneOf(at+".state", s.State, secretStates, errs)
+		checkText(at+".hint", s.Hint, maxHint, errs)
 		if !validSecretHash(s.Hash) && !importedHashPattern().MatchString(s.Hash) {
-			fs.add(at+".hash", "must be sha256$<salt>$<digest> or a hash such as $argon2id$...")
+			errs.add(at+".hash", "must be sha256$<salt>$<digest> or a hash such as $argon2id$...")
 		}
 		if mark, ok := decodeBase64URL(s.Mark); s.Mark != "" && (!ok || len(mark) != secretMarkBytes) {
-			fs.add(at+".mark", "must be %d bytes in base64url without padding", secretMarkBytes)
+			errs.add(at+".mark", "must be %d bytes in base64url without padding", secretMarkBytes)
 		}
 		if s.State == SecretActive {
 			active++
 		} else if s.ExpiresAt == 0 {
-			fs.add(at+".expires_at", "is needed by a retiring secret")
+			errs.add(at+".expires_at", "is required for a retiring secret")
 		}
 	}
 
 	if len(c.EndedSecrets) > maxEndedSecrets {
-		fs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), maxEndedSecrets)
+		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), maxEndedSecrets)
 	}
 	if active > 1 {
-		fs.add("secrets", "has %d active secrets; at most one is allowed", active)
+		errs.add("secrets", "has %d active secrets; at most one is allowed", active)
 	}
 }
 
-// CheckSecretHash returns why a hash cannot be brought along from elsewhere: pkg/reader could
-// not check a secret with it.
+// CheckSecretHash returns an error if a hash from another server cannot be imported, because
+// pkg/reader could not verify a secret against it.
 func CheckSecretHash(hash string) error {
 	if err := secrethash.Check(hash); err != nil {
-		return Errorf(CodeInvalid, "the hash of the secret %v", err)
+		return Errorf(CodeInvalid, "the secret hash %v", err)
 	}
 	return nil
 }
 
-// validSecretHash reports whether s is a hash that cpctl stores: sha256$ with a salt of
-// 16 bytes and a digest of 32, both base64url, or the PHC string of argon2id.
+// validSecretHash reports whether s has one of cpctl's own hash formats: sha256$ with a 16-byte
+// salt and a 32-byte digest, both in base64url, or an argon2id PHC string.
 func validSecretHash(s string) bool {
 	m := secretHashPattern().FindStringSubmatch(s)
 	if m == nil {
@@ -331,46 +331,46 @@ func validSecretHash(s string) bool {
 	return salt && digest
 }
 
-// CheckClientPolicy checks a client against the policy of its tenant. Grant types and
-// the authentication method must be allowed there, PKCE required if the tenant requires
-// it, and no token lifetime longer than the tenant's, because a token must not outlive
-// its key. The error is an *Error of CodeInvalid that lists every fault.
+// CheckClientPolicy checks a client against its tenant's policy. The tenant must allow the client's
+// grant types and authentication method, and the client must require PKCE if the tenant does. No
+// token lifetime may exceed the tenant's limit, because a token must not outlive its signing key.
+// The error is an [*Error] with CodeInvalid that lists every violation.
 func CheckClientPolicy(c *Client, t *Tenant) error {
-	var fs faults
+	var errs fieldErrors
 	op := &t.OAuthPolicy
 	tp := &t.TokenPolicy
 
 	for i, g := range c.GrantTypes {
 		if !contains(op.GrantTypesAllowed, g) {
-			fs.add(fmt.Sprintf("grant_types[%d]", i), "%s is not in the tenant's oauth_policy.grant_types_allowed (%s)", quote(g), strings.Join(op.GrantTypesAllowed, ", "))
+			errs.add(fmt.Sprintf("grant_types[%d]", i), "%s is not in the tenant's oauth_policy.grant_types_allowed (%s)", quote(g), strings.Join(op.GrantTypesAllowed, ", "))
 		}
 	}
 
 	if m := c.TokenEndpointAuthMethod; !contains(op.TokenEndpointAuthMethodsAllowed, m) {
-		fs.add("token_endpoint_auth_method", "%s is not in the tenant's oauth_policy.token_endpoint_auth_methods_allowed (%s)", quote(m), strings.Join(op.TokenEndpointAuthMethodsAllowed, ", "))
+		errs.add("token_endpoint_auth_method", "%s is not in the tenant's oauth_policy.token_endpoint_auth_methods_allowed (%s)", quote(m), strings.Join(op.TokenEndpointAuthMethodsAllowed, ", "))
 	}
 	if op.RequirePKCE && !c.RequirePKCE {
-		fs.add("require_pkce", "cannot be false: the tenant's oauth_policy.require_pkce is true")
+		errs.add("require_pkce", "must be true because the tenant's oauth_policy.require_pkce is true")
 	}
 	for _, d := range []struct {
 		path, name string
-		d, most    Duration
+		d, limit   Duration
 	}{
 		{"access_token_ttl", "max_access_token_ttl", c.AccessTokenTTL, tp.MaxAccessTokenTTL},
-		{"id_token_ttl", longestName("id_token_ttl", tp.MaxIDTokenTTL), c.IDTokenTTL, tp.longestIDToken()},
-		{"refresh_token_ttl", longestName("refresh_token_ttl", tp.MaxRefreshTokenTTL), c.RefreshTokenTTL, tp.longestRefreshToken()},
+		{"id_token_ttl", limitFieldName("id_token_ttl", tp.MaxIDTokenTTL), c.IDTokenTTL, tp.longestIDToken()},
+		{"refresh_token_ttl", limitFieldName("refresh_token_ttl", tp.MaxRefreshTokenTTL), c.RefreshTokenTTL, tp.longestRefreshToken()},
 	} {
-		if d.d > d.most {
-			fs.add(d.path, "%s is more than the tenant's token_policy.%s (%s); %s or less would do", d.d, d.name, d.most, d.most)
+		if d.d > d.limit {
+			errs.add(d.path, "%s exceeds the tenant's token_policy.%s (%s); use %s or less", d.d, d.name, d.limit, d.limit)
 		}
 	}
 
-	return fs.refusal(Ref{"client", c.Tenant, c.ClientID}.String())
+	return errs.asError(Ref{"client", c.Tenant, c.ClientID}.String())
 }
 
-// longestName returns the member of a token policy that bounds a lifetime: the maximum if
-// the policy has one.
-func longestName(name string, longest Duration) string {
+// limitFieldName returns the name of the token policy field that limits a lifetime: max_<name> if
+// the policy sets a maximum, and otherwise name.
+func limitFieldName(name string, longest Duration) string {
 	if longest != 0 {
 		return "max_" + name
 	}

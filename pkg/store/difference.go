@@ -8,35 +8,35 @@ import (
 	"strings"
 )
 
-// FieldDifference is the difference of one field. A secret never shows in it.
+// FieldDifference describes the change to one field. It never contains a secret.
 type FieldDifference struct {
 	Path string          `json:"path"`          // such as redirect_uris or token_policy.access_token_ttl
-	Old  json.RawMessage `json:"old,omitempty"` // none: the field was not there
-	New  json.RawMessage `json:"new,omitempty"` // none: it will not be there
+	Old  json.RawMessage `json:"old,omitempty"` // empty if the field is added
+	New  json.RawMessage `json:"new,omitempty"` // empty if the field is removed
 
-	// Of a list: what it gets and what it loses.
+	// Added and Removed are the items that a list gains and loses.
 	Added   []json.RawMessage `json:"added,omitempty"`
 	Removed []json.RawMessage `json:"removed,omitempty"`
 
-	Note string `json:"note,omitempty"` // in place of values that are not shown
+	Note string `json:"note,omitempty"` // shown instead of values that are hidden
 }
 
-// hiddenMembers are the members that no difference shows: they follow from others, or are what
-// the server notes.
+// hiddenMembers are the fields that diffs omit, because they identify the document or are set by
+// the server.
 var hiddenMembers = map[string]bool{
 	"format_version": true, "kind": true, "tenant": true, "slug": true, "client_id": true, "name": true, "uid": true, "system": true,
 	"secrets": true, "ended_secrets": true, "applied": true, "create_revision": true, "revision": true, "created_at": true, "updated_at": true, "updated_by": true,
 	"locked_fields": true,
 }
 
-// Difference returns how the fields of two documents in canonical form differ. Nil stands
-// for no document.
-func Difference(old, now []byte) ([]FieldDifference, error) {
-	before, err := shownFields(old)
+// Difference compares two canonical documents field by field. A nil argument means that the
+// document does not exist.
+func Difference(old, updated []byte) ([]FieldDifference, error) {
+	before, err := visibleFields(old)
 	if err != nil {
 		return nil, err
 	}
-	after, err := shownFields(now)
+	after, err := visibleFields(updated)
 	if err != nil {
 		return nil, err
 	}
@@ -51,33 +51,33 @@ func Difference(old, now []byte) ([]FieldDifference, error) {
 			fields = append(fields, differenceOf(path, a, b))
 		}
 	}
-	return append(fields, otherSecrets(old, now)...), nil
+	return append(fields, changedSettingSecrets(old, updated)...), nil
 }
 
-// otherSecrets returns the settings in which another secret is sealed than before.
-func otherSecrets(old, now []byte) (fields []FieldDifference) {
-	after := SettingSecrets(now)
+// changedSettingSecrets returns a difference for each setting whose encrypted secret changed.
+func changedSettingSecrets(old, updated []byte) (fields []FieldDifference) {
+	after := SettingSecrets(updated)
 	for _, was := range SettingSecrets(old) {
 		i := slices.IndexFunc(after, func(s SettingSecret) bool { return slices.Equal(s.Path, was.Path) })
 		if i >= 0 && after[i].Value != was.Value {
-			fields = append(fields, FieldDifference{Path: was.Name(), Note: "another secret"})
+			fields = append(fields, FieldDifference{Path: was.Name(), Note: "secret changed"})
 		}
 	}
 	return fields
 }
 
-// DifferenceOf is Difference for a document that follows a manifest: of a new one it has the
-// fields that the manifest names.
-func DifferenceOf(old, now []byte, named []string) ([]FieldDifference, error) {
+// DifferenceOf is like [Difference] for a document that a manifest manages. For a new document it
+// reports only the fields in named, which are the fields that the manifest sets.
+func DifferenceOf(old, updated []byte, named []string) ([]FieldDifference, error) {
 	if old != nil {
-		return Difference(old, now)
+		return Difference(old, updated)
 	}
 	if slices.ContainsFunc(named, func(path string) bool { return strings.HasPrefix(path, "settings.") }) {
-		shown, err := View(now) // without sealed values
+		shown, err := View(updated) // hides sealed values
 		if err != nil {
 			return nil, err
 		}
-		now = shown
+		updated = shown
 	}
 
 	fields := make([]FieldDifference, len(named))
@@ -86,12 +86,12 @@ func DifferenceOf(old, now []byte, named []string) ([]FieldDifference, error) {
 			fields[i] = FieldDifference{Path: path, New: compacted(value)}
 		}
 	}
-	err := eachMember(now, func(name, value []byte) error {
+	err := eachMember(updated, func(name, value []byte) error {
 		i := slices.IndexFunc(named, func(path string) bool {
 			rest, ok := strings.CutPrefix(path, string(name))
 			return ok && (rest == "" || rest[0] == '.')
 		})
-		if i < 0 { // most members
+		if i < 0 { // the common case
 			return nil
 		}
 		return eachField(named[i][:len(name)], value, add)
@@ -105,8 +105,8 @@ func union(a, b map[string]json.RawMessage) map[string]json.RawMessage {
 	return all
 }
 
-// shownFields returns the fields of a document by their paths.
-func shownFields(doc []byte) (map[string]json.RawMessage, error) {
+// visibleFields returns the fields of a document that a diff may show, keyed by path.
+func visibleFields(doc []byte) (map[string]json.RawMessage, error) {
 	fields := map[string]json.RawMessage{}
 	if doc == nil {
 		return fields, nil
@@ -124,7 +124,7 @@ func shownFields(doc []byte) (map[string]json.RawMessage, error) {
 	})
 }
 
-// addKeyStates adds the keys of a keyset, each with its state.
+// addKeyStates adds one field for each key in a keyset, with the key's state as its value.
 func addKeyStates(fields map[string]json.RawMessage, value []byte) error {
 	var keys []struct {
 		KID   string          `json:"kid"`
@@ -139,8 +139,8 @@ func addKeyStates(fields map[string]json.RawMessage, value []byte) error {
 	return nil
 }
 
-// eachField calls add with the paths of the fields in a member of a document, and their
-// values as they are.
+// eachField calls add with the path and raw value of a top-level field. For a group such as
+// token_policy, it calls add for each field in the group instead.
 func eachField(name string, value json.RawMessage, add func(path string, value json.RawMessage)) error {
 	switch {
 	case hiddenMembers[name]:
@@ -158,16 +158,16 @@ func eachField(name string, value json.RawMessage, add func(path string, value j
 	return nil
 }
 
-// compacted returns valid JSON without the space between its parts.
+// compacted returns value, which must be valid JSON, without insignificant white space.
 func compacted(value json.RawMessage) json.RawMessage {
 	if len(value) == 0 || value[0] != '{' && value[0] != '[' {
-		return value // one word or text
+		return value // a scalar
 	}
 
 	return AppendCompact(make(json.RawMessage, 0, len(value)), value)
 }
 
-// AppendCompact appends valid JSON without the space between its parts.
+// AppendCompact appends value, which must be valid JSON, without insignificant white space.
 func AppendCompact(b, value []byte) []byte {
 	for i := 0; i < len(value); i++ {
 		switch value[i] {
@@ -183,21 +183,21 @@ func AppendCompact(b, value []byte) []byte {
 	return b
 }
 
-// differenceOf returns the difference of one field.
-func differenceOf(path string, old, now json.RawMessage) FieldDifference {
-	f := FieldDifference{Path: path, Old: old, New: now}
+// differenceOf describes the change to one field, including added and removed items for a list.
+func differenceOf(path string, old, updated json.RawMessage) FieldDifference {
+	f := FieldDifference{Path: path, Old: old, New: updated}
 	var before, after []json.RawMessage
-	if json.Unmarshal(old, &before) != nil || json.Unmarshal(now, &after) != nil {
+	if json.Unmarshal(old, &before) != nil || json.Unmarshal(updated, &after) != nil {
 		return f
 	}
 
-	f.Added = missing(after, before)
-	f.Removed = missing(before, after)
+	f.Added = missingItems(after, before)
+	f.Removed = missingItems(before, after)
 	return f
 }
 
-// missing returns the items of a list that another one lacks.
-func missing(list, from []json.RawMessage) (items []json.RawMessage) {
+// missingItems returns the items of list that are not in from.
+func missingItems(list, from []json.RawMessage) (items []json.RawMessage) {
 	has := make(map[string]bool, len(from))
 	for _, item := range from {
 		has[string(item)] = true

@@ -7,12 +7,11 @@ import (
 	"math/bits"
 )
 
-// Digest is a sum of SHA-256 values modulo 2^256. It does not depend on their order,
-// and a value is added or subtracted in constant time.
+// Digest is a sum of SHA-256 hashes modulo 2^256. The sum does not depend on order, and a hash can
+// be added or subtracted in constant time.
 type Digest [4]uint64 // least significant word first
 
-// documentDigest returns what one document adds to the digests: SHA-256(path, 0,
-// bytes).
+// documentDigest returns one document's contribution to the digests: SHA-256(path, 0, bytes).
 func documentDigest(path string, b []byte) Digest {
 	h := sha256.New()
 	h.Write([]byte(path))
@@ -27,7 +26,7 @@ func documentDigest(path string, b []byte) Digest {
 	return d
 }
 
-// Sum returns the digest of one document. A file is compared with the image by it.
+// Sum returns the digest of one document. It is used to compare a published file with the image.
 func Sum(path string, b []byte) Digest { return documentDigest(path, b) }
 
 // add adds the digest of a document.
@@ -61,8 +60,8 @@ func (d Digest) String() string {
 	return hex.EncodeToString(b[:])
 }
 
-// StateSum identifies a state, like StateDigest, without hashing it. It is cheap enough
-// to be taken after every log entry. Two of them are equal exactly if the digests are.
+// StateSum identifies a state like StateDigest does, but skips the final hash, so it is cheap
+// enough to take after every log entry. Two sums are equal if and only if the digests are equal.
 type StateSum struct {
 	all      Digest
 	counters Counters

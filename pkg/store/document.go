@@ -7,18 +7,17 @@ import (
 	"strings"
 )
 
-// Doc is one document of the image. It never changes.
+// Doc is one document in the image. It is immutable.
 type Doc struct {
-	Path           string // below data/, or system/...
+	Path           string // relative to data/, or system/...
 	Bytes          []byte // canonical JSON
-	Sum            Digest // its share of the digests, see Sum
+	Sum            Digest // the document's contribution to the digests; see [Sum]
 	CreateRevision uint64
 	Revision       uint64
 	Head           any // *Tenant, *ClientHead, *ScopeHead or *KeysetHead; nil for other documents
 }
 
-// ClientHead has the fields of a client that the image keeps decoded, for rules and
-// lists.
+// ClientHead holds the client fields that the image keeps decoded, for validation and listing.
 type ClientHead struct {
 	Tenant                  string
 	ClientID                string
@@ -32,7 +31,7 @@ type ClientHead struct {
 	RefreshTokenTTL         Duration
 }
 
-// ScopeHead has the fields of a scope that the image keeps decoded, for rules.
+// ScopeHead holds the scope fields that the image keeps decoded, for validation.
 type ScopeHead struct {
 	Tenant    string
 	Name      string
@@ -40,28 +39,27 @@ type ScopeHead struct {
 	System    bool
 }
 
-// KeysetHead has what rules need to know of a keyset.
+// KeysetHead summarizes a keyset, so that callers can check it without decoding it.
 type KeysetHead struct {
-	Expiry Time // first VerifyUntil of a retiring key; 0 if there is none
-	Live   int  // keys that are not revoked
+	Expiry Time // earliest VerifyUntil among retiring keys; 0 if there are none
+	Live   int  // number of keys that are not revoked
 
-	Alg       string // of the active key
-	Activated Time   // when that became active
-	Published Time   // when the newest of the next keys became public; 0 if there is none
-	Rotation  Time   // when a rotation that waits is due; 0 if none does
-	MoreAlgs  string // of the active keys of further algorithms, sorted, with spaces between them
+	Alg       string // algorithm of the active key
+	Activated Time   // when the active key was activated
+	Published Time   // when the newest key in state next was published; 0 if there is none
+	Rotation  Time   // when the scheduled rotation is due; 0 if none is scheduled
+	MoreAlgs  string // additional algorithms that have an active key, sorted and space-separated
 }
 
-// clientDoc is the document of a client with its head and the short lists of that. They are one
-// piece of memory, because there are many clients, and the time of a collection of garbage goes
-// by the pieces.
+// clientDoc holds a client's Doc, its head and the head's short lists in a single allocation. There
+// are many clients, and garbage collection time grows with the number of heap objects.
 type clientDoc struct {
 	Doc
 	head  ClientHead
 	words [3]string
 }
 
-// newClientDoc returns a document with an empty head, which has room for two grant types and a
+// newClientDoc returns a document with an empty head that has capacity for two grant types and one
 // scope.
 func newClientDoc() (*Doc, *ClientHead) {
 	c := new(clientDoc)
@@ -71,8 +69,8 @@ func newClientDoc() (*Doc, *ClientHead) {
 	return &c.Doc, &c.head
 }
 
-// NewDoc returns the image's entry for a published document. It decodes only the few
-// fields that rules need. The bytes must be canonical.
+// NewDoc returns the image's entry for a published document, which must be in canonical form. It
+// decodes only the fields in [Doc.Head] and the revisions.
 func NewDoc(path string, b []byte) (*Doc, error) {
 	ref, err := ParsePath(path)
 	if err != nil {
@@ -84,11 +82,11 @@ func NewDoc(path string, b []byte) (*Doc, error) {
 		d, _ = newClientDoc()
 	}
 	d.Path, d.Bytes, d.Sum = path, b, documentDigest(path, b)
-	return d, d.read(ref)
+	return d, d.decodeHead(ref)
 }
 
-// read fills in what the bytes say.
-func (d *Doc) read(ref Ref) (err error) {
+// decodeHead sets d.Head and the revisions from d.Bytes.
+func (d *Doc) decodeHead(ref Ref) (err error) {
 	b := d.Bytes
 	switch ref.Kind {
 	case "tenant":
@@ -114,8 +112,8 @@ func (d *Doc) read(ref Ref) (err error) {
 	return nil
 }
 
-// NewDocOf is NewDoc for bytes that DecodeDoc has already decoded. For clients it does
-// not read them again.
+// NewDocOf is like [NewDoc] for bytes that [DecodeDoc] has already decoded. It avoids decoding a
+// client a second time.
 func NewDocOf(path string, b []byte, decoded any) (*Doc, error) {
 	c, ok := decoded.(*Client)
 	if !ok {
@@ -133,18 +131,17 @@ func NewDocOf(path string, b []byte, decoded any) (*Doc, error) {
 	return d, nil
 }
 
-// Stamped returns the document with its revisions. Both are still 0 in d, and the path is
-// the same.
+// Stamped returns a copy of d with the given revisions. Both revisions must be 0 in d.
 func (d *Doc) Stamped(create, revision uint64) (*Doc, error) {
 	b, err := Stamp(d.Bytes, create, revision)
 	if err != nil {
 		return nil, err
 	}
 	stamped := &Doc{Head: d.Head}
-	switch old := d.Head.(type) { // no revision is in these
+	switch old := d.Head.(type) { // client and scope heads contain no revisions, so they need not be decoded again
 	case *ClientHead:
 		var h *ClientHead
-		stamped, h = newClientDoc() // the old head would keep the old document in memory
+		stamped, h = newClientDoc() // sharing the old head would keep the old document in memory
 		grants, scopes := append(h.GrantTypes, old.GrantTypes...), append(h.Scopes, old.Scopes...)
 		*h = *old
 		h.GrantTypes, h.Scopes = grants, scopes
@@ -157,8 +154,8 @@ func (d *Doc) Stamped(create, revision uint64) (*Doc, error) {
 	return stamped, nil
 }
 
-// At is Stamped for rules that will judge the document: the revisions are not in its bytes,
-// and it may have no sum.
+// At is a cheaper [Doc.Stamped] for a document that will only be validated. It does not write the
+// revisions into Bytes, and Sum may be unset.
 func (d *Doc) At(create, revision uint64) (*Doc, error) {
 	if _, _, err := cutRevisions(d.Bytes); err != nil {
 		return nil, err
@@ -167,7 +164,7 @@ func (d *Doc) At(create, revision uint64) (*Doc, error) {
 	if at.Head == nil {
 		ref, err := ParsePath(d.Path)
 		if err == nil {
-			err = at.read(ref)
+			err = at.decodeHead(ref)
 		}
 		if err != nil {
 			return nil, err
@@ -177,8 +174,8 @@ func (d *Doc) At(create, revision uint64) (*Doc, error) {
 	return &at, nil
 }
 
-// fillHead does the same as readClient. It copies all strings, because those of c may be
-// parts of a longer text that would stay in memory.
+// fillHead sets the same fields as [readClient]. It copies the strings, because the strings in c
+// may be slices of a larger buffer that would otherwise stay in memory.
 func (c *Client) fillHead(h *ClientHead, ref Ref) {
 	h.Tenant = ref.Tenant
 	h.ClientID = ref.Name
@@ -196,8 +193,8 @@ func (c *Client) fillHead(h *ClientHead, ref Ref) {
 	}
 }
 
-// intern returns the equal string in words, so that documents share its memory, or else
-// a copy.
+// intern returns the element of words that equals s, so that documents share its memory. If there
+// is none, it returns a copy of s.
 func intern(s string, words []string) string {
 	if i := slices.Index(words, s); i >= 0 {
 		return words[i]
@@ -205,7 +202,7 @@ func intern(s string, words []string) string {
 	return strings.Clone(s)
 }
 
-// head returns what rules need to know of the keyset.
+// head returns the keyset's summary.
 func (ks *Keyset) head() *KeysetHead {
 	h := new(KeysetHead)
 	if ks.Rotation != nil {
@@ -235,7 +232,7 @@ func (ks *Keyset) head() *KeysetHead {
 	return h
 }
 
-// scopes returns the scopes that the document names.
+// scopes returns the scopes that the document refers to.
 func (d *Doc) scopes() []string {
 	switch h := d.Head.(type) {
 	case *ClientHead:
@@ -246,14 +243,14 @@ func (d *Doc) scopes() []string {
 	return nil
 }
 
-// newSystemDoc returns the entry for a document below system/. It is replicated but not
+// newSystemDoc returns the entry for a document under system/. It is replicated but not
 // published.
 func newSystemDoc(path string, b []byte) *Doc {
 	return &Doc{Path: path, Bytes: b, Sum: documentDigest(path, b)}
 }
 
-// isPublished reports whether the document at a path is published below data/.
+// isPublished reports whether the document at a path is published under data/.
 func isPublished(path string) bool { return !strings.HasPrefix(path, SystemPrefix) }
 
-// SystemPrefix begins the paths of replicated documents that are not published.
+// SystemPrefix is the path prefix of documents that are replicated but not published.
 const SystemPrefix = "system/"

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Code is the class of a refusal. It crosses the wire, stands in error.code of
-// the JSON output, and decides the exit code of the command line.
+// Code classifies an error. It is sent over the wire, appears as error.code in JSON output, and
+// determines the exit code of a command.
 type Code string
 
 const (
@@ -25,7 +25,7 @@ const (
 	CodeInternal      Code = "internal"
 )
 
-// Errors to compare with by errors.Is. Two errors match if their codes are equal.
+// Sentinel errors for [errors.Is]. Two errors match if their codes are equal.
 var (
 	ErrInvalid       = &Error{Code: CodeInvalid}
 	ErrNotFound      = &Error{Code: CodeNotFound}
@@ -41,15 +41,14 @@ var (
 	ErrInternal      = &Error{Code: CodeInternal}
 )
 
-// Field is one fault of a document.
+// Field is a validation error for one field of a document.
 type Field struct {
 	Path    string `json:"path"`
 	Message string `json:"message"`
-	Object  string `json:"object,omitempty"` // of an answer about several documents: client/acme/web
+	Object  string `json:"object,omitempty"` // set if the error covers several objects, such as client/acme/web
 }
 
-// Error is an error with a class. It is the same on every node and at both ends of a
-// connection.
+// Error is an error with a [Code]. It is the same on every node and at both ends of a connection.
 type Error struct {
 	Code    Code    `json:"code"`
 	Message string  `json:"message"`
@@ -100,7 +99,7 @@ func (e *Error) Is(target error) bool {
 	return (ok && t.Code == e.Code) || errors.Is(e.cause, target)
 }
 
-// Invalid returns the error that lists every fault of a document.
-func Invalid(what string, faults []Field) *Error {
-	return &Error{Code: CodeInvalid, Message: what + " is not valid", Fields: faults}
+// Invalid returns a validation error for the named object, with one entry per invalid field.
+func Invalid(what string, fields []Field) *Error {
+	return &Error{Code: CodeInvalid, Message: what + " is not valid", Fields: fields}
 }

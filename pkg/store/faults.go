@@ -7,53 +7,55 @@ import (
 )
 
 const (
-	maxFaults = 100 // in one error
+	maxFieldErrors = 100 // per Error
 
-	maxValueText = 64 // bytes of a time or duration; valid ones are much shorter
+	maxValueText = 64 // maximum bytes in a time or duration; valid values are much shorter
 )
 
-// faults collects the faults of a document.
-type faults []Field
+// fieldErrors collects the validation errors of a document.
+type fieldErrors []Field
 
-// add adds a fault. After maxFaults it only notes that there are more.
-func (fs *faults) add(path, message string, args ...any) {
+// add records an error at path. Past maxFieldErrors, it records only that more errors exist.
+func (errs *fieldErrors) add(path, message string, args ...any) {
 	switch {
-	case len(*fs) < maxFaults:
-		*fs = append(*fs, Field{Path: path, Message: fmt.Sprintf(message, args...)})
-	case len(*fs) == maxFaults:
-		*fs = append(*fs, Field{Message: "there are more faults than these"})
+	case len(*errs) < maxFieldErrors:
+		*errs = append(*errs, Field{Path: path, Message: fmt.Sprintf(message, args...)})
+	case len(*errs) == maxFieldErrors:
+		*errs = append(*errs, Field{Message: "too many errors; the rest are not shown"})
 	}
 }
 
-// addErr adds err as a fault at path, unless it is nil.
-func (fs *faults) addErr(path string, err error) {
+// addErr records err at path, unless err is nil.
+func (errs *fieldErrors) addErr(path string, err error) {
 	if err != nil {
-		fs.add(path, "%v", err)
+		errs.add(path, "%v", err)
 	}
 }
 
-// refusal returns an Error with the collected faults, or nil if there are none.
-func (fs faults) refusal(what string) error {
-	if len(fs) == 0 {
+// asError returns the collected errors as an [*Error], or nil if there are none.
+func (errs fieldErrors) asError(what string) error {
+	if len(errs) == 0 {
 		return nil
 	}
-	return Invalid(what, fs)
+	return Invalid(what, errs)
 }
 
-// parse parses JSON of at most limit bytes and adds its faults. The node is nil if the text
-// cannot be parsed at all.
-func parse(b []byte, limit int, fs *faults) *jsontree.Node { return parseIn(nil, b, limit, fs) }
+// parse parses at most limit bytes of JSON and records any errors in errs. It returns nil if b cannot
+// be parsed at all.
+func parse(b []byte, limit int, errs *fieldErrors) *jsontree.Node {
+	return parseIn(nil, b, limit, errs)
+}
 
-// parseIn is parse with memory for the first nodes; room may be nil.
-func parseIn(room *jsontree.Room, b []byte, limit int, fs *faults) *jsontree.Node {
+// parseIn is like [parse] but allocates the first nodes from room, which may be nil.
+func parseIn(room *jsontree.Room, b []byte, limit int, errs *fieldErrors) *jsontree.Node {
 	if len(b) > limit {
-		fs.add("", "is %d bytes long; at most %d are allowed", len(b), limit)
+		errs.add("", "is %d bytes long; at most %d are allowed", len(b), limit)
 		return nil
 	}
 
 	n, found := jsontree.ParseIn(room, b)
 	for _, f := range found {
-		fs.add(f.Path, "%s", f.Message)
+		errs.add(f.Path, "%s", f.Message)
 	}
 	return n
 }

@@ -15,17 +15,17 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// field is one member of a document: its JSON name and its index in the struct. An
-// optional member is written only when it is set, so that documents without it keep
-// their bytes.
+// field describes one field of a document: its JSON name and its index in the struct. An optional
+// field is written only when it is set, so adding one to a struct does not change the encoding of
+// existing documents.
 type field struct {
 	name     string
 	index    []int
 	optional bool
-	level    uint32 // of rules with which an optional member came: the tag level, 2 without it
+	level    uint32 // level that introduced an optional field: its level tag, or 2 by default
 }
 
-// absent reports whether an optional member with this value is left out.
+// absent reports whether an optional field with this value is omitted from the encoding.
 func absent(v reflect.Value) bool {
 	if k := v.Kind(); k == reflect.Slice || k == reflect.Map {
 		return v.Len() == 0
@@ -35,26 +35,25 @@ func absent(v reflect.Value) bool {
 
 var fieldCache sync.Map // reflect.Type -> []field
 
-// fieldsOf returns the members of a struct in declared order, with those of the
-// embedded Meta in its place.
+// fieldsOf returns a struct's fields in declaration order, with embedded structs flattened.
 func fieldsOf(t reflect.Type) []field {
-	if fs, ok := fieldCache.Load(t); ok {
-		return fs.([]field)
+	if cached, ok := fieldCache.Load(t); ok {
+		return cached.([]field)
 	}
 
-	var fs []field
+	var fields []field
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name != "" && !f.Anonymous {
-			fs = append(fs, field{name, f.Index, options == "omitempty" || options == "omitzero", levelOfMember(f)})
+			fields = append(fields, field{name, f.Index, options == "omitempty" || options == "omitzero", levelOfMember(f)})
 		}
 	}
 
-	fieldCache.Store(t, fs)
-	return fs
+	fieldCache.Store(t, fields)
+	return fields
 }
 
-// fieldNames returns the JSON names of a struct's members.
+// fieldNames returns the JSON names of a struct's fields.
 func fieldNames(t reflect.Type) []string {
 	var names []string
 	for _, f := range fieldsOf(t) {
@@ -63,36 +62,34 @@ func fieldNames(t reflect.Type) []string {
 	return names
 }
 
-// decoder decodes a parsed JSON value into the struct of a document and collects the
-// faults.
+// decoder decodes a parsed JSON value into a document struct and collects errors.
 type decoder struct {
-	faults
-	path  jsontree.Path   // of the value that is decoded now, for faults
-	patch bool            // an RFC 7396 merge patch: null resets to the default
+	fieldErrors
+	path  jsontree.Path   // position of the current value, for error messages
+	patch bool            // the input is an RFC 7396 merge patch, in which null resets a field
 	given map[string]bool // paths of the values that the patch sets; may be nil
 }
 
-// fault adds a fault at the current path.
-func (f *decoder) fault(message string, args ...any) { f.add(f.path.String(), message, args...) }
+// errorf records an error at the current path.
+func (f *decoder) errorf(message string, args ...any) { f.add(f.path.String(), message, args...) }
 
 // kindNames are the names of the JSON kinds in messages.
 var kindNames = map[byte]string{
 	jsontree.Bool:   "true or false",
-	jsontree.Number: "a whole number",
+	jsontree.Number: "an integer",
 	jsontree.String: "a string",
 	jsontree.List:   "a list",
 	jsontree.Object: "an object",
 }
 
-// expectKind reports whether n has the kind that its field needs, and adds a fault if
-// not.
+// expectKind reports whether n has the given JSON kind, and records an error if it does not.
 func (f *decoder) expectKind(n *jsontree.Node, kind byte) bool {
 	if n.Kind != kind {
 		quotes := ""
 		if kind == jsontree.String && (n.Kind == jsontree.Number || n.Kind == jsontree.Bool) {
 			quotes = "; put it in quotes"
 		}
-		f.fault("must be %s%s", kindNames[kind], quotes)
+		f.errorf("must be %s%s", kindNames[kind], quotes)
 		return false
 	}
 	if f.given != nil && kind != jsontree.Object {
@@ -103,9 +100,9 @@ func (f *decoder) expectKind(n *jsontree.Node, kind byte) bool {
 
 // decode decodes n into dst.
 //
-// def is the default of the same field, to which null in a patch resets it. def is
-// invalid in lists and for documents that are not patches: null is then a fault, unless
-// the type itself can be null.
+// def is the field's default, to which null in a patch resets it. Inside lists, and when the input
+// is not a patch, def is the zero [reflect.Value]. In that case null is an error unless the field's
+// type is nullable.
 func (f *decoder) decode(n *jsontree.Node, dst, def reflect.Value) {
 	if n.Kind == jsontree.Null {
 		switch dst.Interface().(type) {
@@ -115,7 +112,7 @@ func (f *decoder) decode(n *jsontree.Node, dst, def reflect.Value) {
 		}
 
 		if !f.patch || !def.IsValid() {
-			f.fault("must not be null")
+			f.errorf("must not be null")
 			return
 		}
 
@@ -140,7 +137,7 @@ func (f *decoder) decode(n *jsontree.Node, dst, def reflect.Value) {
 	}
 }
 
-// decodeKind decodes n into a field whose type has no JSON form of its own.
+// decodeKind decodes n into a field whose type has no custom JSON encoding.
 func (f *decoder) decodeKind(n *jsontree.Node, dst, def reflect.Value) {
 	switch dst.Kind() {
 	case reflect.Pointer:
@@ -159,7 +156,7 @@ func (f *decoder) decodeKind(n *jsontree.Node, dst, def reflect.Value) {
 		for i, item := range n.Items {
 			f.path.PushIndex(i)
 			if item.Kind == jsontree.Null {
-				f.fault("must not be null")
+				f.errorf("must not be null")
 			} else {
 				f.decode(item, dst.Index(i), reflect.Value{})
 			}
@@ -178,7 +175,7 @@ func (f *decoder) decodeKind(n *jsontree.Node, dst, def reflect.Value) {
 		if f.expectKind(n, jsontree.Number) {
 			i, err := strconv.ParseInt(n.Text, 10, 32)
 			if err != nil {
-				f.fault("must be a whole number below 2^31")
+				f.errorf("must be an integer below 2^31")
 			}
 			dst.SetInt(i)
 		}
@@ -186,7 +183,7 @@ func (f *decoder) decodeKind(n *jsontree.Node, dst, def reflect.Value) {
 		if f.expectKind(n, jsontree.Number) {
 			u, err := strconv.ParseUint(n.Text, 10, 64)
 			if err != nil {
-				f.fault("must be a whole number, not negative")
+				f.errorf("must be a non-negative integer")
 			}
 			dst.SetUint(u)
 		}
@@ -195,7 +192,7 @@ func (f *decoder) decodeKind(n *jsontree.Node, dst, def reflect.Value) {
 	}
 }
 
-// decodeStruct decodes the members of n into the fields of a struct.
+// decodeStruct decodes the object n into the struct dst.
 func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 	if !f.expectKind(n, jsontree.Object) {
 		return
@@ -205,8 +202,8 @@ func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 	for _, m := range n.Members {
 		f.path.PushMember(m.Name)
 		i := slices.IndexFunc(fields, func(x field) bool { return x.name == m.Name })
-		if i < 0 && len(f.faults) > maxFaults {
-			// Enough faults are listed: do not search for a similar name.
+		if i < 0 && len(f.fieldErrors) > maxFieldErrors {
+			// The error list is full, so skip the search for a similar name.
 		} else if i < 0 {
 			f.unknownField(m.Name, fieldNames(dst.Type()))
 		} else {
@@ -220,26 +217,26 @@ func (f *decoder) decodeStruct(n *jsontree.Node, dst, def reflect.Value) {
 	}
 }
 
-// unknownField adds the fault for a member that the document does not have.
+// unknownField records an error for a field that the document type does not have.
 func (f *decoder) unknownField(name string, fields []string) {
 	near := didYouMean(name, fields)
 	if near == "" && f.patch && len(f.path) == 1 && contains(fields, "settings") {
-		near = "; what this version has no field for can stand in settings"
+		near = "; put custom fields under settings"
 	}
-	f.fault("%s%s", errtext.UnknownField, near)
+	f.errorf("%s%s", errtext.UnknownField, near)
 }
 
 func (f *decoder) decodeTime(n *jsontree.Node, t *Time) {
 	if n.Kind != jsontree.String || len(n.Text) > maxValueText {
-		f.fault("must be a time such as 2026-01-05T10:00:00Z")
+		f.errorf("must be a time such as 2026-01-05T10:00:00Z")
 	} else if err := t.UnmarshalJSON(jsontree.AppendString(nil, n.Text)); err != nil {
-		f.fault("%v", err)
+		f.errorf("%v", err)
 	}
 }
 
 func (f *decoder) decodeDuration(n *jsontree.Node, d *Duration) {
-	if n.Kind != jsontree.String && n.Kind != jsontree.Number || len(n.Text) > maxValueText {
-		f.fault("must be a duration such as 15m, or whole seconds")
+	if (n.Kind != jsontree.String && n.Kind != jsontree.Number) || len(n.Text) > maxValueText {
+		f.errorf("must be a duration such as 15m, or a number of seconds")
 		return
 	}
 
@@ -249,7 +246,7 @@ func (f *decoder) decodeDuration(n *jsontree.Node, d *Duration) {
 		text = jsontree.AppendString(nil, n.Text)
 	}
 	if err := d.UnmarshalJSON(text); err != nil {
-		f.fault("%v", err)
+		f.errorf("%v", err)
 	}
 }
 
@@ -277,22 +274,22 @@ func (f *decoder) mergeStrings(n *jsontree.Node, m *map[string]string) {
 	*m = all
 }
 
-// checkString refuses control characters and those that change the direction of
-// writing. They could mislead people who see the string on a terminal or on a consent
-// page. Annotations are for machines and may contain line breaks.
+// checkString rejects control characters, including bidirectional controls, which could mislead
+// someone who reads the string in a terminal or on a consent page. Annotations are meant for
+// programs and may contain newlines.
 func (f *decoder) checkString(s string) {
 	multiline := f.path.First() == "annotations"
 	if r, bad := firstControlChar(s, multiline); bad {
 		if r == '\n' {
-			f.fault("has the control character U+000A, a line break; it must be one line")
+			f.errorf("must be a single line, but contains a newline (U+000A)")
 			return
 		}
-		f.fault("has the control character U+%04X", r)
+		f.errorf("must not contain the control character U+%04X", r)
 	}
 }
 
-// firstControlChar returns the first character that checkString refuses. multiline
-// allows line breaks and tabs.
+// firstControlChar returns the first character that checkString rejects. If multiline is true,
+// newlines and tabs are allowed.
 func firstControlChar(s string, multiline bool) (rune, bool) {
 	if visibleASCII(s) {
 		return 0, false
@@ -310,8 +307,8 @@ func firstControlChar(s string, multiline bool) (rune, bool) {
 	return 0, false
 }
 
-// visibleASCII reports whether a string has only visible ASCII characters and spaces,
-// as most have.
+// visibleASCII reports whether s contains only visible ASCII characters and spaces, which is the
+// common case.
 func visibleASCII(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c < ' ' || c > '~' {
@@ -321,8 +318,8 @@ func visibleASCII(s string) bool {
 	return true
 }
 
-// cloneValue returns a deep copy. Nil lists and maps become empty ones, but for those of
-// optional members, so that two documents with the same encoding are also deeply equal.
+// cloneValue returns a deep copy of v. Nil lists and maps become empty, except in optional fields,
+// so that two documents with the same encoding are also deeply equal.
 func cloneValue(v reflect.Value) reflect.Value {
 	c := reflect.New(v.Type()).Elem()
 	c.Set(v)

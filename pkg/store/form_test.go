@@ -148,8 +148,8 @@ func TestAFloodOfFaultsIsCutShort(t *testing.T) {
 	}
 	_, err := CompleteTenant(aTenant(), []byte("{"+b.String()+`"y": 1}`))
 	got := fieldsOfError(err)
-	if len(got) != maxFaults+1 || got[maxFaults] != ": there are more faults than these" {
-		t.Errorf("%d faults, the last %q; want %d and a note", len(got), got[len(got)-1], maxFaults)
+	if len(got) != maxFieldErrors+1 || got[maxFieldErrors] != ": there are more faults than these" {
+		t.Errorf("%d faults, the last %q; want %d and a note", len(got), got[len(got)-1], maxFieldErrors)
 	}
 	_, err = CompleteTenant(aTenant(), []byte(`{"`+strings.Repeat("é", 20000)+`": 1}`))
 	if err == nil || len(err.Error()) > 1000 {

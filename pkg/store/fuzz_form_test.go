@@ -89,7 +89,7 @@ func FuzzAmend(f *testing.F) {
 		if !completed(t, patch, err) {
 			return
 		}
-		var fs faults
+		var fs fieldErrors
 		n := parse(out, len(out), &fs)
 		if len(fs) > 0 {
 			t.Fatalf("%q amended by %q=%q is %q, which is no document: %v", patch, path, value, out, fs)

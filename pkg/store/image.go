@@ -9,35 +9,34 @@ import (
 	"github.com/cpctl/cpctl/internal/requests"
 )
 
-// state is everything that is replicated.
+// state holds all replicated data.
 //
-// Its maps are copy-on-write trees. A copy of a state may be changed while other
-// goroutines read the original, without a lock: the first write to a node of a tree
-// copies that node.
+// Its maps are copy-on-write B-trees: the first write to a tree node copies that node. A copy of a
+// state can therefore be modified without a lock while other goroutines read the original.
 type state struct {
 	trees    any // always a *trees; see [treesOf]
 	requests requests.Table
 
 	counters    Counters
-	dataDigest  Digest // of the documents below tenants/ and keys/
-	stateDigest Digest // of every document, staged document and request
+	dataDigest  Digest // covers the documents under tenants/ and keys/
+	stateDigest Digest // covers every document, staged document and request record
 	stageBytes  int64  // size of the staged documents
 }
 
-// Counters are the numbers of the state that are in no document.
+// Counters holds the replicated values that are not stored in any document.
 type Counters struct {
-	Revision uint64 `json:"revision"` // of the last command that changed something
-	Time     Time   `json:"time"`     // of the last command
-	Level    uint32 `json:"level"`    // of rules, see package mutation
-	Sequence uint64 `json:"sequence"` // of the next request record
-	Horizon  Time   `json:"horizon"`  // requests older than this are forgotten
+	Revision uint64 `json:"revision"` // revision of the last command that changed an object
+	Time     Time   `json:"time"`     // time of the last command
+	Level    uint32 `json:"level"`    // the cluster's feature level; see package mutation
+	Sequence uint64 `json:"sequence"` // sequence number of the next request record
+	Horizon  Time   `json:"horizon"`  // records of requests older than this may have been dropped
 }
 
-// Image is the state at one log index. It never changes, so reading it needs no lock.
+// Image is the state at one log index. It is immutable, so readers need no lock.
 type Image struct {
 	state
-	Index uint64 // last command or configuration entry applied
-	Term  uint64 // of that entry
+	Index uint64 // index of the last applied command or configuration entry
+	Term  uint64 // term of that entry
 }
 
 // NewImage returns the empty state before the first log entry.
@@ -60,7 +59,7 @@ func (s *state) Get(path string) *Doc {
 // Scan yields the documents whose path begins with prefix, sorted by path.
 func (s *state) Scan(prefix string) iter.Seq[*Doc] { return s.ScanFrom(prefix, prefix) }
 
-// ScanFrom is Scan without the paths before start.
+// ScanFrom is like Scan but skips paths that sort before start.
 //
 //go:noinline
 func (s *state) ScanFrom(prefix, start string) iter.Seq[*Doc] {
@@ -71,14 +70,14 @@ func (s *state) ScanFrom(prefix, start string) iter.Seq[*Doc] {
 	}
 }
 
-// DataDigest returns the digest of the documents below tenants/ and keys/.
+// DataDigest returns the digest of the documents under tenants/ and keys/.
 func (s *state) DataDigest() string { return s.dataDigest.String() }
 
-// DataSum returns DataDigest as a value.
+// DataSum returns DataDigest as a [Digest].
 func (s *state) DataSum() Digest { return s.dataDigest }
 
-// DigestOf returns the digest of the documents at some paths. It changes when one of them
-// does, when one is deleted, and when one is created.
+// DigestOf returns the combined digest of the documents at the given paths. It changes when any of
+// them is created, updated or deleted.
 func (s *state) DigestOf(paths []string) string {
 	var sum Digest
 	for _, path := range paths {
@@ -89,11 +88,11 @@ func (s *state) DigestOf(paths []string) string {
 	return sum.String()
 }
 
-// StateDigest returns the digest of everything replicated. It is equal on nodes that
-// applied the same log.
+// StateDigest returns the digest of all replicated data. Nodes that applied the same log have the
+// same digest.
 func (s *state) StateDigest() string { return s.StateSum().String() }
 
-// Counts has the number of documents of each kind. Keys are live keys.
+// Counts holds the number of objects of each kind. Keys excludes revoked keys.
 type Counts struct {
 	Tenants int `json:"tenants"`
 	Clients int `json:"clients"`
@@ -101,21 +100,22 @@ type Counts struct {
 	Keys    int `json:"keys"`
 }
 
-// Counts returns the numbers over all tenants.
+// Counts returns the totals across all tenants.
 func (s *state) Counts() Counts {
 	total := func(kind string) int { n, _ := treesOf(s).counts.Get(indexKey("", kind)); return n }
 	return Counts{Tenants: total("tenant"), Clients: total("client"), Scopes: total("scope"), Keys: total("key")}
 }
 
-// Count returns the number of clients or scopes of a tenant, or of its clients that were registered over HTTP.
+// Count returns the number of a tenant's objects of one kind: "client", "scope", or "registered"
+// for self-registered clients.
 func (s *state) Count(slug, kind string) int {
 	n, _ := treesOf(s).counts.Get(indexKey(slug, kind))
 	return n
 }
 
-// UsersOf yields the paths of the clients and scopes of a tenant that name a scope. It looks
-// at every document of the tenant, unless there is none: an index of all users would take more
-// of each change than the few questions are worth.
+// UsersOf yields the paths of the tenant's clients and scopes that refer to a scope. Unless the
+// scope is unused, it scans the tenant's documents. The query is too rare to justify an index that
+// every write would have to update.
 //
 //go:noinline
 func (s *state) UsersOf(slug, scope string) iter.Seq[string] {
@@ -136,10 +136,10 @@ func (s *state) UsersOf(slug, scope string) iter.Seq[string] {
 	}
 }
 
-// IssuerOf returns the slug of the tenant with an issuer.
+// IssuerOf returns the slug of the tenant that has the given issuer.
 func (s *state) IssuerOf(issuer string) (slug string, ok bool) { return treesOf(s).issuers.Get(issuer) }
 
-// NextExpiry returns the tenant whose retiring key ends first, and its time.
+// NextExpiry returns the tenant whose retiring key expires first, and the expiry time.
 func (s *state) NextExpiry() (slug string, at Time, ok bool) {
 	k, slug, ok := treesOf(s).expiries.Min()
 	if !ok {
@@ -148,8 +148,8 @@ func (s *state) NextExpiry() (slug string, at Time, ok bool) {
 	return slug, Time(binary.BigEndian.Uint64([]byte(k[:8]))), true
 }
 
-// Overlay returns a copy of the image that can be changed privately. The leader checks
-// requests on it. It must not be frozen.
+// Overlay returns a private, writable copy of the image, on which the leader validates requests.
+// The caller must not call [Tx.Freeze] on it.
 func (m *Image) Overlay() *Tx {
 	t := &Tx{state: m.state}
 	private := *treesOf(&m.state)
@@ -158,8 +158,8 @@ func (m *Image) Overlay() *Tx {
 	return t
 }
 
-// Trial returns an Overlay that does not keep the documents and records stored in it.
-// It is faster, and enough to check a mutation that is the last of its command.
+// Trial is like [Image.Overlay], but the returned Tx discards the documents and records written to
+// it. It is faster, and sufficient for validating the last mutation of a command.
 func (m *Image) Trial() *Tx {
 	t := m.Overlay()
 	t.discard = true

@@ -9,11 +9,10 @@ import (
 	"strconv"
 )
 
-// eachMember calls visit with the name and the raw value of each member of a canonical
-// document, in order. It does not parse the document: only lines of the document's own
-// members begin with exactly two spaces, because deeper ones have four and strings
-// contain no line break. Reading a few members this way takes less than a tenth of the
-// time of parsing.
+// eachMember calls visit with the name and raw value of each top-level field of a canonical
+// document, in order. It splits the text instead of parsing it, which works because only top-level
+// fields are indented by exactly two spaces, and strings contain no raw newlines. Reading a few
+// fields this way is more than ten times faster than parsing.
 func eachMember(doc []byte, visit func(name, value []byte) error) error {
 	if !looksCanonical(doc) {
 		return eachParsedMember(doc, visit)
@@ -45,9 +44,10 @@ func eachMember(doc []byte, visit func(name, value []byte) error) error {
 	return nil
 }
 
-// ValueEnd returns where the value ends with which a part of a valid object begins.
+// ValueEnd returns the length of the JSON value at the start of text. text must be the rest of a
+// valid JSON object.
 func ValueEnd(text []byte) int {
-	if bytes.IndexByte([]byte(`{["`), text[0]) < 0 { // a number, or a word
+	if bytes.IndexByte([]byte(`{["`), text[0]) < 0 { // a number, true, false or null
 		return bytes.IndexAny(text, " \t\r\n,}")
 	}
 
@@ -73,8 +73,8 @@ func ValueEnd(text []byte) int {
 	}
 }
 
-// eachParsedMember is eachMember for a document that is not canonical. It parses the
-// whole document.
+// eachParsedMember is the fallback of [eachMember] for a document that is not canonical. It parses
+// the whole document.
 func eachParsedMember(doc []byte, visit func(name, value []byte) error) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(doc, &all); err != nil {
@@ -97,8 +97,8 @@ func looksCanonical(doc []byte) bool {
 
 var errNotCanonical = Errorf(CodeInvalid, "is not in canonical form")
 
-// readString decodes a string. If it equals one of the likely strings, that one is used
-// and no memory is allocated: the image keeps every document, and most of their strings
+// readString decodes a JSON string. If the result equals one of the likely strings, it reuses that
+// string instead of allocating. The image holds every document in memory, and most of their strings
 // are the same few words.
 func readString(value []byte, dst *string, likely ...string) error {
 	n := len(value)
@@ -117,7 +117,7 @@ func readString(value []byte, dst *string, likely ...string) error {
 	return nil
 }
 
-// readStrings decodes a list of strings, see readString, into the memory of dst if they fit.
+// readStrings decodes a list of strings with [readString], reusing the capacity of dst.
 func readStrings(value []byte, dst *[]string, likely ...string) error {
 	if string(value) == "[]" {
 		*dst = []string{}
@@ -226,7 +226,8 @@ func readScope(doc []byte, d *Doc, ref Ref) error {
 	})
 }
 
-// readRevisions decodes the two revisions of a document and ignores its other members.
+// readRevisions decodes the field into d if it is create_revision or revision, and ignores any
+// other field.
 func readRevisions(name, value []byte, d *Doc) error {
 	switch string(name) {
 	case "create_revision":

@@ -15,31 +15,30 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// Limits of a public key.
+// Limits for a public key.
 const (
 	minRSABits = 2048
-	maxRSABits = 8192     // larger keys make checking a signature slow without a gain in safety
+	maxRSABits = 8192     // larger keys slow down verification with no practical gain in security
 	maxJWK     = 16 << 10 // bytes
 
 	maxImportedKID = 255 // bytes
 )
 
-// privateMembers are the JWK members that only private and symmetric keys have (RFC
-// 7518 section 6).
+// privateMembers are the JWK parameters that only private and symmetric keys have (RFC 7518 section
+// 6).
 var privateMembers = []string{"d", "p", "q", "dp", "dq", "qi", "oth", "k"}
 
-// keyMembers are the JWK members that define a public key (RFC 7518 section 6, RFC
-// 8037).
+// keyMembers are the JWK parameters that define a public key (RFC 7518 section 6, RFC 8037).
 var keyMembers = []string{"kty", "crv", "x", "y", "n", "e"}
 
-// readJWK reads a public key. It refuses private and weak keys, and numbers that are
-// not in the one form of RFC 7518 (fixed width for EC coordinates, no leading zero
-// octets for RSA), because the same key would have two thumbprints.
+// readJWK parses a public key and rejects private and weak keys. It also requires the canonical
+// number encoding of RFC 7518 (fixed-width EC coordinates, no leading zero octets for RSA), because
+// otherwise one key could have two thumbprints.
 func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
-	var fs faults
-	n := parse(raw, maxJWK, &fs)
-	if len(fs) > 0 {
-		return nil, nil, errors.New(fs[0].Message)
+	var errs fieldErrors
+	n := parse(raw, maxJWK, &errs)
+	if len(errs) > 0 {
+		return nil, nil, errors.New(errs[0].Message)
 	}
 	if n.Kind != jsontree.Object {
 		return nil, nil, errors.New("must be a JWK object")
@@ -47,26 +46,26 @@ func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
 
 	for _, name := range privateMembers {
 		if n.Get(name) != nil {
-			return nil, nil, fmt.Errorf("must be a public key, but has the private member %q", name)
+			return nil, nil, fmt.Errorf("must be a public key, but contains the private parameter %q", name)
 		}
 	}
 
-	if kty := n.Get("kty"); kty == nil || kty.Text != "RSA" && kty.Text != "EC" && kty.Text != "OKP" {
+	if kty := n.Get("kty"); kty == nil || (kty.Text != "RSA" && kty.Text != "EC" && kty.Text != "OKP") {
 		return nil, nil, errors.New("must have kty RSA, EC or OKP")
 	}
 
 	var k jose.JSONWebKey
 	if err := k.UnmarshalJSON(raw); err != nil {
-		return nil, nil, fmt.Errorf("is not a usable JWK: %w", err)
+		return nil, nil, fmt.Errorf("is not a valid JWK: %w", err)
 	}
 
 	switch key := k.Key.(type) {
 	case *rsa.PublicKey:
 		if bits := key.N.BitLen(); bits < minRSABits || bits > maxRSABits {
-			return nil, nil, fmt.Errorf("has %d bits; RSA keys have %d to %d", bits, minRSABits, maxRSABits)
+			return nil, nil, fmt.Errorf("has %d bits; RSA keys must have %d to %d bits", bits, minRSABits, maxRSABits)
 		}
 		if key.E < 3 || key.E%2 == 0 {
-			return nil, nil, errors.New("has an RSA exponent that is not an odd number from 3")
+			return nil, nil, errors.New("must have an odd RSA exponent of at least 3")
 		}
 	case *ecdsa.PublicKey, ed25519.PublicKey:
 	default:
@@ -75,14 +74,14 @@ func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
 
 	canonical, err := (&jose.JSONWebKey{Key: k.Key}).MarshalJSON()
 	if err != nil {
-		return nil, nil, fmt.Errorf("is not a usable JWK: %w", err)
+		return nil, nil, fmt.Errorf("is not a valid JWK: %w", err)
 	}
 
-	want := parse(canonical, len(canonical), &fs)
+	want := parse(canonical, len(canonical), &errs)
 	for _, name := range keyMembers {
 		got, want := n.Get(name), want.Get(name)
-		if (got == nil) != (want == nil) || got != nil && got.Text != want.Text {
-			return nil, nil, fmt.Errorf("does not have member %q in its one form", name)
+		if (got == nil) != (want == nil) || (got != nil && got.Text != want.Text) {
+			return nil, nil, fmt.Errorf("parameter %q is not in the canonical form of RFC 7518", name)
 		}
 	}
 
@@ -111,16 +110,17 @@ func Thumbprint(jwk []byte) (string, error) {
 	return base64.RawURLEncoding.EncodeToString(sum), nil
 }
 
-// keyFits reports whether a key can be used with one of the supported algorithms (RFC
-// 7518 section 3.1, RFC 8037 section 3.1).
-func keyFits(k *jose.JSONWebKey, alg string) bool {
+// keySupportsAlg reports whether alg is a supported algorithm that works with the key (RFC 7518
+// section 3.1, RFC 8037 section 3.1).
+func keySupportsAlg(k *jose.JSONWebKey, alg string) bool {
 	switch key := k.Key.(type) {
 	case *rsa.PublicKey:
 		return contains([]string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512"}, alg)
 	case *ecdsa.PublicKey:
-		return alg == "ES256" && key.Curve.Params().Name == "P-256" ||
-			alg == "ES384" && key.Curve.Params().Name == "P-384" ||
-			alg == "ES512" && key.Curve.Params().Name == "P-521"
+		curve := key.Curve.Params().Name
+		return (alg == "ES256" && curve == "P-256") ||
+			(alg == "ES384" && curve == "P-384") ||
+			(alg == "ES512" && curve == "P-521")
 	case ed25519.PublicKey:
 		return alg == "EdDSA"
 	}
@@ -128,80 +128,82 @@ func keyFits(k *jose.JSONWebKey, alg string) bool {
 	return false
 }
 
-// JWKS is the document keys/<slug>/jwks.json: an RFC 7517 key set, as it is served.
+// JWKS is the document keys/<slug>/jwks.json: an RFC 7517 key set, ready to be served.
 type JWKS struct {
 	Keys []json.RawMessage `json:"keys"`
 }
 
 // checkIdentity has nothing to compare, because a JWKS does not name its tenant.
-func (s *JWKS) checkIdentity(Ref, *faults) {}
+func (s *JWKS) checkIdentity(Ref, *fieldErrors) {}
 
 // checkStored checks every key of the set.
-func (s *JWKS) checkStored(fs *faults) {
+func (s *JWKS) checkStored(errs *fieldErrors) {
 	if len(s.Keys) > maxLiveKeys {
-		fs.add("keys", "has %d keys; at most %d are allowed", len(s.Keys), maxLiveKeys)
+		errs.add("keys", "has %d keys; at most %d are allowed", len(s.Keys), maxLiveKeys)
 		return
 	}
 
 	seen := map[string]bool{}
 	for i, raw := range s.Keys {
 		at := fmt.Sprintf("keys[%d]", i)
-		kid := checkSigningJWK(at, raw, "", true, fs)
+		kid := checkSigningJWK(at, raw, "", true, errs)
 		if kid != "" && seen[kid] {
-			fs.add(at, "is the key of an earlier entry")
+			errs.add(at, "duplicates an earlier key")
 		}
 		seen[kid] = true
 	}
 }
 
-// checkSigningJWK checks a published signing key and returns its kid. The key has only
-// the members of jwkOrder (and x5c in a published set), the use "sig", and the given alg,
-// or any supported one if alg is empty. Its kid is its thumbprint, unless it was imported.
-func checkSigningJWK(path string, raw []byte, alg string, imported bool, fs *faults) string {
+// checkSigningJWK validates a published signing key and returns its kid. The key may contain only
+// the parameters in jwkOrder, and its use must be "sig". Its algorithm must be alg. An empty alg,
+// which is passed for keys in a JWKS, allows any supported algorithm and also x5c. Unless the key
+// was imported, its kid must be its thumbprint.
+func checkSigningJWK(path string, raw []byte, alg string, imported bool, errs *fieldErrors) string {
 	n, k, err := readJWK(raw)
 	if err != nil {
-		fs.addErr(path, err)
+		errs.addErr(path, err)
 		return ""
 	}
 
 	for _, m := range n.Members {
 		if !contains(jwkOrder, m.Name) && (m.Name != "x5c" || alg != "") {
-			fs.add(path, "must not have the member %s", quote(m.Name))
+			errs.add(path, "must not contain the parameter %s", quote(m.Name))
 		}
 	}
 
 	if k.Use != "sig" {
-		fs.add(path, `must have use "sig"`)
+		errs.add(path, `must have use "sig"`)
 	}
 	switch {
 	case alg != "" && k.Algorithm != alg:
-		fs.add(path, "has alg %s, not %s", quote(k.Algorithm), quote(alg))
-	case !keyFits(k, k.Algorithm):
-		fs.add(path, "is not a key for alg %s", quote(k.Algorithm))
+		errs.add(path, "has alg %s, not %s", quote(k.Algorithm), quote(alg))
+	case !keySupportsAlg(k, k.Algorithm):
+		errs.add(path, "cannot be used with alg %s", quote(k.Algorithm))
 	}
 
 	if imported {
 		if k.KeyID == "" || len(k.KeyID) > maxImportedKID {
-			fs.add(path, "must have a kid of 1 to %d bytes", maxImportedKID)
+			errs.add(path, "must have a kid of 1 to %d bytes", maxImportedKID)
 		}
 		return k.KeyID
 	}
 
 	sum, err := k.Thumbprint(crypto.SHA256)
 	if err != nil {
-		fs.addErr(path, err)
+		errs.addErr(path, err)
 		return ""
 	}
 
 	kid := base64.RawURLEncoding.EncodeToString(sum)
 	if k.KeyID != kid {
-		fs.add(path, "has kid %s, but its RFC 7638 thumbprint is %s", quote(k.KeyID), kid)
+		errs.add(path, "has kid %s, but its RFC 7638 thumbprint is %s", quote(k.KeyID), kid)
 	}
 	return kid
 }
 
-// octetKeys are the sizes of the keys of RFC 8037 that only clients may have: for X25519 and
-// X448 the authorization server encrypts, and with Ed448 they sign. They need level 3.
+// octetKeys maps the RFC 8037 curves that only client keys may use to their key sizes in bytes. The
+// authorization server encrypts to X25519 and X448 keys, and clients sign with Ed448 keys. These
+// curves require level 3.
 var octetKeys = map[string]int{"X25519": 32, "X448": 56, "Ed448": 57}
 
 // isOctetKey reports whether a key is on one of the curves of octetKeys.
@@ -210,21 +212,21 @@ func isOctetKey(key *jsontree.Node) bool {
 	return crv != nil && octetKeys[crv.Text] != 0
 }
 
-// isIgnored reports whether a key is of a kind that is not known here (RFC 7517 section 5). It also needs
-// level 3.
-func isIgnored(key *jsontree.Node) bool {
+// hasUnknownKeyType reports whether a key has an unknown kty. Such keys are ignored (RFC 7517
+// section 5), and storing one requires level 3.
+func hasUnknownKeyType(key *jsontree.Node) bool {
 	kty := key.Get("kty")
 	return kty != nil && kty.Kind == jsontree.String && !contains([]string{"RSA", "EC", "OKP", "oct"}, kty.Text)
 }
 
-// hasNewerKey reports whether a valid key set, or null, has a key that needs level 3.
-func hasNewerKey(jwks []byte) bool {
-	set, _ := jsontree.Parse(jwks) // it was checked
+// hasLevel3Key reports whether jwks, a valid key set or null, contains a key that requires level 3.
+func hasLevel3Key(jwks []byte) bool {
+	set, _ := jsontree.Parse(jwks) // already validated
 	if set == nil {
 		return false
 	}
 	keys := set.Get("keys")
-	return keys != nil && slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool { return isOctetKey(key) || isIgnored(key) })
+	return keys != nil && slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool { return isOctetKey(key) || hasUnknownKeyType(key) })
 }
 
 func checkOctetKey(key *jsontree.Node) error {
@@ -234,13 +236,13 @@ func checkOctetKey(key *jsontree.Node) error {
 
 	crv, kty, x, use := key.Get("crv").Text, key.Get("kty"), key.Get("x"), key.Get("use")
 	if kty == nil || kty.Text != "OKP" {
-		return fmt.Errorf("must have kty OKP, which crv %s needs", crv)
+		return fmt.Errorf("must have kty OKP for crv %s", crv)
 	}
 	if x == nil || x.Kind != jsontree.String {
-		return errors.New(`must have the member "x"`)
+		return errors.New(`must have the parameter "x"`)
 	}
 	if b, ok := decodeBase64URL(x.Text); !ok || len(b) != octetKeys[crv] {
-		return fmt.Errorf(`must have an "x" of %d bytes in base64url without padding, which crv %s needs`, octetKeys[crv], crv)
+		return fmt.Errorf(`must have an "x" of %d bytes in base64url without padding for crv %s`, octetKeys[crv], crv)
 	}
 	if signs := crv == "Ed448"; use != nil && (use.Text == "sig") != signs {
 		return fmt.Errorf("cannot have use %s with crv %s: the X curves are for encryption, the Ed curves for signatures", quote(use.Text), crv)
@@ -249,52 +251,52 @@ func checkOctetKey(key *jsontree.Node) error {
 }
 
 func checkIsPublic(key *jsontree.Node) error {
-	for _, name := range append([]string{"priv"}, privateMembers...) { // priv: of the kind AKP
+	for _, name := range append([]string{"priv"}, privateMembers...) { // "priv" is the private parameter of kty AKP
 		if key.Get(name) != nil {
-			return fmt.Errorf("must be a public key, but has the private member %q", name)
+			return fmt.Errorf("must be a public key, but contains the private parameter %q", name)
 		}
 	}
 	return nil
 }
 
 // checkClientJWKS checks the key set of a client: 1 to maxClientKeys public keys.
-func checkClientJWKS(raw []byte, fs *faults) {
-	var inner faults
+func checkClientJWKS(raw []byte, errs *fieldErrors) {
+	var inner fieldErrors
 	n := parse(raw, MaxDocument, &inner)
 	if len(inner) > 0 {
-		fs.add("jwks", "%s", inner[0].Message)
+		errs.add("jwks", "%s", inner[0].Message)
 		return
 	}
 
 	for _, m := range n.Members {
 		if m.Name != "keys" {
-			fs.add("jwks", "unknown field %s; a key set has keys only", quote(m.Name))
+			errs.add("jwks", "unknown field %s; a key set may contain only keys", quote(m.Name))
 		}
 	}
 
 	keys := n.Get("keys")
 	if keys == nil || keys.Kind != jsontree.List || len(keys.Items) == 0 || len(keys.Items) > maxClientKeys {
-		fs.add("jwks.keys", "must be a list of 1 to %d public keys", maxClientKeys)
+		errs.add("jwks.keys", "must be a list of 1 to %d public keys", maxClientKeys)
 		return
 	}
 
-	if !slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool { return !isIgnored(key) }) {
-		fs.add("jwks.keys", "must have a key with kty RSA, EC or OKP; others are ignored")
+	if !slices.ContainsFunc(keys.Items, func(key *jsontree.Node) bool { return !hasUnknownKeyType(key) }) {
+		errs.add("jwks.keys", "must include a key with kty RSA, EC or OKP; other key types are ignored")
 	}
 	seen := map[string]bool{}
 	for i, key := range keys.Items {
 		at := fmt.Sprintf("jwks.keys[%d]", i)
 		switch {
-		case isIgnored(key):
-			fs.addErr(at, checkIsPublic(key))
+		case hasUnknownKeyType(key):
+			errs.addErr(at, checkIsPublic(key))
 		case isOctetKey(key):
-			fs.addErr(at, checkOctetKey(key))
+			errs.addErr(at, checkOctetKey(key))
 		default:
-			fs.addErr(at, CheckPublicJWK(canonicalJSON(key)))
+			errs.addErr(at, CheckPublicJWK(canonicalJSON(key)))
 		}
 		if kid := key.Get("kid"); kid != nil {
 			if seen[kid.Text] {
-				fs.add(at, "has the kid of an earlier key")
+				errs.add(at, "has the same kid as an earlier key")
 			}
 			seen[kid.Text] = true
 		}

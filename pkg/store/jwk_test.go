@@ -135,7 +135,7 @@ func TestEachAlgorithmHasItsKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, alg := range append([]string{"", "none", "HS256", "ES512"}, SigningAlgs...) {
-			if got, want := keyFits(k, alg), contains(c.algs, alg); got != want {
+			if got, want := keySupportsAlg(k, alg), contains(c.algs, alg); got != want {
 				t.Errorf("%s for %q: %t, want %t", name, alg, got, want)
 			}
 		}

@@ -20,20 +20,20 @@ type Keyset struct {
 	Tenant        string `json:"tenant"`
 	Keys          []Key  `json:"keys"`
 
-	More     []Key     `json:"more,omitempty"`     // keys of further algorithms, each with an active one of its own
-	Rotation *Rotation `json:"rotation,omitempty"` // that waits until relying parties know the next key
+	More     []Key     `json:"more,omitempty"`     // keys for additional algorithms, each with its own active key
+	Rotation *Rotation `json:"rotation,omitempty"` // scheduled rotation that waits for relying parties to fetch the next key
 	Applied  *Applied  `json:"applied,omitempty"`
 	Meta
 }
 
-// Rotation is a change of the active key that was asked for and is not due yet.
+// Rotation is a scheduled change of the active key.
 type Rotation struct {
-	KID         string `json:"kid"` // of the key that will be active
+	KID         string `json:"kid"` // the key that will become active
 	EffectiveAt Time   `json:"effective_at"`
-	Alg         string `json:"alg,omitempty"` // of the key that is made then; the tenant's policy decides if empty
+	Alg         string `json:"alg,omitempty"` // algorithm of the key generated at that time; defaults to the tenant's policy
 }
 
-// Key is one signing key. PrivateKey is nil after it was erased.
+// Key is one signing key. PrivateKey is nil once it has been erased.
 type Key struct {
 	KID          string          `json:"kid"`
 	Alg          string          `json:"alg"`
@@ -48,12 +48,12 @@ type Key struct {
 	RevokedAt    Time            `json:"revoked_at"`
 	RevokeReason string          `json:"revoke_reason"`
 
-	Imported bool     `json:"imported,omitempty"` // the kid is the one that the key came with, and not its thumbprint
-	X5C      []string `json:"x5c,omitempty"`      // its certificates, the key's own first: base64 of DER (RFC 7517 section 4.7)
+	Imported bool     `json:"imported,omitempty"` // the key keeps its original kid instead of using its thumbprint
+	X5C      []string `json:"x5c,omitempty"`      // certificate chain, leaf first, in base64 DER (RFC 7517 section 4.7)
 }
 
-// Sealed is a secret that is encrypted with the cluster key: AES-256-GCM, base64url
-// without padding. KeyID is the id of the cluster key.
+// Sealed is a secret encrypted with the cluster key using AES-256-GCM. KeyID identifies the cluster
+// key. Nonce and Ciphertext are in base64url without padding.
 type Sealed struct {
 	Enc        string `json:"enc"`
 	KeyID      string `json:"key_id"`
@@ -70,26 +70,26 @@ const (
 )
 
 // KeyAlgs returns the algorithms that a signing key may have.
-func KeyAlgs() []string { return slices.Concat(SigningAlgs, moreAlgs) }
+func KeyAlgs() []string { return slices.Concat(SigningAlgs, level2Algs) }
 
 var keyStates = []string{KeyNext, KeyActive, KeyRetiring, KeyRevoked}
 
-// Bounds of a keyset.
+// Limits for a keyset.
 const (
 	maxLiveKeys    = 64 // next, active and retiring together
 	maxRevokedKeys = 32
 	maxReason      = 200 // characters of revoke_reason
-	maxChain       = 10  // certificates of a key
+	maxChain       = 10  // certificates per key
 )
 
-// SigningAlgs are the algorithms of signing keys that every version knows. The first is the
-// default: every relying party must support RS256 (OpenID Connect Core section 15.1).
+// SigningAlgs are the signing algorithms that every version of cpctl supports. The first is the
+// default, because every relying party must support RS256 (OpenID Connect Core section 15.1).
 var SigningAlgs = []string{"RS256", "PS256", "ES256", "ES384", "EdDSA"}
 
-// moreAlgs are those that a key may have at level 2.
-var moreAlgs = []string{"RS384", "RS512", "PS384", "PS512", "ES512"}
+// level2Algs are the signing algorithms that require level 2.
+var level2Algs = []string{"RS384", "RS512", "PS384", "PS512", "ES512"}
 
-// All returns all keys of the keyset, those of further algorithms at the end.
+// All returns the keys in Keys, followed by the keys in More.
 func (ks *Keyset) All() []*Key {
 	keys := make([]*Key, 0, len(ks.Keys)+len(ks.More))
 	for i := range ks.Keys {
@@ -101,35 +101,36 @@ func (ks *Keyset) All() []*Key {
 	return keys
 }
 
-// checkIdentity adds a fault if the keyset names another tenant than its path.
-func (ks *Keyset) checkIdentity(ref Ref, fs *faults) {
-	checkHeader(ks.FormatVersion, ks.Kind, ref, fs)
-	checkEqual("tenant", ks.Tenant, ref.Tenant, fs)
+// checkIdentity records an error for each field that does not match the document's path.
+func (ks *Keyset) checkIdentity(ref Ref, errs *fieldErrors) {
+	checkHeader(ks.FormatVersion, ks.Kind, ref, errs)
+	checkEqual("tenant", ks.Tenant, ref.Tenant, errs)
 }
 
-// checkStored checks the whole document, with the fields that only the server sets.
-func (ks *Keyset) checkStored(fs *faults) {
-	ks.checkFields(fs)
-	ks.Meta.check(fs)
+// checkStored validates the whole document, including server-set fields.
+func (ks *Keyset) checkStored(errs *fieldErrors) {
+	ks.checkFields(errs)
+	ks.Meta.check(errs)
 }
 
-// CheckKeyset checks a keyset without looking at other documents:
+// CheckKeyset validates a keyset without looking at other documents.
 //
-// It has exactly one active key, at most one next key, at most 64 live and 32 revoked
-// keys, and no kid twice. Next and active keys have a sealed private key, and the
-// others have none. Every key has the times that its state needs. Every key that is not
-// revoked has a public JWK whose RFC 7638 thumbprint is the kid.
+// A keyset must have exactly one active key, at most one next key, at most 64 live keys and 32
+// revoked keys, and no duplicate kid. Next and active keys must have a sealed private key, and
+// other keys must not. Every key must have the timestamps that its state requires. Every key that
+// is not revoked must have a public JWK whose RFC 7638 thumbprint is the kid.
 //
-// The error is an *Error. It has CodeRefused if too many live keys are the only fault,
-// because that is a safety limit, and otherwise CodeInvalid with every fault.
+// The error is an [*Error]. If the only problem is too many live keys, its code is CodeRefused,
+// because that is a safety limit. Otherwise the code is CodeInvalid and the error lists every
+// invalid field.
 func CheckKeyset(ks *Keyset) error {
-	var fs faults
-	ks.checkFields(&fs)
-	if len(fs) == 1 && ks.liveKeys() > maxLiveKeys {
-		return Errorf(CodeRefused, "keyset of %q would have %d live keys; at most %d are allowed", ks.Tenant, ks.liveKeys(), maxLiveKeys).
+	var errs fieldErrors
+	ks.checkFields(&errs)
+	if len(errs) == 1 && ks.liveKeys() > maxLiveKeys {
+		return Errorf(CodeRefused, "keyset of %q would have %d unrevoked keys; at most %d are allowed", ks.Tenant, ks.liveKeys(), maxLiveKeys).
 			WithHint("wait until retiring keys have expired, or revoke one: cpctl key list")
 	}
-	return fs.refusal("keyset/" + ks.Tenant)
+	return errs.asError("keyset/" + ks.Tenant)
 }
 
 // liveKeys returns the number of keys that are not revoked.
@@ -144,8 +145,8 @@ func (ks *Keyset) liveKeys() int {
 }
 
 // checkFields checks every key, and the number of keys in each state.
-func (ks *Keyset) checkFields(fs *faults) {
-	fs.addErr("tenant", CheckKeysetOwner(ks.Tenant))
+func (ks *Keyset) checkFields(errs *fieldErrors) {
+	errs.addErr("tenant", CheckKeysetOwner(ks.Tenant))
 
 	count := map[string]int{}
 	seen := map[string]bool{}
@@ -154,50 +155,50 @@ func (ks *Keyset) checkFields(fs *faults) {
 		at := fmt.Sprintf("keys[%d]", i)
 		count[k.State]++
 		if seen[k.KID] {
-			fs.add(at+".kid", "is the kid of an earlier key; a kid never returns")
+			errs.add(at+".kid", "is already used by an earlier key; a kid cannot be reused")
 		}
 		seen[k.KID] = true
-		k.check(at, fs)
+		k.check(at, errs)
 	}
 
 	if n := count[KeyActive]; n != 1 {
-		fs.add("keys", "has %d active keys; exactly one is needed", n)
+		errs.add("keys", "has %d active keys; exactly one is required", n)
 	}
 	if n := count[KeyNext]; n > 1 {
-		fs.add("keys", "has %d next keys; at most one is allowed", n)
+		errs.add("keys", "has %d next keys; at most one is allowed", n)
 	}
 	if n := count[KeyRevoked]; n > maxRevokedKeys {
-		fs.add("keys", "keeps %d revoked keys; at most %d are allowed", n, maxRevokedKeys)
+		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, maxRevokedKeys)
 	}
 	if n := ks.liveKeys(); n > maxLiveKeys {
-		fs.add("keys", "has %d live keys; at most %d are allowed", n, maxLiveKeys)
+		errs.add("keys", "has %d unrevoked keys; at most %d are allowed", n, maxLiveKeys)
 	}
-	ks.checkMore(seen, fs)
-	ks.checkRotation(fs)
-	ks.Applied.check(fs)
+	ks.checkMore(seen, errs)
+	ks.checkRotation(errs)
+	ks.Applied.check(errs)
 }
 
-// checkMore judges the keys of further algorithms: each algorithm has at most one active
-// and one next key. seen has the kids of the others.
-func (ks *Keyset) checkMore(seen map[string]bool, fs *faults) {
+// checkMore validates the keys for additional algorithms. Each algorithm may have at most one
+// active and one next key. seen holds the kids in ks.Keys.
+func (ks *Keyset) checkMore(seen map[string]bool, errs *fieldErrors) {
 	count := map[string]int{}
 	for i := range ks.More {
 		k, at := &ks.More[i], fmt.Sprintf("more[%d]", i)
-		k.check(at, fs)
+		k.check(at, errs)
 		if seen[k.KID] {
-			fs.add(at+".kid", "is the kid of an earlier key; a kid never returns")
+			errs.add(at+".kid", "is already used by an earlier key; a kid cannot be reused")
 		}
 		seen[k.KID] = true
 
 		count[k.Alg+" "+k.State]++
 		if (k.State == KeyActive || k.State == KeyNext) && count[k.Alg+" "+k.State] > 1 {
-			fs.add(at+".state", "is %s, and so is an earlier key for %s", k.State, k.Alg)
+			errs.add(at+".state", "only one %s key is allowed for %s", k.State, k.Alg)
 		}
 	}
 }
 
-// checkRotation wants a rotation that waits to name the next key.
-func (ks *Keyset) checkRotation(fs *faults) {
+// checkRotation checks that a scheduled rotation has a time and refers to a key in state next.
+func (ks *Keyset) checkRotation(errs *fieldErrors) {
 	r := ks.Rotation
 	if r == nil {
 		return
@@ -205,32 +206,32 @@ func (ks *Keyset) checkRotation(fs *faults) {
 
 	next := slices.ContainsFunc(ks.All(), func(k *Key) bool { return k.KID == r.KID && k.State == KeyNext })
 	if !next {
-		fs.add("rotation.kid", "is not the kid of a next key")
+		errs.add("rotation.kid", "must be the kid of a key in state next")
 	}
 	if r.EffectiveAt == 0 {
-		fs.add("rotation.effective_at", "is needed")
+		errs.add("rotation.effective_at", "is required")
 	}
 	if r.Alg != "" {
-		checkOneOf("rotation.alg", r.Alg, KeyAlgs(), fs)
+		checkOneOf("rotation.alg", r.Alg, KeyAlgs(), errs)
 	}
 }
 
-// check checks one key; at is its path in the document.
-func (k *Key) check(at string, fs *faults) {
-	checkOneOf(at+".state", k.State, keyStates, fs)
-	checkOneOf(at+".alg", k.Alg, KeyAlgs(), fs)
-	k.checkChain(at+".x5c", fs)
-	k.checkPublicKey(at, fs)
-	k.checkPrivateKey(at, fs)
+// check validates one key. at is the key's path in the document.
+func (k *Key) check(at string, errs *fieldErrors) {
+	checkOneOf(at+".state", k.State, keyStates, errs)
+	checkOneOf(at+".alg", k.Alg, KeyAlgs(), errs)
+	k.checkChain(at+".x5c", errs)
+	k.checkPublicKey(at, errs)
+	k.checkPrivateKey(at, errs)
 
 	need := func(name string, t Time, states ...string) {
 		if t == 0 && contains(states, k.State) {
-			fs.add(at+"."+name, "is needed by a key in state %s", k.State)
+			errs.add(at+"."+name, "is required for a key in state %s", k.State)
 		}
 	}
 	never := func(name string, t Time, states ...string) {
 		if t != 0 && contains(states, k.State) {
-			fs.add(at+"."+name, "must be null for a key in state %s", k.State)
+			errs.add(at+"."+name, "must be null for a key in state %s", k.State)
 		}
 	}
 
@@ -245,42 +246,42 @@ func (k *Key) check(at string, fs *faults) {
 	never("revoked_at", k.RevokedAt, KeyNext, KeyActive, KeyRetiring)
 
 	if k.RevokeReason != "" && k.State != KeyRevoked {
-		fs.add(at+".revoke_reason", "is for revoked keys only")
+		errs.add(at+".revoke_reason", "is allowed only for revoked keys")
 	}
-	checkText(at+".revoke_reason", k.RevokeReason, maxReason, fs)
+	checkText(at+".revoke_reason", k.RevokeReason, maxReason, errs)
 }
 
-// checkPublicKey checks that the public key is there and that its thumbprint is the
-// kid. Only a revoked key may have lost its public key.
-func (k *Key) checkPublicKey(at string, fs *faults) {
+// checkPublicKey checks that the public key is present and matches the kid. Only a revoked key may
+// lack its public key.
+func (k *Key) checkPublicKey(at string, errs *fieldErrors) {
 	if len(k.PublicJWK) == 0 || string(k.PublicJWK) == "null" {
 		if k.State != KeyRevoked {
-			fs.add(at+".public_jwk", "is needed by a key in state %s", k.State)
+			errs.add(at+".public_jwk", "is required for a key in state %s", k.State)
 		} else if !kidChars.matches(k.KID, 64) {
-			fs.add(at+".kid", "must be base64url, at most 64 characters")
+			errs.add(at+".kid", "must be base64url, at most 64 characters")
 		}
 		return
 	}
 
-	kid := checkSigningJWK(at+".public_jwk", k.PublicJWK, k.Alg, k.Imported, fs)
+	kid := checkSigningJWK(at+".public_jwk", k.PublicJWK, k.Alg, k.Imported, errs)
 	switch {
 	case kid == "" || kid == k.KID:
 	case k.Imported:
-		fs.add(at+".kid", "is %s, but that of public_jwk is %s", quote(k.KID), quote(kid))
+		errs.add(at+".kid", "is %s, but the kid in public_jwk is %s", quote(k.KID), quote(kid))
 	default:
-		fs.add(at+".kid", "is %s, but the thumbprint of public_jwk is %s", quote(k.KID), kid)
+		errs.add(at+".kid", "is %s, but the thumbprint of public_jwk is %s", quote(k.KID), kid)
 	}
 }
 
-// checkChain judges the certificates of a key by their form.
-func (k *Key) checkChain(at string, fs *faults) {
-	checkList(at, k.X5C, maxChain, fs, func(s string) error {
+// checkChain checks that each x5c entry parses as a certificate. It does not verify the chain.
+func (k *Key) checkChain(at string, errs *fieldErrors) {
+	checkList(at, k.X5C, maxChain, errs, func(s string) error {
 		der, err := base64.StdEncoding.Strict().DecodeString(s)
 		if err == nil && len(der) <= maxJWK {
 			_, err = x509.ParseCertificate(der)
 		}
 		if err != nil || len(der) > maxJWK {
-			return errors.New("must be a certificate, the base64 of its DER")
+			return errors.New("must be a base64-encoded DER certificate")
 		}
 		return nil
 	})
@@ -288,53 +289,53 @@ func (k *Key) checkChain(at string, fs *faults) {
 
 // checkPrivateKey checks that next and active keys have a sealed private key, and that
 // the others have none.
-func (k *Key) checkPrivateKey(at string, fs *faults) {
+func (k *Key) checkPrivateKey(at string, errs *fieldErrors) {
 	switch k.State {
 	case KeyNext, KeyActive:
 		if k.PrivateKey == nil {
-			fs.add(at+".private_key", "is needed by a key in state %s", k.State)
+			errs.add(at+".private_key", "is required for a key in state %s", k.State)
 			return
 		}
-		k.PrivateKey.check(at+".private_key", fs)
+		k.PrivateKey.check(at+".private_key", errs)
 	case KeyRetiring, KeyRevoked:
 		if k.PrivateKey != nil {
-			fs.add(at+".private_key", "must be erased in state %s", k.State)
+			errs.add(at+".private_key", "must be erased in state %s", k.State)
 		}
 	}
 }
 
-// maxCiphertext limits a sealed value, in bytes. An RSA key of 8192 bits in PKCS #8 has
-// less than 5 KiB.
+// maxCiphertext is the maximum size of a sealed value in bytes. An 8192-bit RSA key in PKCS #8
+// takes less than 5 KiB.
 const maxCiphertext = 16 << 10
 
-// sealedEnc is the algorithm that values are sealed with.
+// sealedEnc is the encryption algorithm of sealed values.
 const sealedEnc = "A256GCM"
 
-// check checks the form of a sealed value: AES-256-GCM with a 96-bit nonce and a
-// ciphertext that ends in a 128-bit tag.
-func (s *Sealed) check(at string, fs *faults) {
-	checkEqual(at+".enc", s.Enc, sealedEnc, fs)
+// check validates the format of a sealed value: AES-256-GCM with a 96-bit nonce and a ciphertext
+// that ends in a 128-bit tag.
+func (s *Sealed) check(at string, errs *fieldErrors) {
+	checkEqual(at+".enc", s.Enc, sealedEnc, errs)
 	if !kidChars.matches(s.KeyID, 64) {
-		fs.add(at+".key_id", "must be base64url, at most 64 characters")
+		errs.add(at+".key_id", "must be base64url, at most 64 characters")
 	}
 	if b, ok := decodeBase64URL(s.Nonce); !ok || len(b) != 12 {
-		fs.add(at+".nonce", "must be 12 bytes in base64url without padding")
+		errs.add(at+".nonce", "must be 12 bytes in base64url without padding")
 	}
 	if b, ok := decodeBase64URL(s.Ciphertext); !ok || len(b) < 16 || len(b) > maxCiphertext {
-		fs.add(at+".ciphertext", "must be 16 to %d bytes in base64url without padding", maxCiphertext)
+		errs.add(at+".ciphertext", "must be 16 to %d bytes in base64url without padding", maxCiphertext)
 	}
 }
 
-// decodeBase64URL decodes base64url strictly: no padding, no line breaks, no unused
-// bits that are set.
+// decodeBase64URL decodes base64url strictly. It rejects padding, newlines and nonzero trailing
+// bits.
 func decodeBase64URL(s string) ([]byte, bool) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	return b, err == nil && base64.RawURLEncoding.EncodedLen(len(b)) == len(s)
 }
 
-// JWKSOf returns the canonical jwks.json of a valid keyset: the public members of the
-// active, the next and the retiring keys, in this order, with the newest retiring key
-// first, and then the keys of further algorithms. Revoked keys are left out.
+// JWKSOf returns the canonical jwks.json for a valid keyset. It lists the public parts of the
+// active key, the next key, the retiring keys (newest first) and the keys for additional
+// algorithms, in that order. Revoked keys are omitted.
 func JWKSOf(ks *Keyset) []byte {
 	set := JWKS{Keys: []json.RawMessage{}}
 	var retiring, more []*Key
@@ -359,8 +360,8 @@ func JWKSOf(ks *Keyset) []byte {
 		if k == nil {
 			continue
 		}
-		var fs faults
-		if n := parse(k.PublicJWK, maxJWK, &fs); n != nil {
+		var errs fieldErrors
+		if n := parse(k.PublicJWK, maxJWK, &errs); n != nil {
 			n.Members = slices.DeleteFunc(n.Members, func(m jsontree.Member) bool { return !contains(jwkOrder, m.Name) })
 			if len(k.X5C) > 0 {
 				n.Add("x5c", textList(k.X5C))

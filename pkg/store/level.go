@@ -11,26 +11,26 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// LevelOf returns the lowest level of rules at which a document may be in the state, and
-// the member that needs it, "" at level 1. doc is a *Tenant, *Client, *Scope, *Keyset or
-// *JWKS. A build that knows only level 1 would take a document of level 2 for damaged.
+// LevelOf returns the lowest cluster level at which doc may be stored, and the field that requires
+// that level ("" for level 1). doc is a *Tenant, *Client, *Scope, *Keyset or *JWKS. A build that
+// supports only level 1 would treat a level 2 document as corrupt.
 func LevelOf(doc any) (level uint32, member string) {
 	level, member = newestMember(reflect.ValueOf(doc).Elem(), "")
 	if level < 3 {
-		if looser := valueOfLevel3(doc); looser != "" {
-			return 3, looser
+		if path := fieldWithLevel3Value(doc); path != "" {
+			return 3, path
 		}
 	}
 	if level > 1 {
 		return level, member
 	}
-	if member = looserValue(doc); member != "" {
+	if member = fieldWithLevel2Value(doc); member != "" {
 		return 2, member
 	}
 	return 1, ""
 }
 
-// levelOfMember returns the level of rules with which an optional member came.
+// levelOfMember returns the level that introduced an optional field.
 func levelOfMember(f reflect.StructField) uint32 {
 	if tag := f.Tag.Get("level"); tag != "" {
 		return uint32(tag[0] - '0')
@@ -38,8 +38,8 @@ func levelOfMember(f reflect.StructField) uint32 {
 	return 2
 }
 
-// newestMember returns the path of the optional member that came with the highest level, the
-// first one of several. Level 1 has no optional members.
+// newestMember returns the highest level among the optional fields that are set, and the path of
+// the first field with that level. Level 1 has no optional fields.
 func newestMember(v reflect.Value, path string) (level uint32, member string) {
 	level = 1
 	consider := func(l uint32, found string) {
@@ -69,8 +69,8 @@ func newestMember(v reflect.Value, path string) (level uint32, member string) {
 	return level, member
 }
 
-// valueOfLevel3 returns the member whose value the rules of level 2 refuse.
-func valueOfLevel3(doc any) string {
+// fieldWithLevel3Value returns the path of a field whose value is invalid below level 3, or "".
+func fieldWithLevel3Value(doc any) string {
 	switch doc := doc.(type) {
 	case *Tenant:
 		if contains(doc.OAuthPolicy.GrantTypesAllowed, grantCIBA) {
@@ -86,7 +86,7 @@ func valueOfLevel3(doc any) string {
 		if slices.ContainsFunc(doc.PostLogoutRedirectURIs, func(uri string) bool { return CheckRedirectURI("native", uri) != nil }) {
 			return "post_logout_redirect_uris"
 		}
-		if hasNewerKey(doc.JWKS) {
+		if hasLevel3Key(doc.JWKS) {
 			return "jwks"
 		}
 		newer := ""
@@ -100,8 +100,8 @@ func valueOfLevel3(doc any) string {
 	return ""
 }
 
-// looserValue returns the member whose value the rules of level 1 refuse.
-func looserValue(doc any) string {
+// fieldWithLevel2Value returns the path of a field whose value is invalid at level 1, or "".
+func fieldWithLevel2Value(doc any) string {
 	switch doc := doc.(type) {
 	case *Tenant:
 		if strings.HasPrefix(doc.Issuer, "http:") {
@@ -113,21 +113,21 @@ func looserValue(doc any) string {
 		if slices.ContainsFunc(doc.OAuthPolicy.TokenEndpointAuthMethodsAllowed, usesCertificate) {
 			return "oauth_policy.token_endpoint_auth_methods_allowed"
 		}
-		return looserSettings(doc.Settings)
+		return firstLevel2Setting(doc.Settings)
 	case *Client:
 		if usesCertificate(doc.TokenEndpointAuthMethod) {
 			return "token_endpoint_auth_method"
 		}
-		if i := slices.IndexFunc(doc.RedirectURIs, looserScheme); i >= 0 {
+		if i := slices.IndexFunc(doc.RedirectURIs, hasLevel2Scheme); i >= 0 {
 			return fmt.Sprintf("redirect_uris[%d]", i)
 		}
-		if i := slices.IndexFunc(doc.PostLogoutRedirectURIs, looserScheme); i >= 0 {
+		if i := slices.IndexFunc(doc.PostLogoutRedirectURIs, hasLevel2Scheme); i >= 0 {
 			return fmt.Sprintf("post_logout_redirect_uris[%d]", i)
 		}
 		if i := slices.IndexFunc(doc.Secrets, func(s Secret) bool { return !validSecretHash(s.Hash) }); i >= 0 {
 			return fmt.Sprintf("secrets[%d].hash", i)
 		}
-		return looserSettings(doc.Settings)
+		return firstLevel2Setting(doc.Settings)
 	case *Keyset:
 		for i := range doc.Keys {
 			if !contains(SigningAlgs, doc.Keys[i].Alg) {
@@ -139,42 +139,46 @@ func looserValue(doc any) string {
 	return ""
 }
 
-// usesCertificate reports whether clients that authenticate in this way show a certificate.
+// usesCertificate reports whether an authentication method uses a client certificate.
 func usesCertificate(method string) bool { return method == AuthTLS || method == AuthSelfSignedTLS }
 
-// looserSettings returns the first value of settings that is sealed, or has the name of a
-// secret and can be none.
-func looserSettings(settings map[string]json.RawMessage) string {
+// firstLevel2Setting returns the path of the first setting that requires level 2, or "". A setting
+// requires level 2 if it contains a sealed value, or a number or boolean under a name that is
+// reserved for secrets.
+func firstLevel2Setting(settings map[string]json.RawMessage) string {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		raw := settings[name]
-		setting, _ := jsontree.Parse(raw) // it was checked
-		if looserSetting(name, setting) {
+		setting, _ := jsontree.Parse(raw) // already validated
+		if isLevel2Setting(name, setting) {
 			return "settings." + name
 		}
 	}
 	return ""
 }
 
-func looserSetting(name string, n *jsontree.Node) bool {
+func isLevel2Setting(name string, n *jsontree.Node) bool {
 	if n == nil {
 		return false
 	}
-	if secretWord(name) != "" && harmless(n) || n.Get(sealedMember) != nil {
+	if (secretWord(name) != "" && isNumberOrBool(n)) || n.Get(sealedMember) != nil {
 		return true
 	}
 
 	for _, m := range n.Members {
-		if looserSetting(m.Name, m.Value) {
+		if isLevel2Setting(m.Name, m.Value) {
 			return true
 		}
 	}
 	for _, item := range n.Items {
-		if looserSetting("", item) {
+		if isLevel2Setting("", item) {
 			return true
 		}
 	}
 	return false
 }
 
-// harmless reports whether a value can be no secret: a number, true or false.
-func harmless(n *jsontree.Node) bool { return n.Kind == jsontree.Number || n.Kind == jsontree.Bool }
+// isNumberOrBool reports whether n is a number or boolean. Such values are never treated as
+// secrets.
+func isNumberOrBool(n *jsontree.Node) bool {
+	return n.Kind == jsontree.Number || n.Kind == jsontree.Bool
+}

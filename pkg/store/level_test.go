@@ -304,7 +304,7 @@ func TestAKeysetHasKeysOfFurtherAlgorithms(t *testing.T) {
 
 	ks.More = append(ks.More, old)
 	ks.Rotation = &Rotation{KID: "nobody"}
-	var fs faults
+	var fs fieldErrors
 	ks.checkFields(&fs)
 	if got := len(fs); got != 4 {
 		t.Errorf("faults are %v, want a kid twice, two active keys, a rotation without a key and without a time", fs)

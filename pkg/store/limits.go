@@ -6,35 +6,36 @@ import (
 	"strings"
 )
 
-// Limits are the bounds of a member's value. Every valid value is within them; a rule may
-// ask for more. Of a list, all but Items are those of each item.
+// Limits describes the constraints on a field's value. Every valid value satisfies them, but
+// validation may be stricter. For a list, every limit except Items applies to each item.
 type Limits struct {
-	Values []string // the allowed ones; nil: others are, too
-	Never  []string // reserved ones
-	Items  int      // most items of a list, or keys of a map; 0: no limit of their own
-	Length int      // most characters of a string, or of each value of a map
-	Least  int      // of an integer; 1 of a duration that must be longer than zero
-	Most   int      // of an integer
-	Form   *Form    // of a string; nil: any text of one line
-	Keys   *Form    // of the keys of a map
+	Values []string // allowed values; nil allows any
+	Never  []string // reserved values
+	Items  int      // maximum number of list items or map keys; 0 means no limit
+	Length int      // maximum characters in a string, or in each value of a map
+	Least  int      // minimum of an integer; 1 for a duration that must be positive
+	Most   int      // maximum of an integer
+	Form   *Form    // syntax of a string; nil allows any single line of text
+	Keys   *Form    // syntax of a map's keys
 }
 
-// Form is how a string is written. The regular expressions are in the syntax that RE2 and
-// ECMA-262 share.
+// Form describes the syntax of a string. Its regular expressions use only the syntax that RE2 and
+// ECMA-262 have in common.
 type Form struct {
 	Name    string // unique
-	Words   string // what a value must be
-	Pattern string // every valid value matches it
-	Unlike  string // and none matches this; "" if there is nothing to say
-	Or      *Form  // another way to write the value; nil if there is none
+	Words   string // description that completes the sentence "must be ..."
+	Pattern string // matches every valid value
+	Unlike  string // matches no valid value; may be empty
+	Or      *Form  // an alternative syntax; may be nil
 }
 
-// Parts of the forms of addresses. An escape in a path is whole; one in a query need not be.
+// Building blocks of the URI patterns. Percent-escapes must be complete in a path, but not in a
+// query.
 const (
 	uriHost   = `([A-Za-z0-9_.-]+|\[[0-9A-Fa-f:.]+\])(:[0-9]+)?`
-	uriOrigin = `([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]+)?` // as it is compared
+	uriOrigin = `([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]+)?` // lowercase, because origins and issuers are compared exactly
 	uriLocal  = `(127\.0\.0\.1|localhost|\[::1\])(:[0-9]+)?`
-	uriChar   = `([!$&-;=@-Z\[\]_a-z~]|%[0-9A-Fa-f]{2})` // of a path
+	uriChar   = `([!$&-;=@-Z\[\]_a-z~]|%[0-9A-Fa-f]{2})` // one character of a path
 	uriFirst  = `([!$&-.0-;=@-Z\[\]_a-z~]|%[0-9A-Fa-f]{2})`
 	uriPath   = `(/` + uriChar + `*)?`
 	uriQuery  = `(\?[!$-;=?-Z\[\]_a-z~]*)?`
@@ -42,59 +43,59 @@ const (
 )
 
 var (
-	formSlug     = &Form{Name: "slug", Words: `1 to 63 of a-z, 0-9 and "-", neither first nor last a "-"`, Pattern: `^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`}
-	formClientID = &Form{Name: "client_id", Words: `1 to 80 of A-Z, a-z, 0-9, ".", "_", "~" and "-", the first a letter or digit`, Pattern: `^[A-Za-z0-9][A-Za-z0-9._~-]{0,79}$`}
-	formScope    = &Form{Name: "scope_name", Words: `1 to 80 visible ASCII characters without '"' and '\'`, Pattern: `^[!#-\[\]-~]{1,80}$`}
+	formSlug     = &Form{Name: "slug", Words: `1 to 63 lowercase letters, digits or "-", not starting or ending with "-"`, Pattern: `^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`}
+	formClientID = &Form{Name: "client_id", Words: `1 to 80 letters, digits, ".", "_", "~" or "-", starting with a letter or digit`, Pattern: `^[A-Za-z0-9][A-Za-z0-9._~-]{0,79}$`}
+	formScope    = &Form{Name: "scope_name", Words: `1 to 80 visible ASCII characters other than '"' and '\'`, Pattern: `^[!#-\[\]-~]{1,80}$`}
 	formKeyID    = &Form{Name: "key_id", Words: "base64url, at most 64 characters", Pattern: `^[A-Za-z0-9_-]{1,64}$`}
-	formTrimmed  = &Form{Name: "trimmed", Words: "text with no space before or after it", Pattern: `^[^ \t]([^\t]*[^ \t])?$`}
+	formTrimmed  = &Form{Name: "trimmed", Words: "text with no leading or trailing spaces", Pattern: `^[^ \t]([^\t]*[^ \t])?$`}
 	formAudience = &Form{Name: "audience", Words: "text without spaces", Pattern: `^[^ \t]+$`}
-	formClaim    = &Form{Name: "claim", Words: `1 to 128 of A-Z, a-z, 0-9, "_", ":", "/", "." and "-"`, Pattern: claimSyntax}
+	formClaim    = &Form{Name: "claim", Words: `1 to 128 letters, digits, "_", ":", "/", "." or "-"`, Pattern: claimSyntax}
 	formLanguage = &Form{Name: "language", Words: "a language tag such as en or pt-BR", Pattern: languageSyntax}
-	formProvider = &Form{Name: "identity_provider", Words: `1 to 128 of A-Z, a-z, 0-9, ".", "_", ":" and "-", the first a letter or digit`, Pattern: providerSyntax}
-	formLabel    = &Form{Name: "label_key", Words: `1 to 63 of A-Z, a-z, 0-9, ".", "_", "/" and "-", the first and last a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,61}[A-Za-z0-9])?$`}
-	formNote     = &Form{Name: "annotation_key", Words: `1 to 128 of A-Z, a-z, 0-9, ".", "_", "/" and "-", the first and last a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,126}[A-Za-z0-9])?$`}
+	formProvider = &Form{Name: "identity_provider", Words: `1 to 128 letters, digits, ".", "_", ":" or "-", starting with a letter or digit`, Pattern: providerSyntax}
+	formLabel    = &Form{Name: "label_key", Words: `1 to 63 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,61}[A-Za-z0-9])?$`}
+	formNote     = &Form{Name: "annotation_key", Words: `1 to 128 letters, digits, ".", "_", "/" or "-", starting and ending with a letter or digit`, Pattern: `^[A-Za-z0-9]([A-Za-z0-9._/-]{0,126}[A-Za-z0-9])?$`}
 
-	formPage   = &Form{Name: "page", Words: "an https address without a fragment; http is for 127.0.0.1, [::1] and localhost", Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)?$`}
-	formServer = &Form{Name: "server", Words: "an https address without a fragment; http is for clients that authenticate", Pattern: `^(https?://` + uriHost + uriPath + uriQuery + `)?$`}
-	formIssuer = &Form{Name: "issuer", Words: "an https address without query and fragment, the host in lower case and without the port 443; http is for 127.0.0.1, [::1] and localhost",
+	formPage   = &Form{Name: "page", Words: "an https URL without a fragment; http is allowed for 127.0.0.1, [::1] and localhost", Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)?$`}
+	formServer = &Form{Name: "server", Words: "an https URL without a fragment; http is allowed for confidential clients", Pattern: `^(https?://` + uriHost + uriPath + uriQuery + `)?$`}
+	formIssuer = &Form{Name: "issuer", Words: "an https URL with a lowercase host and no query, fragment or default port; http is allowed for 127.0.0.1, [::1] and localhost",
 		Pattern: `^(https://` + uriOrigin + uriPath + `|http://` + uriLocal + uriPath + `)?$`, Unlike: `^(https://[^/]*:443|http://[^/]*:80)(/|$)`}
-	formRequestURI = &Form{Name: "request_uri", Words: "an https address, which may have a fragment; http is for 127.0.0.1, [::1] and localhost",
+	formRequestURI = &Form{Name: "request_uri", Words: "an https URL, optionally with a fragment; http is allowed for 127.0.0.1, [::1] and localhost",
 		Pattern: `^(https://` + uriHost + uriPath + uriQuery + `|http://` + uriLocal + uriPath + uriQuery + `)(#.*)?$`}
-	formLocalized = &Form{Name: "localized_name", Words: "the name of the field, # and a language tag, such as client_name#ja",
+	formLocalized = &Form{Name: "localized_name", Words: "a field name followed by # and a language tag, such as client_name#ja",
 		Pattern: `^(client_name|client_uri|logo_uri|tos_uri|policy_uri)#` + languageSyntax[1:]}
-	formOrigin = &Form{Name: "origin", Words: "scheme, host and port with nothing after them, in lower case and without the port that the scheme has anyway", Pattern: `^https?://` + uriOrigin + `$`, Unlike: `^(https:.*:443|http:.*:80)$`}
+	formOrigin = &Form{Name: "origin", Words: "a lowercase scheme://host[:port] with no path and no default port", Pattern: `^https?://` + uriOrigin + `$`, Unlike: `^(https:.*:443|http:.*:80)$`}
 
-	// FormDuration is that of every duration that is a string.
-	FormDuration = &Form{Name: "duration", Words: "a duration such as 15m, 12h or 30d, or whole seconds", Pattern: `^(\+?[0-9]+|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)|[0-9]+[dw])+)?$`}
+	// FormDuration is the syntax of a duration written as a string.
+	FormDuration = &Form{Name: "duration", Words: "a duration such as 15m, 12h or 30d, or a number of seconds", Pattern: `^(\+?[0-9]+|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)|[0-9]+[dw])+)?$`}
 )
 
-// formRedirect returns the form of redirect URIs.
+// formRedirect returns the syntax of redirect URIs.
 func formRedirect() *Form {
 	return &Form{
 		Name:    "redirect_uri",
-		Words:   "an https address, or http on 127.0.0.1, [::1] or localhost, without a fragment or wildcard",
+		Words:   "an https URL, or http on 127.0.0.1, [::1] or localhost, without a fragment or wildcard",
 		Pattern: `^(https://` + uriHost + uriPath + `|http://` + uriLocal + uriPath + `)` + uriQuery + `$`,
 		Unlike:  `\*`,
 		Or: &Form{
 			Name:    "app_redirect_uri",
-			Words:   "of a native application its own scheme, such as com.example.app:/cb",
+			Words:   "a URI with a custom scheme, such as com.example.app:/cb (native applications only)",
 			Pattern: `^` + uriApp + uriQuery + `$`,
 			Unlike:  `^([Hh][Tt][Tt][Pp][Ss]?|` + strings.Join(publicSchemes, "|") + `):|\*`,
 		},
 	}
 }
 
-// formLogout returns the form of addresses after logout, which may also be http within a network.
+// formLogout returns the syntax of post-logout redirect URIs, which may also use http on any host.
 func formLogout() *Form {
 	form := formRedirect()
 	form.Name = "logout_redirect_uri"
-	form.Words = "an https address without a fragment or wildcard; http is for clients that authenticate"
+	form.Words = "an https URL without a fragment or wildcard; http is allowed for confidential clients"
 	form.Pattern = `^https?://` + uriHost + uriPath + uriQuery + `$`
 	return form
 }
 
-// limitsOf returns the limits of a kind's members by their paths. The numbers and words are
-// those of the rules in the file of each kind.
+// limitsOf returns the limits of a kind's fields, keyed by path. They use the same constants as the
+// kind's validation code.
 func limitsOf(kind string) map[string]Limits {
 	limits := map[string]Limits{
 		"tenant":      {Form: formSlug, Never: []string{GlobalOwner}},
@@ -202,7 +203,7 @@ func clientLimits() map[string]Limits {
 		"tls_client_auth_san_ip":     {Length: maxURI},
 		"tls_client_auth_san_email":  {Length: maxURI},
 	}
-	new(ClientMetadata).eachChoice(func(path, _ string, among []string) { limits[path] = Limits{Values: among} })
+	new(ClientMetadata).eachChoice(func(path, _ string, allowed []string) { limits[path] = Limits{Values: allowed} })
 	return limits
 }
 

@@ -6,13 +6,12 @@ import (
 	"slices"
 )
 
-// decodeCanonical decodes a document from its canonical form line by line. Without this
-// and the reader of request records, reading an archive takes 1.6 times as long, and so
-// does the start of a large node.
+// decodeCanonical is a fast path that decodes a canonical document line by line. Without it and
+// [readPlainLine], reading an archive or starting a large node takes 1.6 times as long.
 //
-// It returns false if the document has anything unusual, and doc may then be partly
-// filled. A true result does not prove that the document is canonical: the caller must
-// compare it with the output of Encode.
+// It returns false if the document contains anything unusual, and may then leave doc partly filled.
+// A true result does not prove that the document is canonical: the caller must compare it with the
+// output of [Encode].
 func decodeCanonical(b []byte, doc reflect.Value) bool {
 	if !looksCanonical(b) || !printable(b) {
 		return false
@@ -35,8 +34,8 @@ func decodeCanonical(b []byte, doc reflect.Value) bool {
 	return err == nil && !missing
 }
 
-// printable reports whether a document has only visible ASCII, spaces and line breaks,
-// and no escapes. None of its strings then has a control character.
+// printable reports whether b contains only visible ASCII, spaces and newlines, and no escapes. If
+// so, none of the document's strings contains a control character.
 func printable(b []byte) bool {
 	for _, c := range b {
 		if (c < ' ' || c > '~' || c == '\\') && c != '\n' {
@@ -46,8 +45,7 @@ func printable(b []byte) bool {
 	return true
 }
 
-// decodeMember decodes one member. As with decoder.decode, lists and maps are never nil
-// afterwards.
+// decodeMember decodes one top-level field. Like decoder.decode, it never leaves a list or map nil.
 func decodeMember(value []byte, dst reflect.Value) error {
 	switch p := dst.Addr().Interface().(type) {
 	case *string:
@@ -77,9 +75,9 @@ func decodeMember(value []byte, dst reflect.Value) error {
 		return nil
 	}
 
-	var fm decoder
-	if n := parse(value, len(value), &fm.faults); n != nil {
-		fm.decode(n, dst, reflect.Value{})
+	var dec decoder
+	if n := parse(value, len(value), &dec.fieldErrors); n != nil {
+		dec.decode(n, dst, reflect.Value{})
 	}
-	return fm.refusal("")
+	return dec.asError("")
 }

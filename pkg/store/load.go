@@ -7,15 +7,15 @@ import (
 	"strings"
 )
 
-// Load stores a document of an archive unchanged, a published one or one below system/.
-// It is for building a state, not for changing one.
+// Load stores a published or system document from an archive, unchanged. Use it only to build a new
+// state, not to modify an existing one.
 func (t *Tx) Load(path string, b []byte) error {
 	if !isPublished(path) {
 		if strings.HasPrefix(path, "system/requests") || strings.HasPrefix(path, "system/stage/") {
-			return fmt.Errorf("%s is not a document", path)
+			return fmt.Errorf("%s is not a valid document path", path)
 		}
 		if !json.Valid(b) {
-			return fmt.Errorf("%s is not JSON", path)
+			return fmt.Errorf("%s is not valid JSON", path)
 		}
 		t.putSystem(newSystemDoc(path, bytes.Clone(b)))
 		return nil

@@ -7,52 +7,54 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// fieldGroups are the members whose own members are separate fields: a manifest may name
-// one of them and leave the others alone.
+// fieldGroups are the objects whose nested fields are managed individually: a manifest can set one
+// nested field and leave the others unchanged.
 var fieldGroups = []string{"token_policy", "oauth_policy", "key_policy", "quotas", "endpoints", "labels", "annotations", "settings", "localized"}
 
-// identityMembers say which document a manifest is of.
+// identityMembers are the fields that identify a manifest's object. They are never tracked in
+// [Applied].
 var identityMembers = []string{"format_version", "kind", "tenant", "slug", "client_id", "name", "system", "secrets"}
 
-// ManifestPatch returns the merge patch that makes a document follow a manifest, and the
-// fields that the manifest names, sorted.
+// ManifestPatch returns the merge patch that applies a manifest to a document, and the sorted paths
+// of the fields that the manifest sets. current is the canonical document, or nil if it does not
+// exist. before lists the fields that the previous manifest set.
 //
-// A field that is named gets its value. One of the fields that were named before and are
-// not any more goes back to its default. What was never named stays as it is. current is
-// the document in canonical form, nil if there is none.
+// Fields in the manifest get the manifest's values. Fields in before that the manifest omits are
+// reset to their defaults. All other fields are left unchanged.
 func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, named []string, err error) {
 	p := ReadPatch(manifest)
-	if err := p.refusal("document"); err != nil {
+	if err := p.asError("document"); err != nil {
 		return nil, nil, err
 	}
 
-	var now *jsontree.Node
+	var stored *jsontree.Node
 	if len(current) > 0 && p.root.Get("settings") != nil {
-		now = parse(current, len(current), &p.faults)
+		stored = parse(current, len(current), &p.fieldErrors)
 	}
 
 	named = namedFields(p.root)
 	if on := p.root.Get("enabled"); on != nil && on.Kind == jsontree.Bool && on.Text == "true" && !contains(before, "enabled") {
-		// It is the default. Taking it out again must not enable what was disabled in an emergency.
+		// True is the default, so do not track the field. Otherwise, removing it from the manifest
+		// later would re-enable a client that was disabled in an emergency.
 		named = slices.DeleteFunc(named, func(field string) bool { return field == "enabled" })
 	}
-	replaceSettings(now.Get("settings"), p.root.Get("settings"))
+	replaceSettings(stored.Get("settings"), p.root.Get("settings"))
 	for _, field := range before {
 		if _, found := slices.BinarySearch(named, field); !found {
-			reset(p.root, field)
+			resetField(p.root, field)
 		}
 	}
 
 	return p, named, nil
 }
 
-// SetSlug names the tenant that a patch is of.
+// SetSlug sets the slug of the tenant that the patch describes.
 func (p *Patch) SetSlug(slug string) {
 	p.remove("slug")
 	p.root.Add("slug", jsontree.NewString(slug))
 }
 
-// namedFields returns the paths of the fields that a manifest names, sorted.
+// namedFields returns the sorted paths of the fields that a manifest sets.
 func namedFields(manifest *jsontree.Node) []string {
 	fields := []string{}
 	for _, m := range manifest.Members {
@@ -71,9 +73,9 @@ func namedFields(manifest *jsontree.Node) []string {
 	return fields
 }
 
-// reset makes a patch set a field to its default, unless the patch has another value for
-// it or for the group that it is in.
-func reset(n *jsontree.Node, field string) {
+// resetField adds a null for field to the patch n, which resets the field to its default. It does
+// nothing if the patch already sets the field or replaces its whole group.
+func resetField(n *jsontree.Node, field string) {
 	group, name, inGroup := strings.Cut(field, ".")
 	if !inGroup {
 		if n.Get(group) == nil {
@@ -92,8 +94,8 @@ func reset(n *jsontree.Node, field string) {
 	}
 }
 
-// replaceSettings makes a patch of settings replace the objects that it names: the members
-// that only the current ones have are taken away.
+// replaceSettings makes each object in a settings patch replace the current object instead of
+// merging with it, by adding a null for every key that only the current object has.
 func replaceSettings(current, patch *jsontree.Node) {
 	if current == nil || patch == nil || patch.Kind != jsontree.Object {
 		return

@@ -1,7 +1,7 @@
 package store
 
-// Meta has the fields that the server sets on every document. The two revisions are set
-// when the command is applied (see Stamp), the others by the leader.
+// Meta holds the fields that the server sets on every document. The two revisions are set when the
+// command is applied (see [Stamp]). The leader sets the other fields.
 type Meta struct {
 	CreateRevision uint64 `json:"create_revision"`
 	Revision       uint64 `json:"revision"`

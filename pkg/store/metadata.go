@@ -11,9 +11,9 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// ClientMetadata is the optional part of a client: the rest of IANA's registry of OAuth
-// dynamic client registration metadata, with the names and meanings of the registry. All of
-// it needs level 2, and none has a default but "not given".
+// ClientMetadata holds a client's optional fields: the rest of the IANA registry "OAuth Dynamic
+// Client Registration Metadata", with the registered names and meanings. Every field requires level
+// 2 and is unset by default.
 type ClientMetadata struct {
 	// RFC 7591 section 2.
 	SoftwareID      string `json:"software_id,omitempty"`
@@ -32,7 +32,7 @@ type ClientMetadata struct {
 	RequestObjectEncryptionAlg   string   `json:"request_object_encryption_alg,omitempty"`
 	RequestObjectEncryptionEnc   string   `json:"request_object_encryption_enc,omitempty"`
 	TokenEndpointAuthSigningAlg  string   `json:"token_endpoint_auth_signing_alg,omitempty"`
-	DefaultMaxAge                *int     `json:"default_max_age,omitempty"` // seconds; 0 asks for a new login each time
+	DefaultMaxAge                *int     `json:"default_max_age,omitempty"` // seconds; 0 requires a new login every time
 	RequireAuthTime              bool     `json:"require_auth_time,omitempty"`
 	DefaultACRValues             []string `json:"default_acr_values,omitempty"`
 	InitiateLoginURI             string   `json:"initiate_login_uri,omitempty"`
@@ -44,7 +44,7 @@ type ClientMetadata struct {
 	BackchannelLogoutURI              string `json:"backchannel_logout_uri,omitempty"`
 	BackchannelLogoutSessionRequired  bool   `json:"backchannel_logout_session_required,omitempty"`
 
-	// RFC 8705: mutual TLS. At most one of the subjects is given.
+	// RFC 8705: mutual TLS. At most one of the subject fields may be set.
 	TLSClientAuthSubjectDN                string `json:"tls_client_auth_subject_dn,omitempty"`
 	TLSClientAuthSANDNS                   string `json:"tls_client_auth_san_dns,omitempty"`
 	TLSClientAuthSANURI                   string `json:"tls_client_auth_san_uri,omitempty"`
@@ -72,17 +72,17 @@ type ClientMetadata struct {
 	BackchannelAuthenticationRequestSigningAlg string `json:"backchannel_authentication_request_signing_alg,omitempty"`
 	BackchannelUserCodeParameter               bool   `json:"backchannel_user_code_parameter,omitempty"`
 
-	// What real clients use, and no registry names.
-	DefaultScopes     []string `json:"default_scopes,omitempty"`      // a part of scopes: granted when a request names none
-	ResponseModes     []string `json:"response_modes,omitempty"`      // that the client may ask for; none: any
-	AccessTokenFormat string   `json:"access_token_format,omitempty"` // jwt or opaque; "": as the server does
+	// Fields that are common in practice but not in the registry.
+	DefaultScopes     []string `json:"default_scopes,omitempty"`      // subset of scopes, granted when a request specifies none
+	ResponseModes     []string `json:"response_modes,omitempty"`      // modes that the client may request; empty allows all
+	AccessTokenFormat string   `json:"access_token_format,omitempty"` // jwt or opaque; empty uses the server's default
 
-	// Localized are texts and addresses in further languages, under their registered
-	// names, such as client_name#ja (RFC 7591 section 2.2).
+	// Localized holds translated names and URLs under keys such as client_name#ja (RFC 7591 section
+	// 2.2).
 	Localized map[string]string `json:"localized,omitempty"`
 }
 
-// Bounds of the metadata.
+// Limits for client metadata.
 const (
 	maxMetadataItems = 50
 	maxMetadataText  = 255 // characters
@@ -105,34 +105,35 @@ var (
 	responseModes = []string{"query", "fragment", "form_post", "jwt", "query.jwt", "fragment.jwt", "form_post.jwt"}
 )
 
-// check judges the metadata alone. scopes are those of the client.
-func (m *ClientMetadata) check(scopes []string, fs *faults) {
-	m.checkWords(fs)
-	m.checkAddresses(fs)
-	m.checkTLSSubject(fs)
+// check validates the metadata. scopes lists the client's scopes.
+func (m *ClientMetadata) check(scopes []string, errs *fieldErrors) {
+	m.checkChoices(errs)
+	m.checkURIs(errs)
+	m.checkTLSSubject(errs)
 
-	// 1. Texts.
-	checkText("software_id", m.SoftwareID, maxMetadataText, fs)
-	checkText("software_version", m.SoftwareVersion, maxMetadataText, fs)
-	checkList("default_acr_values", m.DefaultACRValues, maxMetadataItems, fs, lengthCheck(maxMetadataText))
-	checkList("authorization_details_types", m.AuthorizationDetailsTypes, maxMetadataItems, fs, lengthCheck(maxMetadataText))
+	// 1. Check the free-form values.
+	checkText("software_id", m.SoftwareID, maxMetadataText, errs)
+	checkText("software_version", m.SoftwareVersion, maxMetadataText, errs)
+	checkList("default_acr_values", m.DefaultACRValues, maxMetadataItems, errs, lengthCheck(maxMetadataText))
+	checkList("authorization_details_types", m.AuthorizationDetailsTypes, maxMetadataItems, errs, lengthCheck(maxMetadataText))
 	if m.DefaultMaxAge != nil && (*m.DefaultMaxAge < 0 || *m.DefaultMaxAge > maxAge) {
-		fs.add("default_max_age", "must be 0 to %d seconds", maxAge)
+		errs.add("default_max_age", "must be between 0 and %d seconds", maxAge)
 	}
 
-	// 2. Scopes that are granted without being asked for are among the client's.
-	checkList("default_scopes", m.DefaultScopes, maxClientScopes, fs, func(s string) error {
+	// 2. Default scopes must be a subset of the client's scopes.
+	checkList("default_scopes", m.DefaultScopes, maxClientScopes, errs, func(s string) error {
 		if !contains(scopes, s) {
-			return fmt.Errorf("%s is not among the scopes of the client", quote(s))
+			return fmt.Errorf("%s is not one of the client's scopes", quote(s))
 		}
 		return nil
 	})
 
-	m.checkLocalized(fs)
+	m.checkLocalized(errs)
 }
 
-// eachChoice calls f with the members that have one of a few values, or none.
-func (m *ClientMetadata) eachChoice(f func(path, value string, among []string)) {
+// eachChoice calls f with the path, value and allowed values of each enumerated field. The value is
+// empty if the field is unset.
+func (m *ClientMetadata) eachChoice(f func(path, value string, allowed []string)) {
 	f("subject_type", m.SubjectType, subjectTypes)
 	f("id_token_signed_response_alg", m.IDTokenSignedResponseAlg, signatureAlgs)
 	f("id_token_encrypted_response_alg", m.IDTokenEncryptedResponseAlg, keyWrapAlgs)
@@ -155,38 +156,39 @@ func (m *ClientMetadata) eachChoice(f func(path, value string, among []string)) 
 	f("access_token_format", m.AccessTokenFormat, accessTokenFormats)
 }
 
-// checkWords judges the members that have a few allowed values.
-func (m *ClientMetadata) checkWords(fs *faults) {
-	m.eachChoice(func(path, value string, among []string) {
+// checkChoices validates the enumerated fields.
+func (m *ClientMetadata) checkChoices(errs *fieldErrors) {
+	m.eachChoice(func(path, value string, allowed []string) {
 		if value != "" {
-			checkOneOf(path, value, among, fs)
+			checkOneOf(path, value, allowed, errs)
 		}
 	})
 
-	checkList("response_modes", m.ResponseModes, len(responseModes), fs, choiceCheck(responseModes))
+	checkList("response_modes", m.ResponseModes, len(responseModes), errs, choiceCheck(responseModes))
 }
 
-// checkAddresses judges the members that are addresses.
-func (m *ClientMetadata) checkAddresses(fs *faults) {
-	fs.addErr("sector_identifier_uri", checkPageURI(m.SectorIdentifierURI))
-	fs.addErr("initiate_login_uri", checkPageURI(m.InitiateLoginURI))
-	fs.addErr("frontchannel_logout_uri", checkPageURI(m.FrontchannelLogoutURI))
-	fs.addErr("backchannel_logout_uri", checkServerURI(m.BackchannelLogoutURI))
-	fs.addErr("backchannel_client_notification_endpoint", checkPageURI(m.BackchannelClientNotificationEndpoint))
+// checkURIs validates the URI fields.
+func (m *ClientMetadata) checkURIs(errs *fieldErrors) {
+	errs.addErr("sector_identifier_uri", checkPageURI(m.SectorIdentifierURI))
+	errs.addErr("initiate_login_uri", checkPageURI(m.InitiateLoginURI))
+	errs.addErr("frontchannel_logout_uri", checkPageURI(m.FrontchannelLogoutURI))
+	errs.addErr("backchannel_logout_uri", checkServerURI(m.BackchannelLogoutURI))
+	errs.addErr("backchannel_client_notification_endpoint", checkPageURI(m.BackchannelClientNotificationEndpoint))
 
-	// The fragment of a request URI may be a hash of what it names (OpenID Connect Core
-	// section 6.2).
-	checkList("request_uris", m.RequestURIs, maxMetadataItems, fs, func(s string) error {
+	// A request URI may have a fragment, which holds a hash of the referenced content (OpenID
+	// Connect Core section 6.2).
+	checkList("request_uris", m.RequestURIs, maxMetadataItems, errs, func(s string) error {
 		address, _, _ := strings.Cut(s, "#")
 		if address == "" {
-			return errors.New("is empty")
+			return errors.New("must not be empty")
 		}
 		return checkPageURI(address)
 	})
 }
 
-// checkTLSSubject judges how a client certificate is recognized (RFC 8705 section 2.1.2).
-func (m *ClientMetadata) checkTLSSubject(fs *faults) {
+// checkTLSSubject validates the fields that identify the client's certificate (RFC 8705 section
+// 2.1.2).
+func (m *ClientMetadata) checkTLSSubject(errs *fieldErrors) {
 	given := 0
 	for _, x := range []struct{ path, value string }{
 		{"tls_client_auth_subject_dn", m.TLSClientAuthSubjectDN},
@@ -198,23 +200,23 @@ func (m *ClientMetadata) checkTLSSubject(fs *faults) {
 		if x.value != "" {
 			given++
 		}
-		checkText(x.path, x.value, maxURI, fs)
+		checkText(x.path, x.value, maxURI, errs)
 	}
 
 	if given > 1 {
-		fs.add("tls_client_auth_subject_dn", "at most one of the tls_client_auth members may be given (RFC 8705 section 2.1.2)")
+		errs.add("tls_client_auth_subject_dn", "at most one of the tls_client_auth fields may be set (RFC 8705 section 2.1.2)")
 	}
 	if _, err := netip.ParseAddr(m.TLSClientAuthSANIP); m.TLSClientAuthSANIP != "" && err != nil {
-		fs.add("tls_client_auth_san_ip", "must be an IP address")
+		errs.add("tls_client_auth_san_ip", "must be an IP address")
 	}
 }
 
-// hasTLSSubject reports whether the metadata says whose certificate the client has.
+// hasTLSSubject reports whether any field identifies the subject of the client's certificate.
 func (m *ClientMetadata) hasTLSSubject() bool {
 	return m.TLSClientAuthSubjectDN+m.TLSClientAuthSANDNS+m.TLSClientAuthSANURI+m.TLSClientAuthSANIP+m.TLSClientAuthSANEmail != ""
 }
 
-// localizable are the members that may stand in further languages, with their checks.
+// localizable maps each field that may be translated to its validation function.
 var localizable = map[string]func(string) error{
 	"client_name": lengthCheck(maxTitle),
 	"client_uri":  checkPageURI,
@@ -223,9 +225,9 @@ var localizable = map[string]func(string) error{
 	"policy_uri":  checkPageURI,
 }
 
-func (m *ClientMetadata) checkLocalized(fs *faults) {
+func (m *ClientMetadata) checkLocalized(errs *fieldErrors) {
 	if len(m.Localized) > maxLocalized {
-		fs.add("localized", "has %d members; at most %d are allowed", len(m.Localized), maxLocalized)
+		errs.add("localized", "has %d entries; at most %d are allowed", len(m.Localized), maxLocalized)
 		return
 	}
 
@@ -234,13 +236,13 @@ func (m *ClientMetadata) checkLocalized(fs *faults) {
 		member, language, _ := strings.Cut(name, "#")
 		check := localizable[member]
 		if check == nil || !languagePattern().MatchString(language) {
-			fs.add(at, "must be named like client_name#ja: one of %s, # and a language tag", strings.Join(slices.Sorted(maps.Keys(localizable)), ", "))
+			errs.add(at, "key must be FIELD#LANGUAGE, such as client_name#ja, where FIELD is one of %s", strings.Join(slices.Sorted(maps.Keys(localizable)), ", "))
 			continue
 		}
 		if m.Localized[name] == "" {
-			fs.add(at, "is empty")
+			errs.add(at, "must not be empty")
 			continue
 		}
-		fs.addErr(at, check(m.Localized[name]))
+		errs.addErr(at, check(m.Localized[name]))
 	}
 }

@@ -22,8 +22,8 @@ var (
 	kidChars      = newCharset(lower + upper + digits + "_-")
 )
 
-// CheckSlug checks the slug of a tenant: a DNS label in lower case (1 to 63 of a-z, 0-9
-// and "-", neither first nor last a "-"), but not "global".
+// CheckSlug validates a tenant's slug. A slug is a lowercase DNS label (1 to 63 letters, digits or
+// hyphens, not starting or ending with a hyphen) other than "global".
 func CheckSlug(s string) error {
 	if s == GlobalOwner {
 		return errors.New(`slug "global" is reserved for the platform's own keys`)
@@ -31,25 +31,25 @@ func CheckSlug(s string) error {
 	return CheckKeysetOwner(s)
 }
 
-// CheckKeysetOwner checks the slug of a keyset's owner: a tenant's, or "global".
+// CheckKeysetOwner validates the slug of a keyset's owner, which is a tenant or "global".
 func CheckKeysetOwner(s string) error {
 	switch {
 	case s == "":
-		return errors.New("slug is empty")
+		return errors.New("slug must not be empty")
 	case !slugChars.matches(s, 63) || hasOuterDash(s):
-		return fmt.Errorf(`slug %s must be 1 to 63 of a-z, 0-9 and "-", and neither start nor end with "-"`, quote(s))
+		return fmt.Errorf(`slug %s must be 1 to 63 lowercase letters, digits or "-", and must not start or end with "-"`, quote(s))
 	}
 	return nil
 }
 
-// CheckClientID checks a client_id: 1 to 80 of the unreserved characters of RFC 3986,
-// the first a letter or digit.
+// CheckClientID validates a client_id: 1 to 80 unreserved characters (RFC 3986), starting with a
+// letter or digit.
 func CheckClientID(s string) error {
 	switch {
 	case s == "":
-		return errors.New("client_id is empty")
+		return errors.New("client_id must not be empty")
 	case !clientIDChars.matches(s, maxName) || !startsAlphanumeric(s):
-		return fmt.Errorf("client_id %s must be 1 to %d of A-Z, a-z, 0-9, \".\", \"_\", \"~\" and \"-\", the first a letter or digit", quote(s), maxName)
+		return fmt.Errorf("client_id %s must be 1 to %d letters, digits, \".\", \"_\", \"~\" or \"-\", and start with a letter or digit", quote(s), maxName)
 	}
 	return nil
 }
@@ -57,14 +57,14 @@ func CheckClientID(s string) error {
 // startsAlphanumeric reports whether a string begins with a letter or digit.
 func startsAlphanumeric(s string) bool {
 	c := s[0]
-	return c|32 >= 'a' && c|32 <= 'z' || c >= '0' && c <= '9'
+	return (c|32 >= 'a' && c|32 <= 'z') || (c >= '0' && c <= '9')
 }
 
 // CheckScopeName checks the name of a scope: a scope-token of RFC 6749 section 3.3 with
 // 1 to 80 characters.
 func CheckScopeName(s string) error {
 	if s == "" {
-		return errors.New("scope name is empty")
+		return errors.New("scope name must not be empty")
 	}
 	if len(s) > maxName {
 		return fmt.Errorf("scope name %s is longer than %d characters", quote(s), maxName)
@@ -72,26 +72,26 @@ func CheckScopeName(s string) error {
 
 	for i := range len(s) {
 		if c := s[i]; c <= ' ' || c > '~' || c == '"' || c == '\\' {
-			return fmt.Errorf(`scope name %s must be visible ASCII without space, '"' and '\'`, quote(s))
+			return fmt.Errorf(`scope name %s must contain only printable ASCII characters other than space, '"' and '\'`, quote(s))
 		}
 	}
 
 	return nil
 }
 
-// CheckRequestID checks a request id: 1 to 64 of A-Z, a-z, 0-9, ".", "_" and "-".
+// CheckRequestID validates a request ID: 1 to 64 letters, digits, ".", "_" or "-".
 func CheckRequestID(s string) error {
 	if !requestChars.matches(s, 64) {
-		return fmt.Errorf(`request id %s must be 1 to 64 of A-Z, a-z, 0-9, ".", "_" and "-"`, quote(s))
+		return fmt.Errorf(`request ID %s must be 1 to 64 letters, digits, ".", "_" or "-"`, quote(s))
 	}
 	return nil
 }
 
 const upperHex = "0123456789ABCDEF"
 
-// EscapeName returns the file name of a document without ".json". Every byte outside
-// [a-z0-9._-] and a leading "." become %XX. So "A" and "a" have different files even on
-// a disk that ignores case, and no file is hidden.
+// EscapeName returns a document's file name without ".json". It encodes every byte outside
+// [a-z0-9._-], and a leading ".", as %XX. As a result, "A" and "a" get different files even on a
+// case-insensitive file system, and no file is hidden.
 func EscapeName(name string) string {
 	if isFileName(name) {
 		return name
@@ -110,12 +110,12 @@ func EscapeName(name string) string {
 	return b.String()
 }
 
-// isPlain reports whether the byte at index i of a name stands for itself in a file name.
+// isPlain reports whether the byte c at index i of a name needs no escaping.
 func isPlain(c byte, i int) bool {
-	return c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '-' || c == '.' && i > 0
+	return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '-' || (c == '.' && i > 0)
 }
 
-// isFileName reports whether a name is its own file name.
+// isFileName reports whether name can be used as a file name without escaping.
 func isFileName(name string) bool {
 	for i := range len(name) {
 		if !isPlain(name[i], i) {
@@ -125,8 +125,8 @@ func isFileName(name string) bool {
 	return true
 }
 
-// UnescapeName is the inverse of EscapeName. It refuses every other file name, so that
-// a document has only one path. The result may share the memory of file.
+// UnescapeName is the inverse of [EscapeName]. It rejects any file name that EscapeName would not
+// produce, so that each document has exactly one path. The result may share memory with file.
 func UnescapeName(file string) (string, error) {
 	if file == "" || len(file) > 3*maxName {
 		return "", fmt.Errorf("file name %s is empty or too long", quote(file))
@@ -140,12 +140,12 @@ func UnescapeName(file string) (string, error) {
 		c := file[i]
 		if c == '%' {
 			if i+2 >= len(file) {
-				return "", fmt.Errorf("file name %s ends inside an escape", quote(file))
+				return "", fmt.Errorf("file name %s ends with an incomplete escape", quote(file))
 			}
 			hi := strings.IndexByte(upperHex, file[i+1])
 			lo := strings.IndexByte(upperHex, file[i+2])
 			if hi < 0 || lo < 0 {
-				return "", fmt.Errorf("file name %s has an escape that is not two upper-case hex digits", quote(file))
+				return "", fmt.Errorf("file name %s has an escape that is not two uppercase hex digits", quote(file))
 			}
 			c = byte(hi<<4 | lo)
 			i += 2
@@ -154,12 +154,12 @@ func UnescapeName(file string) (string, error) {
 	}
 
 	if EscapeName(string(name)) != file {
-		return "", fmt.Errorf("file name %s is not in its one escaped form", quote(file))
+		return "", fmt.Errorf("file name %s is not escaped canonically", quote(file))
 	}
 	return string(name), nil
 }
 
-// TenantPath returns the path of a tenant below data/: tenants/<slug>/tenant.json.
+// TenantPath returns the path of a tenant under data/: tenants/<slug>/tenant.json.
 // Like the other path functions, it does not check the names.
 func TenantPath(slug string) string { return "tenants/" + slug + "/tenant.json" }
 
@@ -181,12 +181,12 @@ func JWKSPath(slug string) string { return "keys/" + slug + "/jwks.json" }
 
 // Ref identifies one document, or, with the kind "key", one key of a keyset.
 type Ref struct {
-	Kind   string // tenant, client, scope, keyset, jwks or key
+	Kind   string // tenant slug; may be "global" for a keyset, jwks or key
 	Tenant string // slug; of a keyset, jwks or key also "global"
 	Name   string // client_id, scope name or kid; empty for the others
 }
 
-// Path returns the path of the document below data/. For a key it is the path of its
+// Path returns the path of the document under data/. For a key it is the path of its
 // keyset.
 func (r Ref) Path() string {
 	switch r.Kind {
@@ -238,9 +238,9 @@ func (r Ref) check() error {
 	return fmt.Errorf("kind %s must be one of tenant, client, scope, keyset, jwks, key", quote(r.Kind))
 }
 
-// ParsePath is the inverse of the five path functions. Every path that they cannot
-// return for valid names is an error: an absolute path, "..", an invalid slug, a name
-// escaped in another way.
+// ParsePath is the inverse of the five path functions. It rejects any path that they would not
+// return for valid names, such as an absolute path, a path with "..", an invalid slug or a name
+// with non-canonical escapes.
 func ParsePath(path string) (Ref, error) {
 	part := strings.Split(path, "/")
 	var r Ref
@@ -254,7 +254,7 @@ func ParsePath(path string) (Ref, error) {
 	case len(part) == 4 && part[0] == "tenants" && (part[2] == "clients" || part[2] == "scopes"):
 		file, ok := strings.CutSuffix(part[3], ".json")
 		if !ok {
-			return Ref{}, fmt.Errorf("path %s is not of a document", quote(path))
+			return Ref{}, fmt.Errorf("path %s is not a document path", quote(path))
 		}
 		name, err := UnescapeName(file)
 		if err != nil {
@@ -262,7 +262,7 @@ func ParsePath(path string) (Ref, error) {
 		}
 		r = Ref{Kind: strings.TrimSuffix(part[2], "s"), Tenant: part[1], Name: name}
 	default:
-		return Ref{}, fmt.Errorf("path %s is not of a document", quote(path))
+		return Ref{}, fmt.Errorf("path %s is not a document path", quote(path))
 	}
 
 	if err := r.check(); err != nil {
@@ -282,7 +282,7 @@ func ParseRef(s string) (Ref, error) {
 	if len(part) == 3 {
 		r.Name = part[2]
 		if r.Name == "" || r.Kind == "tenant" || r.Kind == "keyset" || r.Kind == "jwks" {
-			return Ref{}, fmt.Errorf("name %s has a part too many", quote(s))
+			return Ref{}, fmt.Errorf("name %s has too many parts", quote(s))
 		}
 	}
 	if err := r.check(); err != nil {

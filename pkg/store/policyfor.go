@@ -1,8 +1,7 @@
 package store
 
-// PolicyFor returns the flags of "cpctl tenant update" that change the policy of a
-// tenant so that it allows a client. There are none if it does already. Values that no
-// policy can allow are left out.
+// PolicyFor returns the "cpctl tenant update" flags that would make the policy of t allow c. It
+// returns none if the policy already allows c, and skips values that no policy can allow.
 func PolicyFor(c *Client, t *Tenant) []string {
 	var flags []string
 	allow := func(list, value string) { flags = append(flags, "--add oauth_policy."+list+"="+value) }
@@ -28,13 +27,13 @@ func PolicyFor(c *Client, t *Tenant) []string {
 	}
 	raise("token_policy.max_access_token_ttl", &tp.MaxAccessTokenTTL, c.AccessTokenTTL)
 	if c.IDTokenTTL > tp.longestIDToken() {
-		raise("token_policy."+longestName("id_token_ttl", tp.MaxIDTokenTTL), &tp.MaxIDTokenTTL, c.IDTokenTTL)
+		raise("token_policy."+limitFieldName("id_token_ttl", tp.MaxIDTokenTTL), &tp.MaxIDTokenTTL, c.IDTokenTTL)
 	}
 	if c.RefreshTokenTTL > tp.longestRefreshToken() {
-		raise("token_policy."+longestName("refresh_token_ttl", tp.MaxRefreshTokenTTL), &tp.MaxRefreshTokenTTL, c.RefreshTokenTTL)
+		raise("token_policy."+limitFieldName("refresh_token_ttl", tp.MaxRefreshTokenTTL), &tp.MaxRefreshTokenTTL, c.RefreshTokenTTL)
 	}
 
-	// A key has to verify for as long as the tokens that it signed.
+	// A signing key must stay published until the tokens that it signed have expired.
 	verification := t.KeyPolicy.VerificationTTL
 	raise("key_policy.verification_ttl", &verification, max(tp.MaxAccessTokenTTL, tp.longestIDToken())+t.KeyPolicy.JWKSMaxAge)
 	return flags

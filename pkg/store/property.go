@@ -7,35 +7,34 @@ import (
 	"slices"
 )
 
-// Property is what the code knows of one member of a document. What the member means
-// stands in package fields.
+// Property describes the type, default and limits of one field of a document. Package fields adds
+// the human-readable description.
 type Property struct {
-	Path      string          // such as token_policy.access_token_ttl; of the objects in a list, secrets.hint
-	Type      string          // one of the constants below
-	List      bool            // it is a list of values of the type
-	Default   json.RawMessage // of a new document that does not give the member; nil: there is none
-	ServerSet bool            // input may carry the member, since output does, but cannot change it
+	Path      string          // such as token_policy.access_token_ttl, or secrets.hint inside a list
+	Type      string          // one of the Type constants
+	List      bool            // the field is a list of Type
+	Default   json.RawMessage // value in a new document that omits the field; nil if there is none
+	ServerSet bool            // input may include the field, because output does, but cannot change it
 	Limits
 }
 
-// The types of a member.
+// Field types.
 const (
 	TypeString   = "string"
 	TypeBoolean  = "boolean"
 	TypeInteger  = "integer"
-	TypeDuration = "duration" // as Duration reads and writes it
+	TypeDuration = "duration" // see [Duration]
 	TypeTime     = "time"     // RFC 3339, or null
-	TypeObject   = "object"   // its members follow it, under longer paths
-	TypeMap      = "map"      // strings by keys that people choose
+	TypeObject   = "object"   // its fields follow as separate properties
+	TypeMap      = "map"      // strings with user-defined keys
 	TypeJSON     = "json"     // any object
 )
 
-// Kinds are the kinds of document, in the order in which they are made.
+// Kinds lists the kinds of document in creation order.
 var Kinds = []string{"tenant", "client", "scope", "keyset"}
 
-// blankOf returns a new document of a kind, with its defaults and without a name; nil if
-// there is no such kind.
-func blankOf(kind string) any {
+// defaultDocument returns an unnamed document with default values, or nil for an unknown kind.
+func defaultDocument(kind string) any {
 	switch kind {
 	case "tenant":
 		return defaultTenant()
@@ -49,20 +48,20 @@ func blankOf(kind string) any {
 	return nil
 }
 
-// Properties returns the members of a kind of document in the order of its file, each
-// object before its members; nil if there is no such kind.
+// Properties returns the fields of a kind in file order, with each object before its nested fields.
+// It returns nil for an unknown kind.
 func Properties(kind string) []Property {
-	doc := blankOf(kind)
+	doc := defaultDocument(kind)
 	if doc == nil {
 		return nil
 	}
 
 	w := propertyWalk{limits: limitsOf(kind), server: slices.Concat(serverMembers, serverSetOf[kind])}
-	w.structure(reflect.ValueOf(doc).Elem(), "", false, true)
+	w.addStruct(reflect.ValueOf(doc).Elem(), "", false, true)
 	return w.found
 }
 
-// serverSetOf are members that only the server sets, in addition to those of all kinds.
+// serverSetOf lists each kind's server-set fields, in addition to serverMembers.
 var serverSetOf = map[string][]string{
 	"tenant": {"key_policy.rotates"},
 	"client": {"secrets"},
@@ -70,23 +69,23 @@ var serverSetOf = map[string][]string{
 	"keyset": {"tenant", "keys", "more", "rotation"},
 }
 
-// nameMembers are the names of documents, which have no default.
+// nameMembers are the fields that name a document. They have no default.
 var nameMembers = []string{"tenant", "slug", "client_id", "name"}
 
-// IgnoredInput returns the names that a document given to the server may have at its top
-// and that change nothing: what the server sets, and what the answer of a write adds.
+// IgnoredInput returns the top-level fields that the server accepts in input but ignores:
+// server-set fields, and the fields that the response to a write adds.
 func IgnoredInput() []string { return slices.Clone(serverMembers) }
 
-// propertyWalk collects the members of a document.
+// propertyWalk collects the properties of a document type.
 type propertyWalk struct {
 	limits map[string]Limits
-	server []string // paths
+	server []string // paths of server-set fields
 	found  []Property
 }
 
-// structure adds the members of an object. Inside of lists and of what a new document does
-// not have, there are no defaults.
-func (w *propertyWalk) structure(v reflect.Value, prefix string, server, defaults bool) {
+// addStruct adds the fields of the struct v. Fields inside lists and optional objects have no
+// defaults.
+func (w *propertyWalk) addStruct(v reflect.Value, prefix string, server, defaults bool) {
 	for _, f := range fieldsOf(v.Type()) {
 		value := v.FieldByIndex(f.index)
 		path := prefix + f.name
@@ -112,12 +111,12 @@ func (w *propertyWalk) structure(v reflect.Value, prefix string, server, default
 			if value.Type() != t { // a list, or an object that may be missing
 				below = reflect.New(t).Elem()
 			}
-			w.structure(below, path+".", p.ServerSet, defaults && value.Type() == t)
+			w.addStruct(below, path+".", p.ServerSet, defaults && value.Type() == t)
 		}
 	}
 }
 
-// typeOf returns the name of a member's type.
+// typeOf returns the Type constant for a Go type.
 func typeOf(t reflect.Type) string {
 	switch t {
 	case timeType:
@@ -144,11 +143,11 @@ func typeOf(t reflect.Type) string {
 	panic("store: a document cannot hold a " + t.String())
 }
 
-// defaultOf returns the value of a new document as compact JSON.
+// defaultOf encodes a default value as compact JSON.
 func defaultOf(v reflect.Value) json.RawMessage {
 	var b bytes.Buffer
 	if err := json.Compact(&b, appendValue(nil, v, 0)); err != nil {
-		panic("store: a default is not JSON: " + err.Error())
+		panic("store: default value is not valid JSON: " + err.Error())
 	}
 	return b.Bytes()
 }

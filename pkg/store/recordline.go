@@ -12,7 +12,7 @@ import (
 	"unique"
 )
 
-// Line returns the record as one line of JSON, as archives have it.
+// Line returns the record as one line of JSON, the form used in archives.
 func (r *Record) Line() []byte { return r.appendLine(make([]byte, 0, 320)) }
 
 // appendLine appends Line to b.
@@ -27,9 +27,9 @@ func (r *Record) appendLine(b []byte) []byte {
 	return append(append(b, line...), '\n')
 }
 
-// ReadRecord decodes a line that Line has written, and refuses any other. The record
-// shares no memory with the line. Most lines are read by readPlainLine: see decodeCanonical
-// for what that gains.
+// ReadRecord decodes a line written by [Record.Line] and rejects any other encoding. The record
+// shares no memory with line. Most lines take the fast path in readPlainLine; see decodeCanonical
+// for the speedup.
 func ReadRecord(line []byte) (*Record, error) {
 	if r, ok := readPlainLine(line); ok && bytes.Equal(r.Line(), line) {
 		r.sum = r.documentDigest(line)
@@ -48,13 +48,13 @@ func ReadRecord(line []byte) (*Record, error) {
 	return r, nil
 }
 
-// isPlain reports whether appendPlainLine may be used: there is nothing to escape.
+// isPlain reports whether the record needs no escaping, so that appendPlainLine can encode it.
 func (r *Record) isPlain() bool {
 	return r.Refusal == nil && plainJSONString(r.ID) && plainJSONString(r.Op) && !slices.ContainsFunc(r.Names, func(s string) bool { return !plainJSONString(s) })
 }
 
-// appendPlainLine is appendLine for a plain record. Nearly all are, and every node encodes
-// one for every command, so it is done without encoding/json.
+// appendPlainLine encodes a plain record without encoding/json. Nearly all records are plain, and
+// every node encodes one per command.
 func (r *Record) appendPlainLine(b []byte) []byte {
 	b = append(b, `{"sequence":`...)
 	b = strconv.AppendUint(b, r.Sequence, 10)
@@ -86,8 +86,8 @@ func (r *Record) appendPlainLine(b []byte) []byte {
 	return append(b, "}\n"...)
 }
 
-// readPlainLine is the inverse of appendPlainLine. It returns false if the line has
-// anything unusual. The caller must compare the result's Line with the line.
+// readPlainLine is the inverse of appendPlainLine. It returns false if the line contains anything
+// unusual. For untrusted input, the caller must check that the result encodes to the same line.
 func readPlainLine(line []byte) (*Record, bool) {
 	c := lineCutter{rest: line, ok: true}
 	r := new(Record)
@@ -95,7 +95,7 @@ func readPlainLine(line []byte) (*Record, bool) {
 	r.ID = string(c.until(`","digest":"`))
 	c.ok = c.ok && r.Digest.UnmarshalText(c.until(`","time":`)) == nil
 	c.ok = c.ok && r.Time.UnmarshalJSON(c.until(`,"op":"`)) == nil
-	r.Op = unique.Make(string(c.until(`","index":`))).Value() // one of few
+	r.Op = unique.Make(string(c.until(`","index":`))).Value() // interned, because there are few operations
 	r.Index = c.number(``, `,"revision":`)
 	tail := `}` + "\n"
 	total := bytes.Contains(c.rest, []byte(`,"total":`))
@@ -114,14 +114,14 @@ func readPlainLine(line []byte) (*Record, bool) {
 	return r, c.ok && len(c.rest) == 0
 }
 
-// lineCutter cuts a line into its parts. After a failure ok is false and all further
-// calls return nothing.
+// lineCutter splits a line at delimiters. After a failure, ok is false and later calls return zero
+// values.
 type lineCutter struct {
 	rest []byte
 	ok   bool
 }
 
-// until returns the text before a mark and skips both.
+// until returns the text before the delimiter mark, and advances past mark.
 func (c *lineCutter) until(mark string) []byte {
 	part, rest, found := bytes.Cut(c.rest, []byte(mark))
 	c.ok = c.ok && found
@@ -132,7 +132,7 @@ func (c *lineCutter) until(mark string) []byte {
 	return part
 }
 
-// number returns the number between two marks and skips all three.
+// number returns the number between the delimiters before and mark, and advances past mark.
 func (c *lineCutter) number(before, mark string) uint64 {
 	rest, found := bytes.CutPrefix(c.rest, []byte(before))
 	c.rest = rest

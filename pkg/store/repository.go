@@ -10,8 +10,7 @@ import (
 	"github.com/cpctl/cpctl/internal/errtext"
 )
 
-// Access gives the repositories of one state. A *Tx implements it for reading and
-// writing.
+// Access provides the repositories of one state. [*Tx] implements it for reading and writing.
 type Access interface {
 	Tenants() Repository
 	Clients(slug string) Repository
@@ -21,9 +20,8 @@ type Access interface {
 
 var _ Access = (*Tx)(nil)
 
-// Repository has the documents of one kind, and of one tenant unless they are tenants.
-// Names are slugs, client ids and scope names. The name of a keyset is the slug of its
-// tenant.
+// Repository holds either all tenants, or one tenant's documents of one kind. Documents are named
+// by slug, client ID or scope name. A keyset is named by its tenant's slug.
 type Repository struct {
 	tx     *Tx
 	prefix string
@@ -93,10 +91,10 @@ func (r Repository) List() iter.Seq[*Doc] {
 	}
 }
 
-// Upsert stores a document, new or changed. Its path must belong to the repository.
+// Upsert creates or replaces a document. Its path must belong to the repository.
 func (r Repository) Upsert(d *Doc) error {
 	if ref, err := ParsePath(d.Path); err != nil || ref.Kind != r.kind || !strings.HasPrefix(d.Path, r.prefix) {
-		return Errorf(CodeInternal, "%s does not belong to the %ss below %s", d.Path, r.kind, r.prefix)
+		return Errorf(CodeInternal, "%s does not belong to the %ss under %s", d.Path, r.kind, r.prefix)
 	}
 	if r.kind == "keyset" {
 		jwks, err := jwksDoc(d)
@@ -109,8 +107,8 @@ func (r Repository) Upsert(d *Doc) error {
 	return nil
 }
 
-// Delete deletes a document, and with a keyset its jwks.json. The error has
-// CodeNotFound if there is none.
+// Delete deletes a document. Deleting a keyset also deletes its jwks.json. The error has
+// CodeNotFound if the document does not exist.
 func (r Repository) Delete(name string) error {
 	path := r.path(name)
 	if !r.tx.del(path) {
@@ -128,19 +126,19 @@ func (r Repository) Delete(name string) error {
 func Stored[T any](d *Doc) (*T, error) {
 	v := new(T)
 	switch any(v).(type) {
-	case *Client, *Scope: // of which there are many
+	case *Client, *Scope: // the most numerous kinds take the fast path
 		if decodeCanonical(d.Bytes, reflect.ValueOf(v).Elem()) {
 			return v, nil
 		}
 		v = new(T)
 	}
 	if err := unmarshal(d.Bytes, v); err != nil {
-		return nil, errors.Join(Errorf(CodeInternal, "%s cannot be read", d.Path), err)
+		return nil, errors.Join(Errorf(CodeInternal, "cannot decode %s", d.Path), err)
 	}
 	return v, nil
 }
 
-// jwksDoc makes the document jwks.json of a keyset document.
+// jwksDoc builds the jwks.json document for a keyset.
 func jwksDoc(keyset *Doc) (*Doc, error) {
 	ks, err := Stored[Keyset](keyset)
 	if err != nil {

@@ -5,10 +5,10 @@ import (
 	"reflect"
 )
 
-// checkRequested checks the members that need each other. It holds for requests only: a stored
-// client that breaks such a rule stays readable, and a request that leaves the members of a
-// rule as they are in current, which may be nil, is not refused for them.
-func (c *Client) checkRequested(current *Client, fs *faults) {
+// checkRequested validates dependencies between fields. These rules apply only to requests, so a
+// stored client that breaks one stays readable. A rule is skipped if the request leaves its fields
+// as they are in current, which may be nil.
+func (c *Client) checkRequested(current *Client, errs *fieldErrors) {
 	before := current
 	if before == nil {
 		before = &Client{}
@@ -17,10 +17,11 @@ func (c *Client) checkRequested(current *Client, fs *faults) {
 	// 1. OpenID Connect Core 1.0 section 8.1: pairwise subjects are computed from one host.
 	same := c.SubjectType == before.SubjectType && c.SectorIdentifierURI == before.SectorIdentifierURI && reflect.DeepEqual(c.RedirectURIs, before.RedirectURIs)
 	if !same && c.SubjectType == "pairwise" && c.SectorIdentifierURI == "" && severalHosts(c.RedirectURIs) {
-		fs.add("sector_identifier_uri", `is needed by the subject_type "pairwise" when redirect_uris have several hosts`)
+		errs.add("sector_identifier_uri", `is required when subject_type is "pairwise" and redirect_uris use more than one host`)
 	}
 
-	// 2. An encrypted answer needs a key: registration of OpenID Connect section 2, RFC 9701, JARM.
+	// 2. Content encryption (_enc) requires a key management algorithm (_alg). See OpenID Connect
+	// Dynamic Client Registration section 2, RFC 9701 and JARM.
 	for _, x := range []struct{ name, alg, enc, algBefore, encBefore string }{
 		{"id_token_encrypted_response", c.IDTokenEncryptedResponseAlg, c.IDTokenEncryptedResponseEnc, before.IDTokenEncryptedResponseAlg, before.IDTokenEncryptedResponseEnc},
 		{"userinfo_encrypted_response", c.UserinfoEncryptedResponseAlg, c.UserinfoEncryptedResponseEnc, before.UserinfoEncryptedResponseAlg, before.UserinfoEncryptedResponseEnc},
@@ -29,29 +30,29 @@ func (c *Client) checkRequested(current *Client, fs *faults) {
 		{"authorization_encrypted_response", c.AuthorizationEncryptedResponseAlg, c.AuthorizationEncryptedResponseEnc, before.AuthorizationEncryptedResponseAlg, before.AuthorizationEncryptedResponseEnc},
 	} {
 		if (x.alg != x.algBefore || x.enc != x.encBefore) && x.enc != "" && x.alg == "" {
-			fs.add(x.name+"_enc", "needs %s_alg", x.name)
+			errs.add(x.name+"_enc", "requires %s_alg", x.name)
 		}
 	}
 
-	// 3. CIBA section 4: these modes tell the client when its user has logged in.
+	// 3. CIBA section 4: in ping and push mode, the server notifies the client after the login.
 	same = c.BackchannelTokenDeliveryMode == before.BackchannelTokenDeliveryMode && c.BackchannelClientNotificationEndpoint == before.BackchannelClientNotificationEndpoint
 	if mode := c.BackchannelTokenDeliveryMode; !same && (mode == "ping" || mode == "push") && c.BackchannelClientNotificationEndpoint == "" {
-		fs.add("backchannel_client_notification_endpoint", "is needed by the backchannel_token_delivery_mode %s", quote(mode))
+		errs.add("backchannel_client_notification_endpoint", "is required when backchannel_token_delivery_mode is %s", quote(mode))
 	}
 
-	checkRequestedSettings(c.Settings, before.Settings, fs)
+	checkRequestedSettings(c.Settings, before.Settings, errs)
 }
 
-// checkRequested is Client.checkRequested for a tenant.
-func (t *Tenant) checkRequested(current *Tenant, fs *faults) {
+// checkRequested applies the rules that hold only for requests; see Client.checkRequested.
+func (t *Tenant) checkRequested(current *Tenant, errs *fieldErrors) {
 	before := current
 	if before == nil {
 		before = &Tenant{}
 	}
-	checkRequestedSettings(t.Settings, before.Settings, fs)
+	checkRequestedSettings(t.Settings, before.Settings, errs)
 }
 
-// severalHosts reports whether addresses have different hosts.
+// severalHosts reports whether the URLs have more than one distinct host.
 func severalHosts(addresses []string) bool {
 	hosts := map[string]bool{}
 	for _, address := range addresses {

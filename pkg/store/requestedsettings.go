@@ -11,19 +11,20 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// secretNames are the ends of names that secrets have, as words with "_" between.
+// secretNames are the snake_case suffixes that mark a name as holding a secret.
 var secretNames = []string{"password", "passwd", "passphrase", "secret", "secret_key", "secret_access_key", "dsn", "private_key", "api_key", "token", "credential", "credentials"}
 
-// SecretKey reports whether a name is that of a secret, in any spelling: smtp_password,
-// clientSecret, bind-credential. Stored settings follow secretWord, which knows fewer names.
+// SecretKey reports whether name looks like the name of a secret in any naming style, such as
+// smtp_password, clientSecret or bind-credential. Stored settings are checked with secretWord
+// instead, which recognizes fewer names.
 func SecretKey(name string) bool {
-	words := "_" + joinWords(name)
+	words := "_" + snakeCase(name)
 	return slices.ContainsFunc(secretNames, func(end string) bool { return strings.HasSuffix(words, "_"+end) })
 }
 
-// joinWords returns the words of a name in lower case with "_" between: smtp_password of
-// smtpPassword, smtp-password and SMTPPassword2.
-func joinWords(name string) string {
+// snakeCase converts a name to snake_case and drops digits. For example, smtpPassword,
+// smtp-password and SMTPPassword2 all become smtp_password.
+func snakeCase(name string) string {
 	var b strings.Builder
 	letters := []rune(name)
 	for i, r := range letters {
@@ -43,53 +44,56 @@ func joinWords(name string) string {
 	return b.String()
 }
 
-// checkRequestedSettings refuses secrets in clear that a request adds or changes. Those in
-// before stay as they are, so that a manifest that was applied can be applied again.
-func checkRequestedSettings(settings, before map[string]json.RawMessage, fs *faults) {
+// checkRequestedSettings rejects plaintext secrets that a request adds or changes. Values that are
+// unchanged from before are accepted, so that an existing manifest can be applied again.
+func checkRequestedSettings(settings, before map[string]json.RawMessage, errs *fieldErrors) {
 	path := jsontree.PathTo("settings")
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		now, old := settings[name], before[name]
-		if bytes.Equal(now, old) {
+		updated, old := settings[name], before[name]
+		if bytes.Equal(updated, old) {
 			continue
 		}
-		nowNode, _ := jsontree.Parse(now) // both were checked
+		updatedNode, _ := jsontree.Parse(updated) // both values are already validated
 		oldNode, _ := jsontree.Parse(old)
 		path.PushMember(name)
-		checkRequestedSetting(path, name, nowNode, oldNode, fs)
+		checkRequestedSetting(path, name, updatedNode, oldNode, errs)
 		path.Pop()
 	}
 }
 
-// checkRequestedSetting checks a value below a name. It passes over lists: nothing can be sealed in
-// them, so only the rule for stored settings holds there (checkListSetting).
-func checkRequestedSetting(path jsontree.Path, name string, n, old *jsontree.Node, fs *faults) {
-	if n == nil || n.Get(sealedMember) != nil || old != nil && bytes.Equal(canonicalJSON(n), canonicalJSON(old)) {
+// checkRequestedSetting recursively checks the setting n. It skips lists, because they cannot hold
+// sealed values. Only the rule for stored settings (checkListSetting) applies inside lists.
+func checkRequestedSetting(path jsontree.Path, name string, n, old *jsontree.Node, errs *fieldErrors) {
+	if n == nil || n.Get(sealedMember) != nil {
+		return
+	}
+	if old != nil && bytes.Equal(canonicalJSON(n), canonicalJSON(old)) {
 		return
 	}
 
-	const remedy = "must not be in clear; to have it sealed, write {secret_file: PATH}"
+	const remedy = "must not be stored in plaintext; use {secret_file: PATH} to encrypt it"
 	switch {
 	case n.Kind == jsontree.String && n.Text != "" && SecretKey(name):
-		fs.add(path.String(), "looks like a secret and "+remedy+" (if it is none, rename it)")
+		errs.add(path.String(), "looks like a secret and "+remedy+" (if it is not a secret, rename it)")
 	case n.Kind == jsontree.String && hasPassword(n.Text):
-		fs.add(path.String(), "has a password or a private key in it and "+remedy)
+		errs.add(path.String(), "contains a password or private key and "+remedy)
 	}
 
 	for _, m := range n.Members {
 		path.PushMember(m.Name)
-		checkRequestedSetting(path, m.Name, m.Value, old.Get(m.Name), fs)
+		checkRequestedSetting(path, m.Name, m.Value, old.Get(m.Name), errs)
 		path.Pop()
 	}
 }
 
-// hasPassword reports whether a text has an address with a password, such as
-// postgres://app:PASSWORD@db/app or https://api.example/?token=TOKEN, or a private key in PEM.
+// hasPassword reports whether text contains a PEM private key or a URL with a credential, such as
+// postgres://app:PASSWORD@db/app or https://api.example/?token=TOKEN.
 func hasPassword(text string) bool {
 	if strings.Contains(text, "PRIVATE KEY-----") {
 		return true
 	}
 
-	// Not url.Parse: database URLs may have several hosts.
+	// url.Parse is not used, because database URLs may list several hosts.
 	endsURL := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'<>", r) }
 	afterScheme := false
 	for word := range strings.FieldsFuncSeq(text, endsURL) {

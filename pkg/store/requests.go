@@ -12,13 +12,12 @@ import (
 	"github.com/cpctl/cpctl/internal/requests"
 )
 
-// Limits of the request table. A request that is sent again within RequestMemory, in
-// command time, gets its first answer. An older one is refused, unless its record still
-// exists.
+// Limits of the request table, which deduplicates retries. A request that is retried within
+// RequestMemory, measured in command time, gets its original response. An older request is rejected
+// unless its record still exists.
 //
-// Records are kept for longer than RequestMemory, because the age of a request is
-// measured by the clock of its caller, and the clock of a new leader may be ahead of
-// the last leader's.
+// Records are kept for longer than RequestMemory, because a request's age is measured by the
+// caller's clock, and a new leader's clock may be ahead of the previous leader's.
 const (
 	RequestMemory = Time(10 * time.Minute / time.Microsecond)
 	MaxRequests   = 500_000
@@ -27,27 +26,26 @@ const (
 	horizonMargin = Time(10 * time.Second / time.Microsecond) // allows for the time that a request takes to reach the leader
 )
 
-// maxRecordNames is how many names of changed documents a record keeps.
+// maxRecordNames is the maximum number of changed documents that a record lists by name.
 const maxRecordNames = 16
 
-// Record is the record of one command in the request table: the request, and a short
-// form of its answer.
+// Record is one entry in the request table. It identifies a request and summarizes its response.
 type Record struct {
 	Sequence uint64        `json:"sequence"`
 	ID       string        `json:"id"`
-	Digest   RequestDigest `json:"digest"` // of the request as the caller sent it
-	Time     Time          `json:"time"`   // of the command
+	Digest   RequestDigest `json:"digest"` // digest of the request as the caller sent it
+	Time     Time          `json:"time"`   // time of the command
 	Op       string        `json:"op"`     // the requested operation, such as client.create
 	Index    uint64        `json:"index"`
 	Revision uint64        `json:"revision"`
 	Names    []string      `json:"names,omitempty"` // names of changed documents, such as client/acme/web; at most maxRecordNames
-	Total    int           `json:"total,omitempty"` // number of changed documents if it is more than Names has; a restore has no Names
+	Total    int           `json:"total,omitempty"` // number of changed documents, if Names is incomplete; a restore has no Names
 	Refusal  *Error        `json:"refusal,omitempty"`
 
 	sum Digest
 }
 
-// RequestDigest is a keyed SHA-256 of a request, hex in JSON.
+// RequestDigest is a keyed SHA-256 digest of a request. It is encoded as hex in JSON.
 type RequestDigest [32]byte
 
 func (d RequestDigest) MarshalText() ([]byte, error) {
@@ -56,14 +54,14 @@ func (d RequestDigest) MarshalText() ([]byte, error) {
 
 func (d *RequestDigest) UnmarshalText(b []byte) error {
 	if len(b) != 2*len(d) {
-		return fmt.Errorf("request digest of %d digits", len(b))
+		return fmt.Errorf("request digest has %d hex digits, want 64", len(b))
 	}
 	_, err := hex.Decode(d[:], b)
 	return err
 }
 
-// withoutMessage returns the record with only the class of its error. The text may
-// differ in another version of cpctl, and equal states must have equal digests.
+// withoutMessage returns the record with its error reduced to the code. Error text may differ
+// between versions of cpctl, and equal states must have equal digests.
 func (r *Record) withoutMessage() *Record {
 	if r.Refusal == nil {
 		return r
@@ -73,8 +71,8 @@ func (r *Record) withoutMessage() *Record {
 	return &c
 }
 
-// documentDigest returns what the record adds to the digest of the state. line is the
-// Line of the record withoutMessage.
+// documentDigest returns the record's contribution to the state digest. line must be
+// r.withoutMessage().Line().
 func (r *Record) documentDigest(line []byte) Digest {
 	return documentDigest("system/requests/"+r.ID, line)
 }
@@ -82,8 +80,8 @@ func (r *Record) documentDigest(line []byte) Digest {
 // plainJSONString reports whether encoding/json writes a string without escapes.
 func plainJSONString(s string) bool { return IsLiteral(s) && !strings.ContainsAny(s, "<>&") }
 
-// Remember adds a record, sets the time of the state to the record's unless that is
-// earlier, and removes records that are too old or too many.
+// Remember adds a record and advances the state's time to the record's time, if that is later. It
+// then evicts the oldest records until the table is within its age and size limits.
 func (t *Tx) Remember(r Record) {
 	if t.discard {
 		return
@@ -122,9 +120,10 @@ func (t *Tx) Remember(r Record) {
 	}
 }
 
-// SetBack sets the time of the state back, and forgets all requests: their records have
-// times that are still to come. It is unknown whether an earlier request was done, so it is
-// refused from now on, as is one that cannot be told from those.
+// SetBack moves the state's time backward and drops all request records, because their timestamps
+// would be in the future. Without the records it is unknown whether an earlier request took effect,
+// so SetBack also moves the horizon. This rejects earlier requests, and any request too close in
+// time to be distinguished from them.
 func (t *Tx) SetBack(to Time) {
 	for oldest := t.requests.Oldest(); oldest != nil; oldest = t.requests.Oldest() {
 		t.requests.RemoveOldest()
@@ -134,8 +133,8 @@ func (t *Tx) SetBack(to Time) {
 	t.counters.Horizon = to + horizonMargin
 }
 
-// LoadRecord adds a record of an archive. They come in the order of their sequences. It
-// removes none.
+// LoadRecord adds a record from an archive without evicting any. Records must be loaded in sequence
+// order.
 func (t *Tx) LoadRecord(r *Record) { t.addRecord(r, r.Line()) }
 
 // addRecord adds a record with its line to the table and to the digest.
@@ -145,7 +144,7 @@ func (t *Tx) addRecord(r *Record, line []byte) {
 	t.stateDigest.add(r.sum)
 }
 
-// Request returns the record of a request id, or nil.
+// Request returns the record for a request ID, or nil.
 func (s *state) Request(id string) *Record {
 	for line, m := range s.requests.Find(id) {
 		if r := recordOf(line, m); r.ID == id {
@@ -177,12 +176,12 @@ func (s *state) RequestLines() iter.Seq[[]byte] {
 	}
 }
 
-// recordOf reads a record of the table.
+// recordOf decodes a line from the request table.
 func recordOf(line []byte, m requests.Mark) *Record {
 	r, plain := readPlainLine(line)
 	if !plain || bytes.IndexByte(line, '\\') >= 0 {
 		r = new(Record)
-		_ = json.Unmarshal(line, r) // Line has written it
+		_ = json.Unmarshal(line, r) // cannot fail, because Line produced it
 	}
 	r.sum = m.Sum
 	return r

@@ -28,7 +28,7 @@ type Scope struct {
 	Meta
 }
 
-// Bounds of a scope.
+// Limits for a scope.
 const (
 	maxClaims    = 100
 	maxDependsOn = 50
@@ -45,7 +45,7 @@ var (
 	consents       = []string{"required", "implicit", "never"}
 )
 
-// defaultScope returns a new scope with the default of every field.
+// defaultScope returns a new scope with every field set to its default.
 func defaultScope(tenant, name string) *Scope {
 	return &Scope{
 		FormatVersion: FormatVersion, Kind: "scope", Tenant: tenant, Name: name,
@@ -76,46 +76,47 @@ func SystemScopes(tenant string) []*Scope {
 	}
 }
 
-// checkIdentity adds a fault for each member that disagrees with the document's path.
-func (s *Scope) checkIdentity(ref Ref, fs *faults) {
-	checkHeader(s.FormatVersion, s.Kind, ref, fs)
-	checkEqual("tenant", s.Tenant, ref.Tenant, fs)
-	checkEqual("name", s.Name, ref.Name, fs)
+// checkIdentity records an error for each field that does not match the document's path.
+func (s *Scope) checkIdentity(ref Ref, errs *fieldErrors) {
+	checkHeader(s.FormatVersion, s.Kind, ref, errs)
+	checkEqual("tenant", s.Tenant, ref.Tenant, errs)
+	checkEqual("name", s.Name, ref.Name, errs)
 }
 
-// checkStored checks the whole document, with the fields that only the server sets.
-func (s *Scope) checkStored(fs *faults) {
-	s.checkFields(fs)
-	checkUID(s.UID, fs)
-	s.Meta.check(fs)
+// checkStored validates the whole document, including server-set fields.
+func (s *Scope) checkStored(errs *fieldErrors) {
+	s.checkFields(errs)
+	checkUID(s.UID, errs)
+	s.Meta.check(errs)
 }
 
-// checkFields checks the fields that a request can set.
-func (s *Scope) checkFields(fs *faults) {
-	fs.addErr("tenant", CheckSlug(s.Tenant))
-	fs.addErr("name", CheckScopeName(s.Name))
-	checkText("display_name", s.DisplayName, maxTitle, fs)
-	checkText("description", s.Description, maxDescription, fs)
-	checkList("claims", s.Claims, maxClaims, fs, func(c string) error {
+// checkFields validates the fields that a request can set.
+func (s *Scope) checkFields(errs *fieldErrors) {
+	errs.addErr("tenant", CheckSlug(s.Tenant))
+	errs.addErr("name", CheckScopeName(s.Name))
+	checkText("display_name", s.DisplayName, maxTitle, errs)
+	checkText("description", s.Description, maxDescription, errs)
+	checkList("claims", s.Claims, maxClaims, errs, func(c string) error {
 		if contains(reservedClaims, c) {
-			return fmt.Errorf("%s is a claim of the token itself and cannot come from a scope", quote(c))
+			return fmt.Errorf("%s is a reserved claim and cannot be added by a scope", quote(c))
 		}
 		if !claimPattern().MatchString(c) {
-			return fmt.Errorf(`%s must be 1 to 128 of A-Z, a-z, 0-9, "_", ":", "/", "." and "-"`, quote(c))
+			return fmt.Errorf(`%s must be 1 to 128 letters, digits, "_", ":", "/", "." or "-"`, quote(c))
 		}
 		return nil
 	})
-	checkList("depends_on", s.DependsOn, maxDependsOn, fs, func(d string) error {
+	checkList("depends_on", s.DependsOn, maxDependsOn, errs, func(d string) error {
 		if d == s.Name {
 			return errors.New("a scope cannot depend on itself")
 		}
 		return CheckScopeName(d)
 	})
-	checkOneOf("consent", s.Consent, consents, fs)
-	checkLabelsAndAnnotations(s.Labels, s.Annotations, fs)
-	checkText("managed_by", s.ManagedBy, maxManagedBy, fs)
-	s.Applied.check(fs)
+	checkOneOf("consent", s.Consent, consents, errs)
+	checkLabelsAndAnnotations(s.Labels, s.Annotations, errs)
+	checkText("managed_by", s.ManagedBy, maxManagedBy, errs)
+	s.Applied.check(errs)
 }
 
-// usualScopes are the names of SystemScopes, which most documents name; the most frequent first.
+// usualScopes lists the names of [SystemScopes], most common first. Documents share these strings
+// to save memory.
 var usualScopes = []string{"openid", "profile", "email", "offline_access", "address", "phone"}

@@ -8,11 +8,10 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// SealedIn returns the sealed values of a document in their order. A sealed value is an
-// object with exactly the members of Sealed. In a published document it is the value of
-// a member "private_key" (in keysets) or "sealed" (in settings), because other settings
-// may only look like one. Below system/ it can be anywhere. Documents without a
-// ciphertext, as most are, are not parsed.
+// SealedIn returns a document's sealed values in document order. A sealed value is an object with
+// exactly the fields of [Sealed]. In a published document it counts only under "private_key" (in
+// keysets) or "sealed" (in settings), because an ordinary setting could have the same shape. In a
+// system document it may appear anywhere. Most documents contain no ciphertext and are not parsed.
 func SealedIn(path string, doc []byte) []Sealed {
 	if !bytes.Contains(doc, []byte(`"ciphertext"`)) {
 		return nil
@@ -43,7 +42,7 @@ func findSealed(n *jsontree.Node, mayBeSealed, childrenMayBeSealed bool, found [
 	return found
 }
 
-// asSealed returns an object as Sealed, if it has exactly its members.
+// asSealed converts n to a [Sealed] if n has exactly the fields of one.
 func asSealed(n *jsontree.Node) (s Sealed, ok bool) {
 	if n == nil {
 		return s, false
@@ -74,32 +73,31 @@ func SealedUnder(path string, doc []byte, keyID string) bool {
 	return slices.ContainsFunc(SealedIn(path, doc), func(s Sealed) bool { return s.KeyID == keyID })
 }
 
-// Reseal returns a copy of a document in which replacement has taken the place of a
-// sealed value. All other bytes are unchanged. It fails unless the document has the old
-// value exactly once.
+// Reseal returns a copy of doc with the sealed value old replaced by replacement. All other bytes
+// are unchanged. It fails unless doc contains old exactly once.
 func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	mark := []byte(`"` + old.Ciphertext + `"`)
 	i := bytes.Index(doc, mark)
 	if i < 0 || i != bytes.LastIndex(doc, mark) {
-		return nil, Errorf(CodeConflict, "the document does not hold that sealed value once")
+		return nil, Errorf(CodeConflict, "the document must contain the encrypted value exactly once")
 	}
 
 	start := bytes.LastIndexByte(doc[:i], '{')
 	end := i + bytes.IndexByte(doc[i:], '}') + 1
 	if start < 0 || end <= i {
-		return nil, Errorf(CodeConflict, "the document does not hold that sealed value once")
+		return nil, Errorf(CodeConflict, "the document must contain the encrypted value exactly once")
 	}
 
 	object := doc[start:end]
 	if n, _ := jsontree.Parse(object); n == nil {
-		return nil, Errorf(CodeConflict, "the sealed value is not whole")
+		return nil, Errorf(CodeConflict, "the encrypted value is malformed")
 	} else if current, ok := asSealed(n); !ok || current != old {
-		return nil, Errorf(CodeConflict, "the sealed value is not the one that was to be replaced")
+		return nil, Errorf(CodeConflict, "the stored encrypted value does not match the value to replace")
 	}
 	for _, change := range [][2]string{{old.Enc, replacement.Enc}, {old.KeyID, replacement.KeyID}, {old.Nonce, replacement.Nonce}, {old.Ciphertext, replacement.Ciphertext}} {
 		from, to := []byte(`"`+change[0]+`"`), []byte(`"`+change[1]+`"`)
 		if bytes.Count(object, from) != 1 {
-			return nil, Errorf(CodeConflict, "the sealed value has a part twice")
+			return nil, Errorf(CodeConflict, "cannot replace the encrypted value: its fields are not distinct")
 		}
 		object = bytes.Replace(object, from, to, 1)
 	}

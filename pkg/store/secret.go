@@ -8,21 +8,21 @@ import (
 	"strings"
 )
 
-// DefaultOverlap is how long the old secret of a client stays valid after a rotation: time
-// to roll the new one out.
+// DefaultOverlap is how long a client's old secret stays valid after a rotation, which leaves time
+// to deploy the new secret.
 const DefaultOverlap = 24 * hour
 
-// maxValidSecrets is how many secrets of a client may be good at once.
+// maxValidSecrets is the maximum number of secrets that may be valid for a client at the same time.
 const maxValidSecrets = 2
 
-// UsesSecret reports whether a client proves its identity with a secret.
+// UsesSecret reports whether the client authenticates with a secret.
 func (c *Client) UsesSecret() bool {
 	return strings.HasPrefix(c.TokenEndpointAuthMethod, "client_secret_")
 }
 
-// AddSecret makes a secret the active one of the client. The previous one stays valid for the
-// overlap. A client has at most two valid secrets. If it already has one with the same hash, that
-// entry is replaced: with two entries, revoking one would leave the secret valid.
+// AddSecret makes secret the client's active secret. The previous secret stays valid for the
+// overlap, and a client may have at most two valid secrets. An existing entry with the same hash is
+// replaced, because with two entries, revoking one would leave the secret valid.
 func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	// 1. The new secret gets the next number.
 	newest := 0
@@ -42,7 +42,7 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	secret.State = SecretActive
 	secret.CreatedAt = now
 
-	// 2. The others retire.
+	// 2. Retire the other secrets and drop the expired ones.
 	kept := []Secret{secret}
 	for _, old := range c.Secrets {
 		if old.Hash == secret.Hash {
@@ -52,25 +52,27 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 			old.State = SecretRetiring
 			old.ExpiresAt = now.Add(overlap)
 		}
-		if old.ExpiresAt > now { // an overlap of zero ends it now
+		if old.ExpiresAt > now { // with zero overlap, the old secret expires immediately
 			kept = append(kept, old)
 		}
 	}
 
 	if len(kept) > maxValidSecrets {
 		oldest := kept[maxValidSecrets]
-		return Errorf(CodeRefused, "client %q has %d valid secrets already; the older one, %s, is good until %s", c.ClientID, maxValidSecrets, oldest.ID, oldest.ExpiresAt).
+		return Errorf(CodeRefused, "client %q already has %d valid secrets; the older one, %s, expires at %s", c.ClientID, maxValidSecrets, oldest.ID, oldest.ExpiresAt).
 			WithHint("revoke it first: cpctl client secret revoke %s %s -t %s", c.ClientID, oldest.ID, c.Tenant)
 	}
 	c.Secrets = slices.Clip(kept)
 	return nil
 }
 
-// RememberEnded notes the secrets that the client had before and has no longer, so that none of them
-// comes back. now and by say when, and by whom, they were taken away.
+// RememberEnded adds every secret in before that the client no longer has to EndedSecrets, so that
+// it cannot be reused. now and by record when the secrets were removed, and by whom.
 func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 	for _, old := range before {
-		same := func(s Secret) bool { return s.ID == old.ID || s.Hash == old.Hash || s.Mark != "" && s.Mark == old.Mark }
+		same := func(s Secret) bool {
+			return s.ID == old.ID || s.Hash == old.Hash || (s.Mark != "" && s.Mark == old.Mark)
+		}
 		if slices.ContainsFunc(c.Secrets, same) {
 			continue
 		}
@@ -82,13 +84,13 @@ func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 		c.EndedSecrets = append([]EndedSecret{ended}, c.EndedSecrets[:min(len(c.EndedSecrets), maxEndedSecrets-1)]...)
 	}
 
-	// The document has to stay within its limit.
+	// Drop the oldest entries until the document fits its size limit.
 	for n := len(c.EndedSecrets); n > 0 && len(before) > 0 && len(Encode(c)) > MaxDocument-serverReserve/2; n-- {
 		c.EndedSecrets = c.EndedSecrets[:n-1]
 	}
 }
 
-// expired reports whether a secret was good until now or before.
+// expired reports whether the secret expired at or before now.
 func (s *Secret) expired(now Time) bool { return s.ExpiresAt != 0 && s.ExpiresAt <= now }
 
 // CheckSecretUsable returns why the client cannot authenticate with one of its secrets at the given
@@ -107,12 +109,13 @@ func (c *Client) CheckSecretUsable(t *Tenant, s *Secret, now Time) error {
 	return nil
 }
 
-// ErrClientDisabled is returned by [Client.CheckSecretUsable] if nothing but the disabled client
-// keeps a secret from working.
+// ErrClientDisabled is returned by [Client.CheckSecretUsable] if the secret would work but the
+// client is disabled.
 var ErrClientDisabled = errors.New("the client is disabled")
 
-// CheckEnded refuses a secret that was good for the client and is no longer. is tells it from others.
-func (c *Client) CheckEnded(now Time, is func(Secret) bool) error {
+// CheckEnded returns an error if a proposed secret is one of the client's revoked or expired
+// secrets. matches reports whether a stored secret is the proposed secret.
+func (c *Client) CheckEnded(now Time, matches func(Secret) bool) error {
 	ended := slices.Clone(c.EndedSecrets)
 	for _, s := range c.Secrets {
 		if s.expired(now) {
@@ -121,7 +124,7 @@ func (c *Client) CheckEnded(now Time, is func(Secret) bool) error {
 	}
 
 	for _, s := range ended {
-		if !is(Secret{ID: s.ID, Mark: s.Mark, Hash: s.Hash}) {
+		if !matches(Secret{ID: s.ID, Mark: s.Mark, Hash: s.Hash}) {
 			continue
 		}
 		how := "expired at " + s.EndedAt.String()
@@ -129,7 +132,7 @@ func (c *Client) CheckEnded(now Time, is func(Secret) bool) error {
 			how = fmt.Sprintf("was revoked at %s by %s", s.EndedAt, s.EndedBy)
 		}
 		return Invalid(documentName("client", c.Tenant, c.ClientID), []Field{{Path: "client_secret",
-			Message: fmt.Sprintf("is %s, which %s; use another secret, or leave it out to keep the current one", s.ID, how)}})
+			Message: fmt.Sprintf("matches secret %s, which %s; use a different secret, or omit it to keep the current one", s.ID, how)}})
 	}
 	return nil
 }

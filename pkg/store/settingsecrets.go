@@ -9,19 +9,19 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// MaxSettingSecret is how many bytes a secret in settings has at most.
+// MaxSettingSecret is the maximum size in bytes of a secret in settings.
 const MaxSettingSecret = 8 << 10
 
 // SettingSecret is a sealed value in the settings of a tenant or client.
 type SettingSecret struct {
-	Path  []string // the keys that lead to it, below settings
+	Path  []string // keys from settings down to the value
 	Value Sealed
 }
 
-// Name returns the path as messages have it: settings.smtp.password.
+// Name returns the dotted path used in messages, such as settings.smtp.password.
 func (s *SettingSecret) Name() string { return "settings." + strings.Join(s.Path, ".") }
 
-// SettingSecrets returns the sealed values in the settings of a document, in its order.
+// SettingSecrets returns the sealed values in a document's settings, in document order.
 func SettingSecrets(doc []byte) []SettingSecret {
 	if !bytes.Contains(doc, []byte(`"ciphertext"`)) {
 		return nil
@@ -36,33 +36,34 @@ func SettingSecrets(doc []byte) []SettingSecret {
 	return found
 }
 
-// ReplaceSettingSecrets returns a document in which replacement has taken the place of
-// each sealed value in its settings. Nil removes it.
+// ReplaceSettingSecrets returns a copy of doc in which each sealed setting is replaced by the
+// result of calling replacement. A nil result removes the setting.
 func ReplaceSettingSecrets(doc []byte, replacement func(SettingSecret) *Sealed) ([]byte, error) {
-	var fs faults
-	root := parse(doc, len(doc), &fs)
-	if err := fs.refusal("document"); err != nil {
+	var errs fieldErrors
+	root := parse(doc, len(doc), &errs)
+	if err := errs.asError("document"); err != nil {
 		return nil, err
 	}
 
-	eachBelow(root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
+	walkObjects(root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
 		in.Members = slices.DeleteFunc(in.Members, func(m jsontree.Member) bool {
 			old, ok := asSealed(m.Value.Get(sealedMember))
 			if !ok {
 				return false
 			}
-			now := replacement(SettingSecret{append(slices.Clip(path), m.Name), old})
-			if now != nil {
-				m.Value.Members[0].Value = now.node()
+			sealed := replacement(SettingSecret{append(slices.Clip(path), m.Name), old})
+			if sealed != nil {
+				m.Value.Members[0].Value = sealed.node()
 			}
-			return now == nil
+			return sealed == nil
 		})
 	})
 	return append(root.Append(nil, 0), '\n'), nil
 }
 
-// SecretTexts returns the secrets in the settings of a merge patch that are to be sealed. An
-// empty one stands for the secret that is there: its file could not be read.
+// SecretTexts returns the plaintext secrets in a merge patch's settings, which the leader must
+// seal. An empty string means that the secret's file could not be read and the stored secret is
+// kept.
 func SecretTexts(patch []byte) (texts []string) {
 	eachSetting(patch, func(_ []string, v *jsontree.Node) {
 		if text := v.Get(sealedMember); text != nil && text.Kind == jsontree.String {
@@ -72,13 +73,12 @@ func SecretTexts(patch []byte) (texts []string) {
 	return texts
 }
 
-// SealSettings returns a merge patch in which the secrets in settings are sealed. Each is
-// {"sealed": "text"} before. current is the document in canonical form, nil if there is
-// none. seal gets the keys that lead to a secret, its text, and its current sealed value.
+// SealSettings returns a copy of a merge patch with every {"sealed": "text"} in its settings
+// encrypted. current is the canonical document, or nil if it does not exist. seal is called with
+// each secret's path, its plaintext and its current sealed value, if any.
 //
-// A patch that cannot be read is returned as it is: its faults are found where it is
-// applied.
-func SealSettings(patch, current []byte, seal func(path []string, text string, now *Sealed) (Sealed, error)) ([]byte, error) {
+// A patch that cannot be parsed is returned unchanged. Its errors are reported when it is applied.
+func SealSettings(patch, current []byte, seal func(path []string, text string, sealed *Sealed) (Sealed, error)) ([]byte, error) {
 	if len(SecretTexts(patch)) == 0 {
 		return patch, nil
 	}
@@ -88,61 +88,61 @@ func SealSettings(patch, current []byte, seal func(path []string, text string, n
 	if current != nil {
 		before = SettingSecrets(current)
 	}
-	var failed error
-	eachBelow(p.root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
+	var sealErr error
+	walkObjects(p.root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
 		for _, m := range in.Members {
 			text := m.Value.Get(sealedMember)
-			if text == nil || text.Kind != jsontree.String || len(m.Value.Members) > 1 || failed != nil {
+			if text == nil || text.Kind != jsontree.String || len(m.Value.Members) > 1 || sealErr != nil {
 				continue
 			}
 
 			s := SettingSecret{Path: append(slices.Clip(path), m.Name)}
 			if len(text.Text) > MaxSettingSecret {
-				p.add(s.Name(), "has %d bytes; a secret has at most %d", len(text.Text), MaxSettingSecret)
+				p.add(s.Name(), "is %d bytes long; a secret may be at most %d bytes", len(text.Text), MaxSettingSecret)
 				continue
 			}
-			var now *Sealed
+			var sealed *Sealed
 			if i := slices.IndexFunc(before, func(b SettingSecret) bool { return slices.Equal(b.Path, s.Path) }); i >= 0 {
-				now = &before[i].Value
+				sealed = &before[i].Value
 			}
-			s.Value, failed = seal(s.Path, text.Text, now)
+			s.Value, sealErr = seal(s.Path, text.Text, sealed)
 			m.Value.Members[0].Value = s.Value.node()
 		}
 	})
-	if failed != nil {
-		return nil, fmt.Errorf("seal a setting: %w", failed)
+	if sealErr != nil {
+		return nil, fmt.Errorf("encrypt setting: %w", sealErr)
 	}
-	if err := p.refusal("document"); err != nil {
+	if err := p.asError("document"); err != nil {
 		return nil, err
 	}
 	return p.root.Append(nil, jsontree.Compact), nil
 }
 
-// eachSetting calls f with every value in the settings of a document or patch, but for
-// those in lists.
+// eachSetting calls f for every value in the settings of a document or patch, except values inside
+// lists. It does nothing if doc cannot contain a sealed value.
 func eachSetting(doc []byte, f func(path []string, v *jsontree.Node)) {
 	if !bytes.Contains(doc, []byte(sealedMember)) && !bytes.Contains(doc, []byte(`\u`)) {
-		return // f looks for nothing else
+		return // callers look only for sealed values
 	}
 
 	root, _ := jsontree.Parse(doc)
-	eachBelow(root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
+	walkObjects(root.Get("settings"), nil, func(path []string, in *jsontree.Node) {
 		for _, m := range in.Members {
 			f(append(slices.Clip(path), m.Name), m.Value)
 		}
 	})
 }
 
-// eachBelow calls f with n and every object below it that is no sealed value. path has the
-// names of the members that lead there.
-func eachBelow(n *jsontree.Node, path []string, f func(path []string, in *jsontree.Node)) {
+// walkObjects calls f for n and every object nested in it, except sealed values. path holds the
+// keys that lead to the object.
+func walkObjects(n *jsontree.Node, path []string, f func(path []string, in *jsontree.Node)) {
 	if n == nil || n.Kind != jsontree.Object || n.Get(sealedMember) != nil {
 		return
 	}
 
 	f(path, n)
 	for _, m := range n.Members {
-		eachBelow(m.Value, append(slices.Clip(path), m.Name), f)
+		walkObjects(m.Value, append(slices.Clip(path), m.Name), f)
 	}
 }
 

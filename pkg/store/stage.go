@@ -2,22 +2,24 @@ package store
 
 import "iter"
 
-// Limits of a stage, in bytes: of all its documents, and of one call of PutStaged.
+// Size limits in bytes: MaxStage for all staged documents together, and MaxStagePut for the
+// documents in one sys.stage.put command.
 const (
 	MaxStage    = 512 << 20
-	MaxStagePut = 180 << 10 // 240 KiB in base64, which is below the limit of a command
+	MaxStagePut = 180 << 10 // 240 KiB in base64, which fits in one command
 )
 
 const stagePath = "system/stage.json"
 
-// Stage is an open upload of documents. One commit publishes all of them together.
+// Stage is an upload of documents that spans several commands. A single commit then publishes all
+// the documents atomically.
 type Stage struct {
 	ID    string `json:"id"`
 	Actor string `json:"actor"`
 	Since Time   `json:"since"`
 }
 
-// Staged is the change of one path by a stage: a new document or a deletion.
+// Staged is the pending change to one path: a new document or a deletion.
 type Staged struct {
 	Path string
 	Doc  *Doc // nil to delete the document
@@ -67,7 +69,7 @@ func (t *Tx) PutStaged(path string, b []byte) error {
 	return nil
 }
 
-// Stage is PutStaged for a document that was read already.
+// Stage is like [Tx.PutStaged] for a document that is already decoded.
 func (t *Tx) Stage(s Staged) {
 	var b []byte
 	if s.Doc != nil {

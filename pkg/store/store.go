@@ -1,7 +1,7 @@
-// Package store holds the state of the control plane: the four kinds of
-// document with their rules of form, the ordered in-memory image of all of
-// them, and the repositories through which a change reaches it.
+// Package store holds the state of the control plane. It defines the four kinds of document
+// ([Tenant], [Client], [Scope] and [Keyset]) and their validation, the ordered in-memory [Image] of
+// all documents, and the [Tx] and [Repository] types that modify it.
 //
-// It does no I/O, reads no clock and no random source. What a change does is
-// package applier's; how the image becomes files is package publish's.
+// The package does no I/O and uses no clock or random source. Package applier decides the effect of
+// each change, and package publish writes the image to files.
 package store

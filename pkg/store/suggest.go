@@ -6,11 +6,11 @@ import (
 	"github.com/cpctl/cpctl/internal/errtext"
 )
 
-// suggestLimit is the length of the longest word, in bytes, for which Suggest searches.
+// suggestLimit is the maximum length in bytes of a word that [Suggest] considers.
 const suggestLimit = 128
 
-// Suggest returns the first of the words that are most similar to word, at most two
-// edits away (an edit inserts, deletes or replaces one character), or "".
+// Suggest returns the element of words that is closest to word, or "" if none is within two edits.
+// An edit inserts, deletes or replaces one character. Ties go to the earlier element.
 func Suggest(word string, words []string) string {
 	best, least := "", 3
 	if len(word) > suggestLimit {

@@ -28,12 +28,13 @@ type Tenant struct {
 	Annotations     map[string]string          `json:"annotations"`
 	ManagedBy       string                     `json:"managed_by"`
 	Settings        map[string]json.RawMessage `json:"settings"`
-	Protected       bool                       `json:"protected,omitempty"`     // nothing deletes the tenant until this is taken back
-	MoreKeyAlgs     []string                   `json:"more_key_algs,omitempty"` // for which the tenant has keys in addition to those of key_policy.alg
+	Protected       bool                       `json:"protected,omitempty"`     // blocks deletion of the tenant
+	MoreKeyAlgs     []string                   `json:"more_key_algs,omitempty"` // signing algorithms in addition to key_policy.alg
 	Endpoints       Endpoints                  `json:"endpoints,omitzero" level:"3"`
 
-	// Who may register clients over HTTP: with "token" the holder of a registrar's token, with "open" everybody. Without a value
-	// registration is off. Such clients get scopes only from RegistrationScopes.
+	// Registration controls who may register clients over HTTP: holders of a registration token
+	// ("token"), anyone ("open"), or no one (empty). Self-registered clients may have only the
+	// scopes in RegistrationScopes.
 	Registration       string   `json:"registration,omitempty" level:"3"`
 	RegistrationScopes []string `json:"registration_scopes,omitempty" level:"3"`
 
@@ -41,23 +42,23 @@ type Tenant struct {
 	Meta
 }
 
-// TokenPolicy bounds the lifetimes of tokens.
+// TokenPolicy sets the default and maximum token lifetimes.
 type TokenPolicy struct {
 	AccessTokenTTL    Duration `json:"access_token_ttl"`
 	IDTokenTTL        Duration `json:"id_token_ttl"`
 	RefreshTokenTTL   Duration `json:"refresh_token_ttl"`
 	MaxAccessTokenTTL Duration `json:"max_access_token_ttl"`
 
-	// The longest lifetimes that a client may have. Without them a client may have no
-	// longer one than the tenant's default.
+	// MaxIDTokenTTL and MaxRefreshTokenTTL are the longest lifetimes that a client may set. If they
+	// are zero, the tenant's default lifetimes are also the maximums.
 	MaxIDTokenTTL      Duration `json:"max_id_token_ttl,omitempty"`
 	MaxRefreshTokenTTL Duration `json:"max_refresh_token_ttl,omitempty"`
 }
 
-// longestIDToken returns the longest lifetime of an ID token that the policy allows.
+// longestIDToken returns the longest ID token lifetime that the policy allows.
 func (tp *TokenPolicy) longestIDToken() Duration { return max(tp.IDTokenTTL, tp.MaxIDTokenTTL) }
 
-// longestRefreshToken returns the longest lifetime of a refresh token that it allows.
+// longestRefreshToken returns the longest refresh token lifetime that the policy allows.
 func (tp *TokenPolicy) longestRefreshToken() Duration {
 	return max(tp.RefreshTokenTTL, tp.MaxRefreshTokenTTL)
 }
@@ -80,8 +81,9 @@ type KeyPolicy struct {
 	JWKSMaxAge      Duration `json:"jwks_max_age"`
 	AutoRotate      bool     `json:"auto_rotate"`
 
-	// Rotates says that the keys do rotate automatically. AutoRotate alone may be from a time
-	// when nothing acted on it: it counts once it is set again.
+	// Rotates is true if automatic rotation is in effect. AutoRotate alone is not enough, because
+	// it may have been stored by a version that ignored it. Such a value takes effect only when it
+	// is set again.
 	Rotates bool `json:"rotates,omitempty"`
 }
 
@@ -90,11 +92,12 @@ type Quotas struct {
 	MaxClients int `json:"max_clients"`
 	MaxScopes  int `json:"max_scopes"`
 
-	// MaxRegisteredClients is for clients that were registered over HTTP, which do not count for MaxClients.
+	// MaxRegisteredClients limits self-registered clients, which do not count toward MaxClients.
 	MaxRegisteredClients int `json:"max_registered_clients,omitempty" level:"3"`
 }
 
-// Endpoints are the addresses of the tenant's authorization server, as its metadata has them (RFC 8414 section 2).
+// Endpoints holds the URLs that the tenant's authorization server publishes in its metadata (RFC
+// 8414 section 2).
 type Endpoints struct {
 	Authorization              string `json:"authorization_endpoint,omitempty" level:"3"`
 	Token                      string `json:"token_endpoint,omitempty" level:"3"`
@@ -128,7 +131,7 @@ const (
 	GrantTokenExchange     = "urn:ietf:params:oauth:grant-type:token-exchange"
 	GrantJWTBearer         = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 
-	grantCIBA = "urn:openid:params:grant-type:ciba" // a login on another device; needs level 3
+	grantCIBA = "urn:openid:params:grant-type:ciba" // login on a separate device; requires level 3
 )
 
 // Authentication methods of clients at the token endpoint.
@@ -137,8 +140,8 @@ const (
 	AuthSecretBasic   = "client_secret_basic"
 	AuthSecretPost    = "client_secret_post"
 	AuthPrivateKeyJWT = "private_key_jwt"
-	AuthTLS           = "tls_client_auth"             // by a certificate of an authority (RFC 8705 section 2.1)
-	AuthSelfSignedTLS = "self_signed_tls_client_auth" // by one of the client's own (section 2.2)
+	AuthTLS           = "tls_client_auth"             // CA-issued certificate (RFC 8705 section 2.1)
+	AuthSelfSignedTLS = "self_signed_tls_client_auth" // self-signed certificate (RFC 8705 section 2.2)
 )
 
 // States of a tenant.
@@ -150,19 +153,19 @@ const (
 var (
 	grantTypes      = []string{GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode, GrantTokenExchange, GrantJWTBearer, grantCIBA}
 	tenantStates    = []string{TenantActive, TenantSuspended}
-	registrations   = []string{"off", "token", "open"} // "off" is stored as no value
+	registrations   = []string{"off", "token", "open"} // "off" is stored as the empty string
 	authMethods     = []string{AuthNone, AuthSecretBasic, AuthSecretPost, AuthPrivateKeyJWT, AuthTLS, AuthSelfSignedTLS}
 	languagePattern = lazy.Regexp(languageSyntax)
 )
 
-// languageSyntax is roughly that of BCP 47.
+// languageSyntax approximates the syntax of a BCP 47 language tag.
 const languageSyntax = `^[A-Za-z]{2,8}(?:-[A-Za-z0-9]{1,8}){0,7}$`
 
 const (
 	maxQuota          = 10_000_000
-	registeredQuota   = 1000                  // of a tenant that takes registrations and says nothing else
-	minRotationPeriod = Duration(time.Minute) // of rotation
-	maxRotatedKeys    = 48                    // that rotation may keep alive at once, below maxLiveKeys
+	registeredQuota   = 1000 // default max_registered_clients when registration is on
+	minRotationPeriod = Duration(time.Minute)
+	maxRotatedKeys    = 48 // most live keys that automatic rotation may produce; less than maxLiveKeys
 )
 
 const (
@@ -170,13 +173,13 @@ const (
 	hour   = Duration(time.Hour)
 )
 
-// defaultTenant returns a new tenant with the default of every field.
+// defaultTenant returns a new tenant with every field set to its default.
 func defaultTenant() *Tenant {
 	return &Tenant{
 		FormatVersion: FormatVersion, Kind: "tenant", State: TenantActive, DefaultLanguage: "en", Contacts: []string{},
 		TokenPolicy: TokenPolicy{AccessTokenTTL: 15 * minute, IDTokenTTL: hour, RefreshTokenTTL: 720 * hour, MaxAccessTokenTTL: 24 * hour},
 		OAuthPolicy: OAuthPolicy{
-			// What RFC 9700 allows. Public clients must use PKCE whatever the tenant says.
+			// These are allowed by RFC 9700. Public clients must use PKCE regardless of the policy.
 			GrantTypesAllowed:               []string{GrantAuthorizationCode, GrantRefreshToken, GrantClientCredentials, GrantDeviceCode},
 			TokenEndpointAuthMethodsAllowed: []string{AuthSecretBasic, AuthSecretPost, AuthPrivateKeyJWT, AuthNone},
 		},
@@ -186,9 +189,8 @@ func defaultTenant() *Tenant {
 	}
 }
 
-// adjustDurations changes the default durations of a new tenant so that they agree with
-// the given ones. It never changes a duration in given, whose keys are the paths of the
-// fields that the request sets.
+// adjustDurations makes a new tenant's default durations consistent with the durations that the
+// request sets. given holds the paths of the fields that the request sets, which are never changed.
 func (t *Tenant) adjustDurations(given map[string]bool) {
 	tp := &t.TokenPolicy
 	kp := &t.KeyPolicy
@@ -213,37 +215,37 @@ func (t *Tenant) adjustDurations(given map[string]bool) {
 	}
 }
 
-// checkIdentity adds a fault for each member that disagrees with the document's path.
-func (t *Tenant) checkIdentity(ref Ref, fs *faults) {
-	checkHeader(t.FormatVersion, t.Kind, ref, fs)
-	checkEqual("slug", t.Slug, ref.Tenant, fs)
+// checkIdentity records an error for each field that does not match the document's path.
+func (t *Tenant) checkIdentity(ref Ref, errs *fieldErrors) {
+	checkHeader(t.FormatVersion, t.Kind, ref, errs)
+	checkEqual("slug", t.Slug, ref.Tenant, errs)
 }
 
-// checkStored checks the whole document, with the fields that only the server sets.
-func (t *Tenant) checkStored(fs *faults) {
-	t.checkFields(fs)
-	checkUID(t.UID, fs)
-	t.Meta.check(fs)
+// checkStored validates the whole document, including server-set fields.
+func (t *Tenant) checkStored(errs *fieldErrors) {
+	t.checkFields(errs)
+	checkUID(t.UID, errs)
+	t.Meta.check(errs)
 }
 
-// checkFields checks the fields that a request can set.
-func (t *Tenant) checkFields(fs *faults) {
-	fs.addErr("slug", CheckSlug(t.Slug))
-	checkText("display_name", t.DisplayName, maxTitle, fs)
-	checkOneOf("state", t.State, tenantStates, fs)
-	fs.addErr("issuer", checkIssuer(t.Issuer))
+// checkFields validates the fields that a request can set.
+func (t *Tenant) checkFields(errs *fieldErrors) {
+	errs.addErr("slug", CheckSlug(t.Slug))
+	checkText("display_name", t.DisplayName, maxTitle, errs)
+	checkOneOf("state", t.State, tenantStates, errs)
+	errs.addErr("issuer", checkIssuer(t.Issuer))
 	if !languagePattern().MatchString(t.DefaultLanguage) {
-		fs.add("default_language", "must be a language tag such as en or pt-BR")
+		errs.add("default_language", "must be a language tag such as en or pt-BR")
 	}
-	checkList("contacts", t.Contacts, maxContacts, fs, lengthCheck(maxContact))
+	checkList("contacts", t.Contacts, maxContacts, errs, lengthCheck(maxContact))
 
 	op := &t.OAuthPolicy
-	checkList("oauth_policy.grant_types_allowed", op.GrantTypesAllowed, len(grantTypes), fs, checkGrant)
-	checkList("oauth_policy.token_endpoint_auth_methods_allowed", op.TokenEndpointAuthMethodsAllowed, len(authMethods), fs, choiceCheck(authMethods))
-	checkOneOf("key_policy.alg", t.KeyPolicy.Alg, KeyAlgs(), fs)
-	checkList("more_key_algs", t.MoreKeyAlgs, len(KeyAlgs()), fs, choiceCheck(KeyAlgs()))
-	t.checkDurations(fs)
-	t.Endpoints.each(func(path, uri string) { fs.addErr(path, checkPageURI(uri)) })
+	checkList("oauth_policy.grant_types_allowed", op.GrantTypesAllowed, len(grantTypes), errs, checkGrant)
+	checkList("oauth_policy.token_endpoint_auth_methods_allowed", op.TokenEndpointAuthMethodsAllowed, len(authMethods), errs, choiceCheck(authMethods))
+	checkOneOf("key_policy.alg", t.KeyPolicy.Alg, KeyAlgs(), errs)
+	checkList("more_key_algs", t.MoreKeyAlgs, len(KeyAlgs()), errs, choiceCheck(KeyAlgs()))
+	t.checkDurations(errs)
+	t.Endpoints.each(func(path, uri string) { errs.addErr(path, checkPageURI(uri)) })
 
 	for _, q := range []struct {
 		path string
@@ -253,32 +255,31 @@ func (t *Tenant) checkFields(fs *faults) {
 		{"quotas.max_registered_clients", t.Quotas.MaxRegisteredClients},
 	} {
 		if q.n < 0 || q.n > maxQuota {
-			fs.add(q.path, "must be 0 to %d", maxQuota)
+			errs.add(q.path, "must be between 0 and %d", maxQuota)
 		}
 	}
-	t.checkRegistration(fs)
+	t.checkRegistration(errs)
 
-	checkLabelsAndAnnotations(t.Labels, t.Annotations, fs)
-	checkText("managed_by", t.ManagedBy, maxManagedBy, fs)
-	t.Applied.check(fs)
+	checkLabelsAndAnnotations(t.Labels, t.Annotations, errs)
+	checkText("managed_by", t.ManagedBy, maxManagedBy, errs)
+	t.Applied.check(errs)
 }
 
-// checkRegistration checks who may register clients, and what these may have.
-func (t *Tenant) checkRegistration(fs *faults) {
-	checkList("registration_scopes", t.RegistrationScopes, maxClientScopes, fs, CheckScopeName)
+// checkRegistration validates the settings for dynamic client registration.
+func (t *Tenant) checkRegistration(errs *fieldErrors) {
+	checkList("registration_scopes", t.RegistrationScopes, maxClientScopes, errs, CheckScopeName)
 	if t.Registration == "" {
 		return
 	}
-	checkOneOf("registration", t.Registration, registrations, fs)
+	checkOneOf("registration", t.Registration, registrations, errs)
 	if t.Quotas.MaxRegisteredClients == 0 {
-		fs.add("quotas.max_registered_clients", "must be 1 to %d while registration is on; to take none: registration=off", maxQuota)
+		errs.add("quotas.max_registered_clients", "must be between 1 and %d while registration is on; to disable registration, set registration=off", maxQuota)
 	}
 }
 
-// checkDurations checks that every duration is positive and that they agree with each
-// other. A token must not outlive the key that verifies it, and relying parties must
-// know a key before it signs.
-func (t *Tenant) checkDurations(fs *faults) {
+// checkDurations checks that the durations are positive and consistent. A token must not outlive
+// the key that verifies it, and a key must be published before it signs.
+func (t *Tenant) checkDurations(errs *fieldErrors) {
 	tp := &t.TokenPolicy
 	kp := &t.KeyPolicy
 
@@ -293,17 +294,17 @@ func (t *Tenant) checkDurations(fs *faults) {
 		{"key_policy.verification_ttl", kp.VerificationTTL}, {"key_policy.jwks_max_age", kp.JWKSMaxAge},
 	} {
 		if d.d <= 0 {
-			fs.add(d.path, "must be longer than zero")
+			errs.add(d.path, "must be greater than zero")
 			positive = false
 		}
 	}
 
 	if !positive {
-		return // the checks below would report the same fault again
+		return // the checks below would only report consequences of this error
 	}
 
 	if tp.AccessTokenTTL > tp.MaxAccessTokenTTL {
-		fs.add("token_policy.access_token_ttl", "%s is more than token_policy.max_access_token_ttl (%s); %s or less would do",
+		errs.add("token_policy.access_token_ttl", "%s exceeds token_policy.max_access_token_ttl (%s); use %s or less",
 			tp.AccessTokenTTL, tp.MaxAccessTokenTTL, tp.MaxAccessTokenTTL)
 	}
 	for _, d := range []struct {
@@ -314,7 +315,7 @@ func (t *Tenant) checkDurations(fs *faults) {
 		{"token_policy.max_refresh_token_ttl", tp.MaxRefreshTokenTTL, tp.RefreshTokenTTL},
 	} {
 		if d.longest != 0 && d.longest < d.used {
-			fs.add(d.path, "%s is less than the default of the tenant; %s or more would do", d.longest, d.used)
+			errs.add(d.path, "%s is less than the tenant's default lifetime; use %s or more", d.longest, d.used)
 		}
 	}
 
@@ -326,29 +327,29 @@ func (t *Tenant) checkDurations(fs *faults) {
 		longest, name = tp.MaxIDTokenTTL, "token_policy.max_id_token_ttl"
 	}
 	if least := longest + kp.JWKSMaxAge; kp.VerificationTTL < least {
-		fs.add("key_policy.verification_ttl", "%s is less than %s (%s) plus key_policy.jwks_max_age (%s); %s or more would do",
+		errs.add("key_policy.verification_ttl", "%s is less than %s (%s) plus key_policy.jwks_max_age (%s); use %s or more",
 			kp.VerificationTTL, name, longest, kp.JWKSMaxAge, least)
 	}
 
 	if kp.Prepublish < kp.JWKSMaxAge {
-		fs.add("key_policy.prepublish", "%s is less than key_policy.jwks_max_age (%s); %s or more would do",
+		errs.add("key_policy.prepublish", "%s is less than key_policy.jwks_max_age (%s); use %s or more",
 			kp.Prepublish, kp.JWKSMaxAge, kp.JWKSMaxAge)
 	}
 	if kp.RotationPeriod < minRotationPeriod {
-		fs.add("key_policy.rotation_period", "%s is less than %s; %s or more would do", kp.RotationPeriod, minRotationPeriod, max(minRotationPeriod, 2*kp.Prepublish))
+		errs.add("key_policy.rotation_period", "%s is less than the minimum of %s; use %s or more", kp.RotationPeriod, minRotationPeriod, max(minRotationPeriod, 2*kp.Prepublish))
 	} else if kp.RotationPeriod <= kp.Prepublish {
-		fs.add("key_policy.rotation_period", "%s is not more than key_policy.prepublish (%s); %s would do",
+		errs.add("key_policy.rotation_period", "%s must be longer than key_policy.prepublish (%s); try %s",
 			kp.RotationPeriod, kp.Prepublish, max(minRotationPeriod, 2*kp.Prepublish))
 	} else if live := t.rotatedKeys(); kp.Rotates && live > maxRotatedKeys {
-		// Each algorithm has an active key, a next one, and those that retire.
+		// Each algorithm has one active key, one next key and its retiring keys.
 		retiring := Duration(maxRotatedKeys/(1+len(t.MoreKeyAlgs)) - 3)
 		least := Duration((time.Duration(kp.VerificationTTL/retiring) + time.Second).Truncate(time.Second))
-		fs.add("key_policy.rotation_period", "%s would keep %d keys at once, because each verifies for key_policy.verification_ttl (%s); %s or more would do",
+		errs.add("key_policy.rotation_period", "%s is too short: %d keys would be published at once, because each old key is kept for key_policy.verification_ttl (%s); use %s or more",
 			kp.RotationPeriod, live, kp.VerificationTTL, least)
 	}
 }
 
-// rotatedKeys returns how many keys there are at most with automatic rotation.
+// rotatedKeys returns the maximum number of live keys under automatic rotation.
 func (t *Tenant) rotatedKeys() int {
 	retiring := int(t.KeyPolicy.VerificationTTL/t.KeyPolicy.RotationPeriod) + 1
 	return (2 + retiring) * (1 + len(t.MoreKeyAlgs))

@@ -8,9 +8,8 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// A trait is a property of a client that the policy of a tenant can forbid. The image
-// counts the clients with each trait. So a change of policy that forbids nothing in use
-// is accepted without reading the clients.
+// A trait is a property of a client that a tenant's policy can forbid. The image counts the clients
+// with each trait, so a policy change can be validated without reading every client.
 const (
 	traitGrant   = "grant="
 	traitMethod  = "method="
@@ -20,7 +19,8 @@ const (
 	traitRefresh = "refresh_ttl="
 )
 
-// ttlTrait returns the trait of a token lifetime. Its digits sort like the durations.
+// ttlTrait returns the trait for a token lifetime. The number is zero-padded so that traits sort by
+// duration.
 func ttlTrait(name string, d Duration) string { return fmt.Sprintf("%s%020d", name, int64(d)) }
 
 // traits returns the traits of the client.
@@ -45,7 +45,7 @@ func (h *ClientHead) traits() []string {
 	return out
 }
 
-// Violates reports whether any client of the tenant breaks the policy of t.
+// Violates reports whether any of the tenant's clients violates the policy of t.
 func (s *state) Violates(t *Tenant) bool {
 	if s.usesForbidden(t.Slug, traitGrant, t.OAuthPolicy.GrantTypesAllowed) ||
 		s.usesForbidden(t.Slug, traitMethod, t.OAuthPolicy.TokenEndpointAuthMethodsAllowed) {
@@ -59,8 +59,8 @@ func (s *state) Violates(t *Tenant) bool {
 		s.longestTTL(t.Slug, traitRefresh) > t.TokenPolicy.longestRefreshToken()
 }
 
-// usesForbidden reports whether a client of the tenant has a trait of that kind with a
-// value that is not allowed.
+// usesForbidden reports whether any of the tenant's clients has the trait with a value that is not
+// in allowed.
 func (s *state) usesForbidden(slug, trait string, allowed []string) bool {
 	prefix, outside := indexKey(slug, trait), false
 	treesOf(s).traits.Ascend(prefix, func(k string, _ int) bool {
@@ -77,7 +77,7 @@ func (s *state) usesForbidden(slug, trait string, allowed []string) bool {
 // longestTTL returns the longest token lifetime of the tenant's clients.
 func (s *state) longestTTL(slug, trait string) Duration {
 	prefix, longest := indexKey(slug, trait), int64(0)
-	treesOf(s).traits.Descend(prefix+":", func(k string, _ int) bool { // ':' follows the digits
+	treesOf(s).traits.Descend(prefix+":", func(k string, _ int) bool { // ':' sorts right after '9'
 		if strings.HasPrefix(k, prefix) {
 			longest, _ = strconv.ParseInt(k[len(prefix):], 10, 64)
 		}
@@ -86,8 +86,8 @@ func (s *state) longestTTL(slug, trait string) Duration {
 	return Duration(longest)
 }
 
-// addToCount adds to a count and removes a count of zero, so that equal states have
-// equal trees.
+// addToCount adds by to the count at k. It deletes a count that reaches zero, so that equal states
+// have equal trees.
 func addToCount(m *btree.Map[string, int], k string, by int) {
 	n, _ := m.Get(k)
 	n += by

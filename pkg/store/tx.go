@@ -8,13 +8,12 @@ import (
 	"strings"
 )
 
-// Tx is a state that can be changed. It implements Access. Only one goroutine may use
-// it.
+// Tx is a mutable state. It implements [Access] and is not safe for concurrent use.
 type Tx struct {
 	state
-	changed []string // published paths changed since the last Freeze, perhaps repeated
+	changed []string // published paths changed since the last Freeze; may contain duplicates
 	discard bool     // documents and records are checked but not kept, see Image.Trial
-	line    []byte   // of the last record, to use its memory again
+	line    []byte   // reusable buffer for encoding request records
 
 	observer func(old, next *Doc)
 }
@@ -63,17 +62,17 @@ func (t *Tx) Counters() Counters { return t.counters }
 // SetCounters replaces the counters of the state.
 func (t *Tx) SetCounters(c Counters) { t.counters = c }
 
-// Advance increases the revision by one and returns it. It is called once for a command
-// that changes something. The revision counts changes that operators can see, so documents
-// below system/ do not raise it, and it continues above that of an archive after a restore.
-// The log index counts entries instead.
+// Advance increments the revision and returns it. It is called once for each command that changes
+// an object. Unlike the log index, which counts entries, the revision counts changes that operators
+// can see, so changes under system/ do not increment it. After a restore, it continues above the
+// archive's revision.
 func (t *Tx) Advance() uint64 {
 	t.counters.Revision++
 	return t.counters.Revision
 }
 
-// Touch sets the time of the state to that of a command, unless that is earlier. The
-// time goes back by SetBack alone.
+// Touch advances the state's time to now, if now is later. Only [Tx.SetBack] moves the time
+// backward.
 func (t *Tx) Touch(now Time) { t.counters.Time = max(t.counters.Time, now) }
 
 // put stores a published document and updates digests and indexes.
@@ -176,7 +175,7 @@ func (t *Tx) count(slug, kind string, by int) {
 	addToCount(&treesOf(&t.state).counts, indexKey(slug, kind), by)
 }
 
-// PutSystem stores a document below system/.
+// PutSystem stores a document under system/.
 func (t *Tx) PutSystem(path string, v any) error {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -193,14 +192,14 @@ func (t *Tx) putSystem(d *Doc) {
 	t.stateDigest.add(d.Sum)
 }
 
-// DeleteSystem deletes a document below system/.
+// DeleteSystem deletes a document under system/.
 func (t *Tx) DeleteSystem(path string) {
 	if old, ok := treesOf(&t.state).docs.Delete(path); ok {
 		t.stateDigest.sub(old.Sum)
 	}
 }
 
-// System decodes a document below system/ into v. It reports whether the document
+// System decodes a document under system/ into v. It reports whether the document
 // exists.
 func (s *state) System(path string, v any) bool {
 	d := s.Get(path)

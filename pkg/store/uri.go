@@ -15,17 +15,14 @@ import (
 const maxURI = 2048
 
 var (
-	// A private-use scheme is a domain name in reverse (RFC 8252 section 7.1).
-	// The dot keeps out javascript:, data:, file: and every registered scheme
-	// that means something to a browser.
+	// A private-use scheme is a reversed domain name (RFC 8252 section 7.1). Requiring a dot
+	// excludes javascript:, data:, file: and every other scheme that browsers handle.
 	privateSchemePattern = lazy.Regexp(`^[a-z][a-z0-9+-]*(\.[a-z0-9+-]+)+$`)
 
-	// Applications that were there before RFC 8252 have schemes without a dot, or with
-	// capitals.
+	// Applications that predate RFC 8252 use schemes without a dot, or with uppercase letters.
 	appSchemePattern = lazy.Regexp(`^[A-Za-z][A-Za-z0-9+-]*(\.[A-Za-z0-9+-]+)*$`)
 
-	// publicSchemes mean something to a browser or to every machine. No application can
-	// have one for itself.
+	// publicSchemes are handled by browsers or operating systems, so no application may claim one.
 	publicSchemes = []string{"about", "android-app", "blob", "cid", "content", "data", "file", "filesystem", "ftp", "geo", "imap", "intent", "irc",
 		"jar", "javascript", "ldap", "mailto", "market", "mid", "mms", "news", "nntp", "resource", "rtsp", "sftp", "sip", "sips", "sms", "smsto", "ssh",
 		"tel", "telnet", "urn", "vbscript", "view-source", "webcal", "ws", "wss", "xmpp"}
@@ -34,10 +31,10 @@ var (
 	numberPattern = lazy.Regexp(`^(?:[0-9]+|0[xX][0-9A-Fa-f]*)$`)
 )
 
-// plainHTTPS recognizes the most common kind of URI and returns its path: "https://", a
-// host name of lower-case letters, digits, dots and dashes, and a path of unreserved
-// characters or none. All rules accept such a URI (for an origin: only without a path),
-// and url.Parse takes ten times as long.
+// plainHTTPS is a fast path that recognizes the most common kind of URI and returns its path. Such
+// a URI consists of "https://", a host name of lowercase letters, digits, dots and hyphens, and an
+// optional path of unreserved characters. Every URI check accepts it (checkOrigin only without a
+// path), so callers can skip [url.Parse], which is ten times slower.
 func plainHTTPS(s string) (path string, ok bool) {
 	rest, ok := strings.CutPrefix(s, "https://")
 	if !ok || len(s) > maxURI {
@@ -49,7 +46,7 @@ func plainHTTPS(s string) (path string, ok bool) {
 		host, path = rest[:i], rest[i:]
 	}
 	for i := range len(path) {
-		if c := path[i]; c != '/' && !clientIDChars[c] { // the unreserved ones
+		if c := path[i]; c != '/' && !clientIDChars[c] { // clientIDChars are the unreserved characters
 			return "", false
 		}
 	}
@@ -64,7 +61,7 @@ func plainHTTPS(s string) (path string, ok bool) {
 		if !slugChars.matches(label, 63) || hasOuterDash(label) {
 			return "", false
 		}
-		if !more && label[0] <= '9' { // it may be a number, and the host an address
+		if !more && label[0] <= '9' { // a numeric last label could make the host an IP address
 			return "", false
 		}
 	}
@@ -72,12 +69,12 @@ func plainHTTPS(s string) (path string, ok bool) {
 	return path, true
 }
 
-// parseURI parses an absolute URI. It refuses everything that two parsers could read
-// differently: characters outside RFC 3986, user information, a scheme not in lower
-// case, an invalid host or port.
+// parseURI parses an absolute URI. It rejects anything that two parsers could interpret
+// differently: characters outside RFC 3986, user information, a scheme that is not lowercase, and
+// an invalid host or port.
 func parseURI(s string) (*url.URL, error) {
 	if s == "" {
-		return nil, errors.New("is empty")
+		return nil, errors.New("must not be empty")
 	}
 	if len(s) > maxURI {
 		return nil, fmt.Errorf("is %d bytes long; at most %d are allowed", len(s), maxURI)
@@ -85,22 +82,22 @@ func parseURI(s string) (*url.URL, error) {
 
 	for i := range len(s) {
 		if c := s[i]; c <= ' ' || c > '~' || strings.IndexByte("\"<>\\^`{|}", c) >= 0 {
-			return nil, fmt.Errorf("has the character %q, which a URI must percent-encode", s[i:i+1])
+			return nil, fmt.Errorf("contains the character %q, which must be percent-encoded", s[i:i+1])
 		}
 	}
 
 	u, err := url.Parse(s)
 	if err != nil {
-		return nil, errors.New("is not a URI")
+		return nil, errors.New("is not a valid URI")
 	}
 
 	switch {
 	case u.Scheme == "":
 		return nil, errors.New("must be absolute, with a scheme such as https")
-	case !strings.HasPrefix(s, u.Scheme+":") && !looserScheme(s):
-		return nil, errors.New("must have its scheme in lower case")
+	case !strings.HasPrefix(s, u.Scheme+":") && !hasLevel2Scheme(s):
+		return nil, errors.New("must have a lowercase scheme")
 	case u.User != nil:
-		return nil, errors.New("must not have user information before the host")
+		return nil, errors.New("must not contain a user name or password")
 	}
 
 	return u, checkAuthority(u)
@@ -114,10 +111,10 @@ func checkAuthority(u *url.URL) error {
 
 	host, port := u.Hostname(), u.Port()
 	if strings.HasSuffix(u.Host, ":") {
-		return errors.New("has a colon but no port")
+		return errors.New("is missing the port after the colon")
 	}
 	if n, err := strconv.Atoi(port); port != "" && (err != nil || n < 1 || n > 65535) {
-		return errors.New("must have a port from 1 to 65535")
+		return errors.New("must have a port between 1 and 65535")
 	}
 	if strings.HasPrefix(u.Host, "[") {
 		if ip, err := netip.ParseAddr(host); err != nil || !ip.Is6() || ip.Zone() != "" {
@@ -132,19 +129,18 @@ func checkAuthority(u *url.URL) error {
 	labels := strings.Split(host, ".")
 	for _, label := range labels {
 		if !hostChars.matches(label, 63) || hasOuterDash(label) {
-			return fmt.Errorf("host %s is not a domain name or address", quote(host))
+			return fmt.Errorf("host %s is not a valid domain name or IP address", quote(host))
 		}
 	}
 	// Browsers read a name that ends in a number as an IPv4 address (127.1).
 	if len(host) > 253 || numberPattern().MatchString(labels[len(labels)-1]) {
-		return fmt.Errorf("host %s is not a domain name or address", quote(host))
+		return fmt.Errorf("host %s is not a valid domain name or IP address", quote(host))
 	}
 	return nil
 }
 
-// isLoopback reports whether the host is exactly 127.0.0.1, localhost or [::1] (RFC
-// 8252 sections 7.3 and 8.3). A name that only begins with one of these is another
-// host.
+// isLoopback reports whether the host is exactly 127.0.0.1, localhost or [::1] (RFC 8252 sections
+// 7.3 and 8.3). A host that merely starts with one of these does not count.
 func isLoopback(u *url.URL) bool {
 	host := strings.TrimSuffix(u.Host, ":"+u.Port())
 	return host == "127.0.0.1" || host == "localhost" || host == "[::1]"
@@ -154,9 +150,9 @@ func isLoopback(u *url.URL) bool {
 func checkHTTP(u *url.URL) error {
 	switch {
 	case u.Scheme == "http" && u.Host != "" && !isLoopback(u):
-		return errors.New("must be https; http is for 127.0.0.1, [::1] and localhost only")
+		return errors.New("must use https; http is allowed only for 127.0.0.1, [::1] and localhost")
 	case u.Scheme != "https" && u.Scheme != "http":
-		return errors.New("must be https")
+		return errors.New("must use https")
 	case u.Host == "":
 		return errors.New("must have a host")
 	}
@@ -164,7 +160,7 @@ func checkHTTP(u *url.URL) error {
 	return nil
 }
 
-var errWildcard = errors.New("must not have a wildcard; list each address in full")
+var errWildcard = errors.New("must not contain a wildcard; list each URL in full")
 
 // applicationType returns the default application type of a client: "native" if each
 // redirect URI is on a loopback host or has a private-use scheme (RFC 8252 section 7),
@@ -172,7 +168,7 @@ var errWildcard = errors.New("must not have a wildcard; list each address in ful
 func applicationType(redirectURIs []string) string {
 	for _, s := range redirectURIs {
 		u, err := url.Parse(s)
-		if err != nil || u.Scheme == "" || u.Scheme == "https" || u.Scheme == "http" && !isLoopback(u) {
+		if err != nil || u.Scheme == "" || u.Scheme == "https" || (u.Scheme == "http" && !isLoopback(u)) {
 			return "web"
 		}
 	}
@@ -183,9 +179,9 @@ func applicationType(redirectURIs []string) string {
 	return "native"
 }
 
-// CheckRedirectURI checks a redirect URI of a client with that application type ("web"
-// or "native"): absolute and without fragment (RFC 6749 section 3.1.2), with the
-// schemes of RFC 8252 section 7, and without wildcard.
+// CheckRedirectURI validates a redirect URI for a client of the given application type ("web" or
+// "native"). The URI must be absolute, contain no fragment (RFC 6749 section 3.1.2) or wildcard,
+// and use a scheme that RFC 8252 section 7 allows.
 func CheckRedirectURI(applicationType, s string) error {
 	if _, usual := plainHTTPS(s); usual {
 		return nil
@@ -198,23 +194,23 @@ func CheckRedirectURI(applicationType, s string) error {
 	switch {
 	case err != nil:
 		return err
-	case strings.Contains(s, "#"): // url.Parse forgets an empty fragment
-		return errors.New("must not have a fragment")
+	case strings.Contains(s, "#"): // url.Parse drops an empty fragment
+		return errors.New("must not contain a fragment")
 	case u.Scheme == "http" || u.Scheme == "https":
 		return checkHTTP(u)
 	case applicationType != "native":
-		return errors.New("must be https, or http on 127.0.0.1, [::1] or localhost; the scheme of an application needs application_type=native")
+		return errors.New("must use https, or http on 127.0.0.1, [::1] or localhost; a custom scheme requires application_type=native")
 	case contains(publicSchemes, u.Scheme) || !appSchemePattern().MatchString(u.Scheme):
-		return errors.New("must be https, http on a loopback host, or a scheme of the application's own, such as com.example.app:/cb")
-	case u.Opaque != "" || u.Host == "" && !strings.HasPrefix(u.Path, "/"):
+		return errors.New("must use https, http on a loopback host, or an application-specific scheme, such as com.example.app:/cb")
+	case u.Opaque != "" || (u.Host == "" && !strings.HasPrefix(u.Path, "/")):
 		return errors.New("must have a path after its scheme, such as com.example.app:/cb")
 	}
 
 	return nil
 }
 
-// checkPageURI checks the address of a page, picture or key set: https, or http on a
-// loopback host, without fragment. It may be empty.
+// checkPageURI validates the optional URL of a page, image or key set. It must use https, or http
+// on a loopback host, and contain no fragment.
 func checkPageURI(s string) error {
 	if _, usual := plainHTTPS(s); usual || s == "" {
 		return nil
@@ -225,14 +221,14 @@ func checkPageURI(s string) error {
 	case err != nil:
 		return err
 	case strings.Contains(s, "#"):
-		return errors.New("must not have a fragment")
+		return errors.New("must not contain a fragment")
 	}
 
 	return checkHTTP(u)
 }
 
-// checkServerURI checks the address of a client's own server, which the authorization server
-// calls: that of a page, or http within a network.
+// checkServerURI validates a URL at which the authorization server calls the client's backend. It
+// is like [checkPageURI] but allows http on any host, for use on private networks.
 func checkServerURI(s string) error {
 	if rest, plain := strings.CutPrefix(s, "http://"); plain {
 		return checkPageURI("https://" + rest)
@@ -240,8 +236,8 @@ func checkServerURI(s string) error {
 	return checkPageURI(s)
 }
 
-// checkIssuer checks an issuer identifier (RFC 8414 section 2). Issuers are compared
-// byte by byte, so host and port must be in their one normal form.
+// checkIssuer validates an issuer identifier (RFC 8414 section 2). Issuers are compared byte by
+// byte, so the host and port must be normalized.
 func checkIssuer(s string) error {
 	if s == "" {
 		return nil
@@ -252,17 +248,17 @@ func checkIssuer(s string) error {
 	case err != nil:
 		return err
 	case u.Scheme != "https" && u.Scheme != "http":
-		return errors.New("must be https")
+		return errors.New("must use https")
 	case checkHTTP(u) != nil:
 		return checkHTTP(u)
 	case strings.Contains(s, "?"):
-		return errors.New("must not have a query")
+		return errors.New("must not contain a query")
 	case strings.Contains(s, "#"):
-		return errors.New("must not have a fragment")
+		return errors.New("must not contain a fragment")
 	case u.Host != strings.ToLower(u.Host):
-		return errors.New("must have its host in lower case")
+		return errors.New("must have a lowercase host")
 	case u.Scheme == "https" && u.Port() == "443", u.Scheme == "http" && u.Port() == "80":
-		return fmt.Errorf("must leave out the port %s", u.Port())
+		return fmt.Errorf("must omit the default port %s", u.Port())
 	}
 
 	return nil
@@ -275,7 +271,7 @@ func checkOrigin(s string) error {
 	if path, usual := plainHTTPS(s); usual && path == "" {
 		return nil
 	}
-	if s == "+" || strings.Contains(s, "*") { // "+" is Keycloak's for those of all redirect URIs
+	if s == "+" || strings.Contains(s, "*") { // in Keycloak, "+" means the origins of all redirect URIs
 		return errWildcard
 	}
 
@@ -284,36 +280,36 @@ func checkOrigin(s string) error {
 	case err != nil:
 		return err
 	case u.Scheme != "https" && u.Scheme != "http":
-		return errors.New("must be http or https")
+		return errors.New("must use http or https")
 	case u.Host == "":
 		return errors.New("must have a host")
 	case s != u.Scheme+"://"+u.Host:
-		return errors.New("must be scheme, host and port with nothing after them, not even a slash")
+		return errors.New("must be scheme://host[:port] with no path or trailing slash")
 	case u.Host != strings.ToLower(u.Host):
-		return errors.New("must have its host in lower case")
+		return errors.New("must have a lowercase host")
 	case u.Scheme == "https" && u.Port() == "443", u.Scheme == "http" && u.Port() == "80":
-		return fmt.Errorf("must leave out the port %s", u.Port())
+		return fmt.Errorf("must omit the default port %s", u.Port())
 	}
 
 	return nil
 }
 
-// SharedScheme returns the scheme of the first redirect URI of a client that another
-// application on the same device could have as well, because it does not begin with a domain
-// name (RFC 8252 section 7.1). It returns "" if there is none.
+// SharedScheme returns the first custom scheme in the client's redirect URIs that is not a reversed
+// domain name (RFC 8252 section 7.1), or "" if there is none. Another application on the same
+// device could easily use the same scheme.
 func (c *Client) SharedScheme() string {
 	for _, uri := range c.RedirectURIs {
 		scheme, _, _ := strings.Cut(uri, ":")
-		if looserScheme(uri) && !strings.Contains(scheme, ".") {
+		if hasLevel2Scheme(uri) && !strings.Contains(scheme, ".") {
 			return scheme
 		}
 	}
 	return ""
 }
 
-// looserScheme reports whether a URI has a scheme of an application that level 1 refuses:
-// without a dot, or with capitals.
-func looserScheme(uri string) bool {
+// hasLevel2Scheme reports whether uri has a custom scheme that level 1 rejects, because the scheme
+// has no dot or contains uppercase letters.
+func hasLevel2Scheme(uri string) bool {
 	scheme, _, _ := strings.Cut(uri, ":")
 	switch strings.ToLower(scheme) {
 	case "http", "https":

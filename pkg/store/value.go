@@ -52,17 +52,17 @@ func (t *Time) UnmarshalJSON(b []byte) error {
 	}
 
 	p, err := time.Parse(time.RFC3339Nano, s)
-	if year := p.UTC().Year(); err != nil || year < 1 || year > 9999 { // in UTC it may be a year that RFC 3339 cannot write
-		return fmt.Errorf("cannot read %q as a time such as 2026-01-05T10:00:00Z", s)
+	if year := p.UTC().Year(); err != nil || year < 1 || year > 9999 { // converting to UTC can produce a year that RFC 3339 cannot represent
+		return fmt.Errorf("invalid time %q: use a format such as 2026-01-05T10:00:00Z", s)
 	}
 
 	*t = TimeOf(p)
 	return nil
 }
 
-// Duration is a time.Duration with the JSON form of documents. Input is in Go's syntax,
-// also with the units d and w, or in whole seconds. Output is in Go's syntax without
-// zero units ("15m", "2160h"). Zero is the empty string.
+// Duration is a [time.Duration] with a custom JSON encoding. Input uses Go's syntax extended with
+// the units d and w, or is an integer number of seconds. Output uses Go's syntax without trailing
+// zero units ("15m", "2160h"). Zero is encoded as the empty string.
 type Duration time.Duration
 
 const maxDuration = Duration(100 * 366 * 24 * time.Hour)
@@ -88,7 +88,7 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 	if len(b) > 0 && b[0] != '"' {
 		n, err := strconv.ParseInt(string(b), 10, 64)
 		if err != nil {
-			return errors.New("must be a duration such as 15m, or whole seconds")
+			return errors.New("must be a duration such as 15m, or a number of seconds")
 		}
 		if n > int64(time.Duration(maxDuration)/time.Second) || n < 0 {
 			return errors.New("is out of range")
@@ -112,16 +112,17 @@ func (d *Duration) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// notDuration returns the error for a text that is no duration, with the way to write it.
-func notDuration(s string) error {
+// invalidDurationError returns the error for an invalid duration, with a suggested spelling if
+// possible.
+func invalidDurationError(s string) error {
 	if short := text.Span(s); short != "" {
 		return &text.SpanError{Input: s, Suggestion: short}
 	}
-	return fmt.Errorf("cannot read %q as a duration such as 15m or 30d", s)
+	return fmt.Errorf("invalid duration %q: use a value such as 15m or 30d", s)
 }
 
-// ParseDuration parses Go's syntax, also with the units d (24h) and w (7d), or whole
-// seconds. The empty string is zero.
+// ParseDuration parses Go's duration syntax extended with the units d (24h) and w (7d), or an
+// integer number of seconds. The empty string is zero.
 func ParseDuration(s string) (Duration, error) {
 	if s == "" {
 		return 0, nil
@@ -137,10 +138,10 @@ func ParseDuration(s string) (Duration, error) {
 	for rest != "" {
 		i := strings.IndexFunc(rest, func(r rune) bool { return (r < '0' || r > '9') && r != '.' })
 		if i <= 0 {
-			return 0, notDuration(s)
+			return 0, invalidDurationError(s)
 		}
 
-		j := i + strings.IndexFunc(rest[i:]+"0", func(r rune) bool { return r >= '0' && r <= '9' || r == '.' })
+		j := i + strings.IndexFunc(rest[i:]+"0", func(r rune) bool { return (r >= '0' && r <= '9') || r == '.' })
 		number, unit := rest[:i], rest[i:j]
 		rest = rest[j:]
 		var part time.Duration
@@ -157,7 +158,7 @@ func ParseDuration(s string) (Duration, error) {
 		}
 
 		if err != nil {
-			return 0, notDuration(s)
+			return 0, invalidDurationError(s)
 		}
 
 		total += part

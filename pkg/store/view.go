@@ -11,27 +11,27 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// Settings are free JSON, except that secrets in them must be sealed. A sealed value
-// can be at any depth, but not in a list. Its form is
+// Settings hold arbitrary JSON, but secrets in them must be sealed (encrypted with the cluster
+// key). A sealed value may appear at any depth, except inside a list. It has two forms:
 //
 //	stored  {"sealed": {"ciphertext": "...", "enc": "A256GCM", "key_id": "...", "nonce": "..."}}
 //	shown   {"sealed": true}
 //
-// In input, {"sealed": true} keeps the sealed value that is already there. A patch
-// replaces a sealed value and never merges into it. The members "sealed" and
-// "secret_file" are reserved. The command line reads {"secret_file": PATH} and sends
-// {"sealed": "text"}, which the leader seals (SealSettings) before a patch gets here.
+// In input, {"sealed": true} keeps the existing sealed value. A patch replaces a sealed value and
+// never merges into it. The keys "sealed" and "secret_file" are reserved. The CLI turns
+// {"secret_file": PATH} into {"sealed": "text"}, which the leader encrypts with [SealSettings]
+// before the patch is merged.
 const (
 	sealedMember     = "sealed"
 	secretFileMember = "secret_file"
 	maxSettingKey    = 128 // bytes
 )
 
-// secretWords mark the keys of settings whose stored values must be sealed: keys that equal
-// one of them, or end in "_" and one of them, in upper or lower case.
+// secretWords identify settings that must be stored sealed. A key matches if it equals one of the
+// words, or ends in "_" followed by one, ignoring case.
 var secretWords = []string{"password", "secret", "dsn", "private_key", "token"}
 
-// secretWord returns the word of secretWords that marks the key, or "".
+// secretWord returns the element of secretWords that key matches, or "".
 func secretWord(key string) string {
 	key = strings.ToLower(key)
 	for _, w := range secretWords {
@@ -57,7 +57,7 @@ func (f *decoder) mergeSettings(n *jsontree.Node, m *map[string]json.RawMessage)
 		f.path.PushMember(x.Name)
 		var old *jsontree.Node
 		if raw, ok := all[x.Name]; ok {
-			old, _ = jsontree.Parse(raw) // stored settings were checked
+			old, _ = jsontree.Parse(raw) // stored settings are already validated
 		}
 		if v := f.mergeSetting(x.Name, old, x.Value); v != nil {
 			all[x.Name] = canonicalJSON(v)
@@ -76,13 +76,13 @@ func (f *decoder) mergeSetting(key string, old, n *jsontree.Node) *jsontree.Node
 	switch {
 	case n.Kind == jsontree.Null:
 		if !f.patch {
-			f.fault("must not be null")
+			f.errorf("must not be null")
 		}
 		return nil
 	case n.Get(sealedMember) != nil:
 		return f.sealedSetting(old, n)
-	case secretWord(key) != "" && !harmless(n):
-		f.fault("looks like a secret and must not be in clear; to have it sealed, write {secret_file: PATH} (if it is none, rename it: names that end in %s are for secrets)", secretWord(key))
+	case secretWord(key) != "" && !isNumberOrBool(n):
+		f.errorf("looks like a secret and must not be stored in plaintext; use {secret_file: PATH} to encrypt it (if it is not a secret, rename it: names ending in %s are reserved for secrets)", secretWord(key))
 		return n
 	case n.Kind == jsontree.List:
 		f.checkListSetting(n)
@@ -121,43 +121,43 @@ func (f *decoder) mergeSettingObject(old, n *jsontree.Node) *jsontree.Node {
 // checkSettingKey checks the length of a key, and that it is not reserved.
 func (f *decoder) checkSettingKey(key string) {
 	if _, bad := firstControlChar(key, false); bad || key == "" || len(key) > maxSettingKey {
-		f.fault("key must be 1 to %d bytes without control characters", maxSettingKey)
+		f.errorf("key must be 1 to %d bytes without control characters", maxSettingKey)
 	}
 	switch key {
 	case secretFileMember:
-		f.fault("is reserved: the file is read by the command line, from a manifest")
+		f.errorf("is reserved: it works only in a manifest, where the cpctl command reads the file")
 	case sealedMember:
-		f.fault("is reserved for sealed values, which cannot be here")
+		f.errorf("is reserved for encrypted values, which are not allowed here")
 	}
 }
 
-// sealedSetting returns the value for an object with the member "sealed": a new sealed
-// value, or the old one for {"sealed": true}.
+// sealedSetting resolves an object that has the key "sealed". It returns the new sealed value, or
+// the old value for {"sealed": true}.
 func (f *decoder) sealedSetting(old, n *jsontree.Node) *jsontree.Node {
 	v := n.Get(sealedMember)
 	f.path.PushMember(sealedMember)
 	defer f.path.Pop()
 	switch {
 	case len(n.Members) > 1:
-		f.fault("is reserved and must stand alone in its object")
+		f.errorf("is reserved and must be the only key in its object")
 	case v.Kind == jsontree.Object:
 		var s Sealed
 		f.decode(v, reflect.ValueOf(&s).Elem(), reflect.Value{})
-		s.check(f.path.String(), &f.faults)
+		s.check(f.path.String(), &f.fieldErrors)
 	case f.patch && v.Kind == jsontree.Bool && v.Text == "true":
 		if old.Get(sealedMember) != nil {
 			return old
 		}
-		f.fault("there is no sealed value to keep; to seal one, write {secret_file: PATH}")
+		f.errorf("there is no stored secret to keep; use {secret_file: PATH} to set one")
 	default:
-		f.fault("must be a sealed value")
+		f.errorf("must be an encrypted value")
 	}
 
 	return n
 }
 
-// checkListSetting refuses secrets inside a list. A patch replaces a list as a whole,
-// and its items have no names, so {"sealed": true} could not keep one of them.
+// checkListSetting rejects secrets inside a list. A patch replaces a list as a whole, and list
+// items have no names, so {"sealed": true} could not identify the secret to keep.
 func (f *decoder) checkListSetting(n *jsontree.Node) {
 	for i, item := range n.Items {
 		f.path.PushIndex(i)
@@ -171,8 +171,8 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 		if !reserved {
 			f.checkSettingKey(m.Name)
 		}
-		if reserved || secretWord(m.Name) != "" && !harmless(m.Value) {
-			f.fault("looks like a secret, which cannot be inside a list; in place of the list, write an object with a name for each item, and {secret_file: PATH} in it")
+		if reserved || (secretWord(m.Name) != "" && !isNumberOrBool(m.Value)) {
+			f.errorf("looks like a secret, but lists cannot contain secrets; replace the list with an object that has one key per item, and use {secret_file: PATH} for the secret")
 		} else {
 			f.checkListSetting(m.Value)
 		}
@@ -180,9 +180,8 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 	}
 }
 
-// View returns a canonical document as output shows it: client secrets without their
-// hash, keys without their private part, sealed settings as {"sealed": true}.
-// Everything else is unchanged. As input it changes nothing.
+// View redacts a canonical document for output. It removes secret hashes and private keys, and
+// shows sealed settings as {"sealed": true}. Applying the result as a patch changes nothing.
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
@@ -191,9 +190,9 @@ func View(doc []byte) ([]byte, error) {
 		return withoutHashes(doc), nil // most documents have nothing else to hide
 	}
 
-	var fs faults
-	n := parse(doc, len(doc), &fs)
-	if err := fs.refusal("document"); err != nil {
+	var errs fieldErrors
+	n := parse(doc, len(doc), &errs)
+	if err := errs.asError("document"); err != nil {
 		return nil, err
 	}
 
@@ -214,7 +213,7 @@ func View(doc []byte) ([]byte, error) {
 	return append(n.Append(make([]byte, 0, len(doc)), 0), '\n'), nil
 }
 
-// withoutHashes removes the lines with hashes from the secrets of a client.
+// withoutHashes removes the hash and mark lines from a canonical client's secrets.
 func withoutHashes(doc []byte) []byte {
 	if !bytes.Contains(doc, []byte(`"hash"`)) {
 		return doc
@@ -236,7 +235,7 @@ func withoutHashes(doc []byte) []byte {
 	return append(append(b, "\n  ]"...), after...)
 }
 
-// removeMember removes a member from every object of a list.
+// removeMember removes the named field from every object in the list n.
 func removeMember(n *jsontree.Node, name string) {
 	if n == nil {
 		return

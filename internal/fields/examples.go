@@ -2,37 +2,37 @@ package fields
 
 import "embed"
 
-// Example is a complete document that people can begin with.
+// Example is a complete manifest that users can start from.
 type Example struct {
-	Name  string // of its file, without the extension
+	Name  string // file name without the extension
 	Kind  string
 	Title string
-	Text  string // sentences
+	Text  string // description in full sentences
 	YAML  string
 }
 
 //go:embed examples/*.yaml
 var exampleFiles embed.FS
 
-// examples are listed in an order in which they can be created.
+// examples is ordered so that each object comes after the objects it depends on.
 var examples = []Example{
-	{Name: "tenant", Kind: "tenant", Title: "A tenant", Text: "It allows the grant type for devices, which new tenants do not."},
+	{Name: "tenant", Kind: "tenant", Title: "A tenant", Text: "It sets an issuer, a token lifetime and the grant types that its clients may use."},
 	{Name: "scope", Kind: "scope", Title: "A scope"},
-	{Name: "web", Kind: "client", Title: "Web application", Text: "It runs on a server of yours and keeps a secret, which the answer of create shows once."},
-	{Name: "spa", Kind: "client", Title: "Single-page application", Text: "It runs in the browser. The origins are those of its pages."},
+	{Name: "web", Kind: "client", Title: "Web application", Text: "It runs on your server and authenticates with a secret, which cpctl prints once when it creates the client."},
+	{Name: "spa", Kind: "client", Title: "Single-page application", Text: "It runs in the browser. List the origins that serve its pages in allowed_cors_origins."},
 	{Name: "native", Kind: "client", Title: "Native application", Text: "It is installed on a phone or a computer."},
-	{Name: "machine", Kind: "client", Title: "Machine", Text: "It acts for itself: no user logs in."},
+	{Name: "machine", Kind: "client", Title: "Machine", Text: "It gets tokens on its own behalf, without a user login."},
 	{Name: "device", Kind: "client", Title: "Device", Text: "It has no browser. Users enter a code on another device (RFC 8628)."},
 }
 
-// Examples returns a document of each usual kind. The clients and the scope belong to the
-// tenant, which comes first.
+// Examples returns manifests for the common use cases. The tenant comes first, and the scope and
+// clients belong to it.
 func Examples() []Example {
 	all := make([]Example, len(examples))
 	for i, e := range examples {
 		text, err := exampleFiles.ReadFile("examples/" + e.Name + ".yaml")
 		if err != nil {
-			panic(err) // the files are part of the program
+			panic(err) // the files are embedded in the binary
 		}
 		e.YAML = string(text)
 		all[i] = e

@@ -1,10 +1,10 @@
-// Package fields is the one description of every field of a tenant, client, scope and
-// keyset: what it means to an authorization server, and where that is specified. Types,
-// defaults, allowed values and limits are those of package store.
+// Package fields documents every field of a tenant, client, scope and keyset: what the field means
+// to an authorization server, and which specification defines it. Types, defaults, allowed values
+// and limits come from package store.
 //
-// The help of fields, the completion of their names, the JSON Schemas and docs/fields.md are
-// made from it. It does no I/O and knows no command. Begin reading with Field and Find; the
-// texts are in a file for each kind.
+// Field help, shell completion of field names, the JSON Schemas and docs/fields.md are all
+// generated from this package. It does no I/O and does not depend on any command. Start reading at
+// [Field] and [Find]. The descriptions are in one file per kind.
 package fields
 
 import (
@@ -19,36 +19,36 @@ import (
 type Field struct {
 	Kind string // tenant, client, scope or keyset
 	store.Property
-	Summary string   // a few words
-	Meaning string   // sentences: what an authorization server does with it, and what to know; may be empty
-	Source  string   // the specifications that define it; empty if it is cpctl's own
-	Also    []string // what other products call it
+	Summary string   // a short phrase
+	Meaning string   // details in full sentences; may be empty
+	Source  string   // the specifications that define the field; empty if it is specific to cpctl
+	Also    []string // names that other products use for the field
 }
 
-// Name is the field as it is shown and asked for: client.redirect_uris.
+// Name returns the field's qualified name, such as client.redirect_uris.
 func (f Field) Name() string { return f.Kind + "." + f.Path }
 
-// Last is the last part of the path: access_token_ttl.
+// Last returns the last element of the field's path, such as access_token_ttl.
 func (f Field) Last() string { return f.Path[strings.LastIndex(f.Path, ".")+1:] }
 
-// IsBelow reports whether the field is a part of the one at a path, at any depth. Every
-// field is below "".
+// IsBelow reports whether the field is nested under path, at any depth. Every field is nested under
+// "".
 func (f Field) IsBelow(path string) bool { return path == "" || strings.HasPrefix(f.Path, path+".") }
 
 // Kind is a kind of document.
 type Kind struct {
 	Name    string
-	Summary string // a few words
-	Meaning string // sentences
-	File    string // below data/
+	Summary string // a short phrase
+	Meaning string // details in full sentences
+	File    string // path relative to data/
 }
 
-// Kinds returns the kinds in the order in which they are made.
+// Kinds returns the kinds in creation order.
 func Kinds() []Kind { return slices.Clone(kinds) }
 
-// KindNamed returns the kind of a name, which may be a plural; false if there is none.
+// KindNamed returns the kind with the given singular or plural name, and reports whether it exists.
 func KindNamed(name string) (Kind, bool) {
-	name = strings.TrimSuffix(normal(name), "s")
+	name = strings.TrimSuffix(normalizeName(name), "s")
 	if name == "key" || name == "jwk" {
 		name = "keyset"
 	}
@@ -60,7 +60,7 @@ func KindNamed(name string) (Kind, bool) {
 	return Kind{}, false
 }
 
-// text describes a field in a file of this package.
+// text is the description of one field.
 type text struct {
 	path    string
 	summary string
@@ -69,11 +69,11 @@ type text struct {
 	also    []string
 }
 
-// texts are the descriptions by kind, without those that all kinds share.
+// texts holds the descriptions for each kind, excluding sharedTexts.
 var texts = map[string][]text{"tenant": tenantTexts, "client": slices.Concat(clientTexts, metadataTexts), "scope": scopeTexts, "keyset": keysetTexts}
 
-// tables has the fields of each kind. They are joined when they are first asked for: most
-// commands need none.
+// tables returns the fields of each kind. It is computed on first use, because most commands do not
+// need it.
 var tables = sync.OnceValue(func() map[string][]Field {
 	all := map[string][]Field{}
 	for _, kind := range store.Kinds {
@@ -95,11 +95,11 @@ var tables = sync.OnceValue(func() map[string][]Field {
 	return all
 })
 
-// Of returns the fields of a kind in the order of its file, each object before its members;
-// nil if there is no such kind. The caller does not change them.
+// Of returns the fields of a kind in file order, with each object before its nested fields. It
+// returns nil for an unknown kind. The caller must not modify the result.
 func Of(kind string) []Field { return tables()[kind] }
 
-// Lookup returns the field of a kind at a path; false if there is none.
+// Lookup returns a kind's field at the given path, and reports whether it exists.
 func Lookup(kind, path string) (Field, bool) {
 	for _, f := range Of(kind) {
 		if f.Path == path {

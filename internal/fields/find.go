@@ -9,15 +9,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Find returns the fields that a user may mean: by name (client.redirect_uris), by path, by
-// the last part of it, by their names in other products, or by a word of their name (pkce).
-// Spelling such as redirectUris, redirect-uris and secrets[0].hint is understood. Nil if there
-// is none.
+// Find returns the fields that match a user's query, or nil. A query may be a qualified name
+// (client.redirect_uris), a path, the last element of a path, another product's name for the field,
+// or one word of its name (pkce). Spellings such as redirectUris, redirect-uris and secrets[0].hint
+// are accepted.
 func Find(query string) []Field {
-	query = normal(query)
+	query = normalizeName(query)
 	if first, rest, found := strings.Cut(query, "."); found {
-		if kind, is := KindNamed(first); is {
-			if f, there := Lookup(kind.Name, rest); there {
+		if kind, ok := KindNamed(first); ok {
+			if f, ok := Lookup(kind.Name, rest); ok {
 				return []Field{f}
 			}
 			return findAmong(Of(kind.Name), rest)
@@ -32,31 +32,31 @@ func Find(query string) []Field {
 }
 
 func findAmong(among []Field, query string) []Field {
-	for _, means := range []func(Field) bool{
+	for _, matches := range []func(Field) bool{
 		func(f Field) bool { return f.Path == query || f.Last() == query },
 		func(f Field) bool { return slices.Contains(f.Also, query) },
 		func(f Field) bool { return slices.Contains(strings.Split(f.Last(), "_"), query) },
 	} {
-		if found := selectFields(among, means); len(found) > 0 {
+		if found := selectFields(among, matches); len(found) > 0 {
 			return found
 		}
 	}
 	return nil
 }
 
-func selectFields(among []Field, means func(Field) bool) (found []Field) {
+func selectFields(among []Field, matches func(Field) bool) (found []Field) {
 	for _, f := range among {
-		if means(f) {
+		if matches(f) {
 			found = append(found, f)
 		}
 	}
 	return found
 }
 
-// Suggest returns the name that was probably meant by one that is no field: a path of the
-// kind, or with an empty kind the name of a kind or field; "" if nothing is near.
+// Suggest returns the most likely correction for a mistyped field name, or "" if nothing is close.
+// The result is a path within kind. If kind is empty, the result is the name of a kind or a field.
 func Suggest(kind, mistyped string) string {
-	query := normal(mistyped)
+	query := normalizeName(mistyped)
 	if kind == "" {
 		return suggestName(query)
 	}
@@ -75,7 +75,7 @@ func Suggest(kind, mistyped string) string {
 		return near
 	}
 
-	// The last part may be right or nearly so, without what stands before it.
+	// The query may be close to the last element of a path, with a missing or wrong prefix.
 	last := query[strings.LastIndex(query, ".")+1:]
 	for _, path := range paths {
 		if store.Suggest(last, []string{path[strings.LastIndex(path, ".")+1:]}) != "" {
@@ -85,10 +85,10 @@ func Suggest(kind, mistyped string) string {
 	return ""
 }
 
-// suggestName is Suggest for what was typed without a kind.
+// suggestName implements [Suggest] for an empty kind.
 func suggestName(query string) string {
 	first, rest, dotted := strings.Cut(query, ".")
-	if kind, is := KindNamed(first); is && dotted {
+	if kind, ok := KindNamed(first); ok && dotted {
 		if near := Suggest(kind.Name, rest); near != "" {
 			return kind.Name + "." + near
 		}
@@ -114,12 +114,12 @@ func suggestName(query string) string {
 	return ""
 }
 
-var index = lazy.Regexp(`\[[0-9]*\]`)
+var listIndexPattern = lazy.Regexp(`\[[0-9]*\]`)
 
-// normal returns a name as documents write it: redirectUris and --redirect-uris are
-// redirect_uris.
-func normal(name string) string {
-	name = strings.TrimLeft(index().ReplaceAllString(strings.TrimSpace(name), ""), "-")
+// normalizeName converts a name to the spelling used in documents. For example, redirectUris and
+// --redirect-uris both become redirect_uris.
+func normalizeName(name string) string {
+	name = strings.TrimLeft(listIndexPattern().ReplaceAllString(strings.TrimSpace(name), ""), "-")
 
 	var b strings.Builder
 	before := '_'

@@ -8,18 +8,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// object is a JSON object. Its members are written in the order of their names.
+// object is a JSON object. Its fields are encoded in sorted order.
 type object = map[string]any
 
-// Schema returns the JSON Schema (2020-12) of the documents that people write of a kind; nil
-// if there is no such kind, or people write none of it. What the server sets may stand in
-// them and need not. The schema uses only what editors understand that know an earlier draft.
+// Schema returns the JSON Schema (2020-12) for manifests of a kind. It returns nil for an unknown
+// kind, and for keysets, which users do not write. Server-set fields are optional. The schema uses
+// only keywords that editors with support for earlier drafts also understand.
 //
-// Every document that the server accepts is valid. What only the server can judge, such as
-// whether a scope exists, is not in the schema.
+// Every manifest that the server accepts is valid under the schema. Rules that depend on the
+// cluster's state, such as whether a scope exists, are not included.
 func Schema(kind string) any {
-	described, is := KindNamed(kind)
-	if !is || described.Name != kind || kind == "keyset" {
+	described, ok := KindNamed(kind)
+	if !ok || described.Name != kind || kind == "keyset" {
 		return nil
 	}
 
@@ -28,7 +28,7 @@ func Schema(kind string) any {
 	properties := schema["properties"].(object)
 	for _, name := range store.IgnoredInput() {
 		if properties[name] == nil {
-			properties[name] = object{"readOnly": true, "description": "Output has it; it changes nothing."}
+			properties[name] = object{"readOnly": true, "description": "Included in output and ignored in input."}
 		}
 	}
 
@@ -47,24 +47,24 @@ func Schema(kind string) any {
 	return schema
 }
 
-// linePattern is that of text without control characters, and without those that turn the
-// direction of writing.
+// linePattern matches text without control characters, including bidirectional controls.
 const linePattern = `^[^\x00-\x1f\x7f-\x9f` + "\u061c\u200e\u200f\u2028\u2029\u202a-\u202e\u2066-\u2069" + `]*$`
 
-// clientSecret is where a manifest says that the secret of a client is.
+// clientSecret is the schema of a manifest's client_secret field, which names the source of the
+// secret.
 var clientSecret = object{
-	"description": "Where the client's secret is: a file, or a variable of the environment. Without it the server makes one.",
+	"description": "Source of the client secret: a file or an environment variable. If omitted, the server generates a secret.",
 	"type":        []string{"object", "null"}, "minProperties": 1, "maxProperties": 1, "additionalProperties": false,
 	"properties": object{
-		"file": object{"type": "string", "minLength": 1, "description": "Path of the file, from the directory of the manifest."},
-		"env":  object{"type": "string", "pattern": `^[A-Za-z_][A-Za-z0-9_]*$`, "description": "Name of the variable."},
+		"file": object{"type": "string", "minLength": 1, "description": "Path of the file, relative to the manifest's directory."},
+		"env":  object{"type": "string", "pattern": `^[A-Za-z_][A-Za-z0-9_]*$`, "description": "Name of the environment variable."},
 	},
 }
 
-// schemaBuilder collects the forms of strings that a schema refers to.
+// schemaBuilder builds a schema and collects the string formats that go in its $defs.
 type schemaBuilder struct{ forms object }
 
-// members returns the schema of an object with the fields directly below a path.
+// members returns the schema of the object whose fields have the path prefix below.
 func (b schemaBuilder) members(all []Field, below string) object {
 	properties := object{}
 	for _, f := range all {
@@ -83,7 +83,7 @@ func (b schemaBuilder) members(all []Field, below string) object {
 	return object{"properties": properties, "additionalProperties": false}
 }
 
-// field returns the schema of a field's value. Null is the default everywhere.
+// field returns the schema of a field's value. Null is allowed and selects the default.
 func (b schemaBuilder) field(f Field, all []Field) object {
 	switch f.Path {
 	case "format_version":
@@ -97,7 +97,7 @@ func (b schemaBuilder) field(f Field, all []Field) object {
 	case "secrets":
 		return shownSecrets(all)
 	case "slug":
-		return b.value(f, all) // a tenant needs it
+		return b.value(f, all) // required, so null is not allowed
 	}
 	if f.ServerSet {
 		return object{"readOnly": true}
@@ -122,7 +122,7 @@ func (b schemaBuilder) field(f Field, all []Field) object {
 	return schema
 }
 
-// shownSecrets returns the schema of what output shows of the secrets of a client.
+// shownSecrets returns the schema of a client's secrets as they appear in output.
 func shownSecrets(all []Field) object {
 	shown := object{}
 	for _, f := range all {
@@ -137,7 +137,7 @@ func shownSecrets(all []Field) object {
 	}
 }
 
-// value returns the schema of a value that is not null, of a field or of an item in its list.
+// value returns the schema of a field's non-null value, or of one item if the field is a list.
 func (b schemaBuilder) value(f Field, all []Field) object {
 	switch f.Type {
 	case store.TypeBoolean:
@@ -187,7 +187,8 @@ func (b schemaBuilder) value(f Field, all []Field) object {
 	return schema
 }
 
-// duration returns the schema of a duration. A string has no digit but 0 if it is zero.
+// duration returns the schema of a duration. A duration string is zero if it has no digit other
+// than 0.
 func (b schemaBuilder) duration(f Field) object {
 	schema := b.form(store.FormDuration)
 	schema["type"] = []string{"string", "integer"}
@@ -198,7 +199,8 @@ func (b schemaBuilder) duration(f Field) object {
 	return schema
 }
 
-// form returns a reference to the form of a string, or a choice of two.
+// form returns a reference to the definition of a string format, or an anyOf if the format has an
+// alternative.
 func (b schemaBuilder) form(form *store.Form) object {
 	if form.Or != nil {
 		first := *form
@@ -214,7 +216,7 @@ func (b schemaBuilder) form(form *store.Form) object {
 	return object{"$ref": "#/$defs/" + form.Name}
 }
 
-// clientRules are the rules between the fields of a client.
+// clientRules returns the constraints between a client's fields.
 func clientRules() []object {
 	is := func(name string, schema object) object { return object{"properties": object{name: schema}} }
 	given := func(name string, schema object) object {
@@ -225,7 +227,7 @@ func clientRules() []object {
 	webOnly := object{"items": object{"$ref": "#/$defs/redirect_uri"}}
 
 	rules := []object{
-		{ // a user who logs in has to come back; authorization_code is the default
+		{ // authorization_code, the default grant type, requires a redirect URI
 			"if": is("grant_types", object{"contains": object{"const": store.GrantAuthorizationCode}}),
 			"then": object{
 				"required":   []string{"redirect_uris"},
@@ -233,7 +235,7 @@ func clientRules() []object {
 			},
 			"else": is("response_types", object{"maxItems": 0}),
 		},
-		{ // the scheme of an application is for native ones; the type follows from the URIs
+		{ // only native applications may use custom schemes; the default type depends on the URIs
 			"if": object{"anyOf": []object{
 				given("application_type", object{"const": "web"}),
 				{"properties": object{
@@ -258,7 +260,7 @@ func clientRules() []object {
 			"then": given("backchannel_client_notification_endpoint", text),
 		},
 	}
-	var subjects, pairs []object // fields that name the subject of a client's certificate; one at most may be given
+	var subjects, pairs []object // fields that identify the certificate's subject; at most one may be set
 	for _, f := range Of("client") {
 		if name, isEncryption := strings.CutSuffix(f.Path, "_enc"); isEncryption {
 			rules = append(rules, object{"if": given(f.Path, text), "then": given(name+"_alg", text)})
@@ -280,5 +282,5 @@ func clientRules() []object {
 		object{"not": object{"anyOf": pairs}})
 }
 
-// Sentence makes one of a summary.
+// Sentence turns a summary into a sentence by capitalizing it and adding a period.
 func Sentence(summary string) string { return strings.ToUpper(summary[:1]) + summary[1:] + "." }

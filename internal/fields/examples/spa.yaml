@@ -2,7 +2,7 @@ kind: client
 tenant: acme
 client_id: dashboard
 client_name: Dashboard
-token_endpoint_auth_method: none # what runs in a browser can keep no secret
+token_endpoint_auth_method: none # a browser application cannot keep a secret
 redirect_uris:
   - https://dashboard.acme.example/callback
   - http://localhost:5173/callback # for development

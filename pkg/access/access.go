@@ -1,7 +1,8 @@
-// Package access says who may do what: the roles, the actors that have them, and one table
-// of rights. It does no authentication and no I/O: package pki authenticates callers, and
-// packages rpc and node ask here before they answer or carry out. A right that is not in
-// the table is denied.
+// Package access implements authorization. It defines the roles, the actors that hold them, and a
+// single table of permissions. Anything that the table does not allow is denied.
+//
+// The package does no authentication and no I/O. Package pki authenticates callers, and packages
+// rpc and node call [Check] before they serve a request.
 package access
 
 import (
@@ -10,15 +11,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Role is what the holder of a certificate may do.
+// Role determines the permissions of an actor.
 type Role string
 
-// The roles. A node speaks raft and serves; an admin may do everything that an
-// operator asks for; an operator writes; a reader reads. A verifier is a reader that
-// checks client secrets, such as an authorization server. The last three may be bound
-// to one tenant.
-// A registrar is bound to one, and has a token but no certificate: it registers clients
-// over HTTP.
+// The roles. A node takes part in Raft and serves requests. An admin has every permission that a
+// person can have. An operator reads and writes objects, and a reader only reads them. A verifier
+// is a reader that may also verify client secrets, such as an authorization server. Operators,
+// readers and verifiers may be bound to one tenant.
+//
+// A registrar registers clients over HTTP. It is always bound to one tenant, and has a token
+// instead of a certificate.
 const (
 	Node     Role = "node"
 	Admin    Role = "admin"
@@ -29,32 +31,31 @@ const (
 	Registrar Role = "registrar"
 )
 
-// Actor is an authenticated caller, and where the call came from. Between nodes the actor is
-// sent along with the request, so that the node which carries it out decides about the
-// original caller, not about the node that passed it on.
+// Actor is an authenticated caller and the origin of its call. A node forwards the actor along with
+// a request, so that the receiving node authorizes the original caller and not the forwarding node.
 type Actor struct {
 	Role   Role   `json:"role"`
-	Name   string `json:"name"`             // of the certificate's holder; on the socket the uid, in digits
-	Tenant string `json:"tenant,omitempty"` // of a bound operator, reader or verifier
-	Serial string `json:"serial,omitempty"` // of the certificate; none on the socket
-	Source string `json:"source,omitempty"` // unix, or the address that the first node saw
+	Name   string `json:"name"`             // the certificate's holder, or the numeric user ID on the Unix socket
+	Tenant string `json:"tenant,omitempty"` // tenant that the actor is bound to, if any
+	Serial string `json:"serial,omitempty"` // certificate serial; empty on the Unix socket
+	Source string `json:"source,omitempty"` // "unix", or the remote address that the first node saw
 }
 
-// Unix is the source of who came by the socket of a node.
+// Unix is the [Actor.Source] of a caller on a node's Unix socket.
 const Unix = "unix"
 
-// Local is everyone who can open a node's socket: root or the node's own user. They
-// could read its memory, so nothing is kept from them.
+// Local returns the actor for a caller on a node's Unix socket. Only root and the node's own user
+// can open the socket. Both could read the node's memory anyway, so they are admins.
 func Local(uid string) Actor { return Actor{Role: Admin, Name: uid, Source: Unix} }
 
-// Newcomer is who shows a token and has no certificate yet. The table gives it
-// nothing: it may have what the token is for, and the token decides that.
+// Newcomer returns the actor for a caller that presents a token and has no certificate yet. The
+// table grants it nothing. The token alone determines what the caller may obtain.
 func Newcomer(token, source string) Actor {
 	return Actor{Role: "token", Name: token, Source: source}
 }
 
-// String is the form that commands, logs and audit lines use: "unix/1000",
-// "node/n1", "operator/ana", "reader/ci@acme", "token/00112233445566ff".
+// String returns the name used in commands, logs and audit lines, such as "unix/1000", "node/n1",
+// "operator/ana", "reader/ci@acme" or "token/00112233445566ff".
 func (a Actor) String() string {
 	switch {
 	case a.Source == Unix:
@@ -65,8 +66,8 @@ func (a Actor) String() string {
 	return string(a.Role) + "/" + a.Name
 }
 
-// Check is nil if the actor may do that to the tenant. The tenant is "" for things that belong
-// to no single tenant. Otherwise it returns a *store.Error of CodeDenied.
+// Check returns nil if the actor may perform the action in the tenant, and otherwise a
+// [*store.Error] with CodeDenied. tenant is "" for an action that is not specific to one tenant.
 func Check(a Actor, do Action, tenant string) error {
 	for _, r := range table {
 		if r.Action != do {
@@ -81,16 +82,16 @@ func Check(a Actor, do Action, tenant string) error {
 		case a.Tenant == "", r.Bound && a.Tenant == tenant:
 			return nil
 		case r.Bound && tenant != "":
-			return denied(a, "%s may not %s of %q: it is bound to tenant %q", a, r.Words, tenant, a.Tenant)
+			return denied(a, "%s may not %s in tenant %q: it is bound to tenant %q", a, r.Words, tenant, a.Tenant)
 		}
 
 		return denied(a, "%s may not %s: it is bound to tenant %q", a, r.Words, a.Tenant)
 	}
 
-	return denied(a, "%s may not do that (%s)", a, do) // an action without a row is denied to all
+	return denied(a, "%s may not perform action %s", a, do) // an action with no row is denied to everyone
 }
 
 func denied(a Actor, format string, args ...any) error {
 	return store.Errorf(store.CodeDenied, format, args...).
-		WithHint("what the role %s may do: cpctl help roles", a.Role)
+		WithHint("see the permissions of the %s role: cpctl help roles", a.Role)
 }

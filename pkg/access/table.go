@@ -6,69 +6,70 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// Action is something that is allowed or denied as a whole.
+// Action is a group of operations that share one permission.
 type Action string
 
 // The actions. Each has one row in the table.
 const (
-	Health   Action = "health"   // whether a write would succeed
-	Renew    Action = "renew"    // one's own certificate
-	Read     Action = "read"     // clients, scopes, public keys, one's tenant
-	Verify   Action = "verify"   // whether a client secret is good
-	Write    Action = "write"    // clients, scopes, signing keys
-	Register Action = "register" // a client for the program that asks
-	Tenants  Action = "tenants"  // make, change, delete tenants
-	Status   Action = "status"   // the cluster's members and how they are
-	Save     Action = "save"     // a snapshot of everything
-	Restore  Action = "restore"  // from a snapshot
-	Export   Action = "export"   // private keys
-	Inspect  Action = "inspect"  // the files of all members
-	Members  Action = "members"  // admit, remove, promote, hand leadership over
-	Tokens   Action = "tokens"   // make, list, revoke
-	Certs    Action = "certs"    // list, revoke
-	Rotate   Action = "rotate"   // the cluster key, the cluster's authority
-	Auditing Action = "auditing" // read what was done
-	Policy   Action = "policy"   // cluster-wide restrictions for operators
+	Health   Action = "health"   // check whether a write would succeed
+	Renew    Action = "renew"    // renew the caller's own certificate
+	Read     Action = "read"     // read clients, scopes, public keys and the tenant
+	Verify   Action = "verify"   // verify a client secret
+	Write    Action = "write"    // change clients, scopes and signing keys
+	Register Action = "register" // register a client over HTTP
+	Tenants  Action = "tenants"  // create, update and delete tenants
+	Status   Action = "status"   // view the members and their status
+	Save     Action = "save"     // save an archive
+	Restore  Action = "restore"  // restore an archive
+	Export   Action = "export"   // export private keys
+	Inspect  Action = "inspect"  // check and repair the members' files
+	Members  Action = "members"  // add, remove and promote members, and transfer leadership
+	Tokens   Action = "tokens"   // create, list and revoke tokens
+	Certs    Action = "certs"    // list and revoke certificates
+	Rotate   Action = "rotate"   // rotate the cluster key or the CA
+	Auditing Action = "auditing" // read the audit log
+	Policy   Action = "policy"   // set cluster-wide restrictions for operators
 )
 
-// Row is one line of the table.
+// Row lists the roles that may perform one action.
 type Row struct {
 	Action Action
-	Words  string // what is done, as it follows "may"
-	Roles  []Role // who may
-	Bound  bool   // also who is bound to a tenant, in that one
+	Words  string // description that completes the sentence "the actor may ..."
+	Roles  []Role // roles that may perform the action
+	Bound  bool   // actors bound to a tenant may also perform it, within that tenant
 
-	onlyBound []Role // who may only if bound to a tenant, in that one
+	onlyBound []Role // roles that may perform it only when bound to a tenant, within that tenant
 }
 
-// Allows says whether a role may, if it is not bound to a tenant.
+// Allows reports whether an actor with the role may perform the action when it is not bound to a
+// tenant.
 func (r Row) Allows(role Role) bool { return slices.Contains(r.Roles, role) }
 
 var table = []Row{
-	{Health, "ask for the health", []Role{Admin, Operator, Reader, Verifier}, true, nil},
+	{Health, "check the cluster's health", []Role{Admin, Operator, Reader, Verifier}, true, nil},
 	{Renew, "renew its certificate", []Role{Node, Admin, Operator, Reader, Verifier}, true, nil},
 	{Read, "read clients, scopes, public keys or the tenant", []Role{Admin, Operator, Reader, Verifier}, true, nil},
-	{Verify, "check client secrets", []Role{Admin, Operator, Verifier}, true, nil},
+	{Verify, "verify client secrets", []Role{Admin, Operator, Verifier}, true, nil},
 	{Write, "change clients, scopes or signing keys", []Role{Admin, Operator}, true, nil},
 	{Register, "register clients over HTTP", []Role{Admin, Operator, Registrar}, true, nil},
 	{Tenants, "create, change or delete tenants", []Role{Admin, Operator}, false, nil},
-	{Status, "see the members or their state", []Role{Admin, Operator, Reader, Verifier}, false, nil},
-	{Save, "save a snapshot", []Role{Admin}, false, nil},
-	{Restore, "restore a snapshot", []Role{Admin}, false, nil},
+	{Status, "view members or their status", []Role{Admin, Operator, Reader, Verifier}, false, nil},
+	{Save, "save an archive", []Role{Admin}, false, nil},
+	{Restore, "restore an archive", []Role{Admin}, false, nil},
 	{Inspect, "check or repair the members' files", []Role{Admin}, false, nil},
-	{Export, "export private keys, at the socket of a node", []Role{Admin}, false, nil},
-	{Members, "admit, remove or promote members, or hand leadership over", []Role{Admin}, false, nil},
+	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
+	{Members, "add, remove or promote members, or transfer leadership", []Role{Admin}, false, nil},
 	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
 	{Certs, "list or revoke certificates", []Role{Admin}, false, nil},
-	{Rotate, "rotate the cluster key or the authority", []Role{Admin}, false, nil},
-	{Policy, "change the policy of the cluster", []Role{Admin}, false, nil},
+	{Rotate, "rotate the cluster key or the CA", []Role{Admin}, false, nil},
+	{Policy, "change the cluster policy", []Role{Admin}, false, nil},
 	{Auditing, "read the audit log", []Role{Admin}, true, []Role{Operator, Reader, Verifier}},
 }
 
-// Table is the whole of it, for people.
+// Table returns a copy of the permission table, for display.
 func Table() []Row { return slices.Clone(table) }
 
-// OfRequest is the action that a write is, and the tenant whose it is.
+// OfRequest returns the action that a write request requires, and the tenant that it affects.
 func OfRequest(r *mutation.Request) (Action, string) {
 	switch r.Op {
 	case mutation.OpTenantCreate, mutation.OpTenantUpdate, mutation.OpTenantDelete:

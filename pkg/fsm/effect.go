@@ -11,10 +11,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// applyTold applies a command and tells what it has done to documents.
-func (f *FSM) applyTold(e *raft.Log, c *mutation.Command, again bool) applier.Result {
-	effect := &history.Effect{Command: c, Index: e.Index, Before: history.PointOf(f.tx), Again: again}
-	changed := f.compare(e, c)
+// applyAndNotify applies a command and, if the revision advanced, reports the changed documents to
+// [Config.Changed].
+func (f *FSM) applyAndNotify(e *raft.Log, c *mutation.Command, replaying bool) applier.Result {
+	effect := &history.Effect{Command: c, Index: e.Index, Before: history.PointOf(f.tx), Again: replaying}
+	changed := f.trackChanges(e, c)
 	result := applier.Apply(f.tx, e.Index, c)
 	effect.After = history.PointOf(f.tx)
 	if effect.After.Revision > effect.Before.Revision {
@@ -24,9 +25,10 @@ func (f *FSM) applyTold(e *raft.Log, c *mutation.Command, again bool) applier.Re
 	return result
 }
 
-// compare returns a function that is called after a command, and returns the documents that it has changed.
-func (f *FSM) compare(e *raft.Log, c *mutation.Command) func() []history.Document {
-	// 1. Most commands change the documents that they name.
+// trackChanges must be called before c is applied. It returns a function to call afterward, which
+// returns the documents that c changed.
+func (f *FSM) trackChanges(e *raft.Log, c *mutation.Command) func() []history.Document {
+	// 1. Most commands change only the documents that their mutations name.
 	if !slices.ContainsFunc(c.Mutations, changesOthers) {
 		documents := make([]history.Document, len(c.Mutations))
 		for i := range c.Mutations {
@@ -36,13 +38,13 @@ func (f *FSM) compare(e *raft.Log, c *mutation.Command) func() []history.Documen
 		return func() []history.Document {
 			for i := range documents {
 				documents[i].New = f.tx.Get(documents[i].Path)
-				documents[i].TenantUID = f.tx.TenantUID(c.Mutations[i].Tenant) // these commands remove no tenant
+				documents[i].TenantUID = f.tx.TenantUID(c.Mutations[i].Tenant) // these commands never delete a tenant
 			}
 			return documents
 		}
 	}
 
-	// 2. For the others, the states before and after are compared.
+	// 2. For other commands, compare the states before and after.
 	before, earlier := f.tx.Freeze(e.Index, e.Term)
 	f.changed = append(f.changed, earlier...)
 	return func() []history.Document {
@@ -61,7 +63,8 @@ func (f *FSM) compare(e *raft.Log, c *mutation.Command) func() []history.Documen
 	}
 }
 
-// tenantUIDs returns the uid of the tenant with the slug, and the uid of the one that it has replaced, if any.
+// tenantUIDs returns the uid of the tenant with the given slug. If the command replaced that tenant
+// with another one, former is the old tenant's uid.
 func tenantUIDs(before, after *store.Image, slug string) (uid, former string) {
 	former, uid = before.TenantUID(slug), after.TenantUID(slug)
 	if uid == "" || uid == former {
@@ -70,7 +73,7 @@ func tenantUIDs(before, after *store.Image, slug string) (uid, former string) {
 	return uid, former
 }
 
-// changesOthers reports whether a mutation may change other documents than the one that it names.
+// changesOthers reports whether a mutation may change documents other than the one it names.
 func changesOthers(m mutation.Mutation) bool {
 	switch m.Kind {
 	case mutation.TenantDelete, mutation.SysChange, mutation.SysStageCommit, mutation.SysRewrap:

@@ -1,9 +1,9 @@
-// Package fsm is the state machine for raft. It applies committed entries with package
-// applier and gives images of the state to readers. It has no rules of its own, and it
-// never waits for files: package publish writes them at the same time.
+// Package fsm implements the Raft state machine. It applies committed entries with package applier
+// and exposes immutable images of the state to readers. It contains no validation logic, and never
+// waits for the published files, which package publish writes concurrently.
 //
-// Raft calls Apply, Snapshot and Restore on one goroutine. Persist and all readers run
-// at the same time, on images that never change.
+// Raft calls [FSM.Apply], [FSM.Snapshot] and [FSM.Restore] from a single goroutine. Persisting a
+// snapshot and all reads run concurrently with that goroutine, on immutable images.
 package fsm
 
 import (
@@ -36,28 +36,29 @@ type Files interface {
 type Config struct {
 	Image     *store.Image                  // the initial state
 	ClusterID func() string                 // for archives and markers
-	Commit    func(publish.Committed) error // records the last visible index; called before readers see the state
+	Commit    func(publish.Committed) error // durably records the applied index; called before readers see the state
 	Files     Files
 	Hold      func() error // returns an error if no snapshot may be taken now; may be nil
-	Trust     func()       // called after a state is visible in which other certificates may be trusted; may be nil
+	Trust     func()       // called after publishing a state that may change the trusted certificates; may be nil
 	Stop      func(error)  // stops the process; the state machine does nothing afterwards
 
-	// Changed is told what each command has done to documents. It is called before the change is
-	// visible, and again when the log is replayed. Everything else waits for it; may be nil.
+	// Changed, if not nil, is called with each command's effect on documents. It is called before
+	// the change becomes visible, and again when the log is replayed. The state machine blocks
+	// until Changed returns.
 	Changed func(*history.Effect)
 
-	// Replayed is how many documents a restart may have to change again before a snapshot is
-	// due; minReplayed if zero.
+	// Replayed is the number of document changes that a restart may have to replay before a Raft
+	// snapshot is due. If it is zero, the threshold depends on the size of the state.
 	Replayed int64
 }
 
 // ErrStopped is the result of every entry after the state machine has stopped.
 var ErrStopped = errors.New("the state machine has stopped")
 
-// ErrMarker is wrapped by the error for Stop if Commit has failed.
-var ErrMarker = errors.New("cannot note how far the log is applied")
+// ErrMarker is wrapped by the error passed to [Config.Stop] when [Config.Commit] fails.
+var ErrMarker = errors.New("cannot record the last applied log index")
 
-// Outcome is the response of raft's future for an entry. It has one result for each
+// Outcome is the response that Raft's apply future returns for an entry. It holds one result per
 // command.
 type Outcome struct {
 	Index   uint64
@@ -68,14 +69,14 @@ type Outcome struct {
 type FSM struct {
 	cfg          Config
 	tx           *store.Tx        // used only by the goroutine that applies entries
-	entries      mutation.Decoder // likewise
+	entries      mutation.Decoder // used only by the goroutine that applies entries
 	image        atomic.Pointer[store.Image]
-	delivered    atomic.Uint64 // last index from raft; after a start it is lower than the image's until raft has caught up
+	delivered    atomic.Uint64 // last index that Raft delivered; trails the image after a restart
 	stopped      bool
-	trustChanged bool     // the entries since the last image may have changed which certificates are trusted
-	changed      []string // paths that were changed since the last image, as far as f.tx does not have them
+	trustChanged bool     // entries since the last image may have changed the trusted certificates
+	changed      []string // paths changed since the last image that trackChanges has drained from tx
 	recent       recentStates
-	unsaved      atomic.Int64 // documents that have changed since the newest snapshot
+	unsaved      atomic.Int64 // document changes since the latest Raft snapshot
 
 	mu      sync.Mutex
 	applied chan struct{} // closed and replaced when the image changes
@@ -87,20 +88,19 @@ var _ raft.BatchingFSM = (*FSM)(nil)
 func New(cfg Config) *FSM {
 	f := &FSM{cfg: cfg, tx: cfg.Image.Begin(), applied: make(chan struct{})}
 	f.image.Store(cfg.Image)
-	f.recent.restart(cfg.Image)
+	f.recent.reset(cfg.Image)
 	return f
 }
 
-// Image returns the newest state. It never changes, and callers may keep it.
+// Image returns the latest state. The image is immutable, so callers may keep it.
 func (f *FSM) Image() *store.Image { return f.image.Load() }
 
-// Apply applies a single entry, see ApplyBatch.
+// Apply applies a single entry. See [FSM.ApplyBatch].
 func (f *FSM) Apply(entry *raft.Log) any { return f.ApplyBatch([]*raft.Log{entry})[0] }
 
-// ApplyBatch applies committed entries. The response for each entry with commands is an
-// *Outcome. A refused command is a normal result and the same on every node. An entry
-// that cannot be decoded stops the node, because skipping it would make its state
-// differ from that of the others.
+// ApplyBatch applies committed entries and returns an [*Outcome] for each command entry. A rejected
+// command is a normal result, and is the same on every node. An entry that cannot be decoded stops
+// the node, because skipping it would make the state diverge from the other nodes.
 func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 	out := make([]any, len(entries))
 	before := f.Image().Index
@@ -126,7 +126,7 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 		}
 
 		index, term = e.Index, e.Term
-		f.recent.note(index, f.tx.StateSum())
+		f.recent.record(index, f.tx.StateSum())
 	}
 
 	if index > before && !f.stopped {
@@ -139,7 +139,7 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 				f.cfg.Files.Idle(index)
 			}
 		})
-		if f.stopped { // the state never became visible, so no caller may be told that it was applied
+		if f.stopped { // the state never became visible, so do not report success
 			for i := range out {
 				out[i] = ErrStopped
 			}
@@ -149,9 +149,9 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 	return out
 }
 
-// Replay applies entries of the local log that are known to be committed and were
-// visible before. It writes no marker and no file. It must be called before raft
-// starts, which will deliver the same entries again.
+// Replay applies committed entries from the local log that were visible before the restart. It does
+// not call [Config.Commit] or publish files. It must be called before Raft starts. Raft then
+// delivers the same entries again, and [FSM.ApplyBatch] skips them.
 func (f *FSM) Replay(entries []*raft.Log) error {
 	for _, e := range entries {
 		if e.Type == raft.LogCommand {
@@ -162,14 +162,14 @@ func (f *FSM) Replay(entries []*raft.Log) error {
 		img, changed := f.freeze(e.Index, e.Term)
 		f.unsaved.Add(int64(len(changed)))
 		f.image.Store(img)
-		f.recent.note(img.Index, img.StateSum())
+		f.recent.record(img.Index, img.StateSum())
 	}
 
 	return nil
 }
 
-// Restarted must be called before another raft instance uses the state machine, because
-// that delivers again all entries after its newest snapshot.
+// Restarted must be called before a new Raft instance uses the state machine, because the new
+// instance redelivers every entry after its latest snapshot.
 func (f *FSM) Restarted() { f.delivered.Store(0) }
 
 // freeze returns the current state as an image, and the paths changed since the last one.
@@ -180,9 +180,9 @@ func (f *FSM) freeze(index, term uint64) (*store.Image, []string) {
 	return img, changed
 }
 
-// apply decodes an entry and applies its commands. again says that the log is replayed.
-func (f *FSM) apply(e *raft.Log, again bool) (*Outcome, error) {
-	commands, err := f.entries.Entry(e.Data) // applying keeps nothing of it
+// apply decodes an entry and applies its commands. replaying is true during [FSM.Replay].
+func (f *FSM) apply(e *raft.Log, replaying bool) (*Outcome, error) {
+	commands, err := f.entries.Entry(e.Data) // the applier does not retain the decoder's buffer
 	if err != nil {
 		return nil, fmt.Errorf("log entry %d (term %d): %w", e.Index, e.Term, err)
 	}
@@ -190,7 +190,7 @@ func (f *FSM) apply(e *raft.Log, again bool) (*Outcome, error) {
 	o := &Outcome{Index: e.Index, Results: make([]applier.Result, len(commands))}
 	for i := range commands {
 		if f.cfg.Changed != nil {
-			o.Results[i] = f.applyTold(e, &commands[i], again)
+			o.Results[i] = f.applyAndNotify(e, &commands[i], replaying)
 		} else {
 			o.Results[i] = applier.Apply(f.tx, e.Index, &commands[i])
 		}
@@ -199,8 +199,9 @@ func (f *FSM) apply(e *raft.Log, again bool) (*Outcome, error) {
 	return o, nil
 }
 
-// publish makes an image visible. The order ensures that a restarted node never shows
-// an older state: first the marker, then the image, then the files.
+// publish makes an image visible. It records the applied index, then exposes the image to readers,
+// and then updates the files. This order ensures that a node never serves an older state after a
+// restart.
 func (f *FSM) publish(img *store.Image, files func()) {
 	err := f.cfg.Commit(publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: f.cfg.ClusterID()})
 	if err != nil {
@@ -220,14 +221,14 @@ func (f *FSM) publish(img *store.Image, files func()) {
 	f.trustChanged = false
 }
 
-// stop ends the state machine and the process.
+// stop halts the state machine and calls [Config.Stop].
 func (f *FSM) stop(err error) {
 	f.stopped = true
 	f.cfg.Stop(err)
 }
 
-// Wait waits until the image has reached a log index, or returns the error of the
-// context.
+// Wait blocks until the image reaches the given log index. If ctx is done first, Wait returns the
+// context's error.
 func (f *FSM) Wait(ctx context.Context, index uint64) error {
 	for {
 		f.mu.Lock()
@@ -244,10 +245,10 @@ func (f *FSM) Wait(ctx context.Context, index uint64) error {
 	}
 }
 
-// Restore replaces the state by an archive from the leader. It changes nothing unless
-// the whole archive is valid. An archive that is not newer than the state is ignored:
-// raft continues after its index, and the entries that were already applied are
-// skipped. An archive of a newer level stops the node, like a newer entry.
+// Restore replaces the state with a Raft snapshot from the leader, which is in archive format.
+// Nothing changes unless the whole archive is valid. A snapshot that is not newer than the state is
+// ignored: Raft continues after the snapshot's index, and entries that were already applied are
+// skipped. A snapshot from an unsupported level stops the node, as an unsupported entry does.
 func (f *FSM) Restore(archive io.ReadCloser) error {
 	defer archive.Close()
 	if f.stopped {
@@ -263,7 +264,7 @@ func (f *FSM) Restore(archive io.ReadCloser) error {
 		return fmt.Errorf("restore from the leader's snapshot: %w", err)
 	}
 	if id := f.cfg.ClusterID(); id != "" && c.Manifest.ClusterID != id {
-		return fmt.Errorf("restore from the leader's snapshot: it is of cluster %s, not %s", c.Manifest.ClusterID, id)
+		return fmt.Errorf("restore from the leader's snapshot: it belongs to cluster %s, not %s", c.Manifest.ClusterID, id)
 	}
 
 	f.delivered.Store(c.Image.Index)
@@ -272,14 +273,14 @@ func (f *FSM) Restore(archive io.ReadCloser) error {
 	}
 
 	f.replaceState(c.Image)
-	if f.stopped { // raft must not regard the archive as installed
+	if f.stopped { // Raft must not treat the snapshot as installed
 		return ErrStopped
 	}
 	return nil
 }
 
-// Adopt replaces the state by one that does not come from the local log. No raft may be
-// running. The next one continues after the index of the image.
+// Adopt replaces the state with an image that does not come from the local log. Raft must not be
+// running. The next Raft instance continues after the image's index.
 func (f *FSM) Adopt(img *store.Image) error {
 	if f.stopped {
 		return ErrStopped
@@ -293,11 +294,11 @@ func (f *FSM) Adopt(img *store.Image) error {
 	return nil
 }
 
-// replaceState continues with the state of an image and publishes it.
+// replaceState makes img the current state and publishes it.
 func (f *FSM) replaceState(img *store.Image) {
 	f.tx = img.Begin()
 	f.unsaved.Store(0)
 	f.trustChanged = true
-	f.recent.restart(img)
+	f.recent.reset(img)
 	f.publish(img, func() { f.cfg.Files.Replace(img) })
 }

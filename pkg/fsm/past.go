@@ -6,41 +6,40 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recentLength is the number of recent log indexes whose states can be compared with
-// other nodes. Nodes are only milliseconds apart.
+// recentLength is the number of recent log indexes at which the state can be compared with other
+// nodes. It can be small because nodes are normally only milliseconds apart.
 const recentLength = 1024
 
-// recentStates has the digests of the states after the last entries. It has one for
-// each index, because nodes apply the same entries in different batches.
+// recentStates is a ring buffer of the state digests after recent entries. It keeps one per index
+// instead of one per batch, because nodes batch the same entries differently.
 type recentStates struct {
 	mu     sync.Mutex
 	states [recentLength]indexedState
 }
 
 type indexedState struct {
-	index uint64 // 0: none
+	index uint64 // 0 if the slot is unused
 	sum   store.StateSum
 }
 
-// note records the state after an entry. It is called for every entry, so it only
-// copies the sum and computes no hash.
-func (p *recentStates) note(index uint64, sum store.StateSum) {
+// record stores the state's sum after an entry. It runs for every entry, so it only copies the sum
+// and leaves hashing to [FSM.DigestAt].
+func (p *recentStates) record(index uint64, sum store.StateSum) {
 	p.mu.Lock()
 	p.states[index%recentLength] = indexedState{index, sum}
 	p.mu.Unlock()
 }
 
-// restart forgets all states and begins with that of the image, which does not come
-// from the local log.
-func (p *recentStates) restart(img *store.Image) {
+// reset clears the buffer and records the state of img, which does not come from the local log.
+func (p *recentStates) reset(img *store.Image) {
 	p.mu.Lock()
 	p.states = [recentLength]indexedState{}
 	p.mu.Unlock()
-	p.note(img.Index, img.StateSum())
+	p.record(img.Index, img.StateSum())
 }
 
-// DigestAt returns the digest of the state after the entry with this index. ok is false
-// if the entry is not recent, or not yet applied.
+// DigestAt returns the state digest after the entry at index. It returns false if the entry is too
+// old or has not been applied yet.
 func (f *FSM) DigestAt(index uint64) (string, bool) {
 	p := &f.recent
 	p.mu.Lock()

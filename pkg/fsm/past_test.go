@@ -124,6 +124,6 @@ func BenchmarkRemembering(b *testing.B) {
 	var e raft.Log
 	for b.Loop() {
 		e.Index++
-		f.recent.note(e.Index, f.tx.StateSum())
+		f.recent.record(e.Index, f.tx.StateSum())
 	}
 }

@@ -11,39 +11,38 @@ import (
 )
 
 const (
-	minReplayed   = 50_000 // documents that are changed again within a few seconds
-	quietReplayed = 1_000  // worth a snapshot that disturbs no writer
+	minReplayed   = 50_000 // document changes that take a few seconds to replay
+	quietReplayed = 1_000  // lower threshold for an idle log, when a snapshot delays no writes
 )
 
-// SnapshotDue reports whether a restart would take several times as long as it does behind
-// a new snapshot. Raft counts entries, and a few of them may have changed every document.
-// While the log is quiet, fewer changes are enough.
+// SnapshotDue reports whether a new Raft snapshot would make a restart several times faster. Raft's
+// own threshold counts entries, but a few entries can change every document. If quiet is true, the
+// log is idle and fewer changes are enough.
 func (f *FSM) SnapshotDue(quiet bool) bool {
-	if f.delivered.Load() < f.Image().Index || f.cfg.Hold != nil && f.cfg.Hold() != nil {
-		return false // there can be none now, see Snapshot
+	if f.delivered.Load() < f.Image().Index || (f.cfg.Hold != nil && f.cfg.Hold() != nil) {
+		return false // Snapshot would fail
 	}
 
-	most := f.cfg.Replayed
-	if most == 0 {
+	threshold := f.cfg.Replayed
+	if threshold == 0 {
 		n := f.Image().Counts()
-		most = minReplayed + 2*int64(n.Clients+n.Scopes) // which take as long to read
+		threshold = minReplayed + 2*int64(n.Clients+n.Scopes) // a larger state also takes longer to load
 	}
 	if quiet {
-		most = min(most, quietReplayed)
+		threshold = min(threshold, quietReplayed)
 	}
-	return f.unsaved.Load() > most
+	return f.unsaved.Load() > threshold
 }
 
-// fsmSnapshot is an image that raft stores as an archive.
+// fsmSnapshot is a Raft snapshot of an image. It is persisted in archive format.
 type fsmSnapshot struct {
 	image     *store.Image
 	clusterID string
-	saved     func() // is called when the archive is stored
+	saved     func() // called after the snapshot is persisted
 }
 
-// Snapshot returns the current image. It fails while raft is still delivering entries
-// that were replayed at the start, because raft would store the archive with the older
-// index.
+// Snapshot captures the current image. It fails while Raft is still redelivering entries that were
+// replayed at startup, because Raft would label the snapshot with an index older than its contents.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	img := f.Image()
 	if f.stopped {
@@ -55,7 +54,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 		}
 	}
 	if delivered := f.delivered.Load(); delivered < img.Index {
-		return nil, fmt.Errorf("raft has delivered up to index %d of %d since the start", delivered, img.Index)
+		return nil, fmt.Errorf("raft is still catching up after startup: at index %d of %d", delivered, img.Index)
 	}
 
 	changed := f.unsaved.Load()

@@ -2,10 +2,9 @@ package mutation
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// Answered is the payload of sys.answer. The leader proposes it, with the id of a
-// request, when the answer is known without a change: a refusal, or nothing to change
-// if Refusal is nil. Every attempt of the request then gets this answer, even one that
-// was sent earlier and arrives later.
+// Answered is the payload of sys.answer. The leader proposes it under a request's ID to record a
+// response that changes nothing: a rejection, or "unchanged" if Refusal is nil. Every attempt of
+// the request then gets the same response, even an earlier attempt that was delayed.
 type Answered struct {
 	Refusal *store.Error `json:"refusal,omitempty"`
 }

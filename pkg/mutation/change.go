@@ -2,21 +2,20 @@ package mutation
 
 import "encoding/json"
 
-// Change is the payload of sys.change: documents that take effect together. They are
-// judged by the state that they lead to, and not one after the other, so that the policy
-// of a tenant and its clients may change in one command. The documents are in the
-// command, or in the open stage if there are too many.
+// Change is the payload of sys.change: a set of documents that take effect atomically. The
+// resulting state is validated as a whole, so a tenant's policy and its clients can change in one
+// command. The documents are in Docs, or in the open stage if they do not fit in one command.
 type Change struct {
-	// Before is the digest of the documents that are replaced or deleted, as they were
-	// when the change was computed (store.Tx.DigestOf). If it is another one by now, the
+	// Before is the digest (see DigestOf in package store) of the documents to replace or delete,
+	// taken when the change was computed. If the digest differs when the command is applied, the
 	// change is computed again.
 	Before string     `json:"before"`
-	Docs   []StageDoc `json:"docs,omitempty"`  // with both revisions 0
-	Stage  string     `json:"stage,omitempty"` // id
+	Docs   []StageDoc `json:"docs,omitempty"`  // both revisions of each document are 0
+	Stage  string     `json:"stage,omitempty"` // ID of the open stage
 }
 
-// Settings is the payload of sys.settings: settings of the whole cluster by name. null
-// takes one away.
+// Settings is the payload of sys.settings: cluster-wide settings by name. A null value removes the
+// setting.
 type Settings struct {
 	Set map[string]json.RawMessage `json:"set"`
 }

@@ -9,27 +9,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// entryVersion is the first byte of a log entry that is not compressed. Every released version
-// can always be decoded; testdata has an entry of each.
+// entryVersion is the first byte of an uncompressed log entry. Every released encoding must stay
+// decodable, and testdata holds an entry of each.
 const entryVersion = 1
 
 // Limits of a log entry. Raft recommends at most 512 KiB, because larger entries delay
 // its heartbeats.
 const (
-	MaxCommand   = 256 << 10 // bytes of one encoded command
-	MaxEntry     = 512 << 10 // bytes of one encoded entry
-	MaxBatch     = 256       // commands of one entry
-	maxMutations = 1024      // of one command
+	MaxCommand   = 256 << 10 // bytes per encoded command
+	MaxEntry     = 512 << 10 // bytes per encoded entry
+	MaxBatch     = 256       // commands per entry
+	maxMutations = 1024      // mutations per command
 )
 
-// ErrUnreadable is the error for an entry that this build cannot read, because it is
-// damaged or from a newer build. The node must stop: if it skipped the entry, its state
-// would differ from that of the others.
+// ErrUnreadable is returned for a log entry that is corrupt or was written by a newer build. The
+// node must stop, because skipping the entry would make its state diverge from the other nodes.
 var ErrUnreadable = errors.New("unreadable log entry")
 
 // AppendCommand appends the encoding of one command.
 func AppendCommand(b []byte, c *Command) []byte {
-	size := 256 // is enough for a name, an actor and what else a command has
+	size := 256 // enough for the ID, actor and other fixed fields
 	for i := range c.Mutations {
 		size += len(c.Mutations[i].Payload) + 128
 	}
@@ -56,7 +55,7 @@ func AppendCommand(b []byte, c *Command) []byte {
 	return b
 }
 
-// EncodeEntry returns a log entry with encoded commands.
+// EncodeEntry combines encoded commands into a log entry.
 func EncodeEntry(commands [][]byte) []byte {
 	size := 8
 	for _, c := range commands {
@@ -80,33 +79,33 @@ func Readable(command []byte) error {
 	d := decoder{b: command}
 	d.command()
 	if d.err == nil && len(d.b) > 0 {
-		d.fail("%d bytes after the command", len(d.b))
+		d.fail("%d unexpected bytes after the command", len(d.b))
 	}
 	return d.err
 }
 
-// DecodeEntry decodes a log entry. Its errors wrap ErrUnreadable and say which part is newer
-// or damaged. The commands share the memory of the entry.
+// DecodeEntry decodes a log entry. Its errors wrap [ErrUnreadable] and identify the part that is
+// corrupt or too new. The returned commands share memory with entry.
 func DecodeEntry(entry []byte) ([]Command, error) { return new(Decoder).Entry(entry) }
 
-// Decoder decodes one entry after the other.
+// Decoder decodes a sequence of log entries, reusing its buffer.
 type Decoder struct {
-	room []byte // for what was compressed
+	buf []byte // holds the last decompressed entry
 }
 
-// Entry is DecodeEntry. The payloads are valid until the next call.
+// Entry is like [DecodeEntry], but the payloads are valid only until the next call.
 func (e *Decoder) Entry(entry []byte) ([]Command, error) {
 	if len(entry) > MaxEntry {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d are allowed", ErrUnreadable, len(entry), MaxEntry)
+		return nil, fmt.Errorf("%w: size of %d bytes exceeds the limit of %d", ErrUnreadable, len(entry), MaxEntry)
 	}
 	if firstByte(entry) == compressedVersion {
 		var err error
-		if entry, err = e.expand(entry); err != nil {
+		if entry, err = e.decompress(entry); err != nil {
 			return nil, err
 		}
 	}
 	if firstByte(entry) != entryVersion {
-		return nil, fmt.Errorf("%w: version %d, this build reads up to version %d", ErrUnreadable, firstByte(entry), compressedVersion)
+		return nil, fmt.Errorf("%w: format version %d; this version of cpctl supports up to %d", ErrUnreadable, firstByte(entry), compressedVersion)
 	}
 
 	d := decoder{b: entry[1:]}
@@ -119,7 +118,7 @@ func (e *Decoder) Entry(entry []byte) ([]Command, error) {
 		}
 	}
 	if d.err == nil && len(d.b) > 0 {
-		d.fail("%d bytes after the last command", len(d.b))
+		d.fail("%d unexpected bytes after the last command", len(d.b))
 	}
 	if d.err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreadable, d.err)
@@ -144,10 +143,11 @@ type decoder struct {
 	b   []byte
 	err error
 
-	op, actor, kind, tenant string // of the command before
+	// The strings from the previous command, for reuse by internedString.
+	op, actor, kind, tenant string
 }
 
-// fail sets the error, unless there is one already.
+// fail records an error. Only the first error is kept.
 func (d *decoder) fail(format string, args ...any) {
 	if d.err == nil {
 		d.err = fmt.Errorf(format, args...)
@@ -159,13 +159,13 @@ func (d *decoder) command() Command {
 	var c Command
 	c.ID = d.string(64)
 	copy(c.Digest[:], d.bytes(len(c.Digest)))
-	c.Op = d.likely(&d.op, 64)
-	c.Actor = d.likely(&d.actor, 256)
+	c.Op = d.internedString(&d.op, 64)
+	c.Actor = d.internedString(&d.actor, 256)
 	c.Time = store.Time(d.uvarint())
 	c.Asked = store.Time(d.uvarint())
 	level := d.uvarint()
 	if d.err == nil && (level == 0 || level > uint64(Level)) {
-		d.fail("level %d, this build knows levels up to %d", level, Level)
+		d.fail("command has level %d; this version of cpctl supports up to level %d", level, Level)
 	}
 	c.Level = uint32(level)
 
@@ -176,15 +176,15 @@ func (d *decoder) command() Command {
 		}
 
 		var m Mutation
-		m.Kind = Kind(d.likely(&d.kind, 64))
+		m.Kind = Kind(d.internedString(&d.kind, 64))
 		switch since := levelOf(m.Kind); {
 		case d.err != nil:
 		case since == 0:
-			d.fail("unknown type of mutation %q", m.Kind)
+			d.fail("unknown mutation type %q", m.Kind)
 		case since > c.Level:
-			d.fail("a mutation of type %s, which came with level %d, in a command of level %d", m.Kind, since, c.Level)
+			d.fail("mutation type %s requires level %d, but the command has level %d", m.Kind, since, c.Level)
 		}
-		m.Tenant = d.likely(&d.tenant, 64)
+		m.Tenant = d.internedString(&d.tenant, 64)
 		m.Name = d.string(256)
 		m.Base = d.uvarint()
 		m.Flags = Flags(d.byte())
@@ -197,16 +197,16 @@ func (d *decoder) command() Command {
 		if d.err == nil && payloads[m.Kind] != nil {
 			v, err := m.System()
 			if err != nil {
-				d.fail("payload of %s: %v", m.Kind, err)
+				d.fail("invalid %s payload: %v", m.Kind, err)
 			}
 			if s, ok := v.(*Succession); ok && !slices.Contains(caSteps, s.Step) {
-				d.fail("a step %q of sys.ca, which this build does not know", s.Step)
+				d.fail("unknown sys.ca step %q", s.Step)
 			}
 			if r, ok := v.(*Rekey); ok && !slices.Contains(rekeySteps, r.Step) {
-				d.fail("a step %q of sys.rekey, which this build does not know", r.Step)
+				d.fail("unknown sys.rekey step %q", r.Step)
 			}
 			if r, ok := v.(*Raise); ok && r.Level > Level {
-				d.fail("it raises the level to %d, this build knows levels up to %d", r.Level, Level)
+				d.fail("command raises the level to %d; this version of cpctl supports up to level %d", r.Level, Level)
 			}
 		}
 		c.Mutations = append(c.Mutations, m)
@@ -223,8 +223,8 @@ func (d *decoder) uvarint() uint64 {
 	}
 
 	v, n := binary.Uvarint(d.b)
-	if n <= 0 || n > 1 && d.b[n-1] == 0 {
-		d.fail("a number is cut short or not in its shortest form")
+	if n <= 0 || (n > 1 && d.b[n-1] == 0) {
+		d.fail("truncated or non-minimal varint")
 		return 0
 	}
 
@@ -236,7 +236,7 @@ func (d *decoder) uvarint() uint64 {
 func (d *decoder) count(limit int) int {
 	v := d.uvarint()
 	if v > uint64(limit) {
-		d.fail("a count of %d, at most %d is allowed", v, limit)
+		d.fail("count %d exceeds the limit of %d", v, limit)
 		return 0
 	}
 	return int(v)
@@ -256,7 +256,7 @@ func (d *decoder) bytes(n int) []byte {
 		return nil
 	}
 	if n > len(d.b) {
-		d.fail("cut short: %d bytes wanted, %d left", n, len(d.b))
+		d.fail("truncated: need %d bytes, have %d", n, len(d.b))
 		return nil
 	}
 
@@ -268,9 +268,9 @@ func (d *decoder) bytes(n int) []byte {
 // string decodes a string of at most limit bytes.
 func (d *decoder) string(limit int) string { return string(d.bytes(d.count(limit))) }
 
-// likely returns the next string. If it equals last, it shares the memory of that: the commands
-// of an entry are much alike, and the state keeps some of their strings.
-func (d *decoder) likely(last *string, limit int) string {
+// internedString decodes a string, reusing *last if the two are equal. The commands in an entry
+// tend to repeat their strings, and the state retains some of them.
+func (d *decoder) internedString(last *string, limit int) string {
 	if b := d.bytes(d.count(limit)); string(b) != *last {
 		*last = string(b)
 	}

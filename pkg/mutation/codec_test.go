@@ -162,7 +162,7 @@ func checkOneEncoding(t *testing.T, entry []byte) {
 	case err != nil && (!errors.Is(err, ErrUnreadable) || commands != nil):
 		t.Fatalf("%x: %d commands, %v, want ErrUnreadable and no command", entry, len(commands), err)
 	case err == nil && entry[0] == compressedVersion:
-		if entry, err = new(Decoder).expand(entry); err != nil {
+		if entry, err = new(Decoder).decompress(entry); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -9,27 +9,28 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// compressedVersion is the first byte of a compressed entry. Behind it is one S2 block, which is
-// an entry of entryVersion.
+// compressedVersion is the first byte of a compressed entry. It is followed by one S2 block that
+// decompresses to an entry of entryVersion.
 const compressedVersion = 2
 
-// minCompressed is the size from which on entries are compressed. Smaller ones take as many
-// blocks of the disk either way.
+// minCompressed is the smallest entry size worth compressing. Smaller entries take the same number
+// of disk blocks either way.
 const minCompressed = 4 << 10
 
-// maxKeptRoom is the largest buffer that a Decoder keeps. Usual entries have less.
-const maxKeptRoom = 512 << 10
+// maxKeptBuffer is the size of the largest buffer that a [Decoder] keeps for reuse. Typical entries
+// are smaller.
+const maxKeptBuffer = 512 << 10
 
-// rooms are buffers for entries that are compressed.
-var rooms = sync.Pool{New: func() any { return new([]byte) }}
+// compressBuffers holds scratch buffers for [CompressedEntry].
+var compressBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// CompressedEntry returns a log entry with encoded commands in the form of PackedLevel: compressed
-// if that makes it smaller. The commands of an entry are much alike: 16 new clients take a tenth of
-// the log then.
+// CompressedEntry is like [EncodeEntry] but compresses the entry if that makes it smaller. It
+// requires [PackedLevel]. The commands in an entry are usually similar: an entry with 16 new
+// clients shrinks to a tenth of its size.
 func CompressedEntry(commands [][]byte) []byte {
-	entry, block := rooms.Get().(*[]byte), rooms.Get().(*[]byte)
-	defer rooms.Put(entry)
-	defer rooms.Put(block)
+	entry, block := compressBuffers.Get().(*[]byte), compressBuffers.Get().(*[]byte)
+	defer compressBuffers.Put(entry)
+	defer compressBuffers.Put(block)
 
 	*entry = appendEntry((*entry)[:0], commands)
 	if len(*entry) < minCompressed {
@@ -42,23 +43,23 @@ func CompressedEntry(commands [][]byte) []byte {
 	return slices.Concat([]byte{compressedVersion}, *block)
 }
 
-// expand returns the entry that was compressed.
-func (e *Decoder) expand(compressed []byte) ([]byte, error) {
+// decompress returns the uncompressed form of a compressed entry.
+func (e *Decoder) decompress(compressed []byte) ([]byte, error) {
 	block := compressed[1:]
 	size, err := s2.DecodedLen(block)
 	if err == nil && size > MaxEntry {
-		err = fmt.Errorf("%d bytes, at most %d are allowed", size, MaxEntry)
+		err = fmt.Errorf("size of %d bytes exceeds the limit of %d", size, MaxEntry)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w: a compressed entry: %w", ErrUnreadable, err)
+		return nil, fmt.Errorf("%w: decompress: %w", ErrUnreadable, err)
 	}
 
-	entry, err := s2.Decode(e.room, block)
+	entry, err := s2.Decode(e.buf, block)
 	if err != nil {
-		return nil, fmt.Errorf("%w: a compressed entry: %w", ErrUnreadable, err)
+		return nil, fmt.Errorf("%w: decompress: %w", ErrUnreadable, err)
 	}
-	if len(entry) <= maxKeptRoom {
-		e.room = entry
+	if len(entry) <= maxKeptBuffer {
+		e.buf = entry
 	}
 	return entry, nil
 }

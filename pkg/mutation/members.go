@@ -5,28 +5,28 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Leave is the payload of sys.leave: the decision to remove a node. Any leader then
-// completes the removal: it changes raft's configuration and revokes the node's
+// Leave is the payload of sys.leave, which records the decision to remove a node. Whichever node is
+// the leader then completes the removal by changing the Raft configuration and revoking the node's
 // certificates.
 type Leave struct {
 	NodeID string `json:"node_id"`
 	Name   string `json:"name"`
-	Why    string `json:"why"` // reason in its revoked certificates; see Removal and Departure
+	Why    string `json:"why"` // revocation reason for the node's certificates; see Removal and Departure
 }
 
-// LeavingNodes is the document system/leaving.json: the nodes that will be removed.
+// LeavingNodes is the document system/leaving.json, which lists the nodes whose removal is pending.
 type LeavingNodes struct {
-	Nodes []Leaving `json:"nodes"` // in the order of their decisions
+	Nodes []Leaving `json:"nodes"` // oldest first
 }
 
-// Leaving is the decision to remove one node.
+// Leaving is the pending removal of one node.
 type Leaving struct {
 	Leave
 	Actor string     `json:"actor"`
 	At    store.Time `json:"at"`
 }
 
-// Of returns the decision about a node, or nil.
+// Of returns the pending removal of a node, or nil.
 func (l *LeavingNodes) Of(nodeID string) *Leaving {
 	for i := range l.Nodes {
 		if l.Nodes[i].NodeID == nodeID {
@@ -36,21 +36,21 @@ func (l *LeavingNodes) Of(nodeID string) *Leaving {
 	return nil
 }
 
-// Vote is the payload of sys.vote: a node that joined without a vote asks for one.
+// Vote is the payload of sys.vote, with which a non-voter asks to become a voter.
 type Vote struct {
 	NodeID string `json:"node_id"`
 }
 
-// Autoremove is the payload of sys.autoremove and the document system/autoremove.json:
-// members that are lost for some time are removed.
+// Autoremove is the payload of sys.autoremove and the document system/autoremove.json. It
+// configures the automatic removal of unreachable members.
 type Autoremove struct {
-	After     store.Duration `json:"after"`      // time for which a member is lost; 0 turns it off
-	MinVoters int            `json:"min_voters"` // number of voters that must answer without the lost one
+	After     store.Duration `json:"after"`      // how long a member must be unreachable; 0 disables removal
+	MinVoters int            `json:"min_voters"` // number of other voters that must be reachable
 }
 
-// Removal returns the reason in the certificates of a node that actor has removed.
+// Removal returns the revocation reason for the certificates of a node that actor removed.
 func Removal(actor string) string { return "removed by " + actor }
 
-// Departure returns the reason in the certificates of a node that left because actor
-// told it to.
+// Departure returns the revocation reason for the certificates of a node that left the cluster at
+// actor's request.
 func Departure(actor string) string { return errtext.LeftCluster + actor + " asked" }

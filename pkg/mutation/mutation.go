@@ -1,6 +1,6 @@
-// Package mutation defines every change that can be in the log: its kind, its payload
-// and its encoding. It also defines the requests of callers, from which the leader
-// makes mutations.
+// Package mutation defines every change that can appear in the Raft log: its kind, its payload and
+// its encoding. It also defines the [Request] that a caller sends, which the leader turns into a
+// [Command] with one or more mutations.
 //
 // The package does no I/O. Package applier applies mutations to the store.
 package mutation
@@ -11,7 +11,7 @@ import "github.com/cpctl/cpctl/pkg/store"
 // build, and the node stops instead of skipping it.
 type Kind string
 
-// Kinds that operators' requests become.
+// Kinds that result from operators' requests.
 const (
 	TenantCreate Kind = "tenant.create"
 	TenantUpdate Kind = "tenant.update"
@@ -21,39 +21,39 @@ const (
 	ClientDelete Kind = "client.delete"
 	ScopeCreate  Kind = "scope.create" // with Replace: updates a scope
 	ScopeDelete  Kind = "scope.delete"
-	KeyRotate    Kind = "key.rotate" // the whole next keyset, for a rotation, a revocation or an expiry
+	KeyRotate    Kind = "key.rotate" // replaces the whole keyset, for a rotation, revocation or expiry
 )
 
-// Kinds of the cluster's own bookkeeping. No operator's request can have them.
+// Kinds for the cluster's internal state. A [Request] cannot contain them.
 const (
-	SysEpoch       Kind = "sys.epoch"        // the first entry of a new leader
+	SysEpoch       Kind = "sys.epoch"        // first entry of a new leader
 	SysFound       Kind = "sys.found"        // first command of a cluster
-	SysRecover     Kind = "sys.recover"      // begin the next generation of the cluster with one member
-	SysLevel       Kind = "sys.level"        // raise the level of rules
-	SysCert        Kind = "sys.cert"         // a certificate was issued
-	SysRevoke      Kind = "sys.revoke"       // revoke the certificates of a node or of a line of renewals
-	SysCA          Kind = "sys.ca"           // one step from one certificate authority to the next
-	SysAnswer      Kind = "sys.answer"       // answer a request without a change, for all its attempts
-	SysExport      Kind = "sys.export"       // the private part of a key will be given to a process
-	SysToken       Kind = "sys.token"        // a token was created
-	SysTokenRevoke Kind = "sys.token.revoke" // a token was revoked
-	SysEnrol       Kind = "sys.enrol"        // a token was used, and a certificate issued for it
-	SysRekey       Kind = "sys.rekey"        // one step from one cluster key to the next
-	SysRewrap      Kind = "sys.rewrap"       // replace values by the same ones sealed with the new cluster key
-	SysLeave       Kind = "sys.leave"        // a member will be removed
-	SysVote        Kind = "sys.vote"         // a member without a vote asks for one
-	SysAutoremove  Kind = "sys.autoremove"   // set when lost members are removed
+	SysRecover     Kind = "sys.recover"      // start a new generation of the cluster with one member
+	SysLevel       Kind = "sys.level"        // raise the cluster's level
+	SysCert        Kind = "sys.cert"         // record an issued certificate
+	SysRevoke      Kind = "sys.revoke"       // revoke a node's certificates, or a certificate and its renewals
+	SysCA          Kind = "sys.ca"           // one step of a CA rotation
+	SysAnswer      Kind = "sys.answer"       // record the response to a request that changes nothing
+	SysExport      Kind = "sys.export"       // record the export of a private key
+	SysToken       Kind = "sys.token"        // create a token
+	SysTokenRevoke Kind = "sys.token.revoke" // revoke a token
+	SysEnrol       Kind = "sys.enrol"        // exchange a token for a certificate
+	SysRekey       Kind = "sys.rekey"        // one step of a cluster key rotation
+	SysRewrap      Kind = "sys.rewrap"       // re-encrypt values with the new cluster key
+	SysLeave       Kind = "sys.leave"        // start removing a member
+	SysVote        Kind = "sys.vote"         // request the promotion of a non-voter
+	SysAutoremove  Kind = "sys.autoremove"   // configure the removal of unreachable members
 	SysStageBegin  Kind = "sys.stage.begin"  // open a stage for documents
 	SysStagePut    Kind = "sys.stage.put"    // add documents to the stage
 	SysStageCommit Kind = "sys.stage.commit" // publish the staged documents at one revision
-	SysStageAbort  Kind = "sys.stage.abort"  // drop the stage
-	SysChange      Kind = "sys.change"       // documents that take effect together
-	SysSettings    Kind = "sys.settings"     // of the whole cluster
-	SysTime        Kind = "sys.time"         // set a time back that was ahead
+	SysStageAbort  Kind = "sys.stage.abort"  // discard the stage
+	SysChange      Kind = "sys.change"       // change several documents atomically
+	SysSettings    Kind = "sys.settings"     // change cluster-wide settings
+	SysTime        Kind = "sys.time"         // move the cluster's time backward
 )
 
-// kinds has the level of rules with which each kind came. A command of a lower
-// level cannot contain it.
+// kinds maps each kind to the level that introduced it. A command of a lower level must not contain
+// the kind.
 var kinds = map[Kind]uint32{
 	TenantCreate: 1, TenantUpdate: 1, TenantDelete: 1,
 	ClientCreate: 1, ClientUpdate: 1, ClientDelete: 1,
@@ -67,8 +67,7 @@ var kinds = map[Kind]uint32{
 	SysTime: 3,
 }
 
-// levelOf returns the level of rules with which a kind came, 0 if this build does
-// not know the kind.
+// levelOf returns the level that introduced a kind, or 0 if the kind is unknown.
 func levelOf(kind Kind) uint32 { return kinds[kind] }
 
 // Flags are options of a mutation.
@@ -77,29 +76,29 @@ type Flags uint8
 const (
 	Replace  Flags = 1 << iota // scope.create: update the scope, which must exist
 	Detach                     // scope.delete: also remove the scope from the documents that use it
-	Expected                   // the caller asked for this revision: a conflict is the answer, and the request is not completed again
+	Expected                   // the caller required the Base revision: report a conflict instead of recomputing the mutation
 )
 
-// Levels of rules. A command names the level it was made under, and is applied by
-// the rules of that level for ever.
+// Feature levels. Each command records the level at which it was created, and is always applied
+// with the behavior of that level.
 const (
-	// Level is the newest level that this build knows. Level 4 is not released yet, so it may
-	// still get more fields, values and kinds. A released level never changes.
+	// Level is the highest level that this build supports. Level 4 is not released yet, so it may
+	// still gain fields, values and kinds. A released level never changes.
 	Level uint32 = 4
 
-	// FoundingLevel is the level at which a new cluster starts. sys.level raises it
-	// when a request needs more, once every member knows the higher level.
+	// FoundingLevel is the level at which a new cluster starts. When a request needs a higher level
+	// and every member supports that level, the leader raises it with sys.level.
 	FoundingLevel uint32 = 1
 )
 
-// Mutation is one change with everything that applying it needs except the state.
-// Payload is the final document in canonical form. Its create_revision and revision are
-// 0 and are set when it is applied.
+// Mutation is one self-contained change: applying it requires only the current state. Payload is
+// the complete new document in canonical form. Its create_revision and revision are 0, and are set
+// when the mutation is applied.
 type Mutation struct {
 	Kind    Kind
 	Tenant  string
 	Name    string // client id or scope name; empty for tenants and keysets
-	Base    uint64 // revision of the document from which it was computed; 0 if there was none
+	Base    uint64 // revision of the document that the mutation was computed from; 0 if none existed
 	Flags   Flags
 	Payload []byte
 }
@@ -120,15 +119,15 @@ func (m Mutation) Ref() store.Ref {
 	return store.Ref{Kind: "system", Name: string(m.Kind)}
 }
 
-// Command has the mutations of one request. They all take effect at one revision, or
+// Command holds the mutations for one request. Either they all take effect at the same revision, or
 // none does.
 type Command struct {
-	ID        string              // request id; commands with the same id take effect once
-	Digest    store.RequestDigest // of the request as the caller has sent it
+	ID        string              // request ID; commands with the same ID take effect only once
+	Digest    store.RequestDigest // digest of the request as the caller sent it
 	Op        string              // requested operation, such as client.create
-	Actor     string              // who has sent the request: unix/1000, operator/ana, system
+	Actor     string              // who sent the request: unix/1000, operator/ana, system
 	Time      store.Time          // set by the leader
-	Asked     store.Time          // when the request was first made; 0 if its id does not tell
+	Asked     store.Time          // when the request was first sent; 0 if unknown
 	Level     uint32
 	Mutations []Mutation
 }

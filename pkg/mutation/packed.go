@@ -9,29 +9,29 @@ import (
 	"io"
 )
 
-// PackedLevel is the level of rules from which on documents may be packed, and entries compressed.
+// PackedLevel is the lowest level that allows packed documents and compressed entries.
 const PackedLevel = 2
 
-// MaxUnpacked is how many bytes the documents of one sys.stage.put may have when they are
-// unpacked, with their paths.
+// MaxUnpacked is the maximum unpacked size in bytes of the documents in one sys.stage.put,
+// including their paths.
 const MaxUnpacked = 1 << 20
 
-// PackDocs packs documents for StagePut.Packed. They take a tenth of the log that they take
-// as JSON. The format is, compressed with deflate, for each document
+// PackDocs encodes documents for [StagePut.Packed], in about a tenth of their size as JSON. The
+// result is a DEFLATE stream with two items for each document:
 //
-//	path   its length as an uvarint, then the path
-//	bytes  their number plus one as an uvarint, then the bytes; 0: the document is deleted
+//	path   the length as a uvarint, then the path
+//	bytes  the length plus one as a uvarint, then the bytes; 0 means a deletion
 func PackDocs(docs []StageDoc) []byte {
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.BestSpeed)
 	if err != nil {
-		panic(err) // a wrong level
+		panic(err) // only an invalid compression level fails
 	}
 
 	var number []byte
 	for _, d := range docs {
 		number = binary.AppendUvarint(number[:0], uint64(len(d.Path)))
-		w.Write(number) // a bytes.Buffer takes everything
+		w.Write(number) // writes to a bytes.Buffer cannot fail
 		io.WriteString(w, d.Path)
 		size := uint64(0)
 		if d.Bytes != nil {
@@ -45,14 +45,14 @@ func PackDocs(docs []StageDoc) []byte {
 	return packed.Bytes()
 }
 
-// Documents returns the documents of a put, packed or not. Those that were packed share one
-// piece of memory.
+// Documents returns the documents in p, unpacking them if necessary. Unpacked documents share one
+// buffer.
 func (p *StagePut) Documents() ([]StageDoc, error) {
 	if p.Packed == nil {
 		return p.Docs, nil
 	}
 	if len(p.Docs) > 0 {
-		return nil, errors.New("some documents are packed and others are not")
+		return nil, errors.New("payload contains both packed and unpacked documents")
 	}
 
 	unpacked := bytes.NewBuffer(make([]byte, 0, min(max(p.Size, 0), MaxUnpacked)+bytes.MinRead))
@@ -60,38 +60,39 @@ func (p *StagePut) Documents() ([]StageDoc, error) {
 	b := unpacked.Bytes()
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("packed documents: %w", err)
+		return nil, fmt.Errorf("unpack documents: %w", err)
 	case len(b) > MaxUnpacked:
-		return nil, fmt.Errorf("packed documents of more than %d bytes", MaxUnpacked)
+		return nil, fmt.Errorf("packed documents exceed %d bytes", MaxUnpacked)
 	}
 
 	var docs []StageDoc
 	for len(b) > 0 {
 		var d StageDoc
-		path, rest, ok := cutCounted(b, 0)
+		path, rest, ok := cutLengthPrefixed(b, 0)
 		if !ok {
-			return nil, errPacked
+			return nil, errPackedTruncated
 		}
 		d.Path = string(path)
 
-		if n, size := binary.Uvarint(rest); n == 0 && size == 1 { // it is deleted
+		if n, size := binary.Uvarint(rest); n == 0 && size == 1 { // a deletion
 			b = rest[1:]
 			docs = append(docs, d)
 			continue
 		}
-		d.Bytes, b, ok = cutCounted(rest, 1)
+		d.Bytes, b, ok = cutLengthPrefixed(rest, 1)
 		if !ok {
-			return nil, errPacked
+			return nil, errPackedTruncated
 		}
 		docs = append(docs, d)
 	}
 	return docs, nil
 }
 
-var errPacked = errors.New("packed documents are cut short")
+var errPackedTruncated = errors.New("packed documents are truncated")
 
-// cutCounted returns the bytes behind their number, which is more than they are by extra.
-func cutCounted(b []byte, extra uint64) (counted, rest []byte, ok bool) {
+// cutLengthPrefixed splits a length-prefixed byte string off the front of b. The uvarint prefix
+// holds the length plus extra.
+func cutLengthPrefixed(b []byte, extra uint64) (counted, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n < extra || n-extra > uint64(len(b)-size) {
 		return nil, nil, false

@@ -6,20 +6,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// KeyName identifies a cluster key without revealing it. ID is in everything that the
-// key has sealed. With Check a node finds out whether its own key is this one.
+// KeyName identifies a cluster key without revealing it. ID appears in every value that the key
+// encrypts. Check lets a node verify that it holds the same key.
 type KeyName struct {
 	ID    string `json:"id"`
 	Check string `json:"check"`
 }
 
-// Steps of a roll-over of the cluster key, in their order. RekeyKeep replaces the first
-// two in a cluster that is founded with the two keys of an unfinished roll-over.
+// Steps of a cluster key rotation, in order. RekeyKeep replaces the begin and switch steps when a
+// cluster is founded with both keys of an unfinished rotation.
 const (
-	RekeyBegin  = "begin"  // there is a new key: nodes fetch it
-	RekeyKeep   = "keep"   // an older key can still open values
-	RekeySwitch = "switch" // every voter has the new key: it seals from now on
-	RekeyRetire = "retire" // no value is sealed with the old key any more
+	RekeyBegin  = "begin"  // a new key exists, and nodes fetch it
+	RekeyKeep   = "keep"   // an older key is kept for decryption
+	RekeySwitch = "switch" // every voter has the new key, so encryption switches to it
+	RekeyRetire = "retire" // no value is encrypted with the old key anymore
 )
 
 var rekeySteps = []string{RekeyBegin, RekeyKeep, RekeySwitch, RekeyRetire}
@@ -27,44 +27,44 @@ var rekeySteps = []string{RekeyBegin, RekeyKeep, RekeySwitch, RekeyRetire}
 // Rekey is the payload of sys.rekey. It never contains a key.
 type Rekey struct {
 	Step string `json:"step"`
-	Roll string `json:"roll"` // id of the roll-over
+	Roll string `json:"roll"` // ID of the rotation
 	// Key is the new key in the steps begin and switch, and the old one in keep and
 	// retire.
 	Key        KeyName       `json:"key"`
-	Replaces   string        `json:"replaces,omitempty"`    // begin: id of the new key of a roll-over that cannot be finished
+	Replaces   string        `json:"replaces,omitempty"`    // begin: ID of the new key of an abandoned rotation
 	RequestKey *store.Sealed `json:"request_key,omitempty"` // begin: for a cluster that was founded without one
 }
 
-// Rollover is the document system/rekey.json, which exists after the first roll-over
-// has begun. It has all cluster keys except the one that seals.
+// Rollover is the document system/rekey.json, which is created by the first cluster key rotation.
+// It identifies every cluster key except the current encryption key.
 type Rollover struct {
 	Phase  string     `json:"phase"` // "", begun, switched
 	Roll   string     `json:"roll,omitempty"`
-	Next   KeyName    `json:"next"` // phase begun: the key that will seal
-	Old    KeyName    `json:"old"`  // phase switched: the key that sealed before
+	Next   KeyName    `json:"next"` // in phase begun: the future encryption key
+	Old    KeyName    `json:"old"`  // in phase switched: the previous encryption key
 	Since  store.Time `json:"since"`
 	Actor  string     `json:"actor,omitempty"`
-	Values int        `json:"values"` // number of values sealed again so far
-	Past   []PastKey  `json:"past"`   // retired keys, the newest last, at most MaxPastKeys
+	Values int        `json:"values"` // number of values re-encrypted so far
+	Past   []PastKey  `json:"past"`   // retired keys, oldest first; at most MaxPastKeys
 }
 
-// Phases of a roll-over.
+// Phases of a cluster key rotation.
 const (
 	RollBegun    = "begun"
 	RollSwitched = "switched"
 )
 
-// MaxPastKeys limits the number of retired keys on record. A node that was away while
-// more keys were retired cannot rejoin.
+// MaxPastKeys is the number of retired keys that the cluster remembers. A node that was offline for
+// more rotations than this cannot rejoin.
 const MaxPastKeys = 64
 
 // PastKey is a retired cluster key.
 type PastKey struct {
 	KeyName
 	Roll     string     `json:"roll"`
-	By       string     `json:"by"`       // id of the next key
-	Replaced bool       `json:"replaced"` // it never sealed anything: its roll-over was begun again with another key
-	Values   int        `json:"values"`   // number of values that were sealed again with the next key
+	By       string     `json:"by"`       // ID of the key that replaced this one
+	Replaced bool       `json:"replaced"` // the key was never used, because its rotation was restarted with another key
+	Values   int        `json:"values"`   // number of values re-encrypted with the successor
 	At       store.Time `json:"at"`
 }
 
@@ -73,7 +73,8 @@ func (r *Rollover) Knows(check string) bool {
 	return slices.ContainsFunc(r.Past, func(p PastKey) bool { return p.Check == check })
 }
 
-// Done returns the retired key of a finished roll-over.
+// Done returns the key that the given rotation retired, and reports whether that rotation has
+// finished.
 func (r *Rollover) Done(roll string) (PastKey, bool) {
 	for _, p := range r.Past {
 		if p.Roll == roll && !p.Replaced {
@@ -83,22 +84,21 @@ func (r *Rollover) Done(roll string) (PastKey, bool) {
 	return PastKey{}, false
 }
 
-// Rewrap is the payload of sys.rewrap: values that are now sealed with the new cluster
-// key.
+// Rewrap is the payload of sys.rewrap: values re-encrypted with the new cluster key.
 type Rewrap struct {
 	Roll string      `json:"roll"`
 	Docs []RewrapDoc `json:"docs"`
 }
 
-// RewrapDoc has the sealed values of one document.
+// RewrapDoc holds the re-encrypted values of one document.
 type RewrapDoc struct {
 	Path   string        `json:"path"`
-	Base   string        `json:"base"` // store.Doc.Sum of the document from which they were taken
+	Base   string        `json:"base"` // store.Doc.Sum of the document that the old values were read from
 	Values []RewrapValue `json:"values"`
 }
 
-// RewrapValue is one sealed value and the value that it replaces.
+// RewrapValue pairs a re-encrypted value with the value that it replaces.
 type RewrapValue struct {
-	From string       `json:"from"` // nonce of the replaced value, which is unique
+	From string       `json:"from"` // nonce of the old value, which identifies it
 	Now  store.Sealed `json:"now"`
 }

@@ -6,8 +6,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Op is an operation that a caller can request. Several operations become the same kind
-// of mutation.
+// Op is an operation that a caller can request. Several operations may map to the same [Kind].
 type Op string
 
 const (
@@ -27,24 +26,25 @@ const (
 	OpKeyImport          Op = "key.import"
 )
 
-// Request is a change as the caller requests it, before the leader completes it.
+// Request is a change as the caller sends it, before the leader fills in defaults and generated
+// values.
 //
-// Its digest leaves out the fields about the call itself: ID, AgeUS, NoTime, Seed,
+// A request's digest excludes the fields that describe the call itself: ID, AgeUS, NoTime, Seed,
 // DryRun, Again, Differ and Safe.
 type Request struct {
 	ID     string `json:"id"`
-	AgeUS  int64  `json:"age_us,omitempty"`  // time since the caller first made the request, in microseconds
-	NoTime bool   `json:"no_time,omitempty"` // the caller has chosen the id and it is no UUIDv7, so its age is unknown
+	AgeUS  int64  `json:"age_us,omitempty"`  // microseconds since the caller's first attempt
+	NoTime bool   `json:"no_time,omitempty"` // the caller chose an ID that is not a UUIDv7, so the age is unknown
 	Seed   []byte `json:"seed,omitempty"`    // 32 random bytes from which a generated client secret is derived
 	DryRun bool   `json:"dry_run,omitempty"`
-	Again  bool   `json:"again,omitempty"`  // an earlier attempt may still arrive
-	Differ bool   `json:"differ,omitempty"` // answer also with what changes, field by field
+	Again  bool   `json:"again,omitempty"`  // this is a retry, and an earlier attempt may still arrive
+	Differ bool   `json:"differ,omitempty"` // include a field-by-field diff in the response
 
 	Op     Op     `json:"op"`
 	Tenant string `json:"tenant,omitempty"` // slug, or "global" for the platform's own keys
-	Name   string `json:"name,omitempty"`   // slug of a tenant, client id or scope name; an empty client id is generated
+	Name   string `json:"name,omitempty"`   // tenant slug, client ID or scope name; an empty client ID is generated
 
-	Patch  json.RawMessage `json:"patch,omitempty"`  // the given fields (RFC 7396)
+	Patch  json.RawMessage `json:"patch,omitempty"`  // merge patch (RFC 7396)
 	Set    []store.Element `json:"set,omitempty"`    // single fields by path
 	Add    []store.Element `json:"add,omitempty"`    // elements to add to lists
 	Remove []store.Element `json:"remove,omitempty"` // elements to remove from lists
@@ -57,32 +57,32 @@ type Request struct {
 	Secret   *string         `json:"secret,omitempty"`    // client.create, client.secret.rotate: imported instead of generated
 	Overlap  *store.Duration `json:"overlap,omitempty"`   // client.secret.rotate: how long the old secret stays valid
 	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke
-	Alg      string          `json:"alg,omitempty"`       // key.rotate: of the new key; the tenant's policy decides if empty
+	Alg      string          `json:"alg,omitempty"`       // key.rotate: algorithm of the new key; defaults to the tenant's policy
 	KID      string          `json:"kid,omitempty"`       // key.revoke
-	Reason   string          `json:"reason,omitempty"`    // key.revoke; key.rotate: of an emergency, for the audit log
+	Reason   string          `json:"reason,omitempty"`    // key.revoke, emergency key.rotate: reason for the audit log
 	Key      *ImportedKey    `json:"key,omitempty"`       // key.import
 	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties know the next key
 
-	Registration *Registration `json:"registration,omitempty"` // client.create, client.update, client.delete: by a program, for itself
+	Registration *Registration `json:"registration,omitempty"` // client.create, client.update, client.delete: set for self-registration
 }
 
-// Registration is what a program has shown that registers itself as a client over HTTP, or changes that client. The leader
-// decides whether it is enough.
+// Registration holds the credentials of a client that registers, updates or deletes itself over
+// HTTP. The leader decides whether they are sufficient.
 type Registration struct {
-	Token string `json:"token,omitempty"` // client.create: id of a registrar's token
-	Hash  string `json:"hash,omitempty"`  // SHA-256 of the client's own token, hex; a client that is shared has none
+	Token string `json:"token,omitempty"` // client.create: ID of the registration token
+	Hash  string `json:"hash,omitempty"`  // hex SHA-256 of the registration access token; empty for a shared client
 }
 
-// ImportedKey is a signing key that another server has made.
+// ImportedKey is a signing key that another server generated.
 type ImportedKey struct {
 	KID     string          `json:"kid"`
 	Alg     string          `json:"alg"`
 	Public  json.RawMessage `json:"public"`            // JWK
-	Private []byte          `json:"private,omitempty"` // PKCS #8; nil: it only verifies
-	X5C     []string        `json:"x5c,omitempty"`     // its certificates
+	Private []byte          `json:"private,omitempty"` // PKCS #8; nil for a verification-only key
+	X5C     []string        `json:"x5c,omitempty"`     // certificate chain
 
-	State       string     `json:"state"`                  // that it is to have: active, next or retiring
-	VerifyUntil store.Time `json:"verify_until,omitempty"` // retiring
+	State       string     `json:"state"`                  // desired state: active, next or retiring
+	VerifyUntil store.Time `json:"verify_until,omitempty"` // expiry of a retiring key
 }
 
 // Outcome is the effect of a write.
@@ -98,7 +98,7 @@ const (
 	Scheduled Outcome = "scheduled" // a rotation that will take effect automatically
 )
 
-// OutcomeOf returns the outcome of an operation that is accepted.
+// OutcomeOf returns the outcome of op when it succeeds.
 func OutcomeOf(op Op) Outcome {
 	switch op {
 	case OpTenantCreate, OpClientCreate, OpScopeCreate:
@@ -123,25 +123,25 @@ type Saved struct {
 // MaxListed limits the number of names in an Answer, which must fit in one message.
 const MaxListed = 1000
 
-// Answer is the answer to an accepted request. Refusals are errors.
+// Answer is the response to a successful request. A rejected request returns an error instead.
 type Answer struct {
 	Outcome      Outcome         `json:"outcome"`
-	Name         string          `json:"name"`                    // of the object: client/acme/web
+	Name         string          `json:"name"`                    // name of the object, such as client/acme/web
 	Deleted      []string        `json:"deleted,omitempty"`       // names of all deleted objects, the requested one first; at most MaxListed
 	DeletedTotal int             `json:"deleted_total,omitempty"` // number of deleted objects
-	Document     json.RawMessage `json:"document,omitempty"`      // as View shows it; nil after a delete
+	Document     json.RawMessage `json:"document,omitempty"`      // redacted by store.View; nil after a delete
 	Secret       string          `json:"secret,omitempty"`        // the generated secret, which is never shown again
 	Note         string          `json:"note,omitempty"`          // additional message for the user
-	Index        uint64          `json:"index"`                   // of the log entry with the change
-	Revision     uint64          `json:"revision"`                // of the state after the change
-	Replayed     bool            `json:"replayed"`                // the request had been carried out before, and this is its first answer
-	Published    bool            `json:"published"`               // the files of the node that was asked show the change
-	DryRun       bool            `json:"dry_run,omitempty"`       // checked but not committed
+	Index        uint64          `json:"index"`                   // index of the log entry that holds the change
+	Revision     uint64          `json:"revision"`                // revision of the state after the change
+	Replayed     bool            `json:"replayed"`                // the request was a duplicate, and this is the original response
+	Published    bool            `json:"published"`               // the responding node's published files include the change
+	DryRun       bool            `json:"dry_run,omitempty"`       // validated but not committed
 	Changed      bool            `json:"changed,omitempty"`       // if Replayed: the document was changed or deleted since
 
-	Difference []store.FieldDifference `json:"difference,omitempty"` // if the request asked for it
+	Difference []store.FieldDifference `json:"difference,omitempty"` // set if Request.Differ is true
 
-	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key signs
+	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key starts signing
 
 	// Saved is the archive of the state before a tenant.delete. NotSaved is the reason why none
 	// could be written. Earlier versions set neither.

@@ -2,35 +2,35 @@ package mutation
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// Heirs has the certificate authorities that are valid in addition to the one that signs. During a
-// roll-over that is first the next one, and then the previous one.
+// Heirs holds the CA that is trusted in addition to the signing CA during a CA rotation: the next
+// CA before the switch, and the previous CA after it.
 type Heirs struct {
-	NextCA    string        `json:"next_ca,omitempty"` // PEM; already trusted, but signs nothing yet
+	NextCA    string        `json:"next_ca,omitempty"` // PEM; already trusted, but not signing yet
 	NextCAKey *store.Sealed `json:"next_ca_key,omitempty"`
-	OldCA     string        `json:"old_ca,omitempty"`   // PEM; still trusted, but signs nothing any more
-	CrossCA   string        `json:"cross_ca,omitempty"` // the newer of two authorities, certified by the older one
+	OldCA     string        `json:"old_ca,omitempty"`   // PEM; still trusted, but no longer signing
+	CrossCA   string        `json:"cross_ca,omitempty"` // the newer CA, cross-signed by the older CA
 }
 
-// Steps of a roll-over of the certificate authority, in their order.
+// Steps of a CA rotation, in order.
 const (
-	CAAnnounce = "announce" // there is a new authority: members begin to trust it
-	CASwitch   = "switch"   // all members trust it: it signs from now on
-	CARetire   = "retire"   // the old authority is no longer trusted
+	CAAnnounce = "announce" // a new CA exists, and members start to trust it
+	CASwitch   = "switch"   // all members trust the new CA, so it starts signing
+	CARetire   = "retire"   // the old CA is no longer trusted
 )
 
 var caSteps = []string{CAAnnounce, CASwitch, CARetire}
 
-// Succession is the payload of sys.ca: one step of a roll-over. CA is the certificate
-// that the step is about, so that a repeated step has no second effect.
+// Succession is the payload of sys.ca: one step of a CA rotation. CA is the certificate that the
+// step applies to, which makes repeating a step harmless.
 type Succession struct {
 	Step  string        `json:"step"`
 	CA    string        `json:"ca"`
-	CAKey *store.Sealed `json:"ca_key,omitempty"` // announce: its private key, sealed with the cluster key
-	Cross string        `json:"cross,omitempty"`  // announce: the new authority, certified by the old one
+	CAKey *store.Sealed `json:"ca_key,omitempty"` // announce: the new CA's private key, encrypted with the cluster key
+	Cross string        `json:"cross,omitempty"`  // announce: the new CA, cross-signed by the old CA
 }
 
-// Bundle returns the certificates of all trusted authorities in PEM, the oldest first.
-// A switch does not change it.
+// Bundle returns the PEM certificates of all trusted CAs, oldest first. The switch step does not
+// change the result.
 func (f *Found) Bundle() string { return f.OldCA + f.CA + f.NextCA }
 
 // Trust reports whether a mutation of this kind can change which certificates are

@@ -22,14 +22,14 @@ type Epoch struct {
 type Found struct {
 	ClusterID  string       `json:"cluster_id"`
 	Generation uint64       `json:"generation"`
-	Recovery   string       `json:"recovery,omitempty"` // id of the recovery that began this generation; empty for the first one
+	Recovery   string       `json:"recovery,omitempty"` // ID of the recovery that started this generation; empty for the first
 	CA         string       `json:"ca"`                 // certificate, PEM
-	CAKey      store.Sealed `json:"ca_key"`             // its private key, sealed with the cluster key
-	KeyCheck   string       `json:"key_check"`          // with it a node checks that it has the right cluster key
+	CAKey      store.Sealed `json:"ca_key"`             // the CA's private key, encrypted with the cluster key
+	KeyCheck   string       `json:"key_check"`          // lets a node verify that it has the right cluster key
 	KeyID      string       `json:"key_id"`
 	Level      uint32       `json:"level"`
-	// RequestKey is the sealed key for the digests of requests. A cluster that was
-	// founded without one gets it when its cluster key is first changed.
+	// RequestKey is the encrypted key used to compute request digests. A cluster that was founded
+	// without one gets it at the first cluster key rotation.
 	RequestKey *store.Sealed `json:"request_key,omitempty"`
 	Heirs
 }
@@ -39,22 +39,22 @@ type Found struct {
 type Recover struct {
 	Generation  uint64      `json:"generation"`
 	Recovery    string      `json:"recovery"`
-	Certificate Certificate `json:"certificate"` // of the node in the new generation
+	Certificate Certificate `json:"certificate"` // the surviving node's certificate in the new generation
 }
 
-// Raise is the payload of sys.level: the new level of rules.
+// Raise is the payload of sys.level: the cluster's new level.
 type Raise struct {
 	Level uint32 `json:"level"`
 }
 
-// Certificate is the payload of sys.cert and the document system/certs/<serial>.json:
-// the owner of a certificate, and whether it is revoked.
+// Certificate is the payload of sys.cert and the document system/certs/<serial>.json. It records
+// who holds a certificate and whether the certificate is revoked.
 type Certificate struct {
 	Serial   string     `json:"serial"`
 	Role     string     `json:"role"`
 	Name     string     `json:"name"`
 	NodeID   string     `json:"node_id,omitempty"`
-	Voter    bool       `json:"voter,omitempty"` // the node gets a vote when its log is up to date
+	Voter    bool       `json:"voter,omitempty"` // the node becomes a voter once its log has caught up
 	NotAfter store.Time `json:"not_after"`
 	IssuedAt store.Time `json:"issued_at"`
 	Revoked  bool       `json:"revoked"`
@@ -64,19 +64,19 @@ type Certificate struct {
 	// Without it, a revoked certificate belongs to a node that was removed.
 	LineRevoked bool `json:"line_revoked,omitempty"`
 
-	Tenant    string `json:"tenant,omitempty"`    // to which an operator, reader or verifier is bound
-	Line      string `json:"line,omitempty"`      // serial of the first certificate that this one renews; empty if this is the first
-	Authority string `json:"authority,omitempty"` // id of the authority that signed it; empty for the first authority
+	Tenant    string `json:"tenant,omitempty"`    // tenant that an operator, reader or verifier is bound to
+	Line      string `json:"line,omitempty"`      // for a renewal, the serial of the original certificate
+	Authority string `json:"authority,omitempty"` // ID of the issuing CA; empty for the cluster's first CA
 
-	// TenantUID identifies the tenant to which the holder is bound. The applier sets it from
-	// level 4 on; payloads never have it.
+	// TenantUID identifies the tenant that the holder is bound to. The applier sets it at level 4
+	// and above. It never appears in a payload.
 	TenantUID string `json:"tenant_uid,omitempty"`
 }
 
 // Removed reports whether the certificate belongs to a node that was removed.
 func (c *Certificate) Removed() bool { return c.Revoked && !c.LineRevoked && c.NodeID != "" }
 
-// Left reports whether the node was removed because it was told to leave.
+// Left reports whether the certificate's node was removed because it left the cluster on request.
 func (c *Certificate) Left() bool {
 	return c.Removed() && strings.HasPrefix(c.Why, errtext.LeftCluster)
 }
@@ -101,8 +101,8 @@ func (c *Certificate) LineOf() string {
 	return c.Line
 }
 
-// Revoke is the payload of sys.revoke. It revokes every certificate of a node, which is
-// removed, or of a line of renewals.
+// Revoke is the payload of sys.revoke. It revokes either every certificate of a removed node
+// (NodeID), or one certificate and all its renewals (Line).
 type Revoke struct {
 	NodeID string `json:"node_id"`
 	Name   string `json:"name"`
@@ -110,21 +110,21 @@ type Revoke struct {
 	Line   string `json:"line,omitempty"`
 }
 
-// Export is the payload of sys.export. It is committed before the key is given out, so
-// that every export is on record. An export that fails afterwards is on record too.
+// Export is the payload of sys.export. It is committed before the private key is returned, so that
+// every export is logged, including one that fails afterward.
 type Export struct {
 	Tenant string `json:"tenant"`        // slug, or global
 	KID    string `json:"kid,omitempty"` // empty for the key that is active when the command is applied
-	Node   string `json:"node"`          // whose socket got the request
+	Node   string `json:"node"`          // node whose socket received the request
 }
 
-// Exports is the document system/exports/<slug>.json: the exports of an owner's keys.
+// Exports is the document system/exports/<slug>.json, which logs the exports of a keyset's keys.
 type Exports struct {
 	Total uint64     `json:"total"`
-	Last  []Exported `json:"last"` // the newest last, at most MaxExports
+	Last  []Exported `json:"last"` // oldest first; at most MaxExports
 }
 
-// MaxExports limits the number of exports on record for each owner of keys.
+// MaxExports is the number of recent exports that are kept for each keyset.
 const MaxExports = 100
 
 // Exported is one export of a private key.
@@ -135,8 +135,8 @@ type Exported struct {
 	At    store.Time `json:"at"`
 }
 
-// TimeSet is the payload of sys.time and the document system/time.json: the time of the
-// cluster was ahead, because of a clock that was wrong, and is set back.
+// TimeSet is the payload of sys.time and the document system/time.json. It moves the cluster's time
+// backward after an incorrect clock pushed it into the future.
 type TimeSet struct {
 	Time store.Time `json:"time"`
 	Was  store.Time `json:"was"`
@@ -151,15 +151,15 @@ type StageBegin struct {
 type StagePut struct {
 	Stage  string     `json:"stage"`
 	Docs   []StageDoc `json:"docs"`
-	Packed []byte     `json:"packed,omitempty"` // of PackDocs, in place of Docs, from PackedLevel on
-	Size   int        `json:"size,omitempty"`   // about how many bytes Packed has when it is unpacked; 0: not known
+	Packed []byte     `json:"packed,omitempty"` // output of PackDocs, instead of Docs; requires PackedLevel
+	Size   int        `json:"size,omitempty"`   // approximate unpacked size of Packed in bytes; 0 if unknown
 
-	// Complete says that the leader has made the documents, by its rules of form, as it makes
-	// those of a client.create. Others, such as those of an archive, are checked by every node.
+	// Complete means that the leader built and validated the documents, as it does for
+	// client.create. Other documents, such as those from an archive, are validated by every node.
 	Complete bool `json:"complete,omitempty"`
 }
 
-// StageDoc is the new content of a document. Without bytes the document is deleted.
+// StageDoc is the new content of a document. If Bytes is nil, the document is deleted.
 type StageDoc struct {
 	Path  string `json:"path"`
 	Bytes []byte `json:"bytes,omitempty"`
@@ -168,10 +168,10 @@ type StageDoc struct {
 // StageCommit is the payload of sys.stage.commit.
 type StageCommit struct {
 	Stage    string  `json:"stage"`
-	Base     uint64  `json:"base"`             // revision of the state with which the archive was compared
-	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ afterwards
-	Revision uint64  `json:"revision"`         // of the archive; the next revision is above it and above the state's
-	Expect   *uint64 `json:"expect,omitempty"` // revision at which the caller wants to replace the state; nil for any
+	Base     uint64  `json:"base"`             // revision of the state that the archive was compared with
+	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ after the commit
+	Revision uint64  `json:"revision"`         // the archive's revision; the next revision exceeds both this and the state's
+	Expect   *uint64 `json:"expect,omitempty"` // if set, commit only if the state is at this revision
 
 	// Reinstate makes revoked keys and secrets in the stage valid again. It needs level 4.
 	Reinstate bool `json:"reinstate,omitempty"`
@@ -182,7 +182,7 @@ type StageAbort struct {
 	Stage string `json:"stage"`
 }
 
-// payloads make an empty payload for each system kind.
+// payloads maps each system kind to a constructor for its payload.
 var payloads = map[Kind]func() any{
 	SysEpoch:       newPayload[Epoch],
 	SysFound:       newPayload[Found],
@@ -212,13 +212,12 @@ var payloads = map[Kind]func() any{
 
 func newPayload[T any]() any { return new(T) }
 
-// System decodes the payload of a system mutation into a new struct and returns a
-// pointer to it. An unknown member is an error, because this build would ignore its
-// meaning.
+// System decodes the payload of a system mutation and returns a pointer to a new struct. An unknown
+// field is an error, because this build would otherwise silently ignore its effect.
 func (m *Mutation) System() (any, error) {
 	empty := payloads[m.Kind]
 	if empty == nil {
-		return nil, errors.New("not one of the cluster's own")
+		return nil, errors.New("not a system mutation")
 	}
 
 	v := empty()
@@ -228,7 +227,7 @@ func (m *Mutation) System() (any, error) {
 		return nil, err
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, errors.New("bytes after the payload")
+		return nil, errors.New("unexpected data after the payload")
 	}
 	return v, nil
 }

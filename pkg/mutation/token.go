@@ -2,8 +2,8 @@ package mutation
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// Token is the payload of sys.token. With a token one node or person can get a
-// certificate. Only the person who created the token has its secret.
+// Token is the payload of sys.token. A join or login token lets one node or person obtain a
+// certificate. The cluster stores only a hash of the token's secret.
 type Token struct {
 	ID        string     `json:"id"`
 	Hash      string     `json:"hash"` // SHA-256 of the secret, hex
@@ -18,18 +18,17 @@ type TokenRevoke struct {
 	ID string `json:"id"`
 }
 
-// Enrol is the payload of sys.enrol: the leader has checked the secret of a token and
-// signed a certificate. Whether the token is still valid is checked when the command is
-// applied.
+// Enrol is the payload of sys.enrol. The leader proposes it after verifying a token's secret and
+// signing a certificate. The applier checks that the token is still valid.
 type Enrol struct {
-	Token       string      `json:"token"`      // id
+	Token       string      `json:"token"`      // token ID
 	PublicKey   string      `json:"public_key"` // SHA-256 of the public key in the certificate (SPKI, DER), hex
 	Certificate Certificate `json:"certificate"`
-	PEM         string      `json:"pem"` // of the certificate
+	PEM         string      `json:"pem"` // the signed certificate
 }
 
-// TokenRecord is the document system/tokens/<id>.json. After its use it also has the
-// certificate, for a caller whose answer was lost.
+// TokenRecord is the document system/tokens/<id>.json. Once the token is used, the record also
+// holds the certificate, so that a caller can retry after a lost response.
 type TokenRecord struct {
 	Token
 	CreatedAt store.Time `json:"created_at"`
@@ -41,7 +40,7 @@ type TokenRecord struct {
 	RevokedAt store.Time `json:"revoked_at,omitempty"`
 	RevokedBy string     `json:"revoked_by,omitempty"`
 
-	// TenantUID identifies the tenant to which the token is bound, from level 4 on.
+	// TenantUID identifies the tenant that the token is bound to. It is set at level 4 and above.
 	TenantUID string `json:"tenant_uid,omitempty"`
 }
 
@@ -58,7 +57,8 @@ const (
 	TokenRevoked = "revoked"
 )
 
-// State returns the state of a token at a time, and the time since which it is invalid.
+// State returns the token's state at the given time and, unless the token is still open, when it
+// became invalid.
 func (r *TokenRecord) State(now store.Time) (state string, since store.Time) {
 	switch {
 	case r.UsedAt != 0:

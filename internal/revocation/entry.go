@@ -19,11 +19,11 @@ type Entry struct {
 	Tenant string `json:"tenant"`
 	Client string `json:"client,omitempty"`
 
-	// ID is the kid of a key or the id of a secret.
+	// ID is a key's kid or a secret's ID.
 	ID string `json:"id,omitempty"`
 
-	// Thumbprint identifies a key. It is empty for an imported key whose public part an
-	// earlier version erased; such an entry matches by tenant and kid.
+	// Thumbprint identifies a key. It is empty for an imported key whose public key was erased by
+	// an earlier version. Such an entry matches by tenant and kid.
 	Thumbprint string `json:"thumbprint,omitempty"`
 
 	// VerifyOnly marks a key that was imported without its private part. Its revocation applies
@@ -34,7 +34,7 @@ type Entry struct {
 	Mark string `json:"mark,omitempty"`
 	Hash string `json:"hash,omitempty"`
 
-	// Expired marks a secret whose overlap ran out.
+	// Expired marks a secret that expired at the end of its rotation overlap.
 	Expired bool `json:"expired,omitempty"`
 
 	At store.Time `json:"at"`
@@ -50,9 +50,9 @@ type Change struct {
 	Restore bool
 }
 
-// Ended returns the entries that the record needs when old is replaced by next: the credentials
-// that the change revokes, and earlier revocations that old lists and next does not. Either
-// document may be nil, and next needs no Head.
+// Ended returns the entries to add to the revocation record when next replaces old: the credentials
+// that the change revokes, and earlier revocations that old lists but next does not. Either
+// document may be nil. next.Head is not used.
 func Ended(old, next *store.Doc, by Change) ([]Entry, error) {
 	if old == nil {
 		return nil, nil
@@ -75,7 +75,7 @@ func Ended(old, next *store.Doc, by Change) ([]Entry, error) {
 	return nil, nil
 }
 
-// decodeBoth decodes two versions of a document. A missing one becomes the zero value.
+// decodeBoth decodes two versions of a document with [decode].
 func decodeBoth[T any](old, next *store.Doc) (before, after *T, err error) {
 	before, err = decode[T](old)
 	if err != nil {
@@ -85,7 +85,7 @@ func decodeBoth[T any](old, next *store.Doc) (before, after *T, err error) {
 	return before, after, err
 }
 
-// decode decodes a document. A missing one becomes the zero value.
+// decode decodes a document. It returns a zero T if doc is nil.
 func decode[T any](doc *store.Doc) (*T, error) {
 	if doc == nil {
 		return new(T), nil
@@ -103,7 +103,7 @@ func endedInClient(old, next *store.Client, by Change) []Entry {
 		}
 	}
 
-	// Only an update revokes the valid credentials that it removes.
+	// Removing a valid credential revokes it only in an update, not in a deletion or restore.
 	isUpdate := next.UID == old.UID && !by.Restore
 	for _, s := range old.Secrets {
 		switch {
@@ -119,7 +119,7 @@ func endedInClient(old, next *store.Client, by Change) []Entry {
 		}
 	}
 
-	// An earlier version left the hash of the token in a client that an operator took over.
+	// Earlier versions kept the token's hash after an operator took over the client.
 	if hash := old.RegistrationTokenHash; hash != "" && hash != next.RegistrationTokenHash {
 		token := Entry{Kind: kindToken, Tenant: old.Tenant, Client: old.ClientID, Hash: hash, At: old.UpdatedAt}
 		if isUpdate {
@@ -154,7 +154,7 @@ func endedInKeyset(old, next *store.Keyset, by Change) []Entry {
 }
 
 // Thumbprint returns the RFC 7638 thumbprint of a key. It returns "" for an imported key whose
-// public part was erased.
+// public key was erased.
 func Thumbprint(k *store.Key) string {
 	if !k.Imported {
 		return k.KID
@@ -169,7 +169,7 @@ func sameKey(a, b *store.Key) bool {
 	return first == second || first == "" || second == ""
 }
 
-// findKey returns the key with a kid, or nil.
+// findKey returns the key with the given kid, or nil.
 func findKey(ks *store.Keyset, kid string) *store.Key {
 	for _, k := range ks.All() {
 		if k.KID == kid {
@@ -179,7 +179,7 @@ func findKey(ks *store.Keyset, kid string) *store.Key {
 	return nil
 }
 
-// hasValidKey reports whether a keyset has k in any state but revoked.
+// hasValidKey reports whether ks contains k and has not revoked it.
 func hasValidKey(ks *store.Keyset, k *store.Key) bool {
 	found := findKey(ks, k.KID)
 	return found != nil && found.State != store.KeyRevoked && sameKey(found, k)
@@ -193,10 +193,10 @@ func (e Entry) isSecret(s store.Secret) bool {
 	return e.Kind == kindSecret && (sameMark || e.Hash == s.Hash)
 }
 
-// isToken reports whether the entry is for the registration access token with a hash.
+// isToken reports whether the entry is for the registration access token with the given hash.
 func (e Entry) isToken(hash string) bool { return e.Kind == kindToken && e.Hash == hash }
 
-// appliesTo reports whether the revocation of a key applies to a tenant.
+// appliesTo reports whether the entry, which revokes a key, applies to the given tenant.
 func (e Entry) appliesTo(tenant string) bool { return !e.VerifyOnly || e.Tenant == tenant }
 
 // describe returns the end of a sentence about the credential: "was revoked at TIME by ACTOR".

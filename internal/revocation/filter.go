@@ -8,29 +8,30 @@ import (
 )
 
 const (
-	// listedSecretsLevel is the cluster level from which a client lists its ended secrets.
+	// listedSecretsLevel is the lowest level at which a client has the ended_secrets field.
 	listedSecretsLevel = 3
 
-	// maxListedSecrets is the number of ended secrets that a client lists.
+	// maxListedSecrets is the maximum length of a client's ended_secrets.
 	maxListedSecrets = 10
 
-	// maxListedKeys is the number of revoked keys that a keyset lists.
+	// maxListedKeys is the maximum number of revoked keys that a keyset lists.
 	maxListedKeys = 32
 )
 
-// Withheld is a credential of an archive that was revoked since.
+// Withheld describes a credential that is not restored, because it was revoked after the archive
+// was saved.
 type Withheld struct {
-	// Object and Path locate it: "client/acme/web" and "secret s1".
+	// Object and Path identify the credential, such as "client/acme/web" and "secret s1".
 	Object, Path string
 
 	// Reason is "was revoked at TIME by ACTOR", or "expired at TIME".
 	Reason string
 
-	// Remedy says which credential takes its place, or how to create one. It is empty if the
-	// archive has another one.
+	// Remedy names the replacement credential, or explains how to create one. It is empty if the
+	// archive contains another usable credential.
 	Remedy string
 
-	// state and alg describe the role that a key had in the archive. alg is as for keyOf.
+	// state and alg describe the key's role in the archive. See keyOf for the meaning of alg.
 	state, alg string
 }
 
@@ -54,7 +55,7 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 	object := store.Ref{Kind: "client", Tenant: c.Tenant, Name: c.ClientID}.String()
 	sameClient := current.UID == c.UID
 
-	// 1. Secrets.
+	// 1. Remove revoked secrets.
 	var withheld []Withheld
 	lostActive := false
 	c.Secrets = slices.DeleteFunc(c.Secrets, func(s store.Secret) bool {
@@ -85,8 +86,8 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 		k.keepEndedSecrets(c, current)
 	}
 
-	// 2. The registration access token. A client never gets a second one, so if the same client
-	// no longer has it, it was revoked.
+	// 2. Remove a revoked registration access token. A client's token is never reissued, so if the
+	// same client no longer has the archived token, that token was revoked.
 	hash := c.RegistrationTokenHash
 	stillValid := hash == current.RegistrationTokenHash && !current.TakenOver()
 	if hash != "" && !stillValid && !c.TakenOver() {
@@ -115,7 +116,7 @@ func (k *Known) mergeSecrets(archived, current *store.Client) []store.Secret {
 		return current.Secrets
 	}
 
-	// An earlier restore can have caused two secrets to get the same id.
+	// After an earlier restore, two different secrets may have the same ID.
 	newest, retiring := current.Secrets[0], archived.Secrets[i]
 	for n := 1; hasSecretID(current, retiring.ID); n++ {
 		if id := fmt.Sprintf("s%d", n); !hasSecretID(archived, id) {
@@ -125,13 +126,14 @@ func (k *Known) mergeSecrets(archived, current *store.Client) []store.Secret {
 	return []store.Secret{newest, retiring}
 }
 
-// hasSecretID reports whether a client lists a valid or ended secret with the given id.
+// hasSecretID reports whether the client's secrets or ended_secrets contain the given ID.
 func hasSecretID(c *store.Client, id string) bool {
 	return slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return s.ID == id }) ||
 		slices.ContainsFunc(c.EndedSecrets, func(s store.EndedSecret) bool { return s.ID == id })
 }
 
-// keepEndedSecrets adds the ended secrets of the current client to the list of a restored one.
+// keepEndedSecrets copies the current client's revoked and expired secrets into the ended_secrets
+// of the restored client c.
 func (k *Known) keepEndedSecrets(c, current *store.Client) {
 	if k.img.Counters().Level < listedSecretsLevel {
 		return
@@ -147,8 +149,8 @@ func (k *Known) keepEndedSecrets(c, current *store.Client) {
 	}
 }
 
-// MarkRevoked marks the keys of an archived keyset that were revoked since as revoked, and returns
-// them. A key that the tenant has as a valid key now is left alone.
+// MarkRevoked marks the keys in an archived keyset that were revoked after the archive was saved,
+// and returns them. It skips keys that are currently valid in the tenant.
 func (k *Known) MarkRevoked(ks *store.Keyset) ([]Withheld, error) {
 	current, err := decode[store.Keyset](k.img.Get(store.KeysetPath(ks.Tenant)))
 	if err != nil {
@@ -180,11 +182,12 @@ func (k *Known) MarkRevoked(ks *store.Keyset) ([]Withheld, error) {
 	return withheld, nil
 }
 
-// FilterKeyset is [Known.MarkRevoked] for a keyset that replaces the current one. If the keyset's
-// tenant is the one that exists now (sameTenant), its current active and next keys take the place
-// of revoked ones. Otherwise the archived next key replaces a revoked active key.
+// FilterKeyset is like [Known.MarkRevoked] but also replaces the revoked keys, so that ks can be
+// restored. If sameTenant is true, ks belongs to the tenant that currently has its slug, and that
+// tenant's active and next keys are the replacements. Otherwise the archived next key replaces a
+// revoked active key.
 //
-// usable is false if no active key is left. Such a keyset cannot be stored.
+// usable is false if no active key remains, in which case the keyset cannot be stored.
 func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []Withheld, usable bool, err error) {
 	current, err := decode[store.Keyset](k.img.Get(store.KeysetPath(ks.Tenant)))
 	if err != nil {
@@ -195,7 +198,7 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 		replacements = new(store.Keyset)
 	}
 
-	// 1. Revoke.
+	// 1. Mark the revoked keys.
 	withheld, err = k.MarkRevoked(ks)
 	if err != nil {
 		return nil, false, err
@@ -218,7 +221,7 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 		ks.Rotation = nil
 	}
 
-	// 3. Keep the list of revoked keys.
+	// 3. Carry over the current keyset's revoked keys if there is no revocation record.
 	listed := len(ks.All())
 	if k.keepInDocuments() {
 		for _, key := range current.All() {
@@ -246,8 +249,8 @@ func (k *Known) replaceActive(ks, replacements *store.Keyset, alg string) string
 	return "create a new one: cpctl key rotate -t " + ks.Tenant
 }
 
-// keyOf returns the key in a state, or nil. alg is one of the additional algorithms, or "" for the
-// default one.
+// keyOf returns the key in the given state, or nil. alg is an additional algorithm, or "" for the
+// keyset's main algorithm.
 func keyOf(ks *store.Keyset, state, alg string) *store.Key {
 	keys := ks.Keys
 	if alg != "" {
@@ -260,7 +263,8 @@ func keyOf(ks *store.Keyset, state, alg string) *store.Key {
 	return &keys[i]
 }
 
-// putKey adds a key to a keyset, in place of one with the same kid. alg is as for keyOf.
+// putKey adds a key to a keyset, replacing any key with the same kid. See [keyOf] for the meaning
+// of alg.
 func putKey(ks *store.Keyset, key store.Key, alg string) {
 	sameKID := func(k store.Key) bool { return k.KID == key.KID }
 	ks.Keys = slices.DeleteFunc(ks.Keys, sameKID)

@@ -8,7 +8,7 @@ import (
 )
 
 // RevokeKey marks a key as revoked and erases its key material. An imported key keeps its public
-// part, because its kid is not its thumbprint and would not identify it.
+// key, because its kid is not a thumbprint and cannot identify the key.
 func RevokeKey(k *store.Key, at store.Time, reason string) {
 	k.State = store.KeyRevoked
 	k.RevokedAt = at
@@ -21,7 +21,7 @@ func RevokeKey(k *store.Key, at store.Time, reason string) {
 	}
 }
 
-// keyOrder is the position of each state in a keyset.
+// keyOrder is the sort order of key states in a keyset.
 var keyOrder = map[string]int{store.KeyActive: 0, store.KeyNext: 1, store.KeyRetiring: 2, store.KeyRevoked: 3}
 
 // SortKeys sorts keys by state, and within a state from newest to oldest. It drops the oldest

@@ -9,8 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Known looks up revocations in the record and in the current documents of one state. It is safe
-// for concurrent use.
+// Known looks up revocations in both the revocation record and the documents of one state. It is
+// safe for concurrent use.
 type Known struct {
 	img *store.Image
 	now store.Time
@@ -19,7 +19,7 @@ type Known struct {
 	listedKeys func() map[string][]Entry
 }
 
-// In returns the revocations that a state has at a time.
+// In returns a [Known] for the state img. now determines which secrets have expired.
 func In(img *store.Image, now store.Time) *Known {
 	k := &Known{img: img, now: now}
 	k.listedKeys = sync.OnceValue(func() map[string][]Entry {
@@ -28,7 +28,7 @@ func In(img *store.Image, now store.Time) *Known {
 			if !bytes.Contains(doc.Bytes, []byte(`"`+store.KeyRevoked+`"`)) {
 				continue
 			}
-			entries, _ := Ended(doc, nil, Change{Time: now}) // the image has decoded this keyset before
+			entries, _ := Ended(doc, nil, Change{Time: now}) // cannot fail: the image already decoded this keyset
 			for _, e := range entries {
 				listed[e.subject()] = append(listed[e.subject()], e)
 			}
@@ -38,8 +38,8 @@ func In(img *store.Image, now store.Time) *Known {
 	return k
 }
 
-// keepInDocuments reports whether a restored document must take over the revocations that the
-// current one lists. Below [Level] there is no other place for them.
+// keepInDocuments reports whether a restored document must inherit the revocations listed in the
+// current document. Below [Level] there is no revocation record to hold them.
 func (k *Known) keepInDocuments() bool { return k.img.Counters().Level < Level }
 
 // key returns the revocation of a key that applies to a tenant, or nil.
@@ -54,7 +54,7 @@ func (k *Known) key(tenant string, key *store.Key) *Entry {
 	return nil
 }
 
-// CheckKey returns an error if a key that is imported into a tenant was revoked.
+// CheckKey returns an error if key was revoked and therefore cannot be imported into the tenant.
 func (k *Known) CheckKey(tenant string, key *store.Key) error {
 	e := k.key(tenant, key)
 	if e == nil {
@@ -65,8 +65,8 @@ func (k *Known) CheckKey(tenant string, key *store.Key) error {
 		WithHint("generate a new one: cpctl key rotate -t %s", tenant)
 }
 
-// client returns the current client with an id, empty if there is none, and the revocations under
-// that id, newest first.
+// client returns the current client with the given ID, or a zero client if there is none, and all
+// revocations for that ID, newest first.
 func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
 	current, err := decode[store.Client](k.img.Get(store.ClientPath(tenant, id)))
 	if err != nil {
@@ -83,14 +83,15 @@ func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
 	return current, entries, nil
 }
 
-// maxRehashed is the number of a client's newest revocations that are compared by hash even though
-// their mark differs. A secret restored from another cluster has a mark made with another key, and
-// only its hash identifies it. Such a hash can take 50 ms, hence the limit.
+// maxRehashed is the number of a client's newest revocations that are compared by hash even when
+// their marks (keyed digests) differ. The mark of a secret restored from another cluster was
+// computed with a different key, so only the hash identifies that secret. The number is limited
+// because each hash can take 50 ms.
 const maxRehashed = 10
 
-// CheckSecret returns an error if a secret that a client is to receive was revoked or has expired.
-// is reports whether a stored secret is that one.
-func (k *Known) CheckSecret(ref store.Ref, is func(store.Secret) bool) error {
+// CheckSecret returns an error if a secret proposed for a client was revoked or has expired.
+// matches reports whether a stored secret is the proposed secret.
+func (k *Known) CheckSecret(ref store.Ref, matches func(store.Secret) bool) error {
 	_, entries, err := k.client(ref.Tenant, ref.Name)
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (k *Known) CheckSecret(ref store.Ref, is func(store.Secret) bool) error {
 		}
 	}
 	c.EndedSecrets = append(c.EndedSecrets, unmarked...)
-	return c.CheckEnded(k.now, is)
+	return c.CheckEnded(k.now, matches)
 }
 
 func (e Entry) endedSecret() store.EndedSecret {

@@ -12,16 +12,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Level is the cluster level that has the record.
+// Level is the lowest cluster level that keeps a revocation record.
 const Level = 4
 
-// MaxEntries is the size limit of the record. When it is exceeded, a tenth is evicted.
+// MaxEntries is the maximum number of entries in the revocation record. When it is exceeded, a
+// tenth of the entries are evicted.
 const MaxEntries = 100_000
 
-// The record has one document per entry, at system/revoked/SUBJECT/CREDENTIAL.json. Both names
-// are digests. The subject is a client or a key, so that one prefix scan answers a lookup.
+// The record has one document per entry, at system/revoked/SUBJECT/CREDENTIAL.json. Both path
+// elements are digests. The subject identifies a client or a key, so a lookup is one prefix scan.
 const (
-	// Prefix begins the path of every document of the record.
+	// Prefix is the path prefix of every document in the record.
 	Prefix = "system/revoked"
 
 	entriesPrefix = Prefix + "/"
@@ -72,7 +73,7 @@ func (e Entry) path() string {
 	return entriesPrefix + e.subject() + "/" + credential + ".json"
 }
 
-// recorded returns the entries of the given subjects.
+// recorded returns the record's entries for the given subjects.
 func recorded(state State, subjects ...string) []Entry {
 	var entries []Entry
 	for _, subject := range subjects {
@@ -92,7 +93,7 @@ func entriesBelow(state State, prefix string) []Entry {
 	return entries
 }
 
-// Record adds entries to the record. An existing entry keeps its time and actor.
+// Record adds entries to the revocation record. An existing entry keeps its time and actor.
 func Record(tx *store.Tx, entries []Entry) error { return record(tx, entries, MaxEntries) }
 
 func record(tx *store.Tx, entries []Entry, limit int) error {
@@ -123,10 +124,11 @@ func record(tx *store.Tx, entries []Entry, limit int) error {
 	return tx.PutSystem(sizePath, s)
 }
 
-// byImportance sorts entries so that those to evict first come last. Revocations by operators
-// precede all others. Within each of the two classes, the newest entry of every tenant and kind
-// comes first, then the second newest, and so on. A tenant that fills the record therefore loses
-// its own old entries, and its secrets do not displace its keys.
+// byImportance sorts entries so that the first to be evicted come last. Revocations by operators
+// precede expired secrets and revocations by self-registered clients. Within each of these two
+// classes, the newest entry of every tenant and kind comes first, then the second newest, and so
+// on. A tenant that fills the record therefore evicts its own old entries, and its secrets do not
+// displace its keys.
 func byImportance(entries []Entry) []Entry {
 	type group struct {
 		class        int
@@ -156,20 +158,20 @@ func byImportance(entries []Entry) []Entry {
 	return entries
 }
 
-// Check returns an error if replacing old by next makes a recorded credential valid. old may be
-// nil, and next needs no Head.
+// Check returns an error if replacing old with next would make a revoked credential valid again.
+// old may be nil. next.Head is not used.
 func Check(state State, old, next *store.Doc, now store.Time) error {
 	found, err := revived(state, old, next, now)
 	if err != nil || len(found) == 0 {
 		return err
 	}
 
-	ref, _ := store.ParsePath(next.Path) // revived has parsed it
+	ref, _ := store.ParsePath(next.Path) // cannot fail: revived already parsed the path
 	return store.Errorf(store.CodeRefused, "%s would contain a %s that %s; nothing was changed",
 		ref, strings.ReplaceAll(found[0].Kind, "_", " "), Entry{Expired: found[0].Expired, At: found[0].At}.describe())
 }
 
-// Reinstate removes the entries for which [Check] would reject next.
+// Reinstate deletes the entries that would make [Check] reject next.
 func Reinstate(tx *store.Tx, old, next *store.Doc, now store.Time) error {
 	found, err := revived(tx, old, next, now)
 	if err != nil || len(found) == 0 {
@@ -207,7 +209,7 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 		if err != nil {
 			return nil, err
 		}
-		// The leader's clock decides whether a secret that the client already has is expired.
+		// Whether an existing secret has expired is for the leader to decide, so ignore it here.
 		const ignoreExpiry = 0
 		return slices.DeleteFunc(entries, func(e Entry) bool { return e.validIn(before, ignoreExpiry) || !e.validIn(after, now) }), nil
 
@@ -227,7 +229,8 @@ func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error)
 	return nil, nil
 }
 
-// validIn reports whether a client has the entry's secret or token, unexpired at now.
+// validIn reports whether the client holds the entry's credential and that credential is still
+// valid at now.
 func (e Entry) validIn(c *store.Client, now store.Time) bool {
 	hasToken := e.isToken(c.RegistrationTokenHash) && !c.TakenOver()
 	return hasToken || slices.ContainsFunc(c.Secrets, func(s store.Secret) bool { return e.isSecret(s) && !expired(s, now) })

@@ -1,8 +1,14 @@
-// Package applier applies mutations to the store, with one function for each kind.
+// Package applier applies mutations to the store, with one function for each kind of mutation.
 //
-// A function checks everything before its first write, so a refused command leaves no
-// trace. The result depends only on the state and the command. It is therefore the same
-// on every node and at any time.
+// Each function validates its input before it writes, so a rejected command changes no document.
+// The result depends only on the state and the command, which makes it the same on every node and
+// on every replay. Start reading at [Apply].
+//
+// The leader prepares each command before proposing it, filling in defaults, IDs and timestamps
+// from its current state. A command is stale if that state changes before the command is applied.
+//
+// The text of a rejection is excluded from the state digest and may change between versions. Its
+// error code may not, and neither may any text that is stored in a document.
 package applier
 
 import (
@@ -13,36 +19,49 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Result is the result of one command.
+// Result is the outcome of one command.
 type Result struct {
-	Refusal  *store.Error  // why the command has no effect; nil if it has
-	Stale    bool          // a document has changed since the command was completed, and the caller did not ask for a revision: complete the command again
-	Replayed *store.Record // the record of the same command, if it was applied before
-	Revision uint64        // of the state after the command
-	Names    []string      // of the changed and deleted objects; first the one that the command is about
+	// Refusal is the reason the command was rejected, or nil if it succeeded.
+	Refusal *store.Error
+
+	// Stale reports that a document changed after the leader prepared the command, and that the
+	// caller did not require a specific revision. The leader should prepare the command again.
+	Stale bool
+
+	// Replayed is the existing request record if the command had already been applied.
+	Replayed *store.Record
+
+	// Revision is the revision of the state after the command.
+	Revision uint64
+
+	// Names lists the changed and deleted objects, starting with the command's target.
+	Names []string
 }
 
-// errStale is returned if a document has changed since the mutation was completed, and
-// the caller did not ask for a certain revision.
-var errStale = errors.New("the document has changed since the request was completed")
+// errStale is returned if a document changed after the leader prepared the mutation, and the
+// caller did not require a specific revision.
+var errStale = errors.New("the object was modified while the request was being processed")
 
-// change is one command while it is applied.
+// change holds the state of a command while it is being applied.
 type change struct {
 	*store.Tx
 	*mutation.Command
-	revision uint64   // revision of the documents that the command changes
-	modified bool     // the command has changed something
-	names    []string // of the changed objects
-	unnamed  int      // number of changed objects that are not in names
+	revision uint64   // revision assigned to the documents that the command changes
+	modified bool     // whether the command advances the revision
+	names    []string // names of the changed objects
+	unnamed  int      // number of changed objects that are not listed in names
 
-	onlyChecks bool // the documents of the state will not be read
+	// checkOnly marks a dry run. The resulting documents are discarded, so their bytes need not
+	// be updated.
+	checkOnly bool
 
-	// revoked and endedTenants collect what the current mutation ends, from level 4 on.
-	revoked      []revocation.Entry
-	endedTenants []string
+	// revoked and removedTenants collect the credentials and tenants that the current mutation
+	// revokes or removes. They are used at level 4 and above.
+	revoked        []revocation.Entry
+	removedTenants []string
 }
 
-// Apply applies one command of the log entry at index.
+// Apply applies one command from the log entry at index.
 func Apply(tx *store.Tx, index uint64, c *mutation.Command) Result {
 	return apply(&change{Tx: tx, Command: c}, index)
 }
@@ -61,7 +80,7 @@ func apply(ch *change, index uint64) Result {
 	if len(c.Mutations) > 1 {
 		rollback = tx.Savepoint()
 	}
-	if c.Level >= revocation.Level && !ch.onlyChecks {
+	if c.Level >= revocation.Level && !ch.checkOnly {
 		tx.Observe(ch.observeDocuments)
 		defer tx.Observe(nil)
 	}
@@ -100,8 +119,8 @@ func apply(ch *change, index uint64) Result {
 	return res
 }
 
-// unnamedCount returns the number of changed objects that are not named, or 0 after a
-// refusal.
+// unnamedCount returns the number of changed objects that are not listed in ch.names, or 0 if the
+// command was rejected.
 func (ch *change) unnamedCount(refusal *store.Error) int {
 	if refusal != nil {
 		return 0
@@ -109,18 +128,18 @@ func (ch *change) unnamedCount(refusal *store.Error) int {
 	return ch.unnamed
 }
 
-// Check returns the result that a command would have, without changing the image.
+// Check performs a dry run: it returns the result that the command would have on img.
 func Check(img *store.Image, c *mutation.Command) Result {
 	state := img.Overlay
 	if len(c.Mutations) == 1 && writesLast(c.Mutations[0].Kind) {
 		state = img.Trial
 	}
 	tx := state()
-	return apply(&change{Tx: tx, Command: c, onlyChecks: true}, img.Index)
+	return apply(&change{Tx: tx, Command: c, checkOnly: true}, img.Index)
 }
 
-// writesLast reports whether a mutation of a kind writes a single document at its very
-// end, and reads nothing after it.
+// writesLast reports whether mutations of kind k write a single document as their final step, and
+// therefore never read their own write.
 func writesLast(k mutation.Kind) bool {
 	switch k {
 	case mutation.ClientCreate, mutation.ClientUpdate:
@@ -129,35 +148,35 @@ func writesLast(k mutation.Kind) bool {
 	return false
 }
 
-// requestTable is the part of a state that has the records of requests.
+// requestTable provides the records of recent requests, which are used to detect retries.
 type requestTable interface {
 	Request(id string) *store.Record
 	Counters() store.Counters
 }
 
-// Remembered returns the result of a command whose request id was used before, or is
-// too old for the request table. It returns nil for a new command.
+// Remembered returns the result for a command whose request ID has already been used, or that is
+// too old to be found in the request table. It returns nil for a new command.
 func Remembered(requests requestTable, c *mutation.Command) *Result {
 	if r := requests.Request(c.ID); r != nil {
 		return replay(r, c.Digest)
 	}
-	// The record of a request that was made at the horizon itself may be the last
-	// one that was removed.
+	// The comparison includes the horizon, because the last record that was removed may belong to
+	// a request created at exactly that time.
 	if horizon := max(requests.Counters().Horizon, c.Time-store.RequestMemory-1); c.Asked != 0 && c.Asked <= horizon {
 		return &Result{Refusal: store.Errorf(store.CodeRequestReused,
-			"request %s was made at %s, and those made until %s are forgotten: too old to know whether it was done", c.ID, c.Asked, horizon).
-			WithHint("nothing was changed now; look at the object, then send the change under a new request id")}
+			"request %s is too old to determine whether it was applied: it was created at %s, and records of requests up to %s have been discarded", c.ID, c.Asked, horizon).
+			WithHint("this attempt changed nothing; check the object, then resend the change with a new request ID")}
 	}
 	return nil
 }
 
-// replay returns the result for a request with a record. Another digest means that the
-// id was reused for a different request.
+// replay returns the recorded result of a request. A different digest means that the ID was reused
+// for another request, which is rejected.
 func replay(r *store.Record, digest store.RequestDigest) *Result {
 	if r.Digest != digest {
 		return &Result{Refusal: store.Errorf(store.CodeRequestReused,
-			"request id %s was already used for another change (%s)", r.ID, r.Op).
-			WithHint("nothing was changed; use a new request id")}
+			"request ID %s was already used for another change (%s)", r.ID, r.Op).
+			WithHint("nothing was changed; use a new request ID")}
 	}
 	return &Result{Replayed: r, Refusal: r.Refusal, Revision: r.Revision, Names: r.Names}
 }
@@ -188,22 +207,23 @@ func (ch *change) apply(m *mutation.Mutation) error {
 	return ch.applySystem(m)
 }
 
-// recordChange adds an object to the names in the result.
+// recordChange marks the state as modified and adds the object's name to the result.
 func (ch *change) recordChange(ref store.Ref) {
 	ch.modified = true
 	ch.names = append(ch.names, ref.String())
 }
 
-// document sets the revisions of the payload and decodes it. old is the current
-// document, nil if there is none.
-func (ch *change) document(ref store.Ref, m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
-	return ch.stamped(&store.Doc{Path: ref.Path(), Bytes: m.Payload}, old)
+// decodePayload decodes the mutation's payload as a document and sets its revisions. old is the
+// current document, or nil if there is none.
+func (ch *change) decodePayload(ref store.Ref, m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
+	return ch.stampDocument(&store.Doc{Path: ref.Path(), Bytes: m.Payload}, old)
 }
 
-// stamped sets the revisions of a document. old is the current one, nil if there is none.
-func (ch *change) stamped(d, old *store.Doc) (*store.Doc, error) {
+// stampDocument returns d with its revisions set. It rejects a document that uses a retired
+// cluster key or a revoked credential. old is the current document, or nil if there is none.
+func (ch *change) stampDocument(d, old *store.Doc) (*store.Doc, error) {
 	if ch.unknownSealKey(d.Path, d.Bytes) != "" {
-		return nil, errStale // completed before the cluster key was changed
+		return nil, errStale // prepared before the cluster key was rotated
 	}
 	if err := ch.checkRevoked(old, d); err != nil {
 		return nil, err
@@ -212,14 +232,13 @@ func (ch *change) stamped(d, old *store.Doc) (*store.Doc, error) {
 	if old != nil {
 		created = old.CreateRevision
 	}
-	if ch.onlyChecks {
+	if ch.checkOnly {
 		return d.At(created, ch.revision)
 	}
 	return d.Stamped(created, ch.revision)
 }
 
-// checkRevision checks that a document has not changed since the mutation was
-// completed.
+// checkRevision returns an error if d has changed since the leader prepared the mutation.
 func checkRevision(ref store.Ref, d *store.Doc, m *mutation.Mutation) error {
 	if d.Revision == m.Base {
 		return nil
@@ -227,11 +246,11 @@ func checkRevision(ref store.Ref, d *store.Doc, m *mutation.Mutation) error {
 	if m.Flags&mutation.Expected == 0 {
 		return errStale
 	}
-	return store.Errorf(store.CodeConflict, "%s has changed: it is at revision %d, not %d", ref, d.Revision, m.Base).
+	return store.Errorf(store.CodeConflict, "%s has changed: it is at revision %d, expected %d", ref, d.Revision, m.Base).
 		WithHint("see: %s", Look(ref))
 }
 
-// Look returns the command that shows an object.
+// Look returns the cpctl command line that shows an object, for use in hints.
 func Look(ref store.Ref) string {
 	switch ref.Kind {
 	case "tenant":
@@ -242,7 +261,7 @@ func Look(ref store.Ref) string {
 	return "cpctl " + ref.Kind + " get " + ref.Name + " -t " + ref.Tenant
 }
 
-// tenant returns the tenant of a mutation, or an error if it does not exist.
+// tenant returns the tenant with the given slug, or an error if it does not exist.
 func (ch *change) tenant(slug string) (*store.Tenant, *store.Doc, error) {
 	if err := store.CheckSlug(slug); err != nil {
 		return nil, nil, store.Errorf(store.CodeInvalid, "%v", err)

@@ -7,15 +7,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// bindingLevel is the level from which certificate and token records carry their tenant's uid.
+// bindingLevel is the first level at which certificate and token records store their tenant's UID.
 //
-// It is compared with the level of the state, not of the command: a command that was proposed
-// just before the level rose must not leave a record without a uid. No older node applies entries
-// to such a state.
+// It is compared with the state's level rather than the command's, so that a command proposed just
+// before the level was raised does not create a record without a UID. This is safe because nodes
+// of older versions never apply entries to a state at this level.
 const bindingLevel = 4
 
-// bindingUID returns the uid to store in a new record that is bound to the slug. It is empty below
-// bindingLevel, and for a record that is not bound.
+// bindingUID returns the tenant UID to store in a new record that is bound to slug. It returns ""
+// below bindingLevel or if slug is empty.
 func (ch *change) bindingUID(slug string) string {
 	if slug == "" || ch.Counters().Level < bindingLevel {
 		return ""
@@ -23,15 +23,16 @@ func (ch *change) bindingUID(slug string) string {
 	return ch.TenantUID(slug)
 }
 
-// FormerTenant returns the error for a certificate or token whose tenant no longer has its slug.
+// FormerTenant returns the error for a certificate or token that is bound to a deleted tenant,
+// even if a new tenant has the same slug.
 func FormerTenant(credential, slug string) *store.Error {
 	return store.Errorf(store.CodeDenied, "%s is bound to a former tenant named %q", credential, slug).
 		WithHint("log in again with a new token")
 }
 
-// stampBindings binds the existing certificates and tokens to the tenants that have their slugs
-// now. It runs once, when the state reaches bindingLevel. Revoked certificates and tokens that
-// are no longer open may belong to an earlier tenant, so they get no uid.
+// stampBindings adds tenant UIDs to existing certificate and token records by looking up their
+// slugs. It runs once, when the state reaches bindingLevel. Revoked certificates and used or
+// revoked tokens are skipped, because they may belong to an earlier tenant with the same slug.
 func (ch *change) stampBindings() error {
 	for _, c := range slices.Collect(ch.certificates()) {
 		c.TenantUID = ch.bindingUID(c.Tenant)

@@ -5,12 +5,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// expiredCertificateMemory is how long the record of an expired certificate is kept, in
-// microseconds. A node whose clock is behind must still find out that the certificate
-// is revoked.
-const expiredCertificateMemory = 24 * 60 * 60 * 1_000_000
+// expiredCertificateRetention is how long the record of an expired certificate is kept, in
+// microseconds. A node whose clock is behind still considers the certificate unexpired, and needs
+// the record to see that it was revoked.
+const expiredCertificateRetention = 24 * 60 * 60 * 1_000_000
 
-// recordCertificate applies sys.cert: a certificate was issued.
+// recordCertificate applies sys.cert, which records a newly issued certificate.
 func (ch *change) recordCertificate(c mutation.Certificate) error {
 	if err := ch.checkCertificate(c); err != nil {
 		return err
@@ -18,23 +18,23 @@ func (ch *change) recordCertificate(c mutation.Certificate) error {
 	return ch.storeCertificate(c)
 }
 
-// checkCertificate checks that a certificate may be issued. No other node with a valid
-// certificate may have the same name. The node must not be removed, and a renewal must
-// continue a line of certificates that is not revoked.
+// checkCertificate returns an error if c may not be issued. Its name must not belong to another
+// node with an unrevoked certificate, and its node must not have been removed. If c is a renewal,
+// its renewal chain (c.Line) must be known and contain no revoked certificate.
 func (ch *change) checkCertificate(c mutation.Certificate) error {
 	if ch.Get(CertPath(c.Serial)) != nil {
-		return store.Errorf(store.CodeExists, "certificate %s is on record already", c.Serial)
+		return store.Errorf(store.CodeExists, "certificate %s already exists", c.Serial)
 	}
 
 	known := c.Line == ""
 	for other := range ch.certificates() {
 		if !other.Revoked && other.Role == c.Role && other.Name == c.Name && other.NodeID != c.NodeID {
-			return store.Errorf(store.CodeExists, "a %s named %q is in the cluster already", c.Role, c.Name).
-				WithHint("choose another --name, or remove the old one: cpctl cluster remove %s", c.Name)
+			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", c.Role, c.Name).
+				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s", c.Name)
 		}
 		if other.Removed() && other.NodeID == c.NodeID {
 			return store.Errorf(store.CodeDenied, "node %q was removed from this cluster: %s", c.NodeID, other.Why).
-				WithHint("a removed node comes back with an empty data directory, under a new id")
+				WithHint("to rejoin, start the node with an empty data directory; it will get a new ID")
 		}
 		if c.Line == "" || other.LineOf() != c.Line {
 			continue
@@ -51,7 +51,7 @@ func (ch *change) checkCertificate(c mutation.Certificate) error {
 	}
 
 	if !known {
-		return store.Errorf(store.CodeDenied, "certificate %s is not on record; what it was renewed from is not known", c.Line)
+		return store.Errorf(store.CodeDenied, "cannot renew the certificate: original certificate %s not found", c.Line)
 	}
 	return nil
 }
@@ -66,15 +66,15 @@ func (ch *change) storeCertificate(c mutation.Certificate) error {
 	return nil
 }
 
-// deleteExpiredCertificates deletes the records of certificates that expired a while
-// ago. It keeps the newest of each node for ever: it says who the node is, or that it
-// was removed.
+// deleteExpiredCertificates deletes the records of certificates that expired more than
+// expiredCertificateRetention ago. Each node's newest record is kept forever, because it identifies
+// the node or shows that the node was removed.
 //
-// now is a time of the clock with which certificates are signed. Command time would not
-// do: it never goes back, so after a leader whose clock was far ahead it would be later
-// than the end of today's certificates.
+// now must come from the clock that is used to sign certificates. Command time is unsuitable
+// because it never decreases: after a leader whose clock was far ahead, it would be later than the
+// expiry of certificates that are still valid.
 func (ch *change) deleteExpiredCertificates(now store.Time) {
-	newest := map[string]mutation.Certificate{} // by node id
+	newest := map[string]mutation.Certificate{} // by node ID
 	var old []mutation.Certificate
 	for c := range ch.certificates() {
 		if c.NodeID != "" {
@@ -82,7 +82,7 @@ func (ch *change) deleteExpiredCertificates(now store.Time) {
 				newest[c.NodeID] = c
 			}
 		}
-		if c.NotAfter+expiredCertificateMemory < now {
+		if c.NotAfter+expiredCertificateRetention < now {
 			old = append(old, c)
 		}
 	}
@@ -94,13 +94,13 @@ func (ch *change) deleteExpiredCertificates(now store.Time) {
 	}
 }
 
-// Newer reports whether a was issued after b. Both belong to the same holder.
+// Newer reports whether a was issued after b. Both must belong to the same holder.
 func Newer(a, b mutation.Certificate) bool {
-	return a.IssuedAt > b.IssuedAt || a.IssuedAt == b.IssuedAt && a.Serial > b.Serial
+	return a.IssuedAt > b.IssuedAt || (a.IssuedAt == b.IssuedAt && a.Serial > b.Serial)
 }
 
-// revokeCertificates applies sys.revoke: it revokes every certificate of a node, or of
-// a line of renewals.
+// revokeCertificates applies sys.revoke. It revokes every certificate in the renewal chain r.Line,
+// or every certificate of the node r.NodeID if r.Line is empty.
 func (ch *change) revokeCertificates(r mutation.Revoke) error {
 	var found []mutation.Certificate
 	for c := range ch.certificates() {
@@ -111,7 +111,7 @@ func (ch *change) revokeCertificates(r mutation.Revoke) error {
 		}
 	}
 
-	if r.Line == "" { // the removal of the node is complete
+	if r.Line == "" { // this completes the node's removal
 		if err := ch.deleteLeave(r.NodeID); err != nil {
 			return err
 		}
@@ -119,7 +119,8 @@ func (ch *change) revokeCertificates(r mutation.Revoke) error {
 	return ch.revoke(found, r.Line != "", r.Why)
 }
 
-// revoke marks certificates as revoked; line says that their nodes, if any, are not removed.
+// revoke marks certificates as revoked. If line is true, only the certificates are revoked and
+// their nodes remain members. Otherwise their nodes count as removed.
 func (ch *change) revoke(certificates []mutation.Certificate, line bool, why string) error {
 	for _, c := range certificates {
 		c.Revoked = true
@@ -132,8 +133,8 @@ func (ch *change) revoke(certificates []mutation.Certificate, line bool, why str
 	return nil
 }
 
-// revokeTenantBindings revokes the certificates and tokens that are bound to a deleted
-// tenant. Another tenant may get the same slug, and they must not be valid for it.
+// revokeTenantBindings revokes the certificates and tokens that are bound to a deleted tenant, so
+// that they are not valid for a future tenant with the same slug.
 func (ch *change) revokeTenantBindings(slug string) error {
 	var certs []mutation.Certificate
 	for c := range ch.certificates() {
@@ -142,6 +143,7 @@ func (ch *change) revokeTenantBindings(slug string) error {
 		}
 	}
 
+	// The reason is stored in the replicated state, so its wording must not change.
 	if err := ch.revoke(certs, true, "tenant "+slug+" was deleted by "+ch.Actor); err != nil {
 		return err
 	}

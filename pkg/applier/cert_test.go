@@ -128,7 +128,7 @@ func TestRecordsAreForgottenADayAfterTheirEnd(t *testing.T) {
 			t.Fatal(res.Refusal)
 		}
 	}
-	day := old.NotAfter + expiredCertificateMemory
+	day := old.NotAfter + expiredCertificateRetention
 	issue(renewal("b2", "b1", "n2", "id2", 40*hour), day, day+hour) // the day is not over: a leader's clock was ahead once
 	if got, want := on(), []string{"a1", "b1", "b2", "c1", "d1", "d2"}; !slices.Equal(got, want) {
 		t.Errorf("on record are %v, want %v", got, want)

@@ -11,14 +11,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// replacement is one document of a sys.change: the documents at its path before and after.
+// replacement holds the old and new versions of one document in a sys.change.
 type replacement struct {
 	ref      store.Ref
-	old, now *store.Doc // nil: there is none
+	old, now *store.Doc // old is nil for a creation, now is nil for a deletion
 }
 
-// changeDocuments puts many documents into the state at one revision, or none of them.
-// What they lead to is judged as a whole.
+// changeDocuments applies sys.change, which writes many documents atomically at one revision. Only
+// the final state is validated, so the documents may depend on each other.
 func (ch *change) changeDocuments(c mutation.Change) error {
 	docs, err := ch.documentsOf(&c)
 	if err != nil {
@@ -28,7 +28,7 @@ func (ch *change) changeDocuments(c mutation.Change) error {
 	for i, d := range docs {
 		paths[i] = d.Path
 	}
-	if ch.DigestOf(paths) != c.Before { // they were computed from other documents
+	if ch.DigestOf(paths) != c.Before { // the documents have changed since the change was computed
 		return errStale
 	}
 	if err := ch.replaceDocuments(docs); err != nil {
@@ -41,11 +41,12 @@ func (ch *change) changeDocuments(c mutation.Change) error {
 	return nil
 }
 
-// CheckDocuments returns why a change would be refused that was computed from a state, nil
-// if it would not be. Each document has already been checked on its own.
+// CheckDocuments performs a dry run of a sys.change that was computed from img. It returns the
+// reason the change would be rejected, or nil. The caller must already have validated each
+// document individually.
 func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.StageDoc) *store.Error {
 	tx := img.Overlay()
-	ch := &change{Tx: tx, Command: c, revision: tx.Counters().Revision + 1, onlyChecks: true}
+	ch := &change{Tx: tx, Command: c, revision: tx.Counters().Revision + 1, checkOnly: true}
 	wanted := make([]store.Staged, len(docs))
 	for i, d := range docs {
 		wanted[i].Path = d.Path
@@ -62,29 +63,29 @@ func CheckDocuments(img *store.Image, c *mutation.Command, docs []mutation.Stage
 	return refusal
 }
 
-// replaceDocuments puts documents in, and judges the state that they lead to.
+// replaceDocuments writes docs and validates the resulting state. It rolls back on error.
 func (ch *change) replaceDocuments(docs []store.Staged) error {
-	// 1. All of them are put in.
+	// 1. Write all documents.
 	replaced := make([]replacement, len(docs))
 	errs := make([]error, len(docs))
 	parallel.Parts(len(docs), 256, func(_, from, to int) {
 		for i := from; i < to; i++ {
-			replaced[i], errs[i] = ch.replacement(docs[i])
+			replaced[i], errs[i] = ch.prepareReplacement(docs[i])
 		}
 	})
 	for _, err := range errs {
 		if err != nil {
-			return err // the first in the order of the documents, on every node
+			return err // the first error in document order, so that all nodes agree
 		}
 	}
 
-	before := ch.situation(replaced)
+	before := ch.captureBaseline(replaced)
 	rollback := ch.Savepoint()
 	err := ch.putAll(replaced)
 
-	// 2. The state keeps every rule.
+	// 2. Validate the resulting state.
 	if err == nil {
-		err = ch.judge(replaced, before)
+		err = ch.validateChange(replaced, before)
 	}
 	if err != nil {
 		rollback()
@@ -97,7 +98,7 @@ func (ch *change) replaceDocuments(docs []store.Staged) error {
 	return nil
 }
 
-// documentsOf returns the documents of a change, in the order of their paths.
+// documentsOf returns the documents of a change, sorted by path.
 func (ch *change) documentsOf(c *mutation.Change) ([]store.Staged, error) {
 	var docs []store.Staged
 	if c.Stage == "" {
@@ -121,25 +122,25 @@ func (ch *change) documentsOf(c *mutation.Change) ([]store.Staged, error) {
 	return docs, nil
 }
 
-// replacement stamps a document with its revisions.
-func (ch *change) replacement(d store.Staged) (replacement, error) {
+// prepareReplacement pairs d with the current document at its path and sets d's revisions.
+func (ch *change) prepareReplacement(d store.Staged) (replacement, error) {
 	ref, err := store.ParsePath(d.Path)
 	if err != nil {
 		return replacement{}, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 	if ref.Kind == "jwks" {
-		return replacement{}, store.Errorf(store.CodeInternal, "%s follows from its keyset", d.Path)
+		return replacement{}, store.Errorf(store.CodeInternal, "%s is generated from its keyset and cannot be changed directly", d.Path)
 	}
 
 	r := replacement{ref: ref, old: ch.Get(d.Path)}
 	if d.Doc == nil {
 		return r, nil
 	}
-	r.now, err = ch.stamped(d.Doc, r.old)
+	r.now, err = ch.stampDocument(d.Doc, r.old)
 	return r, err
 }
 
-// repository returns the repository of a document, and the name that it has there.
+// repository returns the repository that holds ref, and the object's name within it.
 func (ch *change) repository(ref store.Ref) (in store.Repository, name string) {
 	switch ref.Kind {
 	case "tenant":
@@ -169,16 +170,16 @@ func (ch *change) putAll(replaced []replacement) error {
 	return nil
 }
 
-// situation is what the rules need to know of the state before a change.
-type situation struct {
+// baseline holds the information that validation needs about the state before a change.
+type baseline struct {
 	counts  map[string]tenantCounts // by tenant
-	issuers map[string]string       // issuer that a tenant gets -> tenant that has it
+	issuers map[string]string       // issuer used in the change -> slug of its previous tenant
 }
 
 type tenantCounts struct{ clients, registered, scopes int }
 
-func (ch *change) situation(replaced []replacement) situation {
-	s := situation{counts: map[string]tenantCounts{}, issuers: map[string]string{}}
+func (ch *change) captureBaseline(replaced []replacement) baseline {
+	s := baseline{counts: map[string]tenantCounts{}, issuers: map[string]string{}}
 	for _, r := range replaced {
 		slug := r.ref.Tenant
 		if _, known := s.counts[slug]; !known {
@@ -197,197 +198,197 @@ func (ch *change) situation(replaced []replacement) situation {
 	return s
 }
 
-// judgement collects the faults of the state that a change leads to.
-type judgement struct {
+// validator collects the errors in the state that results from a change.
+type validator struct {
 	*change
-	before  situation
-	faults  []store.Field
-	refused int // of the faults: well formed, and not allowed
-	total   int // of the faults, listed or not
-	cycles  cycleFinder
+	before      baseline
+	fieldErrors []store.Field
+	refused     int // number of errors for input that is well formed but not allowed
+	total       int // number of errors, including those omitted from fieldErrors
+	cycles      cycleFinder
 }
 
-// maxJudged bounds how many faults a refusal lists.
-const maxJudged = 100
+// maxFieldErrors is the maximum number of errors listed in one rejection.
+const maxFieldErrors = 100
 
-// isFull reports whether further errors are only counted. Callers then skip messages that
-// need a search of the tenant's scopes.
-func (j *judgement) isFull() bool { return len(j.faults) >= maxJudged }
+// isFull reports whether the error list is full, so that further errors are only counted. Callers
+// use it to avoid building messages that require searching the tenant's scopes.
+func (v *validator) isFull() bool { return len(v.fieldErrors) >= maxFieldErrors }
 
-func (j *judgement) add(ref store.Ref, path, format string, args ...any) {
-	j.total++
-	if !j.isFull() {
-		j.faults = append(j.faults, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
+func (v *validator) add(ref store.Ref, path, format string, args ...any) {
+	v.total++
+	if !v.isFull() {
+		v.fieldErrors = append(v.fieldErrors, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
 	}
 }
 
-// refuse adds a fault of something that is not allowed.
-func (j *judgement) refuse(ref store.Ref, path, format string, args ...any) {
-	j.refused++
-	j.add(ref, path, format, args...)
+// refuse adds an error for input that is well formed but not allowed.
+func (v *validator) refuse(ref store.Ref, path, format string, args ...any) {
+	v.refused++
+	v.add(ref, path, format, args...)
 }
 
-// addAll adds the faults of an error that was made for one document.
-func (j *judgement) addAll(ref store.Ref, fields []store.Field) {
+// addAll adds the field errors of one document.
+func (v *validator) addAll(ref store.Ref, fields []store.Field) {
 	for _, f := range fields {
-		j.add(ref, f.Path, "%s", f.Message)
+		v.add(ref, f.Path, "%s", f.Message)
 	}
 }
 
-// judge checks every rule that needs more than one document, in the state that the
-// change has led to.
-func (ch *change) judge(replaced []replacement, before situation) error {
-	j := &judgement{change: ch, before: before, cycles: cycleFinder{state: ch, scopes: map[string]*scopeVisit{}}}
+// validateChange checks the rules that span several documents, after the change has been written.
+func (ch *change) validateChange(replaced []replacement, before baseline) error {
+	v := &validator{change: ch, before: before, cycles: cycleFinder{state: ch, scopes: map[string]*scopeVisit{}}}
 	for _, r := range replaced {
-		if err := j.object(r); err != nil {
+		if err := v.checkObject(r); err != nil {
 			return err
 		}
 	}
 
 	for _, slug := range slices.Sorted(maps.Keys(before.counts)) {
-		if err := j.tenantAsAWhole(slug, before.counts[slug]); err != nil {
+		if err := v.checkTenantLimits(slug, before.counts[slug]); err != nil {
 			return err
 		}
 	}
 
-	if j.total == 0 {
+	if v.total == 0 {
 		return nil
 	}
 	code := store.CodeInvalid
-	if j.refused == j.total {
+	if v.refused == v.total {
 		code = store.CodeRefused
 	}
-	err := store.Errorf(code, "the change has %s; nothing was changed", plural(j.total, "fault"))
-	err.Fields = j.faults
+	err := store.Errorf(code, "the change has %s; nothing was changed", plural(v.total, "error"))
+	err.Fields = v.fieldErrors
 	return err
 }
 
-// object checks one document of the change.
-func (j *judgement) object(r replacement) error {
+// checkObject validates one document of the change.
+func (v *validator) checkObject(r replacement) error {
 	if r.ref.Kind == "keyset" {
-		return j.keyset(r)
+		return v.checkKeyset(r)
 	}
 
 	var tenant *store.Tenant
-	if d := j.Get(store.TenantPath(r.ref.Tenant)); d != nil {
+	if d := v.Get(store.TenantPath(r.ref.Tenant)); d != nil {
 		tenant = d.Head.(*store.Tenant)
 	}
 	if r.now == nil {
-		return j.deleted(r, tenant)
+		return v.checkDeletion(r, tenant)
 	}
 	if tenant == nil {
-		j.add(r.ref, "", "tenant %q not found", r.ref.Tenant)
+		v.add(r.ref, "", "tenant %q not found", r.ref.Tenant)
 		return nil
 	}
 
 	switch h := r.now.Head.(type) {
 	case *store.Tenant:
-		j.tenantDocument(r, h)
+		v.checkIssuer(r, h)
 	case *store.ClientHead:
 		if refusal, ok := store.CheckClientPolicy(clientForPolicy(h), tenant).(*store.Error); ok {
-			j.addAll(r.ref, refusal.Fields)
+			v.addAll(r.ref, refusal.Fields)
 		}
-		j.checkScopesExist(r.ref, "scopes", h.Scopes)
+		v.checkScopesExist(r.ref, "scopes", h.Scopes)
 	case *store.ScopeHead:
-		j.scopeDocument(r, h)
+		v.checkScope(r, h)
 	}
 	return nil
 }
 
-// tenantDocument checks what concerns other tenants.
-func (j *judgement) tenantDocument(r replacement, t *store.Tenant) {
+// checkIssuer checks that no other tenant uses t's issuer.
+func (v *validator) checkIssuer(r replacement, t *store.Tenant) {
 	if t.Issuer == "" {
 		return
 	}
 
-	// One that had the issuer before may have given it up in the same change. Of several
-	// tenants that get it the last one has it now.
-	for _, slug := range []string{j.before.issuers[t.Issuer], j.issuerNow(t.Issuer)} {
-		other := j.Get(store.TenantPath(slug))
+	// The issuer's previous tenant may have released it in this change. If the change gives the
+	// issuer to several tenants, the index points to the last one written.
+	for _, slug := range []string{v.before.issuers[t.Issuer], v.currentIssuerOwner(t.Issuer)} {
+		other := v.Get(store.TenantPath(slug))
 		if other != nil && slug != t.Slug && other.Head.(*store.Tenant).Issuer == t.Issuer {
-			j.add(r.ref, "issuer", "%s is already the issuer of tenant %q", t.Issuer, slug)
+			v.add(r.ref, "issuer", "%s is already the issuer of tenant %q", t.Issuer, slug)
 			return
 		}
 	}
 }
 
-func (j *judgement) issuerNow(issuer string) string {
-	slug, _ := j.IssuerOf(issuer)
+func (v *validator) currentIssuerOwner(issuer string) string {
+	slug, _ := v.IssuerOf(issuer)
 	return slug
 }
 
-// scopeDocument checks what concerns other scopes.
-func (j *judgement) scopeDocument(r replacement, h *store.ScopeHead) {
+// checkScope validates a scope's system flag and its dependencies on other scopes.
+func (v *validator) checkScope(r replacement, h *store.ScopeHead) {
 	system := r.old != nil && r.old.Head.(*store.ScopeHead).System
-	if born := j.Get(store.TenantPath(h.Tenant)).CreateRevision == j.revision; r.old == nil && born {
+	if tenantIsNew := v.Get(store.TenantPath(h.Tenant)).CreateRevision == v.revision; r.old == nil && tenantIsNew {
 		system = h.System
 	}
 	if h.System != system {
-		j.refuse(r.ref, "system", "a scope cannot become or cease to be a system scope")
+		v.refuse(r.ref, "system", "cannot change whether a scope is a system scope")
 	}
 
-	j.checkScopesExist(r.ref, "depends_on", h.DependsOn)
-	if !j.cycles.isOnCycle(h.Tenant, h.Name) {
+	v.checkScopesExist(r.ref, "depends_on", h.DependsOn)
+	if !v.cycles.isOnCycle(h.Tenant, h.Name) {
 		return
 	}
-	if j.isFull() {
-		j.total++
+	if v.isFull() {
+		v.total++
 		return
 	}
-	j.add(r.ref, "depends_on", "makes a cycle: %s", j.findCycle(h.Tenant, h.Name, h.DependsOn))
+	v.add(r.ref, "depends_on", "creates a dependency cycle: %s", v.findCycle(h.Tenant, h.Name, h.DependsOn))
 }
 
 // checkScopesExist adds an error for each scope in a document's list that does not exist.
-func (j *judgement) checkScopesExist(ref store.Ref, field string, scopes []string) {
-	if !j.isFull() {
-		j.addAll(ref, j.missingScopes(ref.Tenant, field, scopes))
+func (v *validator) checkScopesExist(ref store.Ref, field string, scopes []string) {
+	if !v.isFull() {
+		v.addAll(ref, v.missingScopes(ref.Tenant, field, scopes))
 		return
 	}
 	for _, name := range scopes {
-		if j.Get(store.ScopePath(ref.Tenant, name)) == nil {
-			j.total++
+		if v.Get(store.ScopePath(ref.Tenant, name)) == nil {
+			v.total++
 		}
 	}
 }
 
-// deleted checks a deletion. tenant is nil if the tenant is deleted as well.
-func (j *judgement) deleted(r replacement, tenant *store.Tenant) error {
+// checkDeletion validates a deletion. For a deleted tenant, it also revokes the certificates and
+// tokens that are bound to the tenant. tenant is nil if the object's tenant is being deleted too.
+func (v *validator) checkDeletion(r replacement, tenant *store.Tenant) error {
 	switch {
 	case r.old == nil:
 		return nil
 	case r.ref.Kind == "tenant" && r.old.Head.(*store.Tenant).Protected:
-		j.refuse(r.ref, "protected", "%s", protected(r.ref.Tenant).Message)
+		v.refuse(r.ref, "protected", "%s", protectedError(r.ref.Tenant).Message)
 		return nil
 	case r.ref.Kind == "tenant":
-		return j.revokeTenantBindings(r.ref.Tenant)
+		return v.revokeTenantBindings(r.ref.Tenant)
 	case r.ref.Kind != "scope" || tenant == nil:
 		return nil
 	}
 
 	if r.old.Head.(*store.ScopeHead).System {
-		j.refuse(r.ref, "", "is a system scope and cannot be deleted")
+		v.refuse(r.ref, "", "is a system scope and cannot be deleted")
 	}
-	if users := slices.Collect(j.UsersOf(r.ref.Tenant, r.ref.Name)); len(users) > 0 {
+	if users := slices.Collect(v.UsersOf(r.ref.Tenant, r.ref.Name)); len(users) > 0 {
 		names, err := namesOf(users)
 		if err != nil {
 			return err
 		}
-		j.refuse(r.ref, "", "is used by %s", joinNames(names))
+		v.refuse(r.ref, "", "is used by %s", joinNames(names))
 	}
 	return nil
 }
 
-// keyset checks the next keyset of a tenant.
-func (j *judgement) keyset(r replacement) error {
+// checkKeyset validates the new version of a keyset.
+func (v *validator) checkKeyset(r replacement) error {
 	owner := r.ref.Tenant
-	if owner != store.GlobalOwner && j.Get(store.TenantPath(owner)) == nil {
+	if owner != store.GlobalOwner && v.Get(store.TenantPath(owner)) == nil {
 		if r.now != nil {
-			j.add(r.ref, "", "tenant %q not found", owner)
+			v.add(r.ref, "", "tenant %q not found", owner)
 		}
 		return nil
 	}
 	if r.now == nil {
-		j.refuse(r.ref, "", "the keys of a tenant are deleted only with the tenant")
+		v.refuse(r.ref, "", "a keyset can only be deleted together with its tenant")
 		return nil
 	}
 
@@ -403,39 +404,39 @@ func (j *judgement) keyset(r replacement) error {
 	if err != nil {
 		return err
 	}
-	return j.checkTransition(before, after)
+	return v.checkTransition(before, after)
 }
 
-// tenantAsAWhole checks a tenant of whose documents some were changed.
-func (j *judgement) tenantAsAWhole(slug string, before tenantCounts) error {
-	clients, registered := j.countClients(slug)
-	scopes := j.Count(slug, "scope")
-	d := j.Get(store.TenantPath(slug))
+// checkTenantLimits checks the quotas and the policy of a tenant that the change affects.
+func (v *validator) checkTenantLimits(slug string, before tenantCounts) error {
+	clients, registered := v.countClients(slug)
+	scopes := v.Count(slug, "scope")
+	d := v.Get(store.TenantPath(slug))
 	if d == nil {
-		if j.total == 0 && slug != store.GlobalOwner && (clients+registered > 0 || scopes > 0 || j.Get(store.KeysetPath(slug)) != nil) {
-			return errStale // objects were added to a tenant that is to be deleted
+		if v.total == 0 && slug != store.GlobalOwner && (clients+registered > 0 || scopes > 0 || v.Get(store.KeysetPath(slug)) != nil) {
+			return errStale // objects were added to the tenant after its deletion was prepared
 		}
 		return nil
 	}
 
-	// 1. Quotas bound the additions.
+	// 1. Quotas apply only to counts that grow.
 	t := d.Head.(*store.Tenant)
 	ref := store.Ref{Kind: "tenant", Tenant: slug}
 	if clients > before.clients && clients > t.Quotas.MaxClients {
-		j.refuse(ref, "quotas.max_clients", "the tenant would have %s, its quota is %d", plural(clients, "client"), t.Quotas.MaxClients)
+		v.refuse(ref, "quotas.max_clients", "the tenant would have %s, exceeding its quota of %d", plural(clients, "client"), t.Quotas.MaxClients)
 	}
 	if registered > before.registered && registered > t.Quotas.MaxRegisteredClients {
-		j.refuse(ref, "quotas.max_registered_clients", "the tenant would have %s, its quota is %d",
+		v.refuse(ref, "quotas.max_registered_clients", "the tenant would have %s, exceeding its quota of %d",
 			plural(registered, "registered client"), t.Quotas.MaxRegisteredClients)
 	}
 	if scopes > before.scopes && scopes > t.Quotas.MaxScopes {
-		j.refuse(ref, "quotas.max_scopes", "the tenant would have %s, its quota is %d", plural(scopes, "scope"), t.Quotas.MaxScopes)
+		v.refuse(ref, "quotas.max_scopes", "the tenant would have %s, exceeding its quota of %d", plural(scopes, "scope"), t.Quotas.MaxScopes)
 	}
 
-	// 2. The policy of a tenant that was changed binds all of its clients.
-	if d.Revision == j.revision && j.Violates(t) {
-		if err, ok := j.listViolations(t).(*store.Error); ok && j.total == 0 {
-			j.refuse(ref, "", "%s", err.Message)
+	// 2. If the tenant itself changed, all of its clients must satisfy its policy.
+	if d.Revision == v.revision && v.Violates(t) {
+		if err, ok := v.listViolations(t).(*store.Error); ok && v.total == 0 {
+			v.refuse(ref, "", "%s", err.Message)
 		}
 	}
 	return nil

@@ -23,7 +23,8 @@ func (ch *change) createClient(m *mutation.Mutation) error {
 
 	d, err := ch.clientDocument(m, t, nil)
 	registered := err == nil && d.Head.(*store.ClientHead).Registered
-	if full := ch.checkClientQuota(t, registered); full != nil { // said first, as every version does
+	// The quota error takes precedence, because all versions must return the same error code.
+	if full := ch.checkClientQuota(t, registered); full != nil {
 		return full
 	}
 	if err != nil {
@@ -34,8 +35,8 @@ func (ch *change) createClient(m *mutation.Mutation) error {
 	return ch.Clients(m.Tenant).Upsert(d)
 }
 
-// checkClientQuota returns an error if a tenant has as many clients as it may have. Those that were registered over HTTP have a
-// quota of their own, so that strangers never take the room of operators.
+// checkClientQuota returns an error if the tenant has reached its client quota. Clients registered
+// over HTTP have a separate quota, so that anonymous callers cannot use up the operators' quota.
 func (ch *change) checkClientQuota(t *store.Tenant, registered bool) error {
 	own, others := ch.countClients(t.Slug)
 	switch {
@@ -47,7 +48,8 @@ func (ch *change) checkClientQuota(t *store.Tenant, registered bool) error {
 	return nil
 }
 
-// countClients returns how many clients of a tenant operators have created, and how many were registered.
+// countClients returns the number of a tenant's clients that were created by operators and the
+// number that were registered over HTTP.
 func (ch *change) countClients(slug string) (own, registered int) {
 	registered = ch.Count(slug, "registered")
 	return ch.Count(slug, "client") - registered, registered
@@ -96,39 +98,39 @@ func (ch *change) deleteClient(m *mutation.Mutation) error {
 	return ch.Clients(m.Tenant).Delete(m.Name)
 }
 
-// clientDocument decodes the payload and checks it against the policy and the scopes of
-// the tenant. The error lists all faults.
+// clientDocument decodes the payload and validates it against the tenant's policy and scopes. The
+// error lists every violation.
 func (ch *change) clientDocument(m *mutation.Mutation, t *store.Tenant, old *store.Doc) (*store.Doc, error) {
-	d, err := ch.document(m.Ref(), m, old)
+	d, err := ch.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return nil, err
 	}
 
 	h := d.Head.(*store.ClientHead)
 	if h.Tenant != m.Tenant || h.ClientID != m.Name {
-		return nil, store.Errorf(store.CodeInternal, "the document of %s is of another client", m.Ref())
+		return nil, store.Errorf(store.CodeInternal, "the payload for %s describes a different client", m.Ref())
 	}
 
-	var faults []store.Field
+	var fieldErrors []store.Field
 	if refusal, ok := store.CheckClientPolicy(clientForPolicy(h), t).(*store.Error); ok {
-		faults = refusal.Fields
+		fieldErrors = refusal.Fields
 	}
-	faults = append(faults, ch.missingScopes(m.Tenant, "scopes", h.Scopes)...)
-	if len(faults) > 0 {
-		return nil, store.Invalid(fmt.Sprintf("client %q", m.Name), faults)
+	fieldErrors = append(fieldErrors, ch.missingScopes(m.Tenant, "scopes", h.Scopes)...)
+	if len(fieldErrors) > 0 {
+		return nil, store.Invalid(fmt.Sprintf("client %q", m.Name), fieldErrors)
 	}
 	return d, nil
 }
 
-// MissingScopes returns a fault for each scope in the list that does not exist.
+// MissingScopes returns a field error for each of scopes that does not exist in the tenant.
 func MissingScopes(img *store.Image, slug, field string, scopes []string) []store.Field {
 	return (&change{Tx: img.Overlay()}).missingScopes(slug, field, scopes)
 }
 
-// missingScopes returns a fault for each scope in the list that does not exist.
+// missingScopes returns a field error for each of scopes that does not exist in the tenant.
 func (ch *change) missingScopes(slug, field string, scopes []string) []store.Field {
-	var faults []store.Field
-	var exist []string // filled after the first missing scope, to suggest a similar name
+	var fieldErrors []store.Field
+	var exist []string // loaded at the first missing scope, to suggest similar names
 	for i, s := range scopes {
 		if ch.Get(store.ScopePath(slug, s)) != nil {
 			continue
@@ -142,13 +144,13 @@ func (ch *change) missingScopes(slug, field string, scopes []string) []store.Fie
 		if near := store.Suggest(s, exist); near != "" {
 			message += fmt.Sprintf("; did you mean %q?", near)
 		}
-		faults = append(faults, store.Field{Path: fmt.Sprintf("%s[%d]", field, i), Message: message})
+		fieldErrors = append(fieldErrors, store.Field{Path: fmt.Sprintf("%s[%d]", field, i), Message: message})
 	}
 
-	return faults
+	return fieldErrors
 }
 
-// clientForPolicy returns a client with the fields that a tenant's policy limits.
+// clientForPolicy returns a client with only the fields that a tenant's policy restricts.
 func clientForPolicy(h *store.ClientHead) *store.Client {
 	return &store.Client{Tenant: h.Tenant, ClientID: h.ClientID, GrantTypes: h.GrantTypes, TokenEndpointAuthMethod: h.TokenEndpointAuthMethod,
 		RequirePKCE: h.RequirePKCE, AccessTokenTTL: h.AccessTokenTTL, IDTokenTTL: h.IDTokenTTL, RefreshTokenTTL: h.RefreshTokenTTL}
@@ -156,6 +158,6 @@ func clientForPolicy(h *store.ClientHead) *store.Client {
 
 // quotaError returns the error for a tenant that has reached its quota.
 func quotaError(slug, noun string, have, limit int) error {
-	return store.Errorf(store.CodeRefused, "tenant %q has %s, its quota is %d", slug, plural(have, noun), limit).
-		WithHint("raise it: cpctl tenant update %s --set quotas.max_%ss=N", slug, strings.ReplaceAll(noun, " ", "_"))
+	return store.Errorf(store.CodeRefused, "tenant %q has %s and has reached its quota of %d", slug, plural(have, noun), limit).
+		WithHint("raise the quota: cpctl tenant update %s --set quotas.max_%ss=N", slug, strings.ReplaceAll(noun, " ", "_"))
 }

@@ -2,10 +2,9 @@ package applier
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// cycleFinder finds the scopes that depend on themselves, directly or through others. It
-// uses Tarjan's algorithm for strongly connected components and keeps its results, so
-// that checking all scopes of a change visits each dependency once. The state must not
-// change while it is in use.
+// cycleFinder finds scopes that depend on themselves, directly or indirectly. It uses Tarjan's
+// algorithm for strongly connected components and caches the results, so checking every scope in a
+// change visits each dependency once. The state must not change while a cycleFinder is in use.
 type cycleFinder struct {
 	state  *change
 	scopes map[string]*scopeVisit // by path
@@ -14,15 +13,15 @@ type cycleFinder struct {
 
 // scopeVisit is the search state of one scope.
 type scopeVisit struct {
-	pending  []string // dependencies that are still to be followed
-	order    int      // position in the order of visits
-	low      int      // lowest order of an open scope that it reaches
-	complete bool     // its component is known
+	pending  []string // dependencies not yet followed
+	order    int      // position in visiting order
+	low      int      // lowest order of any open scope reachable from this scope
+	complete bool     // whether the scope's component is known
 	onCycle  bool
 }
 
-// isOnCycle reports whether a scope is part of a dependency cycle. It does not recurse,
-// because a chain of dependencies may be as long as the quota of scopes.
+// isOnCycle reports whether a scope is part of a dependency cycle. It avoids recursion because a
+// dependency chain can be as long as the tenant's scope quota.
 func (f *cycleFinder) isOnCycle(slug, name string) bool {
 	path := store.ScopePath(slug, name)
 	if s := f.scopes[path]; s != nil {
@@ -42,12 +41,12 @@ func (f *cycleFinder) isOnCycle(slug, name string) bool {
 
 		path := store.ScopePath(slug, s.pending[0])
 		next := f.scopes[path]
-		if next == nil { // the same dependency is looked at again after the visit
+		if next == nil { // the dependency stays pending and is examined again after the visit
 			stack = append(stack, f.visit(path))
 			continue
 		}
 		s.pending = s.pending[1:]
-		if !next.complete { // it reaches s, too
+		if !next.complete { // s is also reachable from next
 			s.low = min(s.low, next.low)
 			s.onCycle, next.onCycle = true, true
 		}
@@ -55,7 +54,7 @@ func (f *cycleFinder) isOnCycle(slug, name string) bool {
 	return root.onCycle
 }
 
-// visit begins the visit of a scope, which need not exist.
+// visit starts visiting the scope at path, which need not exist.
 func (f *cycleFinder) visit(path string) *scopeVisit {
 	s := &scopeVisit{order: len(f.scopes), low: len(f.scopes)}
 	if d := f.state.Get(path); d != nil {
@@ -66,7 +65,7 @@ func (f *cycleFinder) visit(path string) *scopeVisit {
 	return s
 }
 
-// closeComponent completes root and the open scopes that were visited after it.
+// closeComponent marks root and all open scopes visited after it as complete.
 func (f *cycleFinder) closeComponent(root *scopeVisit) {
 	for !root.complete {
 		f.open[len(f.open)-1].complete = true

@@ -5,9 +5,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recordExport applies sys.export: it records that the private part of a key will be
-// given out. Whether the key exists and has a private part is checked here, in the same
-// state. The result names the key.
+// recordExport applies sys.export, which records that a private signing key is about to be
+// exported. It checks that the key exists and has a private part, so that the check and the record
+// refer to the same state. The key's name is added to the result.
 func (ch *change) recordExport(e mutation.Export) error {
 	if err := store.CheckKeysetOwner(e.Tenant); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
@@ -41,18 +41,19 @@ func (ch *change) recordExport(e mutation.Export) error {
 	return ch.PutSystem(ExportsPath(e.Tenant), all)
 }
 
-// Exportable returns the key with this kid if it has a private part. An empty kid means
-// the active key.
+// Exportable returns the signing key with the given key ID, or the active key if kid is empty. It
+// returns an error if the key does not exist or no longer has a private part.
 func Exportable(ks *store.Keyset, kid string) (*store.Key, error) {
-	for _, k := range ks.All() { // that of the default algorithm comes first
-		switch {
-		case kid == "" && k.State != store.KeyActive, kid != "" && k.KID != kid:
-		case k.PrivateKey == nil:
-			return nil, store.Errorf(store.CodeRefused, "key %q of %q is %s and has no private part any more", k.KID, ks.Tenant, k.State).
-				WithHint("without --kid the active key is exported")
-		default:
-			return k, nil
+	for _, k := range ks.All() { // keys of the default algorithm come first
+		matches := (kid == "" && k.State == store.KeyActive) || (kid != "" && k.KID == kid)
+		if !matches {
+			continue
 		}
+		if k.PrivateKey == nil {
+			return nil, store.Errorf(store.CodeRefused, "key %q of %q is %s and its private key has been deleted", k.KID, ks.Tenant, k.State).
+				WithHint("omit --kid to export the active key")
+		}
+		return k, nil
 	}
 
 	return nil, store.NotFound(store.Ref{Kind: "key", Tenant: ks.Tenant, Name: kid}).WithHint("see: %s", Look(store.Ref{Kind: "keyset", Tenant: ks.Tenant}))

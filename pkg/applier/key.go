@@ -5,9 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rotateKey applies key.rotate: it replaces the keyset by the next one, which the
-// leader has computed. That can be a rotation, a revocation, or the end of retiring
-// keys.
+// rotateKey applies key.rotate, which replaces a keyset with a new version computed by the leader.
+// The new version may rotate keys, revoke keys, or remove keys that have finished retiring.
 func (ch *change) rotateKey(m *mutation.Mutation) error {
 	if err := store.CheckKeysetOwner(m.Tenant); err != nil {
 		return store.Errorf(store.CodeInvalid, "%v", err)
@@ -28,10 +27,10 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 			return err
 		}
 	} else if m.Base != 0 {
-		return errStale // the keyset from which it was computed is deleted
+		return errStale // the keyset that the leader started from has been deleted
 	}
 
-	d, err := ch.document(m.Ref(), m, old)
+	d, err := ch.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return err
 	}
@@ -41,7 +40,7 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 		return err
 	}
 	if after.Tenant != m.Tenant {
-		return store.Errorf(store.CodeInternal, "the keyset of tenant %q is of another tenant", m.Tenant)
+		return store.Errorf(store.CodeInternal, "the keyset payload for tenant %q belongs to a different tenant", m.Tenant)
 	}
 	if err := store.CheckKeyset(after); err != nil {
 		return err
@@ -54,9 +53,9 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 	return ch.Keys(m.Tenant).Upsert(d)
 }
 
-// checkTransition checks the state of each key against its state before: next, active,
-// retiring, removed, and from each of them revoked. No key may be removed while tokens
-// that it signed may still be verified, and none may go back to an earlier state.
+// checkTransition validates each key's change of state. A key moves from next to active to
+// retiring and is then removed; it can be revoked at any point. A key must never return to an
+// earlier state, or be removed while tokens that it signed may still need to be verified.
 func (ch *change) checkTransition(before, after *store.Keyset) error {
 	remaining := map[string]*store.Key{}
 	for _, k := range after.All() {
@@ -66,13 +65,13 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 	for _, was := range before.All() {
 		is, kept := remaining[was.KID]
 		switch {
-		case !kept && was.State == store.KeyRevoked: // only the last revoked keys are kept
-		case !kept && was.State == store.KeyNext: // it has signed nothing
+		case !kept && was.State == store.KeyRevoked: // only the most recently revoked keys are kept
+		case !kept && was.State == store.KeyNext: // the key has never signed a token
 		case !kept && was.State == store.KeyRetiring && was.VerifyUntil <= ch.Time:
 		case !kept:
-			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot be dropped: tokens that it signed may still be verified", was.KID, after.Tenant, was.State)
+			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
 		case was.State == store.KeyRetiring && is.State == store.KeyRetiring && is.VerifyUntil < was.VerifyUntil:
-			return store.Errorf(store.CodeRefused, "key %s of %q is published until %s and cannot end before: tokens that it signed may still be verified", was.KID, after.Tenant, was.VerifyUntil)
+			return store.Errorf(store.CodeRefused, "key %s of %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
 		case stateRank(is.State) < stateRank(was.State):
 			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot become %s again", was.KID, after.Tenant, was.State, is.State)
 		}
@@ -81,7 +80,7 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 	return nil
 }
 
-// stateRank returns the position of a state in the life of a key.
+// stateRank returns the position of a state in a signing key's life cycle.
 func stateRank(state string) int {
 	switch state {
 	case store.KeyNext:

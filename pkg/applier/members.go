@@ -7,20 +7,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Paths of the documents about the cluster's members.
+// Paths of the system documents for cluster membership.
 const (
 	LeavingPath    = "system/leaving.json"
 	AutoremovePath = "system/autoremove.json"
 )
 
-// recordLeave applies sys.leave: a node will be removed. If that was already decided,
-// the first decision stays, because it says who made it.
+// recordLeave applies sys.leave, which records the decision to remove a node. An existing record
+// for the node is kept, so that it still names the actor who first requested the removal.
 func (ch *change) recordLeave(l mutation.Leave) error {
 	if _, err := ch.memberCertificates(l.NodeID, l.Name); err != nil {
 		return err
 	}
 
-	ch.names = append(ch.names, "node/"+l.NodeID) // for the answer to a repeated request
+	ch.names = append(ch.names, "node/"+l.NodeID) // needed for the response to a retry
 	var all mutation.LeavingNodes
 	ch.System(LeavingPath, &all)
 	if all.Of(l.NodeID) != nil {
@@ -31,7 +31,7 @@ func (ch *change) recordLeave(l mutation.Leave) error {
 	return ch.PutSystem(LeavingPath, all)
 }
 
-// deleteLeave deletes the record that a node will be removed, after it was removed.
+// deleteLeave deletes a node's pending-removal record once the removal is complete.
 func (ch *change) deleteLeave(nodeID string) error {
 	var all mutation.LeavingNodes
 	if !ch.System(LeavingPath, &all) || all.Of(nodeID) == nil {
@@ -46,7 +46,7 @@ func (ch *change) deleteLeave(nodeID string) error {
 	return ch.PutSystem(LeavingPath, all)
 }
 
-// recordVoteRequest applies sys.vote: a node that joined without a vote asks for one.
+// recordVoteRequest applies sys.vote, which records that a non-voter should become a voter.
 func (ch *change) recordVoteRequest(v mutation.Vote) error {
 	certificates, err := ch.memberCertificates(v.NodeID, v.NodeID)
 	if err != nil {
@@ -71,8 +71,8 @@ func (ch *change) recordVoteRequest(v mutation.Vote) error {
 	return nil
 }
 
-// memberCertificates returns the certificates of a node that was not removed. The error
-// has CodeNotFound if there are none.
+// memberCertificates returns a member's certificates. It returns a CodeNotFound error if the node
+// is unknown or has been removed.
 func (ch *change) memberCertificates(nodeID, name string) (certificates []mutation.Certificate, err error) {
 	for c := range ch.certificates() {
 		if nodeID != "" && c.NodeID == nodeID && !c.Removed() {
@@ -86,15 +86,15 @@ func (ch *change) memberCertificates(nodeID, name string) (certificates []mutati
 	return certificates, nil
 }
 
-// setAutoremove applies sys.autoremove: it sets after what time lost members are
-// removed, or turns that off.
+// setAutoremove applies sys.autoremove, which sets how long a member may be unreachable before it
+// is removed automatically. A zero duration disables automatic removal.
 func (ch *change) setAutoremove(a mutation.Autoremove) error {
 	if a.After == 0 {
 		ch.DeleteSystem(AutoremovePath)
 		return nil
 	}
 	if a.MinVoters < 1 {
-		return store.Errorf(store.CodeInvalid, "members that are lost are removed while at least one voter answers, not %d", a.MinVoters)
+		return store.Errorf(store.CodeInvalid, "the minimum number of voters for automatic removal must be at least 1, got %d", a.MinVoters)
 	}
 	return ch.PutSystem(AutoremovePath, a)
 }

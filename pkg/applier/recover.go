@@ -7,24 +7,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recoverCluster applies sys.recover: it begins the next generation of the cluster with
-// one node.
+// recoverCluster applies sys.recover, which starts the cluster's next generation with a single
+// surviving node.
 //
-// All other nodes are removed, which frees their names. Operators and tokens stay
-// valid. An open stage is dropped, because no node can finish it. Removals that were
-// decided but not done are dropped as well: the other nodes are gone now, and the
-// remaining node stays.
+// All other nodes are removed, which frees their names. Operator certificates and tokens remain
+// valid. An open stage is dropped because no node can finish it. Pending removals are dropped too:
+// the other nodes are already gone, and the survivor must remain a member.
 func (ch *change) recoverCluster(r mutation.Recover) error {
 	var f mutation.Found
 	switch {
 	case !ch.System(ClusterPath, &f):
-		return store.Errorf(store.CodeRefused, "this cluster is not founded yet")
+		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	case r.Generation != f.Generation+1:
-		return store.Errorf(store.CodeConflict, "this cluster is of generation %d, which generation %d does not follow", f.Generation, r.Generation)
+		return store.Errorf(store.CodeConflict, "the cluster is at generation %d and cannot be recovered as generation %d", f.Generation, r.Generation)
 	case r.Certificate.NodeID == "":
-		return store.Errorf(store.CodeInvalid, "a generation begins with a node")
+		return store.Errorf(store.CodeInvalid, "recovery requires a node certificate")
 	case ch.Get(CertPath(r.Certificate.Serial)) != nil:
-		return store.Errorf(store.CodeExists, "certificate %s is on record already", r.Certificate.Serial)
+		return store.Errorf(store.CodeExists, "certificate %s already exists", r.Certificate.Serial)
 	}
 
 	var known []mutation.Certificate
@@ -39,8 +38,9 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 		case c.NodeID != r.Certificate.NodeID && !c.Removed():
 			c.Revoked = true
 			c.LineRevoked = false
+			// The reason is stored in the replicated state, so its wording must not change.
 			c.Why = fmt.Sprintf("the cluster was recovered from node %s as generation %d at %s", r.Certificate.Name, r.Generation, ch.Time)
-		case c.NodeID == r.Certificate.NodeID && c.Removed(): // it is a member again, with a new certificate
+		case c.NodeID == r.Certificate.NodeID && c.Removed(): // the node rejoins with a new certificate
 			c.LineRevoked = true
 		default:
 			continue

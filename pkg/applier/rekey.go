@@ -5,16 +5,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RekeyPath is the path of the record of the cluster key's roll-over.
+// RekeyPath is the path of the document that tracks cluster key rotation.
 const RekeyPath = "system/rekey.json"
 
-// rollOverClusterKey applies sys.rekey: one step from one cluster key to the next. The
-// keys themselves are never in the log. The leader proposes a step after the nodes have
-// the keys that it needs.
-func (ch *change) rollOverClusterKey(r mutation.Rekey) error {
+// rotateClusterKey applies sys.rekey, which performs one step of a cluster key rotation. The keys
+// themselves never enter the log. The leader proposes a step only after the nodes have received
+// the keys that the step requires.
+func (ch *change) rotateClusterKey(r mutation.Rekey) error {
 	var f mutation.Found
 	if !ch.System(ClusterPath, &f) {
-		return store.Errorf(store.CodeConflict, "this cluster is not founded yet")
+		return store.Errorf(store.CodeConflict, "the cluster has not been initialized yet")
 	}
 
 	var roll mutation.Rollover
@@ -43,8 +43,8 @@ func (ch *change) rollOverClusterKey(r mutation.Rekey) error {
 	return ch.PutSystem(RekeyPath, roll)
 }
 
-// beginRekey records the new key. It may replace the new key of a roll-over that cannot
-// be finished because no remaining node has that key.
+// beginRekey records the new cluster key. It can also replace the new key of an unfinished
+// rotation, which is necessary when no remaining node has that key.
 func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	switch {
 	case roll.Phase == mutation.RollBegun && r.Replaces != "" && r.Replaces == roll.Next.ID:
@@ -54,11 +54,11 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 	}
 
 	if r.Key.ID == "" || r.Key.ID == f.KeyID || r.Key.Check == f.KeyCheck || roll.Knows(r.Key.Check) {
-		return store.Errorf(store.CodeConflict, "the cluster key %s was this cluster's before; it cannot be the next one", r.Key.ID)
+		return store.Errorf(store.CodeConflict, "cluster key %s has already been used by this cluster and cannot be reused", r.Key.ID)
 	}
 	if f.RequestKey == nil {
 		if r.RequestKey == nil || r.RequestKey.KeyID != f.KeyID {
-			return store.Errorf(store.CodeInternal, "no request key is sealed under the key %s", f.KeyID)
+			return store.Errorf(store.CodeInternal, "missing request key encrypted with cluster key %s", f.KeyID)
 		}
 		f.RequestKey = r.RequestKey
 	}
@@ -66,8 +66,8 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 	return nil
 }
 
-// keepKey records an older key that can still open sealed values, in a cluster that is
-// founded with two keys.
+// keepKey records an older cluster key that is still needed for decryption. It is used when a
+// cluster is initialized with two keys.
 func (ch *change) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	if roll.Phase != "" || len(roll.Past) > 0 || r.Key.ID == f.KeyID {
 		return rolloverConflict(roll)
@@ -76,7 +76,7 @@ func (ch *change) keepKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.R
 	return nil
 }
 
-// switchKey makes the new key the one that seals.
+// switchKey starts using the new cluster key for encryption.
 func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	if roll.Phase != mutation.RollBegun || roll.Roll != r.Roll || roll.Next != r.Key {
 		return rolloverConflict(roll)
@@ -89,14 +89,13 @@ func (ch *change) switchKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 	return nil
 }
 
-// retireKey ends the roll-over. Nothing may be sealed with the old key any more, which
-// it checks.
+// retireKey completes the rotation. It fails if any value is still encrypted with the old key.
 func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation.Rollover) error {
 	if roll.Phase != mutation.RollSwitched || roll.Roll != r.Roll || roll.Old != r.Key {
 		return rolloverConflict(roll)
 	}
 	if path := findSealedUnder(ch.Tx, roll.Old.ID); path != "" {
-		return store.Errorf(store.CodeRefused, "%s holds something that is sealed under the cluster key %s; it cannot be retired yet", path, roll.Old.ID).
+		return store.Errorf(store.CodeRefused, "%s contains a value encrypted with cluster key %s, so the key cannot be retired yet", path, roll.Old.ID).
 			WithHint("see: cpctl cluster rekey")
 	}
 
@@ -105,18 +104,17 @@ func (ch *change) retireKey(r *mutation.Rekey, f *mutation.Found, roll *mutation
 	return nil
 }
 
-// rolloverConflict returns the error for a step that does not follow the recorded
-// phase.
+// rolloverConflict returns the error for a rotation step that does not match the current phase.
 func rolloverConflict(roll *mutation.Rollover) error {
 	if roll.Phase == "" {
-		return store.Errorf(store.CodeConflict, "no roll-over of the cluster key is at that step: it has come to its end")
+		return store.Errorf(store.CodeConflict, "no cluster key rotation is in progress; it may have already finished")
 	}
-	return store.Errorf(store.CodeConflict, "another roll-over of the cluster key is under way, since %s by %s (%s)", roll.Since, roll.Actor, roll.Phase).
+	return store.Errorf(store.CodeConflict, "another cluster key rotation is in progress, started at %s by %s (%s)", roll.Since, roll.Actor, roll.Phase).
 		WithHint("continue with: cpctl cluster rekey")
 }
 
-// findSealedUnder returns the path of a document with a value that is sealed with a
-// key, or "".
+// findSealedUnder returns the path of a document that contains a value encrypted with the given
+// cluster key, or "" if there is none.
 func findSealedUnder(tx *store.Tx, keyID string) string {
 	for _, prefix := range []string{"keys/", "tenants/", store.SystemPrefix} {
 		for d := range tx.Scan(prefix) {
@@ -128,17 +126,17 @@ func findSealedUnder(tx *store.Tx, keyID string) string {
 
 	for s := range tx.StagedDocs() {
 		if s.Doc != nil && store.SealedUnder(s.Path, s.Doc.Bytes, keyID) {
-			return s.Path + " (in a restore that is under way)"
+			return s.Path + " (in an unfinished restore)"
 		}
 	}
 
 	return ""
 }
 
-// unknownSealKey returns the id of a key that has sealed a value of the document but
-// does not belong to the cluster, or "". A command that was completed before a step of
-// a roll-over and is applied after it must not bring the old key back. A cluster that
-// was never rekeyed has only one key.
+// unknownSealKey checks that every encrypted value in doc uses a cluster key that is still in use.
+// It returns the ID of the first key that is not, or "". This prevents a command that was prepared
+// before a rotation step from reintroducing the old key. The check is skipped if the cluster key
+// has never been rotated, because only one key exists.
 func (ch *change) unknownSealKey(path string, doc []byte) (keyID string) {
 	sealed := store.SealedIn(path, doc)
 	if len(sealed) == 0 {

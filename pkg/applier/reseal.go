@@ -8,9 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// resealValues applies sys.rewrap: it replaces sealed values by the same ones sealed
-// with the new key. It fails if a document has changed since the leader opened its
-// values.
+// resealValues applies sys.rewrap, which replaces encrypted values with copies that are encrypted
+// with the new cluster key. It fails if a document has changed since the leader decrypted it.
 func (ch *change) resealValues(w mutation.Rewrap) error {
 	var f mutation.Found
 	var roll mutation.Rollover
@@ -21,7 +20,7 @@ func (ch *change) resealValues(w mutation.Rewrap) error {
 	after := make(map[string][]byte, len(w.Docs))
 	for _, d := range w.Docs {
 		if after[d.Path] != nil {
-			return store.Errorf(store.CodeInternal, "%s is there twice", d.Path)
+			return store.Errorf(store.CodeInternal, "duplicate path %s", d.Path)
 		}
 		b, err := ch.reseal(&d, f.KeyID, roll.Old.ID)
 		if err != nil {
@@ -34,7 +33,7 @@ func (ch *change) resealValues(w mutation.Rewrap) error {
 	return ch.storeResealed(&w, after, &roll)
 }
 
-// reseal returns a document with the new sealed values. It writes nothing.
+// reseal returns the bytes of a document with its re-encrypted values. It does not change the state.
 func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]byte, error) {
 	doc := ch.Get(w.Path)
 	if doc == nil || doc.Sum.String() != w.Base {
@@ -49,7 +48,7 @@ func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]by
 	for _, v := range w.Values {
 		was, ok := before[v.From]
 		if !ok || was.KeyID != oldKeyID || v.Now.KeyID != newKeyID {
-			return nil, store.Errorf(store.CodeInternal, "%s holds no value with nonce %s that is to be sealed under %s", w.Path, v.From, newKeyID)
+			return nil, store.Errorf(store.CodeInternal, "%s has no value with nonce %s to re-encrypt with cluster key %s", w.Path, v.From, newKeyID)
 		}
 
 		var err error
@@ -65,8 +64,7 @@ func (ch *change) reseal(w *mutation.RewrapDoc, newKeyID, oldKeyID string) ([]by
 	return ch.stampResealed(w.Path, b)
 }
 
-// stampResealed checks a document with new sealed values and sets its revision, time and
-// actor.
+// stampResealed validates a re-encrypted document and sets its revision, update time and actor.
 func (ch *change) stampResealed(path string, b []byte) ([]byte, error) {
 	d, err := store.NewDoc(path, b)
 	if err != nil {
@@ -85,19 +83,19 @@ func (ch *change) stampResealed(path string, b []byte) ([]byte, error) {
 		ch.setUpdated(&ks.Meta)
 		return store.Encode(ks), nil
 	case *store.Tenant:
-		return edited(ch, d, func(t *store.Tenant) *store.Meta { return &t.Meta })
+		return editDocument(ch, d, func(t *store.Tenant) *store.Meta { return &t.Meta })
 	case *store.ClientHead:
-		return edited(ch, d, func(c *store.Client) *store.Meta { return &c.Meta })
+		return editDocument(ch, d, func(c *store.Client) *store.Meta { return &c.Meta })
 	}
-	return nil, store.Errorf(store.CodeInternal, "nothing is sealed in %s", path)
+	return nil, store.Errorf(store.CodeInternal, "%s cannot contain encrypted values", path)
 }
 
-// storeResealed writes the documents with new sealed values.
+// storeResealed writes the re-encrypted documents and the progress of the rotation.
 func (ch *change) storeResealed(w *mutation.Rewrap, after map[string][]byte, roll *mutation.Rollover) error {
 	for _, d := range w.Docs {
 		b := after[d.Path]
 		ref, err := store.ParsePath(d.Path)
-		if err != nil { // a document below system/
+		if err != nil { // a system document
 			if err := ch.PutSystem(d.Path, json.RawMessage(b)); err != nil {
 				return err
 			}

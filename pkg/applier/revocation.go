@@ -5,11 +5,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// restoreOp is the operation of a whole or partial restore.
+// restoreOp is the operation name of a full or partial restore.
 const restoreOp = "restore"
 
-// observeDocuments collects what the command ends: credentials, and tenants that it removes or
-// replaces. Every kind of mutation passes through here, so none can skip a revocation.
+// observeDocuments collects the credentials that a write revokes and the tenants that it removes
+// or replaces. It is called for every document write, so no kind of mutation can skip a revocation.
 func (ch *change) observeDocuments(old, next *store.Doc) {
 	if old == nil {
 		return
@@ -17,31 +17,31 @@ func (ch *change) observeDocuments(old, next *store.Doc) {
 
 	if was, ok := old.Head.(*store.Tenant); ok {
 		if next == nil || next.Head.(*store.Tenant).UID != was.UID {
-			ch.endedTenants = append(ch.endedTenants, was.Slug)
+			ch.removedTenants = append(ch.removedTenants, was.Slug)
 		}
 		return
 	}
 
-	// A document that cannot be decoded has no credential that any server would accept.
+	// The error is ignored: no server would accept a credential from an undecodable document.
 	entries, _ := revocation.Ended(old, next, revocation.Change{Time: ch.Time, Actor: ch.Actor, Restore: ch.Op == restoreOp})
 	ch.revoked = append(ch.revoked, entries...)
 }
 
-// recordRevocations stores what observeDocuments has collected.
+// recordRevocations stores the revocations collected by observeDocuments.
 func (ch *change) recordRevocations() error {
-	for _, slug := range ch.endedTenants {
+	for _, slug := range ch.removedTenants {
 		if err := ch.revokeTenantBindings(slug); err != nil {
 			return err
 		}
 	}
-	ch.endedTenants = nil
+	ch.removedTenants = nil
 
 	entries := ch.revoked
 	ch.revoked = nil
 	return revocation.Record(ch.Tx, entries)
 }
 
-// checkRevoked rejects a document that would make a revoked credential valid.
+// checkRevoked rejects a document that would make a revoked credential valid again.
 func (ch *change) checkRevoked(old, next *store.Doc) error {
 	if ch.Level < revocation.Level {
 		return nil
@@ -49,11 +49,11 @@ func (ch *change) checkRevoked(old, next *store.Doc) error {
 	return revocation.Check(ch.Tx, old, next, ch.Time)
 }
 
-// checkStageRevoked applies checkRevoked to the documents of a restore. With reinstate, it removes
-// their credentials from the record instead.
+// checkStageRevoked calls checkRevoked for each staged document of a restore. If reinstate is
+// true, it removes the documents' credentials from the revocation list instead.
 func (ch *change) checkStageRevoked(reinstate bool) error {
 	if reinstate && ch.Level < revocation.Level {
-		return store.Errorf(store.CodeRefused, "reinstating revoked credentials needs level %d", revocation.Level)
+		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires level %d", revocation.Level)
 	}
 
 	for s := range ch.StagedDocs() {

@@ -5,24 +5,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rollOverAuthority applies sys.ca: one step from one certificate authority to the
-// next. A repeated step changes nothing, and a step out of order is refused.
-func (ch *change) rollOverAuthority(s mutation.Succession, payload []byte) error {
+// rotateCA applies sys.ca, which performs one step of a CA rotation. Repeating a step changes
+// nothing, and a step that is out of order is rejected.
+func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 	var f mutation.Found
 	if !ch.System(ClusterPath, &f) {
-		return store.Errorf(store.CodeRefused, "this cluster is not founded yet")
+		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	}
 
 	switch s.Step {
 	case mutation.CAAnnounce:
 		if s.CAKey == nil {
-			return store.Errorf(store.CodeInvalid, "an authority without a key cannot sign")
+			return store.Errorf(store.CodeInvalid, "the new CA has no private key")
 		}
 		if f.NextCA != "" || f.OldCA != "" {
-			return store.Errorf(store.CodeRefused, "another roll-over of the authority is under way")
+			return store.Errorf(store.CodeRefused, "another CA rotation is in progress")
 		}
 		if id := ch.unknownSealKey(ClusterPath, payload); id != "" {
-			return store.Errorf(store.CodeConflict, "the key of the next authority is sealed under the cluster key %s, which was retired in the meantime", id)
+			return store.Errorf(store.CodeConflict, "the new CA's private key is encrypted with cluster key %s, which has since been retired", id)
 		}
 
 		f.NextCA = s.CA
@@ -33,7 +33,7 @@ func (ch *change) rollOverAuthority(s mutation.Succession, payload []byte) error
 			return nil
 		}
 		if f.NextCA != s.CA {
-			return store.Errorf(store.CodeConflict, "that authority was not announced")
+			return store.Errorf(store.CodeConflict, "cannot switch to a CA that has not been announced")
 		}
 
 		f.OldCA = f.CA
@@ -46,7 +46,7 @@ func (ch *change) rollOverAuthority(s mutation.Succession, payload []byte) error
 			return nil
 		}
 		if f.OldCA != s.CA {
-			return store.Errorf(store.CodeConflict, "that authority is not the one before")
+			return store.Errorf(store.CodeConflict, "cannot retire this CA: it is not the cluster's previous CA")
 		}
 		f.OldCA = ""
 		f.CrossCA = ""

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// createScope applies scope.create, which also updates a scope.
+// createScope applies scope.create. With the Replace flag, it updates an existing scope instead.
 func (ch *change) createScope(m *mutation.Mutation) error {
 	t, td, err := ch.tenant(m.Tenant)
 	if err != nil {
@@ -35,38 +35,40 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 		}
 	}
 
-	d, err := ch.document(m.Ref(), m, old)
+	d, err := ch.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return err
 	}
 
 	h := d.Head.(*store.ScopeHead)
 	if h.Tenant != m.Tenant || h.Name != m.Name {
-		return store.Errorf(store.CodeInternal, "the document of %s is of another scope", m.Ref())
+		return store.Errorf(store.CodeInternal, "the payload for %s describes a different scope", m.Ref())
 	}
 
-	// System scopes are only created together with their tenant.
-	if born := td.CreateRevision == ch.revision; h.System != (old != nil && old.Head.(*store.ScopeHead).System || old == nil && born && h.System) {
-		return store.Errorf(store.CodeRefused, "scope %q cannot become or cease to be a system scope", m.Name)
+	// System scopes can only be created together with their tenant.
+	wasSystem := old != nil && old.Head.(*store.ScopeHead).System
+	createdWithTenant := old == nil && td.CreateRevision == ch.revision
+	if h.System != wasSystem && !createdWithTenant {
+		return store.Errorf(store.CodeRefused, "cannot change whether scope %q is a system scope", m.Name)
 	}
 
-	faults := ch.missingScopes(m.Tenant, "depends_on", slices.DeleteFunc(slices.Clone(h.DependsOn), func(s string) bool { return s == m.Name }))
+	fieldErrors := ch.missingScopes(m.Tenant, "depends_on", slices.DeleteFunc(slices.Clone(h.DependsOn), func(s string) bool { return s == m.Name }))
 	if cycle := ch.findCycle(m.Tenant, m.Name, h.DependsOn); cycle != "" {
-		faults = append(faults, store.Field{Path: "depends_on", Message: "makes a cycle: " + cycle})
+		fieldErrors = append(fieldErrors, store.Field{Path: "depends_on", Message: "creates a dependency cycle: " + cycle})
 	}
-	if len(faults) > 0 {
-		return store.Invalid(fmt.Sprintf("scope %q", m.Name), faults)
+	if len(fieldErrors) > 0 {
+		return store.Invalid(fmt.Sprintf("scope %q", m.Name), fieldErrors)
 	}
 
 	ch.recordChange(m.Ref())
 	return ch.Scopes(m.Tenant).Upsert(d)
 }
 
-// findCycle returns the cycle that a scope with these dependencies would close, or "".
-// It does not recurse, because a chain of dependencies may be as long as the quota of
-// scopes.
+// findCycle describes the cycle that would result if the named scope had these dependencies, or
+// returns "" if there would be none. It avoids recursion because a dependency chain can be as long
+// as the tenant's scope quota.
 func (ch *change) findCycle(slug, name string, depends []string) string {
-	from := map[string]string{} // scope -> the scope that depends on it and was visited first
+	from := map[string]string{} // scope -> the dependent scope from which it was first reached
 	stack := make([]string, 0, len(depends))
 	visit := func(scopes []string, by string) {
 		for _, s := range scopes {
@@ -91,20 +93,20 @@ func (ch *change) findCycle(slug, name string, depends []string) string {
 	return ""
 }
 
-// formatCycle formats the cycle through name as a -> b -> a, and shortens a long one.
+// formatCycle formats the cycle through name as "a -> b -> a", abbreviating long cycles.
 func formatCycle(name string, from map[string]string) string {
-	way := []string{name}
+	cycle := []string{name}
 	for s := from[name]; s != name; s = from[s] {
-		way = append(way, s)
-		if len(way) > maxListed {
-			way = append(way, "...")
+		cycle = append(cycle, s)
+		if len(cycle) > maxListed {
+			cycle = append(cycle, "...")
 			break
 		}
 	}
 
-	way = append(way, name)
-	slices.Reverse(way)
-	return strings.Join(way, " -> ")
+	cycle = append(cycle, name)
+	slices.Reverse(cycle)
+	return strings.Join(cycle, " -> ")
 }
 
 // deleteScope applies scope.delete.
@@ -141,17 +143,17 @@ func (ch *change) deleteScope(m *mutation.Mutation) error {
 	return ch.Scopes(m.Tenant).Delete(m.Name)
 }
 
-// scopeInUse returns the error for a scope that other documents use.
+// scopeInUse returns the error for deleting a scope that other objects still use.
 func scopeInUse(m *mutation.Mutation, users []string) error {
 	names, err := namesOf(users)
 	if err != nil {
 		return err
 	}
 	return store.Errorf(store.CodeRefused, "scope %q is used by %s", m.Name, joinNames(names)).
-		WithHint("to take it from them in the same change: cpctl scope delete %s -t %s --mode detach", m.Name, m.Tenant)
+		WithHint("to remove the scope from them and delete it in one step: cpctl scope delete %s -t %s --mode detach", m.Name, m.Tenant)
 }
 
-// namesOf returns the documents at some paths in the operator's words: client web.
+// namesOf converts document paths to names for messages, such as "client web".
 func namesOf(paths []string) ([]string, error) {
 	names := make([]string, 0, len(paths))
 	for _, path := range paths {
@@ -164,7 +166,7 @@ func namesOf(paths []string) ([]string, error) {
 	return names, nil
 }
 
-// detach removes a scope from a client or scope that uses it.
+// detach removes scope from the client or dependent scope at path.
 func (ch *change) detach(path, scope string) error {
 	d := ch.Get(path)
 	ref, err := store.ParsePath(path)
@@ -177,12 +179,12 @@ func (ch *change) detach(path, scope string) error {
 	}
 	var b []byte
 	if ref.Kind == "client" {
-		b, err = edited(ch, d, func(c *store.Client) *store.Meta {
+		b, err = editDocument(ch, d, func(c *store.Client) *store.Meta {
 			c.Scopes = without(c.Scopes)
 			return &c.Meta
 		})
 	} else {
-		b, err = edited(ch, d, func(s *store.Scope) *store.Meta {
+		b, err = editDocument(ch, d, func(s *store.Scope) *store.Meta {
 			s.DependsOn = without(s.DependsOn)
 			return &s.Meta
 		})
@@ -193,9 +195,10 @@ func (ch *change) detach(path, scope string) error {
 	return ch.storeDependent(ref, b)
 }
 
-// edited returns a document that the command changes indirectly. edit changes it, and returns
-// the part for revision, time and actor.
-func edited[T any](ch *change, d *store.Doc, edit func(*T) *store.Meta) ([]byte, error) {
+// editDocument decodes d, modifies it with edit, and returns the encoded result. It is used for
+// documents that change as a side effect of a command. edit returns the document's metadata, in
+// which editDocument sets the revision, update time and actor.
+func editDocument[T any](ch *change, d *store.Doc, edit func(*T) *store.Meta) ([]byte, error) {
 	doc, err := store.Stored[T](d)
 	if err != nil {
 		return nil, err
@@ -204,16 +207,15 @@ func edited[T any](ch *change, d *store.Doc, edit func(*T) *store.Meta) ([]byte,
 	return store.Encode(doc), nil
 }
 
-// setUpdated sets revision, time and actor of a document that the command changes
-// indirectly.
+// setUpdated sets the revision, update time and actor of a document that changes as a side effect.
 func (ch *change) setUpdated(m *store.Meta) {
 	m.Revision = ch.revision
 	m.UpdatedAt = ch.timeOfUpdate(m)
 	m.UpdatedBy = ch.Actor
 }
 
-// timeOfUpdate returns the time at which the command changes a document. One that was made
-// before the time was set back may have a later one.
+// timeOfUpdate returns the update time for a document. At level 3 and above it is never earlier
+// than the creation time, which can be in the future after the cluster time has been set back.
 func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
 	if ch.Level < 3 {
 		return ch.Time
@@ -221,7 +223,7 @@ func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
 	return max(m.CreatedAt, ch.Time)
 }
 
-// storeDependent stores a document that the command changes indirectly.
+// storeDependent stores a document that changes as a side effect of the command.
 func (ch *change) storeDependent(ref store.Ref, b []byte) error {
 	d, err := store.NewDoc(ref.Path(), b)
 	if err != nil {

@@ -9,23 +9,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// stageBegin applies sys.stage.begin: it opens a stage.
+// stageBegin applies sys.stage.begin, which opens a stage. A stage collects the documents of a
+// restore or large change over several log entries, so that they can be committed at once.
 func (ch *change) stageBegin(b mutation.StageBegin) error {
 	if open := ch.OpenStage(); open != nil {
-		return store.Errorf(store.CodeConflict, "another restore is under way, since %s by %s", open.Since, open.Actor).
-			WithHint("wait for it to end, then try again")
+		return store.Errorf(store.CodeConflict, "another restore is in progress, started at %s by %s", open.Since, open.Actor).
+			WithHint("wait for it to finish, then try again")
 	}
 	return ch.BeginStage(store.Stage{ID: b.Stage, Actor: ch.Actor, Since: ch.Time})
 }
 
-// stagePut applies sys.stage.put: it checks documents and adds them to the open stage.
+// stagePut applies sys.stage.put, which validates documents and adds them to the open stage.
 func (ch *change) stagePut(p mutation.StagePut) error {
 	if err := ch.checkStage(p.Stage); err != nil {
 		return err
 	}
 
 	if (p.Packed != nil || p.Complete) && ch.Level < mutation.PackedLevel {
-		return store.Errorf(store.CodeRefused, "packed documents need level %d", mutation.PackedLevel)
+		return store.Errorf(store.CodeRefused, "packed documents require level %d", mutation.PackedLevel)
 	}
 	docs, err := p.Documents()
 	if err != nil {
@@ -37,11 +38,11 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	for i, d := range docs {
 		size += int64(len(d.Bytes))
 		switch {
-		case p.Complete && d.Bytes != nil: // it is read when it gets its revisions
+		case p.Complete && d.Bytes != nil: // decoded later, when its revisions are set
 			staged[i] = store.Staged{Path: d.Path, Doc: &store.Doc{Path: d.Path, Bytes: d.Bytes}}
 			_, err = store.ParsePath(d.Path)
 		case p.Packed != nil:
-			d.Bytes = bytes.Clone(d.Bytes) // it may stay for long, and the others not
+			d.Bytes = bytes.Clone(d.Bytes) // don't let one document keep the whole batch in memory
 			staged[i], err = ch.checkStaged(d)
 		default:
 			staged[i], err = ch.checkStaged(d)
@@ -52,7 +53,7 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	}
 
 	if size > store.MaxStage {
-		return store.Errorf(store.CodeRefused, "one change may have at most %d MiB of documents", store.MaxStage>>20)
+		return store.Errorf(store.CodeRefused, "the change is too large: its objects must not exceed %d MiB in total", store.MaxStage>>20)
 	}
 
 	for _, s := range staged {
@@ -61,8 +62,8 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	return nil
 }
 
-// checkStaged checks a single document, or the path of one that is deleted, and returns
-// it as the image has it.
+// checkStaged validates a single document, or only its path if it is a deletion, and converts it
+// to the store's representation.
 func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	s.Path = d.Path
 	if d.Bytes == nil {
@@ -78,11 +79,11 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	}
 	if err == nil {
 		if level, member := store.LevelOf(decoded); level > ch.Level {
-			return s, store.Errorf(store.CodeRefused, "%s has %s, which needs level %d", d.Path, member, level)
+			return s, store.Errorf(store.CodeRefused, "%s has %s, which requires level %d", d.Path, member, level)
 		}
 	}
 	if id := ch.unknownSealKey(d.Path, d.Bytes); id != "" {
-		return s, store.Errorf(store.CodeConflict, "%s is sealed under the cluster key %s, which was retired in the meantime; nothing was changed", d.Path, id)
+		return s, store.Errorf(store.CodeConflict, "%s is encrypted with cluster key %s, which has since been retired; nothing was changed", d.Path, id)
 	}
 	if err != nil {
 		s.Doc, err = storedDoc(d, err)
@@ -92,20 +93,20 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	return s, err
 }
 
-// storedLevel is the level of rules from which on a stage takes every document that an
-// archive can have. The leader judges those that a request changes.
+// storedLevel is the first level at which a stage accepts any document that an archive may contain,
+// even if it fails request validation. The leader validates the documents that a request modifies.
 const storedLevel = 3
 
-// storedDoc reads a document that breaks the rules for requests. It returns unlike, which
-// says how, if the document is none of its path.
-func storedDoc(d mutation.StageDoc, unlike error) (*store.Doc, error) {
+// storedDoc leniently decodes a document that failed request validation with validationErr. It
+// returns validationErr if the document cannot be decoded or does not match its path.
+func storedDoc(d mutation.StageDoc, validationErr error) (*store.Doc, error) {
 	ref, err := store.ParsePath(d.Path)
 	if err != nil {
-		return nil, unlike
+		return nil, validationErr
 	}
 	doc, err := store.NewDoc(d.Path, d.Bytes)
 	if err != nil {
-		return nil, unlike
+		return nil, validationErr
 	}
 
 	named := ref
@@ -119,19 +120,19 @@ func storedDoc(d mutation.StageDoc, unlike error) (*store.Doc, error) {
 	case *store.KeysetHead:
 		ks, err := store.Stored[store.Keyset](doc)
 		if err != nil {
-			return nil, unlike
+			return nil, validationErr
 		}
 		named.Tenant = ks.Tenant
 	}
 	if named != ref {
-		return nil, unlike
+		return nil, validationErr
 	}
 	return doc, nil
 }
 
-// stageCommit applies sys.stage.commit: it publishes the staged documents at one
-// revision. The state must still be the one with which the archive was compared, and
-// the result must have the expected digest.
+// stageCommit applies sys.stage.commit, which commits all staged documents at one revision. The
+// state must not have changed since the leader compared it with the archive, and the result must
+// have the expected digest.
 func (ch *change) stageCommit(c mutation.StageCommit) error {
 	if err := ch.checkStage(c.Stage); err != nil {
 		return err
@@ -143,15 +144,15 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 			return err
 		}
 	}
-	if now != c.Base { // the leader compares again
-		return fmt.Errorf("the state is at revision %d, not at %d, with which the archive was compared: %w", now, c.Base, errStale)
+	if now != c.Base { // the leader will repeat the comparison
+		return fmt.Errorf("the cluster is at revision %d, but the archive was compared with revision %d: %w", now, c.Base, errStale)
 	}
 
 	docs := 0
 	for s := range ch.StagedDocs() {
 		docs++
 		if s.Doc != nil && s.Doc.Revision > max(ch.Counters().Revision, c.Revision) {
-			return store.Errorf(store.CodeIntegrity, "%s is staged at revision %d, above the archive's, %d; nothing was changed", s.Path, s.Doc.Revision, c.Revision)
+			return store.Errorf(store.CodeIntegrity, "%s has revision %d, which is higher than the archive's revision %d; nothing was changed", s.Path, s.Doc.Revision, c.Revision)
 		}
 	}
 
@@ -163,28 +164,28 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	ch.CommitStage()
 	if got := ch.DataDigest(); got != c.Digest {
 		rollback()
-		return store.Errorf(store.CodeIntegrity, "the staged documents come to digest %s, not %s; nothing was changed", got, c.Digest)
+		return store.Errorf(store.CodeIntegrity, "the restored objects have digest %s, expected %s; nothing was changed", got, c.Digest)
 	}
 
 	counters := ch.Counters()
 	counters.Revision = max(counters.Revision, c.Revision) // the command itself adds one
 	ch.SetCounters(counters)
 	ch.modified = true
-	ch.unnamed = docs // there may be too many names for the result
+	ch.unnamed = docs // there may be too many names to list in the result
 	return nil
 }
 
-// Expected returns an error if the state is not at the revision at which the caller
-// wants to replace it.
+// Expected returns a conflict error if the current revision, now, is not the revision that the
+// caller of a restore expects.
 func Expected(now, want uint64) error {
 	if now == want {
 		return nil
 	}
-	return store.Errorf(store.CodeConflict, "the state is at revision %d, not %d; nothing was changed", now, want).
-		WithHint("see what would be lost with: cpctl restore FILE --dry-run")
+	return store.Errorf(store.CodeConflict, "the cluster is at revision %d, expected %d; nothing was changed", now, want).
+		WithHint("to see which changes would be lost: cpctl restore FILE --dry-run")
 }
 
-// stageAbort applies sys.stage.abort: it drops the open stage.
+// stageAbort applies sys.stage.abort, which discards the open stage.
 func (ch *change) stageAbort(a mutation.StageAbort) error {
 	if err := ch.checkStage(a.Stage); err != nil {
 		return err
@@ -194,10 +195,10 @@ func (ch *change) stageAbort(a mutation.StageAbort) error {
 	return nil
 }
 
-// checkStage checks that the stage with this id is open.
+// checkStage returns an error unless the stage with this ID is open.
 func (ch *change) checkStage(id string) error {
 	if open := ch.OpenStage(); open == nil || open.ID != id {
-		return store.Errorf(store.CodeConflict, "%s", fmt.Sprintf("the upload %s is no longer open: another leader was elected in the meantime; nothing was changed", id))
+		return store.Errorf(store.CodeConflict, "upload %s was canceled because a new leader was elected; nothing was changed", id)
 	}
 	return nil
 }

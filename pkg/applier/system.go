@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Paths of the documents that the cluster keeps about itself.
+// Paths of the system documents, which hold the cluster's own metadata.
 const (
 	ClusterPath = "system/cluster.json"
 	EpochPath   = "system/epoch.json"
@@ -23,13 +23,13 @@ const (
 
 const maxSettings = 100
 
-// CertPath returns the path of the record of a certificate.
+// CertPath returns the path of a certificate's record.
 func CertPath(serial string) string { return CertsPrefix + serial + ".json" }
 
-// ExportsPath returns the path of the record of exported keys; slug is their owner.
+// ExportsPath returns the path of the record of signing key exports for the keyset owned by slug.
 func ExportsPath(slug string) string { return exportsPrefix + slug + ".json" }
 
-// records yields the documents below system/ whose paths begin with prefix.
+// records yields the decoded system documents whose paths begin with prefix.
 func records[T any](ch *change, prefix string) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for d := range ch.Scan(prefix) {
@@ -46,7 +46,7 @@ func (ch *change) certificates() iter.Seq[mutation.Certificate] {
 	return records[mutation.Certificate](ch, CertsPrefix)
 }
 
-// applySystem applies a mutation of the cluster's own bookkeeping.
+// applySystem applies a sys.* mutation.
 func (ch *change) applySystem(m *mutation.Mutation) error {
 	payload, err := m.System()
 	if err != nil {
@@ -67,7 +67,7 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 	case *mutation.Revoke:
 		return ch.revokeCertificates(*p)
 	case *mutation.Succession:
-		return ch.rollOverAuthority(*p, m.Payload)
+		return ch.rotateCA(*p, m.Payload)
 	case *mutation.Answered:
 		return ch.recordAnswer(*p)
 	case *mutation.Export:
@@ -79,7 +79,7 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 	case *mutation.Enrol:
 		return ch.redeemToken(*p)
 	case *mutation.Rekey:
-		return ch.rollOverClusterKey(*p)
+		return ch.rotateClusterKey(*p)
 	case *mutation.Rewrap:
 		return ch.resealValues(*p)
 	case *mutation.Leave:
@@ -99,16 +99,16 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 	case *mutation.Change:
 		return ch.changeDocuments(*p)
 	case *mutation.Settings:
-		return ch.settings(*p)
+		return ch.updateSettings(*p)
 	case *mutation.TimeSet:
 		return ch.setTime(*p)
 	}
 
-	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // the decoder refuses unknown kinds
+	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds
 }
 
-// beginEpoch applies sys.epoch, the first entry of a new leader. The stage of an
-// earlier leader is dropped, because no node can finish it.
+// beginEpoch applies sys.epoch, a new leader's first entry. It drops any stage that a previous
+// leader left open, because no node can finish it.
 func (ch *change) beginEpoch(e mutation.Epoch) error {
 	if ch.OpenStage() != nil {
 		ch.DropStage()
@@ -116,10 +116,10 @@ func (ch *change) beginEpoch(e mutation.Epoch) error {
 	return ch.PutSystem(EpochPath, e)
 }
 
-// foundCluster applies sys.found, the first command of a cluster.
+// foundCluster applies sys.found, the first command in a cluster's log.
 func (ch *change) foundCluster(f mutation.Found) error {
 	if ch.Get(ClusterPath) != nil {
-		return store.Errorf(store.CodeExists, "this cluster is founded already")
+		return store.Errorf(store.CodeExists, "the cluster is already initialized")
 	}
 
 	counters := ch.Counters()
@@ -128,11 +128,11 @@ func (ch *change) foundCluster(f mutation.Found) error {
 	return ch.PutSystem(ClusterPath, f)
 }
 
-// raiseLevel applies sys.level: it raises the level of rules. The level never falls.
+// raiseLevel applies sys.level, which raises the cluster's feature level. The level never decreases.
 func (ch *change) raiseLevel(r mutation.Raise) error {
 	counters := ch.Counters()
 	if r.Level < counters.Level {
-		return store.Errorf(store.CodeRefused, "the level is %d and cannot fall to %d", counters.Level, r.Level)
+		return store.Errorf(store.CodeRefused, "cannot lower the cluster level from %d to %d", counters.Level, r.Level)
 	}
 
 	from := counters.Level
@@ -146,24 +146,25 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 	return nil
 }
 
-// setTime applies sys.time. The time would be ahead again with any other command of this
-// entry, with a record of this one, or with the stage of a change that was begun before.
+// setTime applies sys.time, which sets the cluster time back. It requires that the command has no
+// other mutation and no request ID, and that no stage is open. Each of these would carry a
+// timestamp from before the correction and move the time forward again.
 func (ch *change) setTime(t mutation.TimeSet) error {
 	switch {
 	case ch.ID != "" || len(ch.Mutations) > 1:
-		return store.Errorf(store.CodeInternal, "%s has to be alone in a command without an id", mutation.SysTime)
+		return store.Errorf(store.CodeInternal, "%s must be the only mutation in a command without a request ID", mutation.SysTime)
 	case ch.OpenStage() != nil:
-		return store.Errorf(store.CodeRefused, "a restore or a large change is under way").WithHint("try again when it is done")
+		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").WithHint("try again when it has finished")
 	case t.Time <= 0 || t.Time >= ch.Counters().Time:
-		return store.Errorf(store.CodeRefused, "the time of the cluster is %s and can only be set back, not to %s", ch.Counters().Time, t.Time)
+		return store.Errorf(store.CodeRefused, "the cluster time is %s and cannot be set to %s: it can only be set back", ch.Counters().Time, t.Time)
 	}
 
 	ch.SetBack(t.Time)
 	return ch.PutSystem(TimePath, t)
 }
 
-// settings changes the settings of the whole cluster.
-func (ch *change) settings(changed mutation.Settings) error {
+// updateSettings changes cluster-wide settings. A null value deletes a setting.
+func (ch *change) updateSettings(changed mutation.Settings) error {
 	all := map[string]json.RawMessage{}
 	ch.System(SettingsPath, &all)
 	for _, name := range slices.Sorted(maps.Keys(changed.Set)) {
@@ -174,7 +175,7 @@ func (ch *change) settings(changed mutation.Settings) error {
 		}
 	}
 	if len(all) > maxSettings {
-		return store.Errorf(store.CodeRefused, "a cluster has at most %d settings", maxSettings)
+		return store.Errorf(store.CodeRefused, "a cluster cannot have more than %d settings", maxSettings)
 	}
 	return ch.PutSystem(SettingsPath, all)
 }

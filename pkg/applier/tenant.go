@@ -56,14 +56,14 @@ func (ch *change) updateTenant(m *mutation.Mutation) error {
 
 // tenantDocument decodes the payload and checks that no other tenant has its issuer.
 func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.Doc, error) {
-	d, err := ch.document(m.Ref(), m, old)
+	d, err := ch.decodePayload(m.Ref(), m, old)
 	if err != nil {
 		return nil, err
 	}
 
 	t := d.Head.(*store.Tenant)
-	if t.Slug != m.Tenant || old != nil && old.Head.(*store.Tenant).UID != t.UID {
-		return nil, store.Errorf(store.CodeInternal, "the document of tenant %q is of another tenant", m.Tenant)
+	if t.Slug != m.Tenant || (old != nil && old.Head.(*store.Tenant).UID != t.UID) {
+		return nil, store.Errorf(store.CodeInternal, "the payload for tenant %q describes a different tenant", m.Tenant)
 	}
 	if owner, taken := ch.IssuerOf(t.Issuer); t.Issuer != "" && taken && owner != t.Slug {
 		return nil, store.Invalid(fmt.Sprintf("tenant %q", t.Slug), []store.Field{{Path: "issuer",
@@ -72,7 +72,7 @@ func (ch *change) tenantDocument(m *mutation.Mutation, old *store.Doc) (*store.D
 	return d, nil
 }
 
-// listViolations returns an error that names the clients which violate the new policy.
+// listViolations returns an error that lists the clients that violate t's policy, or nil if none do.
 func (ch *change) listViolations(t *store.Tenant) error {
 	var names []string
 	for d := range ch.Clients(t.Slug).List() {
@@ -85,11 +85,10 @@ func (ch *change) listViolations(t *store.Tenant) error {
 		return nil
 	}
 	return store.Errorf(store.CodeRefused, "tenant %q: %s would violate the new policy: %s", t.Slug, plural(len(names), "client"), joinNames(names)).
-		WithHint("change these clients first, or keep the policy wider")
+		WithHint("update these clients first, or use a less restrictive policy")
 }
 
-// deleteTenant applies tenant.delete. It also deletes the clients, scopes and keys of
-// the tenant.
+// deleteTenant applies tenant.delete. It also deletes the tenant's clients, scopes and keyset.
 func (ch *change) deleteTenant(m *mutation.Mutation) error {
 	_, old, err := ch.tenant(m.Tenant)
 	if err != nil {
@@ -101,7 +100,7 @@ func (ch *change) deleteTenant(m *mutation.Mutation) error {
 		}
 	}
 	if old.Head.(*store.Tenant).Protected {
-		return protected(m.Tenant)
+		return protectedError(m.Tenant)
 	}
 
 	ch.recordChange(m.Ref())
@@ -129,13 +128,13 @@ func (ch *change) deleteTenant(m *mutation.Mutation) error {
 	return ch.Tenants().Delete(m.Tenant)
 }
 
-// protected is the refusal to delete a tenant that is protected.
-func protected(slug string) *store.Error {
+// protectedError returns the error for deleting a protected tenant.
+func protectedError(slug string) *store.Error {
 	return store.Errorf(store.CodeRefused, "tenant %q is protected and cannot be deleted", slug).
-		WithHint("take the protection back first: cpctl tenant update %s --set protected=false", slug)
+		WithHint("remove the protection first: cpctl tenant update %s --set protected=false", slug)
 }
 
-// joinNames joins names for a message. It shows only the first few of many.
+// joinNames joins names for a message, listing at most maxListed of them.
 func joinNames(names []string) string {
 	if len(names) > maxListed {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
@@ -143,7 +142,7 @@ func joinNames(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// plural returns a number with its noun.
+// plural formats a count with its noun, such as "1 client" or "2 clients".
 func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun

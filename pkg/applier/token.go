@@ -8,35 +8,34 @@ import (
 )
 
 const (
-	// TokensPrefix begins the paths of token records.
+	// TokensPrefix is the path prefix of token records.
 	TokensPrefix = "system/tokens/"
 
-	// MaxTokens limits the number of token records, including used, expired and revoked
-	// tokens. All of them are read when a token is created or used.
+	// MaxTokens limits the number of token records, including those of used, expired and revoked
+	// tokens. The limit exists because creating or using a token reads every record.
 	MaxTokens = 1000
 
-	// TokenMemory is how long the record of a used, expired or revoked token is kept.
-	// During that time the error for the token says why it is invalid, and a node or
-	// person whose answer was lost can still get the certificate.
+	// TokenMemory is how long the record of a used, expired or revoked token is kept. During that
+	// time, errors can explain why the token is invalid, and a caller whose response was lost can
+	// retry and still receive the certificate.
 	TokenMemory = store.Duration(24 * time.Hour)
 )
 
-// TokenPath returns the path of the record of a token.
+// TokenPath returns the path of a token's record.
 func TokenPath(id string) string { return TokensPrefix + id + ".json" }
 
-// createToken applies sys.token. Repeating it changes nothing, in case the first answer
-// was lost.
+// createToken applies sys.token. It is idempotent, so a caller whose response was lost can retry.
 func (ch *change) createToken(t mutation.Token) error {
 	var known mutation.TokenRecord
 	if ch.System(TokenPath(t.ID), &known) {
-		t.ExpiresAt = known.ExpiresAt // counted from the first request
+		t.ExpiresAt = known.ExpiresAt // the first attempt determines the expiry
 		if known.Token == t && known.CreatedBy == ch.Actor {
 			return nil
 		}
-		return store.Errorf(store.CodeExists, "token %s is on record already", t.ID)
+		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
 	}
 	if t.ExpiresAt <= ch.Time {
-		return store.Errorf(store.CodeInvalid, "token %s would expire before it is made", t.ID)
+		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
 	}
 	if err := ch.checkBinding(t.Tenant); err != nil {
 		return err
@@ -45,40 +44,40 @@ func (ch *change) createToken(t mutation.Token) error {
 		return err
 	}
 
-	forgotten, kept := ch.expiredTokens()
+	expired, kept := ch.expiredTokens()
 	if kept >= MaxTokens {
-		return store.Errorf(store.CodeRefused, "%s are on record, which is as many as there may be", plural(kept, "token")).
-			WithHint("those that are used, expired or revoked are forgotten a day later; see: cpctl token list")
+		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(kept, "token")).
+			WithHint("used, expired and revoked tokens count toward the limit for one day; see: cpctl token list")
 	}
 
-	ch.deleteTokens(forgotten)
+	ch.deleteTokens(expired)
 	return ch.PutSystem(TokenPath(t.ID), mutation.TokenRecord{Token: t, CreatedAt: ch.Time, CreatedBy: ch.Actor, TenantUID: ch.bindingUID(t.Tenant)})
 }
 
-// revokeToken applies sys.token.revoke. A used token cannot be revoked, only its
-// certificate.
+// revokeToken applies sys.token.revoke. A used token cannot be revoked; the caller must revoke the
+// certificate that was issued for it instead.
 func (ch *change) revokeToken(r mutation.TokenRevoke) error {
 	var t mutation.TokenRecord
 	if !ch.System(TokenPath(r.ID), &t) {
-		return store.Errorf(store.CodeNotFound, "token %q is not on record", r.ID).WithHint("see: cpctl token list")
+		return store.Errorf(store.CodeNotFound, "token %q not found", r.ID).WithHint("see: cpctl token list")
 	}
 
 	switch state, since := t.State(ch.Time); state {
 	case mutation.TokenUsed:
-		return store.Errorf(store.CodeRefused, "token %s was used at %s: %s/%s has its certificate", t.ID, since, t.Role, t.Name).
-			WithHint("take that back: cpctl cert revoke %s", t.Serial)
+		return store.Errorf(store.CodeRefused, "token %s was already used at %s to issue a certificate to %s/%s", t.ID, since, t.Role, t.Name).
+			WithHint("revoke the certificate instead: cpctl cert revoke %s", t.Serial)
 	case mutation.TokenOpen:
 		t.RevokedAt = ch.Time
 		t.RevokedBy = ch.Actor
 		return ch.PutSystem(TokenPath(t.ID), t)
 	}
 
-	return nil // it is already invalid
+	return nil // already expired or revoked
 }
 
-// redeemToken applies sys.enrol: it marks a token as used and records the certificate
-// that was issued for it. Repeating it with the same public key changes nothing,
-// because the record has the certificate for a caller whose answer was lost.
+// redeemToken applies sys.enrol, which marks a token as used and records the certificate issued
+// for it. A retry with the same public key changes nothing: the token's record keeps the
+// certificate, so that it can be returned to a caller whose response was lost.
 func (ch *change) redeemToken(e mutation.Enrol) error {
 	var t mutation.TokenRecord
 	if !ch.System(TokenPath(e.Token), &t) {
@@ -90,7 +89,7 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 
 	c := e.Certificate
 	if c.Role != t.Role || c.Name != t.Name {
-		return store.Errorf(store.CodeInternal, "token %s is for %s/%s, the certificate for %s/%s", t.ID, t.Role, t.Name, c.Role, c.Name)
+		return store.Errorf(store.CodeInternal, "token %s is for %s/%s, but the certificate is for %s/%s", t.ID, t.Role, t.Name, c.Role, c.Name)
 	}
 	if err := ch.checkBinding(t.Tenant); err != nil {
 		return err
@@ -107,13 +106,13 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 
 	for other := range ch.certificates() {
 		if c.NodeID != "" && other.NodeID == c.NodeID {
-			return store.Errorf(store.CodeExists, "the node id %s is taken by node %q", c.NodeID, other.Name).
+			return store.Errorf(store.CodeExists, "node ID %s is already used by node %q", c.NodeID, other.Name).
 				WithHint("start the node with an empty data directory")
 		}
 	}
 
-	forgotten, _ := ch.expiredTokens()
-	ch.deleteTokens(forgotten)
+	expired, _ := ch.expiredTokens()
+	ch.deleteTokens(expired)
 	if err := ch.storeCertificate(c); err != nil {
 		return err
 	}
@@ -125,23 +124,23 @@ func (ch *change) redeemToken(e mutation.Enrol) error {
 	return ch.PutSystem(TokenPath(t.ID), t)
 }
 
-// UnknownToken returns the error for a token without a record or with a wrong secret.
+// UnknownToken returns the error for a token that has no record or whose secret is wrong.
 func UnknownToken(id string) *store.Error {
 	return store.Errorf(store.CodeDenied, "token %s is not known to this cluster", id).
-		WithHint("used and expired ones are forgotten after a day; another is made by: cpctl token create")
+		WithHint("used and expired tokens are deleted after one day; create a new token: cpctl token create")
 }
 
-// Usable checks whether a certificate for this public key may be issued for a token.
-// again is true if it was already issued for the same key.
+// Usable returns an error unless the token may be exchanged for a certificate for publicKey. again
+// is true if the token was already used with the same key, which means that the request is a retry.
 func Usable(t *mutation.TokenRecord, publicKey string, now store.Time) (again bool, err error) {
-	const another = "make another: cpctl token create"
+	const another = "create a new token: cpctl token create"
 	state, since := t.State(now)
 	switch {
 	case state == mutation.TokenUsed && t.PublicKey == publicKey:
 		return true, nil
 	case state == mutation.TokenUsed:
-		return false, store.Errorf(store.CodeDenied, "token %s was used already, at %s", t.ID, since).
-			WithHint("each is good for one newcomer; if that was not you, revoke the certificate %s, then %s", t.Serial, another)
+		return false, store.Errorf(store.CodeDenied, "token %s was already used at %s", t.ID, since).
+			WithHint("a token can be used only once; if someone else used it, revoke certificate %s, then %s", t.Serial, another)
 	case state == mutation.TokenExpired:
 		return false, store.Errorf(store.CodeDenied, "token %s expired at %s", t.ID, since).WithHint(another)
 	case state == mutation.TokenRevoked:
@@ -151,8 +150,8 @@ func Usable(t *mutation.TokenRecord, publicKey string, now store.Time) (again bo
 	return false, nil
 }
 
-// checkBinding checks that the tenant to which a token binds its user exists. An empty
-// tenant means no binding.
+// checkBinding checks that the tenant to which a token is bound exists. An empty tenant means that
+// the token is not bound.
 func (ch *change) checkBinding(tenant string) error {
 	if tenant == "" {
 		return nil
@@ -161,19 +160,19 @@ func (ch *change) checkBinding(tenant string) error {
 	return err
 }
 
-// checkNameFree checks that a name is free within a role. A node keeps its name until
-// it is removed, and an operator until the certificate is invalid.
+// checkNameFree returns an error if name is already in use for the role. A node holds its name
+// until it is removed. An operator holds a name until the certificate expires or is revoked.
 func (ch *change) checkNameFree(role, name string) error {
 	for c := range ch.certificates() {
 		if c.Revoked || c.Role != role || c.Name != name {
 			continue
 		}
 		if c.NodeID != "" {
-			return store.Errorf(store.CodeExists, "a %s named %q is in the cluster already", role, name).
-				WithHint("choose another --name, or remove the old one: cpctl cluster remove %s", name)
+			return store.Errorf(store.CodeExists, "a %s named %q already exists in the cluster", role, name).
+				WithHint("choose another --name, or remove the existing node: cpctl cluster remove %s", name)
 		}
 		if c.NotAfter > ch.Time {
-			return store.Errorf(store.CodeExists, "the name %q is taken: the %s of that name has a certificate until %s", name, role, c.NotAfter).
+			return store.Errorf(store.CodeExists, "name %q is already in use: the %s with that name has a certificate that expires at %s", name, role, c.NotAfter).
 				WithHint("choose another --name, or revoke the certificate: cpctl cert revoke %s", c.Serial)
 		}
 	}
@@ -181,8 +180,8 @@ func (ch *change) checkNameFree(role, name string) error {
 	return nil
 }
 
-// expiredTokens returns the paths of the token records to delete, and the number of the
-// others.
+// expiredTokens returns the paths of the token records that have outlived TokenMemory, and the
+// number of records that remain.
 func (ch *change) expiredTokens() (paths []string, kept int) {
 	for d := range ch.Scan(TokensPrefix) {
 		var t mutation.TokenRecord
@@ -199,7 +198,6 @@ func (ch *change) expiredTokens() (paths []string, kept int) {
 	return paths, kept
 }
 
-// deleteTokens deletes token records.
 func (ch *change) deleteTokens(paths []string) {
 	for _, p := range paths {
 		ch.DeleteSystem(p)

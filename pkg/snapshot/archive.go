@@ -9,9 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// archiveWriter writes members into the tar stream. It keeps the sums of streamed
-// members, of which there are at most two, and computes those of documents again at the
-// end.
+// archiveWriter writes members to the tar stream. It stores the checksums of streamed members, of
+// which there are at most two. To save memory, it recomputes the other checksums at the end.
 type archiveWriter struct {
 	blockWriter
 	header      []byte
@@ -20,14 +19,14 @@ type archiveWriter struct {
 	lastName    string
 }
 
-// add writes one member. It refuses a member that Read would refuse in this place.
+// add writes one member. It rejects a member that [Read] would reject at this position.
 func (a *archiveWriter) add(m *member) error {
 	s, maxSize, err := sectionOf(m.name)
 	if err != nil {
-		return store.Errorf(store.CodeInternal, "the state has a document at %q, which no snapshot can hold", m.name)
+		return store.Errorf(store.CodeInternal, "cannot archive the document at %q: unsupported path", m.name)
 	}
-	if s < a.lastSection || s == a.lastSection && m.name <= a.lastName {
-		return store.Errorf(store.CodeInternal, "member %q is out of order", m.name)
+	if s < a.lastSection || (s == a.lastSection && m.name <= a.lastName) {
+		return store.Errorf(store.CodeInternal, "file %q is out of order", m.name)
 	}
 
 	size, err := m.size()
@@ -35,7 +34,7 @@ func (a *archiveWriter) add(m *member) error {
 		return err
 	}
 	if size > maxSize {
-		return store.Errorf(store.CodeInternal, "member %q has %d bytes, at most %d are allowed", m.name, size, maxSize)
+		return store.Errorf(store.CodeInternal, "file %q is too large: %d bytes, limit is %d", m.name, size, maxSize)
 	}
 
 	a.lastSection, a.lastName = s, m.name
@@ -49,14 +48,14 @@ func (a *archiveWriter) add(m *member) error {
 		return err
 	}
 	if n := a.written - start; n != size {
-		return store.Errorf(store.CodeInternal, "member %q came to %d bytes, not %d", m.name, n, size)
+		return store.Errorf(store.CodeInternal, "file %q: wrote %d bytes, expected %d", m.name, n, size)
 	}
 
 	_, err = a.Write(zeroBlock[:padding(size)])
 	return err
 }
 
-// writeContent writes the bytes of a member and keeps the sum of a stream.
+// writeContent writes a member's content. For a streamed member, it also stores the checksum.
 func (a *archiveWriter) writeContent(m *member) error {
 	if m.stream == nil {
 		_, err := a.Write(m.bytes)
@@ -74,7 +73,7 @@ func (a *archiveWriter) writeContent(m *member) error {
 	return nil
 }
 
-// finish writes the sums and the end of the archive.
+// finish writes SHA256SUMS and the tar end-of-archive marker.
 func (a *archiveWriter) finish(img *store.Image, head []byte) error {
 	sums := member{name: sumsName, stream: func(w io.Writer) error { return a.writeSums(w, img, head) }}
 	if err := a.add(&sums); err != nil {
@@ -90,8 +89,7 @@ func (a *archiveWriter) finish(img *store.Image, head []byte) error {
 	return a.flush()
 }
 
-// writeSums writes a line for every member. If w only counts bytes, it does not compute
-// the sums.
+// writeSums writes one checksum line per member. It skips the hashing if w only counts bytes.
 func (a *archiveWriter) writeSums(w io.Writer, img *store.Image, head []byte) error {
 	_, counting := w.(*countingWriter)
 	var line []byte
@@ -125,12 +123,12 @@ func appendSum(b, sum []byte, name string) []byte {
 	return append(b, '\n')
 }
 
-// blockWriter collects writes into blocks of one size, so that the compressed bytes
-// depend only on the content.
+// blockWriter groups writes into fixed-size blocks, so that the compressed output depends only on
+// the content and not on how it was split into writes.
 type blockWriter struct {
 	w       io.Writer
 	buf     bytes.Buffer
-	written int64 // bytes so far
+	written int64 // total number of bytes written
 }
 
 // compressionBlock is the size of the compressor's input blocks.

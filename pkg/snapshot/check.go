@@ -4,7 +4,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkState checks the state as a whole, after the sums, and returns it as an image.
+// checkState validates the state as a whole and returns it as an image. It runs after the
+// checksums have been verified.
 func (rd *reader) checkState() (*store.Image, error) {
 	img, _ := rd.tx.Freeze(rd.head.Index, rd.head.Term)
 	if err := checkReferences(img); err != nil {
@@ -13,15 +14,16 @@ func (rd *reader) checkState() (*store.Image, error) {
 
 	found := ManifestOf(img, rd.head.ClusterID)
 	if field := rd.head.firstDifference(&found); field != "" {
-		if rd.unlike != nil { // it was changed
-			return nil, rd.unlike
+		if rd.validationErr != nil { // the invalid document is probably the one that was modified
+			return nil, rd.validationErr
 		}
-		return nil, damaged("%s: %s is not that of the documents in the archive", headName, field)
+		return nil, damaged("%s: %s does not match the contents of the archive", headName, field)
 	}
 	return img, nil
 }
 
-// checkReferences checks that all documents exist to which others refer.
+// checkReferences checks that every referenced tenant, keyset and scope exists, that issuers are
+// unique, and that scope dependencies have no cycles.
 func checkReferences(img *store.Image) error {
 	for d := range documents(img) {
 		ref, err := store.ParsePath(d.Path)
@@ -29,17 +31,17 @@ func checkReferences(img *store.Image) error {
 			return damaged("%v", err)
 		}
 		if ref.Kind != "tenant" && ref.Tenant != store.GlobalOwner && img.Get(store.TenantPath(ref.Tenant)) == nil {
-			return damaged("member %q: tenant %q does not exist", d.Path, ref.Tenant)
+			return damaged("file %q: tenant %q does not exist", d.Path, ref.Tenant)
 		}
 		if ref.Kind == "jwks" && img.Get(store.KeysetPath(ref.Tenant)) == nil {
-			return damaged("member %q has no keyset", d.Path)
+			return damaged("file %q has no matching keyset", d.Path)
 		}
 
 		var scopes []string
 		switch h := d.Head.(type) {
 		case *store.Tenant:
 			if owner, _ := img.IssuerOf(h.Issuer); h.Issuer != "" && owner != h.Slug {
-				return damaged("member %q: issuer %q is that of tenant %q", d.Path, h.Issuer, owner)
+				return damaged("file %q: issuer %q is already used by tenant %q", d.Path, h.Issuer, owner)
 			}
 			if err := checkCycles(img, h.Slug); err != nil {
 				return err
@@ -52,7 +54,7 @@ func checkReferences(img *store.Image) error {
 
 		for _, s := range scopes {
 			if img.Get(store.ScopePath(ref.Tenant, s)) == nil {
-				return damaged("member %q: scope %q does not exist", d.Path, s)
+				return damaged("file %q: scope %q does not exist", d.Path, s)
 			}
 		}
 	}
@@ -60,12 +62,12 @@ func checkReferences(img *store.Image) error {
 	return nil
 }
 
-// checkCycles checks that no scope of the tenant depends on itself. It does not
-// recurse, because a chain may be as long as the archive.
+// checkCycles checks that none of the tenant's scopes depends on itself. It avoids recursion
+// because an archive can contain an arbitrarily long dependency chain.
 func checkCycles(img *store.Image, slug string) error {
 	type visit struct {
 		scope string
-		rest  []string // dependencies not looked at yet
+		rest  []string // dependencies not yet visited
 	}
 	const open, done = 1, 2
 	state := map[string]int{}
@@ -90,7 +92,7 @@ func checkCycles(img *store.Image, slug string) error {
 			path := store.ScopePath(slug, next)
 			switch state[next] {
 			case open:
-				return damaged("member %q: scope %q depends on itself", path, next)
+				return damaged("file %q: scope %q depends on itself", path, next)
 			case 0:
 				state[next] = open
 				if n := img.Get(path); n != nil {

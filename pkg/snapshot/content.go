@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// readContent reads the content of one member into the state. Its caller adds the name
-// of the member to an error that is not an *store.Error of CodeIntegrity.
+// readContent loads one member into the state. The caller adds the member's name to any error that
+// is not already a CodeIntegrity error.
 func (rd *reader) readContent(s section, name string, body io.Reader) error {
 	if s != tenantDocs && s != keyDocs {
 		if err := rd.docs.finish(); err != nil {
@@ -25,7 +25,7 @@ func (rd *reader) readContent(s section, name string, body io.Reader) error {
 		return rd.readRequests(body)
 	}
 
-	rd.buf.Reset() // grows with the received bytes, not to the size in the header
+	rd.buf.Reset() // grow as bytes arrive; the size in the tar header is untrusted
 	if _, err := rd.buf.ReadFrom(body); err != nil {
 		return err
 	}
@@ -49,10 +49,10 @@ func (rd *reader) readContent(s section, name string, body io.Reader) error {
 		return rd.readStagedDoc(strings.TrimPrefix(name, stagePrefix), b)
 	}
 
-	return fmt.Errorf("is in no section") // sectionOf returns no other
+	return fmt.Errorf("unknown archive section") // unreachable: sectionOf returns no other section
 }
 
-// readHead reads the head and checks its versions.
+// readHead reads manifest.json and checks its format version and level.
 func (rd *reader) readHead(b []byte) error {
 	m := new(Manifest)
 	if err := json.Unmarshal(b, m); err != nil {
@@ -63,11 +63,11 @@ func (rd *reader) readHead(b []byte) error {
 		if json.Unmarshal(b, &version) != nil || version.Kind != kind || !rd.newerMajor(version.FormatVersion) {
 			return err
 		}
-		return nil // a newer head may differ in all but these two
+		return nil // a newer major version may change every field except these two
 	}
 
 	if m.Kind != kind {
-		return damaged("manifest.json is of kind %q, not %q; this is not a cpctl snapshot", m.Kind, kind)
+		return damaged("not a cpctl archive: manifest.json has kind %q, expected %q", m.Kind, kind)
 	}
 
 	rd.head = *m
@@ -75,11 +75,11 @@ func (rd *reader) readHead(b []byte) error {
 	major, minor, err := parseVersion(m.FormatVersion)
 	switch {
 	case err != nil || major < formatMajor:
-		return fmt.Errorf("format version %q is none of cpctl's", m.FormatVersion)
+		return fmt.Errorf("invalid format version %q", m.FormatVersion)
 	case rd.newerMajor(m.FormatVersion):
 		return nil
 	case m.Level > rd.lim.MaxLevel:
-		rd.newer = newerThan("level %d", m.Level, "reads up to level %d", rd.lim.MaxLevel)
+		rd.newer = newerThan("level %d", m.Level, "supports up to level %d", rd.lim.MaxLevel)
 		return nil
 	}
 
@@ -87,37 +87,36 @@ func (rd *reader) readHead(b []byte) error {
 		return err
 	}
 	if m.SealKeyIDs == nil {
-		return fmt.Errorf("has no seal_key_ids")
+		return fmt.Errorf("seal_key_ids is missing")
 	}
 	if err := rd.readHMAC(b); err != nil {
 		return err
 	}
 	if minor > hmacFormatMinor {
-		return nil // it may have fields that this build does not know
+		return nil // a newer minor version may have unknown fields
 	}
 	return decodeMember(b, m)
 }
 
-// newerMajor reports whether the archive has a newer major format version, and records
-// that.
+// newerMajor reports whether the archive has a newer major format version. If so, it sets rd.newer.
 func (rd *reader) newerMajor(version string) bool {
 	major, _, err := parseVersion(version)
 	if err == nil && major > formatMajor {
-		rd.newer = newerThan("format version %s", version, "reads %d", formatMajor)
+		rd.newer = newerThan("format version %s", version, "supports version %d", formatMajor)
 	}
 	return rd.newer != nil
 }
 
-// newerThan returns the error for an archive of a newer build.
-func newerThan(has string, it any, reads string, ours any) error {
-	return store.Errorf(store.CodeNewer, "the snapshot has "+has+"; this build "+reads, it, ours).WithHint("%s", newerHint)
+// newerThan returns the error for an archive that was written by a newer version of cpctl.
+func newerThan(hasFormat string, has any, supportsFormat string, supports any) error {
+	return store.Errorf(store.CodeNewer, "the archive has "+hasFormat+", but this version of cpctl "+supportsFormat, has, supports).WithHint("%s", newerHint)
 }
 
 // parseVersion parses "major.minor".
 func parseVersion(s string) (major, minor int, err error) {
 	_, err = fmt.Sscanf(s, "%d.%d", &major, &minor)
 	if err != nil || s != fmt.Sprintf("%d.%d", major, minor) || major < 0 || minor < 0 {
-		return 0, 0, fmt.Errorf("no version")
+		return 0, 0, fmt.Errorf("invalid version")
 	}
 	return major, minor, nil
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Change is one document in which two states differ.
+// Change describes one document that differs between two states.
 type Change struct {
-	Op   byte   // '+' only in the second, '-' only in the first, '~' in both with other bytes
-	Path string // below data/
+	Op   byte   // '+' if only in the second state, '-' if only in the first, '~' if modified
+	Path string // relative to data/
 }
 
 func (c Change) String() string { return string(c.Op) + " " + c.Path }
 
-// Diff yields the differences between a and b below tenants/ and keys/, sorted by path.
+// Diff yields the differences between a and b under tenants/ and keys/, sorted by path.
 func Diff(a, b *store.Image) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		nextA, stopA := iter.Pull(documents(a))
@@ -27,7 +27,7 @@ func Diff(a, b *store.Image) iter.Seq[Change] {
 		db, inB := nextB()
 		for inA || inB {
 			switch {
-			case !inB || inA && da.Path < db.Path:
+			case !inB || (inA && da.Path < db.Path):
 				if !yield(Change{'-', da.Path}) {
 					return
 				}

@@ -8,24 +8,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// pendingDoc is a published document of the archive that is not yet loaded.
+// pendingDoc is a tenant, client, scope or key document that has been read but not yet loaded.
 type pendingDoc struct {
-	path      string
-	bytes     []byte
-	revision  uint64 // of the archive
-	doc       *store.Doc
-	jwksPath  string // of a keyset: the path of its jwks.json
-	jwksBytes []byte // of a keyset: the expected jwks.json
-	unlike    error  // how the document breaks the rules for requests
-	err       error
+	path          string
+	bytes         []byte
+	revision      uint64 // revision of the archive
+	doc           *store.Doc
+	jwksPath      string // for a keyset, the path of its jwks.json
+	jwksBytes     []byte // for a keyset, the expected content of its jwks.json
+	validationErr error  // non-fatal validation error; see decodeDoc
+	err           error
 }
 
-// addDoc adds a published document. It keeps b.
+// addDoc queues a document for checking and loading. It takes ownership of b.
 func (rd *reader) addDoc(path string, b []byte) error {
 	return rd.docs.add(&pendingDoc{path: path, bytes: b, revision: rd.head.Revision}, len(b))
 }
 
-// loadDoc loads a document after its check. Errors name the member.
+// loadDoc loads a document that has been checked. Errors include the member's name.
 func (rd *reader) loadDoc(p *pendingDoc) error {
 	if p.err == nil && p.jwksBytes != nil {
 		p.err = rd.comparePublic(p)
@@ -34,7 +34,7 @@ func (rd *reader) loadDoc(p *pendingDoc) error {
 	case errors.Is(p.err, store.ErrNewer), errors.Is(p.err, store.ErrIntegrity):
 		return p.err
 	case p.err != nil:
-		return damaged("member %q: %v", p.path, p.err)
+		return damaged("file %q: %v", p.path, p.err)
 	}
 
 	if rd.shared != nil {
@@ -42,23 +42,23 @@ func (rd *reader) loadDoc(p *pendingDoc) error {
 			p.doc = d
 		}
 	}
-	rd.noteUnlike(p.path, p.unlike)
+	rd.noteValidationError(p.path, p.validationErr)
 	rd.tx.LoadDoc(p.doc)
 	return nil
 }
 
-// noteUnlike keeps the first document that breaks the rules for requests.
-func (rd *reader) noteUnlike(path string, err error) {
-	if err != nil && rd.unlike == nil {
-		rd.unlike = damaged("member %q: %v", path, err)
+// noteValidationError records err if it is the archive's first non-fatal validation error.
+func (rd *reader) noteValidationError(path string, err error) {
+	if err != nil && rd.validationErr == nil {
+		rd.validationErr = damaged("file %q: %v", path, err)
 	}
 }
 
-// check decodes the document and checks it, without looking at others.
+// check decodes and validates the document in isolation.
 func (p *pendingDoc) check() {
-	p.doc, p.unlike = decodeDoc(p.path, p.bytes)
+	p.doc, p.validationErr = decodeDoc(p.path, p.bytes)
 	if p.doc == nil {
-		p.err = p.unlike
+		p.err = p.validationErr
 		return
 	}
 
@@ -72,17 +72,18 @@ func (p *pendingDoc) check() {
 		p.jwksBytes = store.JWKSOf(ks)
 	}
 	if d := p.doc; d.Revision > p.revision || d.CreateRevision > d.Revision {
-		p.err = fmt.Errorf("revision %d (created at %d) in a snapshot of revision %d", d.Revision, d.CreateRevision, p.revision)
+		p.err = fmt.Errorf("invalid revision %d (created at revision %d) in an archive at revision %d", d.Revision, d.CreateRevision, p.revision)
 	}
 }
 
-// decodeDoc decodes a document. doc is nil if that fails.
+// decodeDoc decodes a document. If decoding fails, it returns a nil document and the error.
 //
-// A state can have documents that the rules for requests refuse: a rule came later, or the
-// leader of that time did not know it. They must stay readable, or no node would start, so
-// breaking a rule is no error here. unlike says how the document breaks the rules, which
-// explains a wrong digest. A jwks.json is not judged, because it follows from its keyset.
-func decodeDoc(path string, b []byte) (doc *store.Doc, unlike error) {
+// A stored document may fail request validation, because the rule was added later or was unknown
+// to the leader that accepted the document. Such documents must remain readable, or nodes could
+// not start. decodeDoc therefore returns both the document and the validation error, which callers
+// use only to explain a digest mismatch. A jwks.json is not validated here, because it is derived
+// from its keyset.
+func decodeDoc(path string, b []byte) (doc *store.Doc, validationErr error) {
 	ref, err := store.ParsePath(path)
 	if err != nil {
 		return nil, err
@@ -91,12 +92,12 @@ func decodeDoc(path string, b []byte) (doc *store.Doc, unlike error) {
 		return store.NewDoc(path, b)
 	}
 
-	decoded, unlike := store.DecodeDoc(path, b)
-	if unlike == nil {
+	decoded, validationErr := store.DecodeDoc(path, b)
+	if validationErr == nil {
 		return store.NewDocOf(path, b, decoded)
 	}
-	if errors.Is(unlike, store.ErrNewer) {
-		return nil, unlike
+	if errors.Is(validationErr, store.ErrNewer) {
+		return nil, validationErr
 	}
 
 	doc, err = store.NewDoc(path, b)
@@ -104,12 +105,12 @@ func decodeDoc(path string, b []byte) (doc *store.Doc, unlike error) {
 		return nil, err
 	}
 	if owner, err := nameIn(doc); err != nil || owner != ref {
-		return nil, unlike
+		return nil, validationErr
 	}
-	return doc, unlike
+	return doc, validationErr
 }
 
-// nameIn returns the object that a document names as its own.
+// nameIn returns the reference formed by the tenant and name fields inside doc.
 func nameIn(doc *store.Doc) (ref store.Ref, err error) {
 	switch h := doc.Head.(type) {
 	case *store.Tenant:
@@ -127,15 +128,15 @@ func nameIn(doc *store.Doc) (ref store.Ref, err error) {
 	return store.Ref{Kind: "keyset", Tenant: ks.Tenant}, nil
 }
 
-// comparePublic checks that jwks.json, which comes before its keyset, has the keyset's
-// public keys.
+// comparePublic checks that jwks.json contains the keyset's public keys. The file is already
+// loaded, because it precedes its keyset in the archive.
 func (rd *reader) comparePublic(p *pendingDoc) error {
 	set := rd.tx.Get(p.jwksPath)
 	if set == nil {
 		return fmt.Errorf("%s is missing", p.jwksPath)
 	}
 	if !bytes.Equal(set.Bytes, p.jwksBytes) {
-		return damaged("member %q does not hold the public keys of %s", p.jwksPath, p.path)
+		return damaged("file %q does not match the public keys in %s", p.jwksPath, p.path)
 	}
 	return nil
 }

@@ -14,11 +14,11 @@ import (
 
 // Info is the JSON output of "cpctl snapshot inspect".
 type Info struct {
-	FormatVersion string       `json:"format_version"` // of this document
+	FormatVersion string       `json:"format_version"` // version of this JSON output, not of the archive
 	Kind          string       `json:"kind"`           // "snapshot_info"
 	File          string       `json:"file"`
-	Size          int64        `json:"size"`   // of the archive, in bytes
-	SHA256        string       `json:"sha256"` // of the archive's bytes, in hex
+	Size          int64        `json:"size"`   // archive size in bytes
+	SHA256        string       `json:"sha256"` // hex-encoded checksum of the archive
 	Intact        bool         `json:"intact"`
 	ClusterID     string       `json:"cluster_id"`
 	Index         uint64       `json:"index"`
@@ -38,7 +38,7 @@ type Info struct {
 	Proof Proof `json:"-"`
 }
 
-// Info returns the description of a verified archive; file is its name in the output.
+// Info describes a verified archive. file is the file name to report.
 func (c *Contents) Info(file string) *Info {
 	i := infoOf(&c.Manifest, file)
 	i.Size = c.Size
@@ -54,7 +54,7 @@ func (c *Contents) Info(file string) *Info {
 	return i
 }
 
-// infoOf returns the description that the head gives.
+// infoOf returns an Info with the fields that are available from manifest.json.
 func infoOf(m *Manifest, file string) *Info {
 	i := &Info{
 		FormatVersion: store.FormatVersion, Kind: "snapshot_info", File: file,
@@ -68,11 +68,11 @@ func infoOf(m *Manifest, file string) *Info {
 	return i
 }
 
-// Inspect reads and verifies the archive at path. It needs no node. The errors are
-// those of Read, and an *store.Error of CodeInvalid if path is no file.
+// Inspect reads and verifies the archive at path, without contacting a node. It returns the same
+// errors as [Read], or a CodeInvalid error if path does not exist or is a directory.
 //
-// If the archive is damaged but its head can be read, Inspect returns both an error
-// and the description of the head, with Intact false.
+// If the archive is corrupt but its manifest.json is readable, Inspect returns both the error and
+// an Info that is based on manifest.json, with Intact set to false.
 func Inspect(path string) (*Info, error) {
 	f, err := openFile(path)
 	if err != nil {
@@ -89,8 +89,8 @@ func Inspect(path string) (*Info, error) {
 
 	i := infoOf(m, path)
 	h := sha256.New()
-	if _, seek := f.Seek(0, io.SeekStart); seek == nil {
-		if n, copied := io.Copy(h, f); copied == nil {
+	if _, seekErr := f.Seek(0, io.SeekStart); seekErr == nil {
+		if n, copyErr := io.Copy(h, f); copyErr == nil {
 			i.Size = n
 			i.SHA256 = hex.EncodeToString(h.Sum(nil))
 		}
@@ -98,7 +98,7 @@ func Inspect(path string) (*Info, error) {
 	return i, err
 }
 
-// Verify is Inspect without a description if there is an error.
+// Verify is like [Inspect], but never returns an Info together with an error.
 func Verify(path string) (*Info, error) {
 	i, err := Inspect(path)
 	if err != nil {
@@ -111,14 +111,14 @@ func Verify(path string) (*Info, error) {
 func openFile(path string) (*os.File, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, store.Errorf(store.CodeInvalid, "there is no file %q", path)
+		return nil, store.Errorf(store.CodeInvalid, "file %q does not exist", path)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open snapshot: %w", err)
+		return nil, fmt.Errorf("open archive: %w", err)
 	}
 	if st, err := f.Stat(); err == nil && st.IsDir() {
 		f.Close()
-		return nil, store.Errorf(store.CodeInvalid, "%q is a directory, not a snapshot", path)
+		return nil, store.Errorf(store.CodeInvalid, "%q is a directory, not an archive", path)
 	}
 	return f, nil
 }

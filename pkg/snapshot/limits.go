@@ -7,32 +7,31 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// Limits limits the memory and time that an untrusted archive can take. Zero values
-// mean the defaults.
+// Limits bounds the memory and time spent on an untrusted archive. Zero fields use the defaults.
 type Limits struct {
-	Total    int64  // unpacked bytes of the whole archive; 64 GiB if zero
-	Member   int64  // bytes of one member; 4 GiB if zero (documents have lower limits)
+	Total    int64  // total uncompressed size in bytes; 64 GiB if zero
+	Member   int64  // size of one member in bytes; 4 GiB if zero (documents have lower limits)
 	Members  int    // number of members; 16,000,000 if zero
-	Ratio    int64  // unpacked bytes for each packed byte, after the first 64 MiB; 1,000 if zero
-	MaxLevel uint32 // newest level of rules that the caller supports; mutation.Level if zero
+	Ratio    int64  // compression ratio, enforced after the first 64 MiB; 1,000 if zero
+	MaxLevel uint32 // highest feature level that the caller supports; mutation.Level if zero
 
-	floor int64 // unpacked bytes before Ratio is checked; 64 MiB if zero
+	floor int64 // uncompressed bytes to read before enforcing Ratio; 64 MiB if zero
 }
 
-// Limits of single parts of an archive, in bytes. A valid state cannot reach them,
-// except for the first: a record may contain a refusal with many names.
+// Size limits for the parts of an archive, in bytes. A valid state stays below them, with one
+// possible exception: a request record can contain a rejection that lists many names.
 const (
-	maxDoc       = 4 << 20  // a published or staged document; a log entry holds no more than 1 MiB
+	maxDoc       = 4 << 20  // a published or staged document; a log entry holds at most 1 MiB
 	maxLine      = 4 << 20  // a line of the request table
-	maxSystemDoc = 64 << 20 // a document below system/
+	maxSystemDoc = 64 << 20 // a document under system/
 	maxOwnMember = 1 << 20  // manifest.json, system/counters.json
 )
 
-// withDefaults returns the limits with defaults for zero values.
+// withDefaults returns l with zero fields set to their defaults.
 //
-// A DEFLATE stream of equal bytes has a ratio of 1,032. The ratio of a state is always
-// below 1,000, because each document (hardly ever more than 128 KiB, and never more than
-// 1 MiB) has its own tar header, name, identifiers and times.
+// DEFLATE compresses a run of identical bytes at a ratio of 1,032. A real state always stays below
+// 1,000, because each document (rarely over 128 KiB and never over 1 MiB) has its own tar header,
+// name, identifiers and timestamps.
 func (l Limits) withDefaults() Limits {
 	l.Total = cmp.Or(l.Total, 64<<30)
 	l.Member = cmp.Or(l.Member, 4<<30)
@@ -43,8 +42,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// archiveSource counts and hashes the bytes of the archive. It keeps the error of its
-// reader, so that a failed read is not reported as damage.
+// archiveSource counts and hashes the compressed bytes of an archive. It remembers errors from the
+// underlying reader, so that an I/O error is not reported as corruption.
 type archiveSource struct {
 	r   io.Reader
 	sum io.Writer
@@ -62,7 +61,7 @@ func (s *archiveSource) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// unpackedReader counts the unpacked bytes and fails at a limit.
+// unpackedReader counts uncompressed bytes and fails when they exceed Limits.Total or Limits.Ratio.
 type unpackedReader struct {
 	r   io.Reader
 	src *archiveSource
@@ -74,10 +73,10 @@ func (u *unpackedReader) Read(p []byte) (int, error) {
 	n, err := u.r.Read(p)
 	u.n += int64(n)
 	if u.n > u.lim.Total {
-		return n, damaged("the archive unpacks to more than %d bytes", u.lim.Total)
+		return n, damaged("the archive decompresses to more than %d bytes", u.lim.Total)
 	}
 	if u.n > u.lim.floor && u.n/u.src.n > u.lim.Ratio {
-		return n, damaged("the archive unpacks to more than %d times its size", u.lim.Ratio)
+		return n, damaged("the archive decompresses to more than %d times its size", u.lim.Ratio)
 	}
 	return n, err
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// section is a part of an archive. Sections are in this order, and the members of a
-// section are sorted by name.
+// section identifies a part of an archive. Sections appear in the order of the constants below,
+// and the members within a section are sorted by name.
 type section int
 
 const (
@@ -31,9 +31,9 @@ const (
 	sumsName      = "SHA256SUMS"
 )
 
-// sectionOf returns the section of a member and its maximum size in bytes. It knows all
-// names that an archive can have.
-func sectionOf(name string) (s section, most int64, err error) {
+// sectionOf returns a member's section and maximum size in bytes. It returns an error if name is
+// not allowed in an archive.
+func sectionOf(name string) (s section, limit int64, err error) {
 	switch name {
 	case headName:
 		return headMember, maxOwnMember, nil
@@ -66,16 +66,16 @@ func sectionOf(name string) (s section, most int64, err error) {
 	return tenantDocs, maxDoc, nil
 }
 
-// unknownMember returns the error for a name that sectionOf does not know.
+// unknownMember returns the error for a name that is not allowed in an archive.
 func unknownMember(name string) error {
 	if !localName(name) {
-		return damaged("member %q has a hostile name", name)
+		return damaged("file %q has an unsafe name", name)
 	}
-	return damaged("member %q is not part of a snapshot", name)
+	return damaged("unexpected file %q in the archive", name)
 }
 
-// systemPath reports whether name can be a document below system/. This package does
-// not know which ones exist.
+// systemPath reports whether name is a well-formed path for a system document. This package does
+// not know which system documents exist.
 func systemPath(name string) bool {
 	if !localName(name) || !strings.HasSuffix(name, ".json") {
 		return false
@@ -84,9 +84,9 @@ func systemPath(name string) bool {
 	return ok && !strings.HasPrefix(rest, "requests") && !strings.HasPrefix(rest, ".")
 }
 
-// localName reports whether a name is a safe relative path on every system: its parts
-// have only plain characters, are not empty and do not begin with a dot. The archive of
-// a newer build may have unknown names, but they must be of this form.
+// localName reports whether name is a safe relative path on every operating system: each element
+// is non-empty, contains only safe characters, and does not begin with a dot. An archive from a
+// newer version may contain unknown names, but they must still have this form.
 func localName(name string) bool {
 	if name == "" || len(name) > maxName {
 		return false
@@ -106,7 +106,8 @@ func localName(name string) bool {
 	return true
 }
 
-// plainByte reports whether a name may contain c.
+// plainByte reports whether c is allowed in a member's name.
 func plainByte(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte("._-~%", c) >= 0
+	alphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
+	return alphanumeric || strings.IndexByte("._-~%", c) >= 0
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// An archive proves its origin with an HMAC in its manifest. The HMAC covers the SHA-256
-// of the lines that SHA256SUMS would have if the value of the manifest's hmac field were
-// all zeros. That is the name and content of every member, in order, including manifest
-// fields that this build does not know.
+// An archive is authenticated by an HMAC in manifest.json. The HMAC's input is the SHA-256 of the
+// SHA256SUMS file, computed as if the hmac field in manifest.json were all zeros. It therefore
+// covers the name, content and order of every member, including any manifest.json fields that
+// this version does not know.
 //
-// The digests in the manifest cannot serve instead: they are sums of hashes, so an attacker
-// can construct a different set of documents with the same digest.
+// Authenticating only the state digests in manifest.json would not be enough. They are arithmetic
+// sums of hashes, so an attacker can construct a different set of documents with the same digest.
 
 const (
 	// hmacFormatVersion is the format version of an archive with an HMAC. Earlier releases
@@ -30,7 +30,7 @@ const (
 	hmacLabel = "archive 1"
 )
 
-// zeroHMAC stands in for the HMAC while the archive is hashed.
+// zeroHMAC is the placeholder for the HMAC while the archive is being hashed.
 var zeroHMAC = strings.Repeat("0", 2*sha256.Size)
 
 // Key computes the HMAC of archives. A pki.ClusterKey implements it.
@@ -53,15 +53,16 @@ const (
 	Unauthenticated Authenticity = "unauthenticated"
 )
 
-// Proof is all that is needed to check the origin of an archive. It is small, so a client
-// that has read an archive can send it to a node that has the key.
+// Proof holds everything except the key that is needed to authenticate an archive. It is small, so
+// a client that has read an archive can send the proof to a node that has the key.
 type Proof struct {
 	KeyID  string `json:"key_id"` // empty if the archive has no HMAC
-	HMAC   string `json:"hmac"`   // as the manifest states it, in hex
-	Digest []byte `json:"digest"` // of the content that was actually read
+	HMAC   string `json:"hmac"`   // hex-encoded, as stated in manifest.json
+	Digest []byte `json:"digest"` // computed from the content that was actually read
 }
 
-// Check verifies a proof with the key that it names, if that is one of keys.
+// Check verifies p with the key whose ID is p.KeyID. It returns [Unauthenticated] if keys has no
+// such key.
 func Check[K Key](p Proof, keys []K) Authenticity {
 	for _, key := range keys {
 		if key.ID() != p.KeyID {
@@ -75,21 +76,20 @@ func Check[K Key](p Proof, keys []K) Authenticity {
 	return Unauthenticated
 }
 
-// ForgedError returns the error that rejects a forged archive: an *store.Error of
-// CodeIntegrity.
+// ForgedError returns the CodeIntegrity error with which a forged archive is rejected.
 func (p Proof) ForgedError() error {
-	return store.Errorf(store.CodeIntegrity, "the archive is forged: its HMAC does not match its content under the cluster key %s", p.KeyID).
-		WithHint("it was modified after it was saved; use another archive, and find out who can write to this one")
+	return store.Errorf(store.CodeIntegrity, "the archive is forged: HMAC verification with cluster key %s failed", p.KeyID).
+		WithHint("the archive was modified after it was saved; use another archive, and check who has write access to this file")
 }
 
-// WriteAuthenticated is [Write] with an HMAC under key, and returns the manifest that it
-// wrote. Equal states still have equal archives under the same key.
+// WriteAuthenticated is like [Write], but adds an HMAC computed with key and returns the Manifest
+// that it wrote. With the same key, equal states still produce identical archives.
 func WriteAuthenticated(w io.Writer, img *store.Image, clusterID string, key Key) (Manifest, error) {
 	m := ManifestOf(img, clusterID)
 	m.FormatVersion, m.HMACKeyID, m.HMAC = hmacFormatVersion, key.ID(), zeroHMAC
 	digest, err := digestToWrite(img, m)
 	if err != nil {
-		return m, fmt.Errorf("write snapshot: %w", err)
+		return m, fmt.Errorf("write archive: %w", err)
 	}
 
 	m.HMAC = hmacOf(key, digest)
@@ -101,8 +101,8 @@ func hmacOf(key Key, digest []byte) string {
 	return hex.EncodeToString(mac[:])
 }
 
-// digestToWrite returns what the HMAC of an archive will cover. It takes an extra pass over
-// the state, because the manifest is the first member.
+// digestToWrite computes the input of an archive's HMAC. This takes an extra pass over the state,
+// because the HMAC is stored in the first member.
 func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
 	head, err := encodeMember(manifest)
 	if err != nil {
@@ -129,14 +129,14 @@ func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
 	return all.Sum(nil), nil
 }
 
-// readHMAC validates the HMAC fields of the manifest, and hashes its bytes without the HMAC.
+// readHMAC validates the HMAC fields of manifest.json and hashes the file with the HMAC zeroed.
 func (rd *reader) readHMAC(head []byte) error {
 	m := &rd.head
 	if m.HMAC == "" && m.HMACKeyID == "" {
 		return nil
 	}
 	if !isHex(m.HMAC, len(zeroHMAC)) || !isHex(m.HMACKeyID, 16) {
-		return fmt.Errorf("has a malformed hmac or hmac_key_id")
+		return fmt.Errorf("malformed hmac or hmac_key_id")
 	}
 
 	const field = `"hmac": "`

@@ -7,16 +7,16 @@ import (
 	"github.com/cpctl/cpctl/internal/parallel"
 )
 
-// A batch is full when it reaches either limit. At most two are in memory: the one
-// that is checked and the next one.
+// A batch is full when it reaches either limit. At most two batches are in memory: one being
+// checked and one being collected.
 const (
-	batchPieces = 256
-	batchBytes  = 4 << 20
+	batchItems = 256
+	batchBytes = 4 << 20
 )
 
-// parallelLoader checks the items of an archive on all processors while the next ones
-// are read, because the checks take most of the time. It loads the items in their
-// order. So the first error does not depend on the number of processors.
+// parallelLoader checks items on all CPUs while the following items are being read, because
+// checking dominates the time to read an archive. Items are loaded in their original order, so the
+// first error does not depend on the number of CPUs.
 type parallelLoader[T any] struct {
 	check          func(T)       // called on any goroutine
 	load           func(T) error // called on the reader's goroutine
@@ -26,17 +26,17 @@ type parallelLoader[T any] struct {
 	workers        parallel.Group
 }
 
-// add adds an item of the given size, and starts a batch if it is full.
-func (a *parallelLoader[T]) add(piece T, size int) error {
-	a.collected = append(a.collected, piece)
+// add queues an item of the given size, and starts checking the batch if it is full.
+func (a *parallelLoader[T]) add(item T, size int) error {
+	a.collected = append(a.collected, item)
 	a.collectedBytes += size
-	if len(a.collected) < batchPieces && a.collectedBytes < batchBytes {
+	if len(a.collected) < batchItems && a.collectedBytes < batchBytes {
 		return nil
 	}
 	return a.startBatch()
 }
 
-// startBatch loads the last batch and starts to check the collected one.
+// startBatch loads the previous batch and starts checking the collected items.
 func (a *parallelLoader[T]) startBatch() error {
 	if err := a.loadChecked(); err != nil {
 		return err
@@ -44,11 +44,11 @@ func (a *parallelLoader[T]) startBatch() error {
 
 	a.collected, a.checking = a.checking, a.collected
 	a.collectedBytes = 0
-	pieces, next := a.checking, new(atomic.Int64)
-	for range min(runtime.GOMAXPROCS(0), len(pieces)) {
+	items, next := a.checking, new(atomic.Int64)
+	for range min(runtime.GOMAXPROCS(0), len(items)) {
 		a.workers.Go(func() {
-			for i := next.Add(1) - 1; i < int64(len(pieces)); i = next.Add(1) - 1 {
-				a.check(pieces[i])
+			for i := next.Add(1) - 1; i < int64(len(items)); i = next.Add(1) - 1 {
+				a.check(items[i])
 			}
 		})
 	}
@@ -67,8 +67,8 @@ func (a *parallelLoader[T]) finish() error {
 // loadChecked waits until the current batch is checked, and loads it.
 func (a *parallelLoader[T]) loadChecked() error {
 	a.workers.Wait()
-	for _, piece := range a.checking {
-		if err := a.load(piece); err != nil {
+	for _, item := range a.checking {
+		if err := a.load(item); err != nil {
 			return err
 		}
 	}

@@ -19,35 +19,34 @@ import (
 type Contents struct {
 	Manifest Manifest
 	Image    *store.Image // the state
-	Members  int          // number of members, with head and sums
-	Size     int64        // of the archive, in bytes
-	SHA256   string       // of the archive's bytes, in hex
-	Proof    Proof        // of its origin, which Read does not check; see [Check]
+	Members  int          // number of members, including manifest.json and SHA256SUMS
+	Size     int64        // archive size in bytes
+	SHA256   string       // hex-encoded checksum of the archive
+	Proof    Proof        // not verified by Read; pass it to [Check]
 }
 
-// Read reads an archive up to the end of r and verifies it completely. It returns
-// either the whole state or an error:
+// Read reads an archive from r until EOF and verifies all of it. It returns either the complete
+// state or one of these errors:
 //
-//   - *store.Error of CodeIntegrity, one line that names the member, if the archive is
-//     damaged, truncated, malicious, no snapshot, or exceeds a limit;
-//   - *store.Error of CodeNewer for an undamaged archive of a newer major format
-//     version, of a level above lim.MaxLevel, or with documents of a newer format;
-//   - the error of r, wrapped, if r fails.
+//   - a [*store.Error] with CodeIntegrity if the input is corrupt, truncated, malicious, not an
+//     archive, or over a limit. The message is a single line that names the affected member.
+//   - a [*store.Error] with CodeNewer if the archive is intact but has a newer major format
+//     version, a level above lim.MaxLevel, or documents in a newer format.
+//   - a wrapped error from r.
 //
-// Memory is limited by the size of the state, not by the sizes in headers or compressed
-// streams.
+// Memory use is bounded by the size of the state, regardless of the sizes claimed by tar headers
+// or the compressed stream.
 func Read(r io.Reader, lim Limits) (*Contents, error) {
 	_, c, err := read(r, lim)
 	return c, err
 }
 
-// read is Read that also returns the head of a damaged archive, if it could be
-// read.
+// read implements [Read]. It also returns the Manifest of a corrupt archive, if that was readable.
 func read(from io.Reader, lim Limits) (*Manifest, *Contents, error) {
 	whole := sha256.New()
 	src := &archiveSource{r: from, sum: whole}
 	rd := &reader{lim: lim.withDefaults(), tx: store.NewImage().Begin(), hash: sha256.New(), lowerNames: map[string]string{}}
-	if shared, ok := from.(interface{ Get(path string) *store.Doc }); ok { // only package raftsnap has one
+	if shared, ok := from.(interface{ Get(path string) *store.Doc }); ok { // implemented by package raftsnap
 		rd.shared = shared.Get
 	}
 	rd.docs.check = (*pendingDoc).check
@@ -69,24 +68,27 @@ func read(from io.Reader, lim Limits) (*Manifest, *Contents, error) {
 
 // reader reads an archive into a state.
 type reader struct {
-	lim          Limits
-	tar          *tarReader
-	tx           *store.Tx
-	head         Manifest
-	headSum      [sha256.Size]byte            // of the head with a zero HMAC, if it has one
-	partial      *Manifest                    // the head if it could be read, also when the archive is damaged
-	newer        error                        // set if a newer build wrote the archive; then only the sums are checked
-	shared       func(path string) *store.Doc // documents in memory, which take the place of equal ones; nil: none
-	unlike       error                        // the first document that breaks the rules for requests
-	section      section
-	name         string // of the current member
-	sums         []memberSum
-	lowerNames   map[string]string // lower-case name -> name, below system/
-	docs         parallelLoader[*pendingDoc]
-	records      parallelLoader[*pendingRecord]
-	nextSequence uint64       // minimum sequence of the next record
-	hash         hash.Hash    // of the current member
-	buf          bytes.Buffer // content of the current member, unless it is streamed
+	lim           Limits
+	tar           *tarReader
+	tx            *store.Tx
+	head          Manifest
+	headSum       [sha256.Size]byte // checksum of manifest.json with its HMAC zeroed, if it has an HMAC
+	partial       *Manifest         // manifest.json if it was readable, even if the archive is corrupt
+	newer         error             // set if a newer version wrote the archive; only checksums are then verified
+	validationErr error             // first non-fatal validation error; see decodeDoc
+	section       section
+	name          string // name of the current member
+	sums          []memberSum
+	lowerNames    map[string]string // lowercased name -> name, for system documents
+	docs          parallelLoader[*pendingDoc]
+	records       parallelLoader[*pendingRecord]
+	nextSequence  uint64       // minimum sequence number of the next request record
+	hash          hash.Hash    // running checksum of the current member
+	buf           bytes.Buffer // content of the current member, unless it is streamed
+
+	// shared, if not nil, looks up a document that is already in memory. If that document is
+	// identical to the archive's, it is reused to save memory.
+	shared func(path string) *store.Doc
 }
 
 type memberSum struct {
@@ -94,12 +96,12 @@ type memberSum struct {
 	sum  [sha256.Size]byte
 }
 
-// gzipHeader is the beginning of every archive: deflate, no name, no time, level 1,
-// unknown system (RFC 1952 section 2.3).
+// gzipHeader is the header of every archive: deflate, no file name, no timestamp, compression
+// level 1, unknown OS (RFC 1952 section 2.3).
 var gzipHeader = []byte{0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255}
 
-// errNotSnapshot is the error for a file that is not an archive of this format.
-var errNotSnapshot = damaged("this is not a cpctl snapshot")
+// errNotSnapshot is returned for input that is not in this package's format.
+var errNotSnapshot = damaged("not a cpctl archive")
 
 // readArchive reads the whole archive.
 func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
@@ -108,13 +110,13 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 	case err != nil && !bytes.HasPrefix(gzipHeader, head):
 		return nil, errNotSnapshot
 	case err != nil && len(head) == 0 && err == io.EOF:
-		return nil, damaged("the file is empty; this is not a cpctl snapshot")
+		return nil, damaged("not a cpctl archive: the file is empty")
 	case err != nil:
 		return nil, earlyEOF(err)
 	case !bytes.Equal(head[:3], gzipHeader[:3]):
 		return nil, errNotSnapshot
 	case !bytes.Equal(head, gzipHeader):
-		return nil, damaged("the gzip header is not as cpctl writes it")
+		return nil, damaged("the gzip header was not written by cpctl")
 	}
 
 	gz, err := gzip.NewReader(packed)
@@ -132,14 +134,14 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := rd.member(name, size); err != nil {
+		if err := rd.nextMember(name, size); err != nil {
 			return nil, err
 		}
 	}
 
 	if _, err := packed.ReadByte(); err != io.EOF {
 		if err == nil {
-			err = damaged("bytes follow the end of the archive")
+			err = damaged("unexpected data after the end of the archive")
 		}
 		return nil, err
 	}
@@ -152,21 +154,21 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 	return rd.checkState()
 }
 
-// member checks the position of one member, reads its content and keeps its sum.
-func (rd *reader) member(name string, size int64) error {
+// nextMember checks a member's position and size, reads its content and records its checksum.
+func (rd *reader) nextMember(name string, size int64) error {
 	first := rd.name == ""
 	rd.name = name
 	if first && name != headName {
-		return damaged("the first member is %q, not %s; this is not a cpctl snapshot", name, headName)
+		return damaged("not a cpctl archive: the first file is %q, expected %s", name, headName)
 	}
 	if rd.section == sumsMember {
-		return damaged("member %q follows %s", name, sumsName)
+		return damaged("unexpected file %q after %s", name, sumsName)
 	}
 	if size > rd.lim.Member {
-		return damaged("member %q has %d bytes, at most %d are allowed", name, size, rd.lim.Member)
+		return damaged("file %q is too large: %d bytes, limit is %d", name, size, rd.lim.Member)
 	}
 	if len(rd.sums)+1 > rd.lim.Members {
-		return damaged("the archive has more than %d members", rd.lim.Members)
+		return damaged("the archive contains more than %d files", rd.lim.Members)
 	}
 	if name == sumsName {
 		return rd.checkSums()
@@ -187,8 +189,8 @@ func (rd *reader) member(name string, size int64) error {
 	return nil
 }
 
-// readMember reads a member if this build knows the archive's version. In a newer
-// archive it checks only the name.
+// readMember validates and loads a member. If the archive is from a newer version of cpctl, it
+// only checks that the name is safe.
 func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 	if rd.newer != nil {
 		if !localName(name) {
@@ -197,23 +199,23 @@ func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 		return nil
 	}
 
-	s, most, err := sectionOf(name)
+	s, limit, err := sectionOf(name)
 	if err != nil {
 		return err
 	}
-	if last := len(rd.sums) - 1; last >= 0 && (s < rd.section || s == rd.section && name <= rd.sums[last].name) {
+	if last := len(rd.sums) - 1; last >= 0 && (s < rd.section || (s == rd.section && name <= rd.sums[last].name)) {
 		if name == rd.sums[last].name {
-			return damaged("member %q is there twice", name)
+			return damaged("duplicate file %q", name)
 		}
-		return damaged("member %q is out of order or there twice", name)
+		return damaged("file %q is out of order or duplicated", name)
 	}
 	if err := rd.checkMissing(s); err != nil {
 		return err
 	}
 
 	rd.section = s
-	if size > most {
-		return damaged("member %q has %d bytes, at most %d are allowed", name, size, most)
+	if size > limit {
+		return damaged("file %q is too large: %d bytes, limit is %d", name, size, limit)
 	}
 
 	err = rd.readContent(s, name, body)
@@ -222,12 +224,12 @@ func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 		return nil
 	}
 	if err != nil && rd.tar.err == nil && !errors.Is(err, store.ErrIntegrity) {
-		return damaged("member %q: %v", name, err)
+		return damaged("file %q: %v", name, err)
 	}
 	return err
 }
 
-// checkMissing returns an error if a required member is missing before the section.
+// checkMissing returns an error if advancing to the given section would skip a required member.
 func (rd *reader) checkMissing(to section) error {
 	if to > countersMember && rd.section < countersMember {
 		return damaged("%s is missing", countersName)
@@ -238,9 +240,9 @@ func (rd *reader) checkMissing(to section) error {
 	return nil
 }
 
-const newerHint = "use the release of cpctl that wrote it, or a later one"
+const newerHint = "use the version of cpctl that wrote the archive, or a later version"
 
-// checkSums compares the sums, line by line, with those of the members.
+// checkSums compares each line of SHA256SUMS with the checksum computed for that member.
 func (rd *reader) checkSums() error {
 	if rd.newer == nil {
 		if err := rd.checkMissing(sumsMember); err != nil {
@@ -254,12 +256,12 @@ func (rd *reader) checkSums() error {
 		got = append(got[:0], want...)
 		if _, err := io.ReadFull(rd.tar, got); err != nil {
 			if rd.tar.err == nil {
-				return damaged("%s has no sum of member %q", sumsName, m.name)
+				return damaged("%s has no checksum for file %q", sumsName, m.name)
 			}
 			return err
 		}
 		if !bytes.Equal(got, want) {
-			return damaged("member %q does not match its line in %s", m.name, sumsName)
+			return damaged("file %q does not match its checksum in %s", m.name, sumsName)
 		}
 	}
 
@@ -267,32 +269,32 @@ func (rd *reader) checkSums() error {
 	case err != nil:
 		return err
 	case n > 0:
-		return damaged("%s has sums of members that are missing", sumsName)
+		return damaged("%s lists files that are missing from the archive", sumsName)
 	}
 
 	return nil
 }
 
-// describeError returns the error for the caller: a refusal and a failed read as they
-// are, and everything else as damage.
+// describeError converts err for the caller. I/O errors are wrapped, a [*store.Error] is returned
+// unchanged, and any other error is reported as corruption.
 func (rd *reader) describeError(err error, src *archiveSource) error {
-	where := "before the first member"
+	where := "before the first file"
 	if rd.name != "" {
-		where = fmt.Sprintf("at member %q", oneLine(rd.name))
+		where = fmt.Sprintf("at file %q", oneLine(rd.name))
 	}
 	var refusal *store.Error
 	var corrupt flate.CorruptInputError
 	switch {
 	case src.err != nil:
-		return fmt.Errorf("read snapshot: %w", src.err)
+		return fmt.Errorf("read archive: %w", src.err)
 	case errors.As(err, &refusal):
 		return refusal
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
 		return damaged("the archive is truncated %s", where)
 	case errors.Is(err, gzip.ErrChecksum):
-		return damaged("the archive is damaged: its gzip checksum is wrong")
+		return damaged("the archive is damaged: gzip checksum mismatch")
 	case errors.As(err, &corrupt):
-		return damaged("the archive is damaged %s: its compressed data is corrupt", where)
+		return damaged("the archive is damaged %s: invalid compressed data", where)
 	}
 
 	return damaged("the archive is damaged %s: %v", where, err)

@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// pendingRecord is a line of the request table that is not yet loaded.
+// pendingRecord is a request record that has been read but not yet loaded.
 type pendingRecord struct {
 	number int
 	line   []byte
@@ -18,8 +18,8 @@ type pendingRecord struct {
 
 func (p *pendingRecord) check() { p.record, p.err = store.ReadRecord(p.line) }
 
-// readRequests reads the request table. The sequence numbers of its records increase,
-// and are below the next one in the counters.
+// readRequests reads the request table. Sequence numbers must increase and must be lower than the
+// next sequence number in the archive's counters.
 func (rd *reader) readRequests(body io.Reader) error {
 	count := 0
 	for line, err := range lines(body) {
@@ -38,7 +38,7 @@ func (rd *reader) readRequests(body io.Reader) error {
 	return rd.records.finish()
 }
 
-// loadRecord loads a record after its check.
+// loadRecord loads a request record that has been decoded.
 func (rd *reader) loadRecord(p *pendingRecord) error {
 	if p.err != nil {
 		return fmt.Errorf("record %d: %w", p.number, p.err)
@@ -47,13 +47,13 @@ func (rd *reader) loadRecord(p *pendingRecord) error {
 	c := rd.tx.Counters()
 	switch r := p.record; {
 	case r.Sequence < rd.nextSequence || r.Sequence >= c.Sequence:
-		return fmt.Errorf("record %q has sequence %d out of order", r.ID, r.Sequence)
+		return fmt.Errorf("record %q: sequence number %d is out of order", r.ID, r.Sequence)
 	case rd.tx.Request(r.ID) != nil:
-		return fmt.Errorf("request %q is there twice", r.ID)
+		return fmt.Errorf("duplicate request %q", r.ID)
 	case store.CheckRequestID(r.ID) != nil:
-		return fmt.Errorf("request id %q is not valid", r.ID)
+		return fmt.Errorf("invalid request ID %q", r.ID)
 	case r.Time > c.Time:
-		return fmt.Errorf("request %q is later than the last command", r.ID)
+		return fmt.Errorf("request %q has a timestamp after the archive's last command", r.ID)
 	}
 
 	rd.tx.LoadRecord(p.record)

@@ -7,8 +7,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// SealKeyIDs returns the sorted ids of all cluster keys with which values in the image
-// are sealed, also in staged documents and below system/.
+// SealKeyIDs returns the sorted IDs of the cluster keys that encrypt any value in img, including
+// values in staged and system documents.
 func SealKeyIDs(img *store.Image) []string {
 	ids := map[string]bool{}
 	note := func(path string, doc []byte) {

@@ -1,35 +1,34 @@
-// Package snapshot writes a whole state as an archive, for raft and for operators, and
-// reads an archive back into an image. It also compares two images. Package publish
-// writes a state as files below data/.
+// Package snapshot writes the complete state as an archive and reads an archive back into an
+// image. The same format serves Raft snapshots and the archives that operators save. The package
+// can also compare two images. (The files under data/ are written by package publish.)
 //
-// An archive is a gzip stream of a tar stream of regular files:
+// An archive is a gzip-compressed tar file that contains only regular files, called members:
 //
-//	manifest.json                 first: description of the archive
+//	manifest.json                 always first: describes the archive
 //	tenants/...                   documents, sorted by path
 //	keys/...                      documents, sorted by path
 //	system/...                    documents, sorted by path
 //	system/counters.json          revision, time, level, sequence, horizon
 //	system/stage/<path>           staged documents, sorted by path
-//	system/stage-deletions.txt    paths that the open stage deletes, one a line, sorted;
-//	                              only if there are any
-//	system/requests.jsonl         the request table, one record a line
-//	SHA256SUMS                    last: sha256sum(1) lines of all other members
+//	system/stage-deletions.txt    paths that the open stage deletes, one per line, sorted;
+//	                              omitted if there are none
+//	system/requests.jsonl         the request table, one record per line
+//	SHA256SUMS                    always last: sha256sum(1) lines for all other members
 //
-// Equal states have equal archives. All members have time 0, owner 0 and mode 0600.
-// This package writes the tar headers itself (tar.go), so that they do not depend on
-// the release of Go. A name of more than 100 bytes has a PAX record. The gzip level is
-// 1, and the compressor gets blocks of a fixed size.
+// Equal states produce identical archives. Every member has timestamp 0, owner 0 and mode 0600.
+// The package writes tar headers itself (tar.go), so that they do not depend on the Go version.
+// Names longer than 100 bytes use a PAX record. The gzip level is 1, and the compressor receives
+// fixed-size blocks.
 //
-// Read refuses every archive that is not exactly of this form, and works within limits.
-// If the head says that a newer build has written the archive, Read still checks
-// its sums before it reports that. Within format version 1 a later build may add fields
-// to the head and nothing else. A change of documents or members needs a higher
-// level or major version.
+// [Read] rejects any archive that deviates from this form or exceeds the caller's [Limits]. If
+// manifest.json shows that a newer version of cpctl wrote the archive, Read still verifies the
+// checksums before reporting that. Within format version 1, later versions may only add fields to
+// manifest.json. Any change to documents or members requires a higher level or major version.
 //
-// Write refuses a state whose archive Read would refuse.
+// [Write] fails rather than produce an archive that Read would reject.
 //
-// Archives for operators also have an HMAC in the manifest, which proves their origin: see
-// [WriteAuthenticated] and [Check]. Raft snapshots have none.
+// Archives for operators also carry an HMAC in manifest.json that proves their origin; see
+// [WriteAuthenticated] and [Check]. Raft snapshots have no HMAC.
 package snapshot
 
 import (
@@ -48,31 +47,31 @@ const FormatVersion = "1.0"
 // formatMajor is the only major format version that this build can read.
 const formatMajor = 1
 
-// kind is the kind in the head.
+// kind is the value of the kind field in manifest.json.
 const kind = "snapshot"
 
-// Manifest is the head of an archive, the member manifest.json: it says what the archive has.
-// It is no manifest as people write and apply it.
+// Manifest is the content of manifest.json, which describes an archive. It is unrelated to the
+// manifests that users pass to "cpctl apply".
 type Manifest struct {
 	FormatVersion string       `json:"format_version"`
 	Kind          string       `json:"kind"` // "snapshot"
 	Level         uint32       `json:"level"`
 	ClusterID     string       `json:"cluster_id"`
-	Index         uint64       `json:"index"` // last applied command or configuration entry of raft
-	Term          uint64       `json:"term"`  // of that entry
+	Index         uint64       `json:"index"` // Raft index of the last applied command or configuration entry
+	Term          uint64       `json:"term"`  // Raft term of that entry
 	Revision      uint64       `json:"revision"`
-	CreatedAt     store.Time   `json:"created_at"` // time of the last command; null before the first
+	CreatedAt     store.Time   `json:"created_at"` // time of the last command; null if there was none
 	Counts        store.Counts `json:"counts"`
-	Digest        string       `json:"digest"`       // of tenants/ and keys/, 64 hex digits
-	StateDigest   string       `json:"state_digest"` // of everything replicated
+	Digest        string       `json:"digest"`       // covers tenants/ and keys/; 64 hex digits
+	StateDigest   string       `json:"state_digest"` // covers the entire replicated state
 	SealKeyIDs    []string     `json:"seal_key_ids"` // see SealKeyIDs
 
-	// HMACKeyID and HMAC are set by [WriteAuthenticated]. Only [Check] tells whether they are valid.
-	HMACKeyID string `json:"hmac_key_id,omitempty"` // id of the cluster key
+	// HMACKeyID and HMAC are set by [WriteAuthenticated]. Use [Check] to verify them.
+	HMACKeyID string `json:"hmac_key_id,omitempty"` // ID of the cluster key
 	HMAC      string `json:"hmac,omitempty"`        // 64 hex digits
 }
 
-// ManifestOf returns the head for the archive of an image.
+// ManifestOf returns the Manifest that describes an archive of img.
 func ManifestOf(img *store.Image, clusterID string) Manifest {
 	c := img.Counters()
 	return Manifest{
@@ -104,13 +103,13 @@ func decodeMember(b []byte, v any) error {
 		return err
 	}
 	if !bytes.Equal(again, b) {
-		return fmt.Errorf("is not in canonical form")
+		return fmt.Errorf("not in canonical form")
 	}
 	return nil
 }
 
-// firstDifference returns the name of the first field that differs from the actual
-// content of the archive, or "".
+// firstDifference returns the name of the first field in which m differs from found, which was
+// computed from the archive's content. It returns "" if they match.
 func (m *Manifest) firstDifference(found *Manifest) string {
 	for _, f := range []struct {
 		name  string
@@ -132,34 +131,33 @@ func (m *Manifest) firstDifference(found *Manifest) string {
 	return ""
 }
 
-// checkClusterID checks that an id is short and has only visible characters.
+// checkClusterID checks that id consists of at most 128 visible ASCII characters.
 func checkClusterID(id string) error {
 	if len(id) > 128 {
-		return fmt.Errorf("cluster id of %d bytes", len(id))
+		return fmt.Errorf("cluster ID is too long: %d bytes", len(id))
 	}
 
 	for i := range len(id) {
 		if id[i] <= ' ' || id[i] > '~' {
-			return fmt.Errorf("cluster id %q is not visible ASCII", id)
+			return fmt.Errorf("cluster ID %q must contain only visible ASCII characters", id)
 		}
 	}
 
 	return nil
 }
 
-// damaged returns an *store.Error of CodeIntegrity with one line. The result is an
-// interface, so that it is never a typed nil.
+// damaged returns a CodeIntegrity error with a single-line message. The result has type error so
+// that callers cannot end up with a typed nil.
 func damaged(format string, args ...any) error {
 	return store.Errorf(store.CodeIntegrity, "%s", oneLine(fmt.Sprintf(format, args...)))
 }
 
-// oneLine puts a message on one line and shortens it, because it may quote untrusted
-// text.
+// oneLine collapses a message to one line and truncates it, because it may quote untrusted text.
 func oneLine(s string) string {
-	const most = 400
+	const maxLen = 400
 	s = strings.Join(strings.Fields(strings.ToValidUTF8(s, "?")), " ")
-	if len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "..."
+	if len(s) > maxLen {
+		s = strings.ToValidUTF8(s[:maxLen], "") + "..."
 	}
 	return s
 }

@@ -12,15 +12,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// readSystemDoc reads a document below system/. It checks only the format, which is
-// that of encoding/json with an indent of two spaces. It also refuses two names that
-// differ only in case, since some disks would take them for the same file. Published
-// documents need no such check, because their names have upper-case letters only in
-// escapes.
+// readSystemDoc loads a system document. It checks only that the document is JSON with the
+// two-space indentation of encoding/json. It also rejects names that differ only in case, which
+// would collide on a case-insensitive file system. Published documents need no such check, because
+// their names contain uppercase letters only in escape sequences.
 func (rd *reader) readSystemDoc(path string, b []byte) error {
 	lower := strings.ToLower(path)
 	if other, ok := rd.lowerNames[lower]; ok {
-		return damaged("members %q and %q differ in case only", other, path)
+		return damaged("file names %q and %q differ only in case", other, path)
 	}
 
 	rd.lowerNames[lower] = path
@@ -33,29 +32,29 @@ func (rd *reader) readSystemDoc(path string, b []byte) error {
 	}
 	again.WriteByte('\n')
 	if !bytes.Equal(again.Bytes(), b) {
-		return fmt.Errorf("is not in canonical form")
+		return fmt.Errorf("not in canonical form")
 	}
 	return rd.tx.Load(path, b)
 }
 
-// readStagedDoc reads a document of the open stage. Its revision is that of the archive
-// from which it was restored, or 0. Documents of an apply are read only when the stage is
-// committed, so any bytes may be staged.
+// readStagedDoc loads a document of the open stage. Its revision comes from the archive that is
+// being restored, or is 0. Undecodable content is accepted, because the documents of an apply are
+// not decoded until the stage is committed.
 func (rd *reader) readStagedDoc(path string, b []byte) error {
 	b = bytes.Clone(b)
-	doc, unlike := decodeDoc(path, b)
-	if errors.Is(unlike, store.ErrNewer) {
-		return unlike
+	doc, validationErr := decodeDoc(path, b)
+	if errors.Is(validationErr, store.ErrNewer) {
+		return validationErr
 	}
 	if doc == nil {
 		doc = &store.Doc{Path: path, Bytes: b}
 	}
-	rd.noteUnlike(stagePrefix+path, unlike)
+	rd.noteValidationError(stagePrefix+path, validationErr)
 	return rd.stage(path, doc)
 }
 
-// stage stages a document, or its deletion if doc is nil. It checks that a stage is open
-// and not too large.
+// stage adds a document to the stage, or a deletion if doc is nil. It fails if no stage is open or
+// the stage grows too large.
 func (rd *reader) stage(path string, doc *store.Doc) error {
 	if rd.tx.OpenStage() == nil {
 		return fmt.Errorf("no stage is open")
@@ -91,7 +90,7 @@ func (rd *reader) readDeletions(body io.Reader) error {
 
 		path := strings.TrimSuffix(string(line), "\n")
 		if path <= last {
-			return fmt.Errorf("%q is out of order or there twice", path)
+			return fmt.Errorf("%q is out of order or duplicated", path)
 		}
 		if err := rd.stage(path, nil); err != nil {
 			return err
@@ -100,14 +99,14 @@ func (rd *reader) readDeletions(body io.Reader) error {
 	}
 
 	if last == "" {
-		return fmt.Errorf("is empty")
+		return fmt.Errorf("must not be empty")
 	}
 	return nil
 }
 
-// lines yields the lines of a member with their line ends. A line is valid only until
-// the next one. An error ends the iteration: a failed read, a line that is too long, or
-// a last line without an end.
+// lines yields the lines of a member, including their newlines. Each line is valid only until the
+// next iteration. Iteration stops with an error if a read fails, a line is too long, or the last
+// line has no newline.
 func lines(body io.Reader) func(yield func([]byte, error) bool) {
 	return func(yield func([]byte, error) bool) {
 		br := bufio.NewReaderSize(body, 16<<10)
@@ -134,7 +133,7 @@ func lines(body io.Reader) func(yield func([]byte, error) bool) {
 			case err == io.EOF && len(long) == 0:
 				return
 			case err == io.EOF:
-				yield(nil, fmt.Errorf("the last line has no end"))
+				yield(nil, fmt.Errorf("the last line does not end with a newline"))
 				return
 			case err != bufio.ErrBufferFull:
 				yield(nil, err)

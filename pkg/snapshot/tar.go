@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// The tar format of an archive is the subset of POSIX.1-2017 (pax) that regular files
-// with fixed metadata need. A header depends only on name and size. So the reader
-// compares it with the expected header as a whole, and need not check links, devices,
-// directories, owners, modes, times and other PAX records one by one.
+// Archives use the subset of the POSIX.1-2017 pax format that is needed for regular files with
+// fixed metadata. A header depends only on the member's name and size. The reader can therefore
+// compare the whole header with the expected bytes, instead of separately checking links, devices,
+// directories, owners, modes, timestamps and PAX records.
 
 const (
 	blockSize = 512
-	shortName = 100       // bytes of a name that fit a header
-	maxName   = 512       // bytes of a member's name
-	maxSize   = 1<<33 - 1 // bytes of a member: eleven octal digits
+	shortName = 100       // longest name that fits in a ustar header, in bytes
+	maxName   = 512       // longest member name, in bytes
+	maxSize   = 1<<33 - 1 // largest member size that fits in eleven octal digits
 	paxName   = "././@PaxHeader"
 )
 
@@ -45,7 +45,7 @@ func appendBlock(b []byte, name string, size int64, flag byte) []byte {
 	copy(h[116:], "0000000\x00") // gid
 	copy(h[124:], fmt.Sprintf("%011o\x00", size))
 	copy(h[136:], "00000000000\x00") // mtime
-	copy(h[148:], "        ")        // the checksum is taken over blanks
+	copy(h[148:], "        ")        // the checksum is computed with this field set to spaces
 	h[156] = flag
 	copy(h[257:], "ustar\x0000")
 	copy(h[329:], "0000000\x00") // devmajor
@@ -58,9 +58,7 @@ func appendBlock(b []byte, name string, size int64, flag byte) []byte {
 	return b
 }
 
-// paxRecord returns "<length> path=<name>\
-//
-// ". The length includes its own digits.
+// paxRecord returns "<length> path=<name>\n". The length includes its own digits.
 func paxRecord(name string) string {
 	rest := " path=" + name + "\n"
 	n := len(rest)
@@ -70,12 +68,11 @@ func paxRecord(name string) string {
 	return strconv.Itoa(n) + rest
 }
 
-// padding returns the number of zero bytes that follow a content of this size to the
-// end of its block.
+// padding returns the number of zero bytes needed to pad size to a whole number of blocks.
 func padding(size int64) int64 { return -size & (blockSize - 1) }
 
-// tarReader reads the tar stream that archiveWriter writes. It returns its first error
-// again and again.
+// tarReader reads the tar stream that archiveWriter writes. After an error, every call returns
+// that error.
 type tarReader struct {
 	r    io.Reader
 	left int64 // unread bytes of the current member
@@ -85,8 +82,8 @@ type tarReader struct {
 	want []byte // buffer for the expected header
 }
 
-// next moves to the next member. It returns io.EOF at the end of the archive, if the
-// stream ends there too.
+// next advances to the next member. It returns io.EOF at the end-of-archive marker, provided that
+// no data follows the marker.
 func (t *tarReader) next() (name string, size int64, err error) {
 	if t.err == nil {
 		name, size, t.err = t.header()
@@ -117,33 +114,33 @@ func (t *tarReader) header() (string, int64, error) {
 	switch flag := h[156]; flag {
 	case '0':
 	case '1', '2':
-		return "", 0, damaged("member %q is a link", name)
+		return "", 0, damaged("file %q is a link", name)
 	case '3', '4', '6':
-		return "", 0, damaged("member %q is a device", name)
+		return "", 0, damaged("file %q is a device", name)
 	case '5':
-		return "", 0, damaged("member %q is a directory", name)
+		return "", 0, damaged("file %q is a directory", name)
 	default:
-		return "", 0, damaged("member %q is of tar type %q", name, flag)
+		return "", 0, damaged("file %q has unsupported tar type %q", name, flag)
 	}
 
 	size, err := strconv.ParseInt(cString(h[124:136]), 8, 64)
 	if err != nil || size < 0 || size > maxSize {
-		return "", 0, damaged("member %q has no size", name)
+		return "", 0, damaged("file %q has an invalid size", name)
 	}
 
 	t.want = appendHeader(t.want[:0], name, size)
 	if string(t.want) != string(t.head) {
-		return "", 0, damaged("the tar header of member %q is not as cpctl writes it", name)
+		return "", 0, damaged("the tar header of file %q was not written by cpctl", name)
 	}
 	return name, size, nil
 }
 
-// pax reads a PAX record and the header after it. It returns the name in the record.
-// The caller checks everything else by comparing the headers.
+// pax reads a PAX record and the header that follows it, and returns the name in the record. The
+// caller validates everything else by comparing with the expected header.
 func (t *tarReader) pax() (string, error) {
 	size, err := strconv.ParseInt(cString(t.head[124:136]), 8, 64)
 	if err != nil || size < 1 || size > maxName+16 {
-		return "", damaged("a PAX header is not as cpctl writes it")
+		return "", damaged("a PAX header was not written by cpctl")
 	}
 
 	for range (size + padding(size)) / blockSize {
@@ -156,12 +153,12 @@ func (t *tarReader) pax() (string, error) {
 	_, name, ok := strings.Cut(record, " path=")
 	name, ended := strings.CutSuffix(name, "\n")
 	if !ok || !ended || len(name) <= shortName || len(name) > maxName || paxRecord(name) != record {
-		return "", damaged("PAX record %q is not as cpctl writes it", record)
+		return "", damaged("PAX record %q was not written by cpctl", record)
 	}
 	return name, t.block()
 }
 
-// block reads one more block of the header.
+// block appends the next block of the stream to t.head.
 func (t *tarReader) block() error {
 	n := len(t.head)
 	t.head = append(t.head, zeroBlock[:]...)
@@ -169,19 +166,19 @@ func (t *tarReader) block() error {
 	return earlyEOF(err)
 }
 
-// end reads the second zero block and checks that nothing follows.
+// end reads the second zero block of the end-of-archive marker and checks that no data follows.
 func (t *tarReader) end() error {
 	t.head = t.head[:0]
 	if err := t.block(); err != nil {
 		return err
 	}
 	if [blockSize]byte(t.head) != zeroBlock {
-		return damaged("the archive continues after its end")
+		return damaged("unexpected data after the tar end-of-archive marker")
 	}
 
 	switch n, err := io.ReadFull(t.r, t.head[:1]); {
 	case n > 0:
-		return damaged("the archive continues after its end")
+		return damaged("unexpected data after the tar end-of-archive marker")
 	case err != io.EOF:
 		return err
 	}
@@ -201,7 +198,7 @@ func (t *tarReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p[:min(int64(len(p)), t.left)])
 	t.left -= int64(n)
 	if err == io.EOF && t.left+t.pad == 0 {
-		err = nil // the gzip stream may end with the archive's last byte only; next finds out
+		err = nil // this member is complete; next will detect the missing end-of-archive marker
 	}
 	t.err = earlyEOF(err)
 	return n, t.err
@@ -218,7 +215,7 @@ func (t *tarReader) close() error {
 
 	for _, c := range t.head {
 		if c != 0 {
-			t.err = damaged("the padding after a member is not zero")
+			t.err = damaged("non-zero padding after a file in the archive")
 			return t.err
 		}
 	}

@@ -16,7 +16,7 @@ type Source struct {
 	ClusterID string
 }
 
-// WriteTo writes the archive; see Write. It implements io.WriterTo.
+// WriteTo implements [io.WriterTo] by calling [Write].
 func (s Source) WriteTo(w io.Writer) (int64, error) {
 	c := &countingWriter{w: w}
 	err := Write(c, s.Image, s.ClusterID)
@@ -35,20 +35,18 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Write writes an archive of the image. A Tx may continue from the image at the same
-// time.
+// Write writes an archive of img to w. A transaction that started from img may run concurrently.
 //
-// The memory that Write needs does not depend on the size of the state, because it
-// computes the sizes in headers and the sums at the end in additional passes. An error
-// of w is wrapped. A state that does not fit into an archive is an *store.Error of
-// CodeInternal, which may be found only after a part is written.
+// Memory use does not depend on the size of the state, because member sizes and checksums are
+// computed in additional passes. Errors from w are wrapped. If the state cannot be represented as
+// an archive, Write returns a CodeInternal error, possibly after writing partial output.
 func Write(w io.Writer, img *store.Image, clusterID string) error {
 	return write(w, img, ManifestOf(img, clusterID))
 }
 
 func write(w io.Writer, img *store.Image, manifest Manifest) error {
 	if err := checkClusterID(manifest.ClusterID); err != nil {
-		return store.Errorf(store.CodeInternal, "write snapshot: %v", err)
+		return store.Errorf(store.CodeInternal, "write archive: %v", err)
 	}
 
 	gz, err := gzip.NewWriterLevel(w, gzip.BestSpeed)
@@ -56,7 +54,7 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 		return err
 	}
 
-	gz.ModTime = time.Unix(0, 0) // the zero time would be written as another value
+	gz.ModTime = time.Unix(0, 0) // the zero time.Time would not be encoded as 0
 	out := &archiveWriter{blockWriter: blockWriter{w: gz}}
 	head, err := encodeMember(manifest)
 	if err != nil {
@@ -68,29 +66,28 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 			err = out.add(m)
 		}
 		if err != nil {
-			return fmt.Errorf("write snapshot: %w", err)
+			return fmt.Errorf("write archive: %w", err)
 		}
 	}
 
 	if err := out.finish(img, head); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
+		return fmt.Errorf("write archive: %w", err)
 	}
 	if err := gz.Close(); err != nil {
-		return fmt.Errorf("write snapshot: %w", err)
+		return fmt.Errorf("write archive: %w", err)
 	}
 	return nil
 }
 
-// member is one file of an archive. Its content is either bytes or a stream. A stream
-// can be written more than once, with the same result.
+// member is one file in an archive. Its content comes from either bytes or stream. stream may be
+// called more than once and must write the same output each time.
 type member struct {
 	name   string
 	bytes  []byte
 	stream func(io.Writer) error
 }
 
-// size returns the number of bytes of the member. It writes a stream once to count
-// them.
+// size returns the member's size in bytes. For a streamed member, it runs the stream to count them.
 func (m *member) size() (int64, error) {
 	if m.stream == nil {
 		return int64(len(m.bytes)), nil
@@ -100,7 +97,7 @@ func (m *member) size() (int64, error) {
 	return c.n, err
 }
 
-// members yields all members except the sums, in the order of the archive.
+// members yields every member except SHA256SUMS, in archive order.
 func members(img *store.Image, head []byte) iter.Seq2[*member, error] {
 	return func(yield func(*member, error) bool) {
 		var m member // reused, to save an allocation for each document
@@ -172,5 +169,5 @@ func writeLines(w io.Writer, lines iter.Seq[[]byte]) error {
 
 // Paced returns w.
 //
-// Deprecated: Write needs nothing around its writer.
+// Deprecated: Pass the writer to [Write] directly.
 func Paced(w io.Writer, index func() uint64) io.Writer { return w }

@@ -10,13 +10,13 @@ import (
 	"syscall"
 )
 
-// The file data/.applied describes the published state. It has two slots, which the node
-// writes in turn. Each is
+// The file data/.applied, called the marker file, describes the published state. It has two slots,
+// which the node writes alternately. Each slot has the format
 //
 //	crc32c, 8 hex digits; space; sequence, decimal; space; JSON; spaces; newline
 //
-// The checksum covers everything after the first space. The slot with the higher sequence
-// is valid.
+// The checksum covers everything after the first space. The slot with the higher sequence number
+// is the current one.
 const (
 	appliedName = ".applied"
 	slotSize    = 512
@@ -27,16 +27,16 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // appliedRecord is the content of a slot.
 type appliedRecord struct {
-	State     string `json:"state"`    // done, intent (files are being changed), or withdrawn
-	Index     uint64 `json:"index"`    // of the raft log
-	Revision  uint64 `json:"revision"` // of the state
-	Digest    string `json:"digest"`   // of all documents
+	State     string `json:"state"`    // done, intent (an update is in progress), or withdrawn
+	Index     uint64 `json:"index"`    // Raft log index
+	Revision  uint64 `json:"revision"` // revision of the published state
+	Digest    string `json:"digest"`   // digest of all published documents
 	ClusterID string `json:"cluster_id"`
 	BootID    string `json:"boot_id"`
-	Changes   uint64 `json:"changes"` // bytes ever written to data.changes; 0 if the node writes none
+	Changes   uint64 `json:"changes"` // total bytes written to data.changes; 0 if the node does not write that file
 
 	sequence uint64
-	inode    uint64 // of .applied; it differs in every tree
+	inode    uint64 // inode of the marker file; changes when data/ is replaced
 }
 
 const (
@@ -44,11 +44,11 @@ const (
 	stateWithdrawn = "withdrawn" // the node's state differs from that of the other nodes
 )
 
-// applied reads the newest record of an open data/.
+// applied reads the current record from the marker file in d.
 func (d dir) applied() (appliedRecord, error) {
 	fd, err := d.open(appliedName, 0)
 	if errors.Is(err, syscall.ENOENT) {
-		return appliedRecord{}, notReady("data/%s is not there", appliedName)
+		return appliedRecord{}, notReady("data/%s does not exist", appliedName)
 	}
 	if err != nil {
 		return appliedRecord{}, pathError(appliedName, err)
@@ -66,11 +66,11 @@ func (d dir) applied() (appliedRecord, error) {
 	return r, err
 }
 
-// stableRecord returns the newest record; read reads the file.
+// stableRecord reads the marker file with read and returns the current record.
 //
-// A slot with a wrong checksum is either being written now, or it is damaged. In the
-// first case it will soon be the newer one. So the slot is ignored only if it does not
-// change between two reads.
+// A slot with a bad checksum is either being written or corrupt. If it is being written, it is
+// about to become the current slot. It is therefore ignored only if two consecutive reads return
+// the same bytes.
 func stableRecord(read func([]byte) (int, error)) (r appliedRecord, err error) {
 	var buf, before [appliedSize + 1]byte
 	for try := range 16 {
@@ -79,25 +79,25 @@ func stableRecord(read func([]byte) (int, error)) (r appliedRecord, err error) {
 			return appliedRecord{}, pathError(appliedName, err)
 		}
 		if n != appliedSize {
-			return appliedRecord{}, notReady("data/%s has %d bytes, not %d", appliedName, n, appliedSize)
+			return appliedRecord{}, notReady("data/%s has %d bytes, expected %d", appliedName, n, appliedSize)
 		}
 
 		newest, known, torn := newestSlot(buf[:n])
-		if !torn || try > 0 && buf == before {
+		if !torn || (try > 0 && buf == before) {
 			if !known {
-				return appliedRecord{}, notReady("data/%s holds no whole record", appliedName)
+				return appliedRecord{}, notReady("data/%s contains no valid record", appliedName)
 			}
 			return newest, nil
 		}
 		r, before = newest, buf
 	}
 
-	r.State = "intent" // the file has changed during every read
+	r.State = "intent" // the file changed on every read, so an update is in progress
 	return r, nil
 }
 
-// newestSlot decodes both slots. torn is true if one of them is neither valid nor
-// blank.
+// newestSlot decodes both slots and returns the newer valid record. known reports whether there is
+// a valid record, and torn reports whether either slot is neither valid nor blank.
 func newestSlot(b []byte) (newest appliedRecord, known, torn bool) {
 	for ; len(b) >= slotSize; b = b[slotSize:] {
 		r, ok := decodeSlot(b[:slotSize])

@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// Cache answers from memory, and is never behind the files: each lookup first checks that
-// nothing was published since. That takes less than a microsecond, because the node's
-// description of the files is mapped into memory. After a change only the changed documents are
-// read again. With a node of an earlier version each lookup opens the files, and after a
-// change all documents are read again.
+// Cache serves documents from memory without ever being older than the published files. Each
+// lookup first checks whether the node has published a change. The check takes less than a
+// microsecond, because the marker file data/.applied is memory-mapped. After a change, only the
+// changed documents are read again. With an older version of the node, each lookup opens the
+// marker file, and a change invalidates all documents.
 //
-// A document is read and decoded when it is first asked for. All callers get the same one, so
-// they must not change it. What does not exist is not kept.
+// A document is read and decoded on first use. All callers share the same value and must not
+// modify it. Lookups of documents that do not exist are not cached.
 type Cache struct {
 	files *Reader
 
 	mu    sync.RWMutex
 	docs  map[Ref]any
-	at    appliedRecord     // the files that docs were read from
-	mark  *mark             // data/.applied of these files; nil if it cannot be mapped
-	seen  [appliedSize]byte // mark at that time
-	until time.Time         // the next look at the path, in case data/ was moved or removed
+	at    appliedRecord     // record of the files from which docs were read
+	mark  *mark             // memory-mapped marker file; nil if it cannot be used
+	seen  [appliedSize]byte // content of mark when at was read
+	until time.Time         // when to reopen data/, in case it was moved or removed
 
-	signers map[string]*signer // by file
+	signers map[string]*signer // by file name
 }
 
-// pathInterval is how often a cache checks that data/ is still the directory that it knows. The
-// node says so in the marker when it exchanges data/ itself.
+// pathInterval is how often a cache checks that data/ has not been moved or removed. A replacement
+// by the node itself is detected immediately, because the node announces it in the marker file.
 const pathInterval = time.Second
 
-// NewCache returns an empty cache for the files of a node.
+// NewCache returns an empty cache that reads from files.
 func NewCache(files *Reader) *Cache {
 	return &Cache{files: files, docs: map[Ref]any{}, signers: map[string]*signer{}}
 }
@@ -44,7 +44,7 @@ func (c *Cache) Tenant(slug string) (*Tenant, error) {
 	return cached(c, Ref{"tenant", slug, ""}, func() (*Tenant, error) { return c.files.Tenant(slug) })
 }
 
-// Client returns a client. Usable also checks that it may be used.
+// Client returns a client, even if it is disabled or its tenant is suspended. See [Cache.Usable].
 func (c *Cache) Client(tenant, id string) (*Client, error) {
 	return cached(c, Ref{"client", tenant, id}, func() (*Client, error) { return c.files.Client(tenant, id) })
 }
@@ -54,32 +54,32 @@ func (c *Cache) Scope(tenant, name string) (*Scope, error) {
 	return cached(c, Ref{"scope", tenant, name}, func() (*Scope, error) { return c.files.Scope(tenant, name) })
 }
 
-// Keys returns the public part of all keys, as Reader.Keys does.
+// Keys is the cached version of [Reader.Keys].
 func (c *Cache) Keys(tenant string) ([]Key, error) {
 	return cached(c, Ref{"keyset", tenant, ""}, func() ([]Key, error) { return c.files.Keys(tenant) })
 }
 
-// JWKS returns the public key set, as Reader.JWKS does.
+// JWKS is the cached version of [Reader.JWKS].
 func (c *Cache) JWKS(tenant string) ([]byte, error) {
 	return cached(c, Ref{kindJWKS, tenant, ""}, func() ([]byte, error) { return c.files.JWKS(tenant) })
 }
 
-// Kinds of entries besides documents.
+// Kinds of cache entries that are not documents.
 const (
-	kindJWKS    = "jwks"    // changes with the keyset
-	kindIssuers = "issuers" // changes with every tenant
+	kindJWKS    = "jwks"    // invalidated when the keyset changes
+	kindIssuers = "issuers" // invalidated when any tenant changes
 )
 
-// ErrDisabled means that a client is disabled, and ErrSuspended that its tenant is.
+// Errors returned by [Cache.Usable] for a disabled client and for a client of a suspended tenant.
 var (
 	ErrDisabled  = errors.New("the client is disabled")
 	ErrSuspended = errors.New("the tenant is suspended")
 )
 
-// Usable returns a client and its tenant if the client may be used now. Otherwise the error is
-// ErrNotFound, ErrDisabled or ErrSuspended.
+// Usable returns a client and its tenant if the client is enabled and the tenant is active.
+// Otherwise it returns [ErrNotFound], [ErrDisabled] or [ErrSuspended].
 func (c *Cache) Usable(tenant, id string) (*Client, *Tenant, error) {
-	client, t, err := c.both(tenant, id)
+	client, t, err := c.clientAndTenant(tenant, id)
 	switch {
 	case err != nil:
 		return nil, nil, err
@@ -91,14 +91,14 @@ func (c *Cache) Usable(tenant, id string) (*Client, *Tenant, error) {
 	return client, t, nil
 }
 
-// both returns a client and its tenant.
-func (c *Cache) both(tenant, id string) (*Client, *Tenant, error) {
+// clientAndTenant returns a client and its tenant, with a single freshness check if both are cached.
+func (c *Cache) clientAndTenant(tenant, id string) (*Client, *Tenant, error) {
 	c.mu.RLock()
 	client, _ := c.docs[Ref{"client", tenant, id}].(*Client)
 	t, _ := c.docs[Ref{"tenant", tenant, ""}].(*Tenant)
-	kept := client != nil && t != nil && c.isCurrent()
+	hit := client != nil && t != nil && c.isCurrent()
 	c.mu.RUnlock()
-	if kept {
+	if hit {
 		return client, t, nil
 	}
 
@@ -110,8 +110,8 @@ func (c *Cache) both(tenant, id string) (*Client, *Tenant, error) {
 	return client, t, err
 }
 
-// cached returns the entry if it is current. Otherwise it reads the entry again, and keeps it if
-// the files have not changed in the meantime.
+// cached returns the entry for ref if it is current. Otherwise it calls read, and caches the result
+// unless the files changed in the meantime.
 func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	c.mu.RLock()
 	known, ok := c.docs[ref].(T)
@@ -121,13 +121,13 @@ func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 		return known, nil
 	}
 
-	at, kept, err := c.catchUp(ref)
+	at, entry, err := c.catchUp(ref)
 	if err != nil {
 		var none T
 		return none, err
 	}
-	if kept != nil {
-		return kept.(T), nil
+	if entry != nil {
+		return entry.(T), nil
 	}
 
 	doc, err := read()
@@ -142,9 +142,9 @@ func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	return doc, nil
 }
 
-// isCurrent reports whether the files are still those that docs were read from. While they are
-// being changed it is unknown: data/ may be about to be exchanged, and then the marker in memory
-// is written for the last time.
+// isCurrent reports whether the files are unchanged since c.docs was read. It returns false if an
+// update was in progress at that time: the node may have been about to replace data/, after which
+// the mapped marker file would never change again.
 func (c *Cache) isCurrent() bool {
 	if c.at.State != stateDone {
 		return false
@@ -160,8 +160,9 @@ func (c *Cache) isCurrent() bool {
 	return c.mark.read() == c.seen && time.Now().Before(c.until)
 }
 
-// catchUp drops the entries that have changed. It returns the record of the files, and the entry for ref.
-func (c *Cache) catchUp(ref Ref) (at appliedRecord, kept any, err error) {
+// catchUp evicts the entries that have changed. It returns the current record and the entry for
+// ref, or a nil entry if ref must be read from disk.
+func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.isCurrent() {
@@ -174,7 +175,7 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, kept any, err error) {
 		if err != nil {
 			break
 		}
-		err = c.follow(d, at)
+		err = c.advanceTo(d, at)
 		d.close()
 		if !errors.Is(err, errSwappedOut) {
 			break
@@ -185,18 +186,18 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, kept any, err error) {
 		c.at, c.mark = appliedRecord{}, nil
 		return c.at, nil, err
 	}
-	if c.at.State != stateDone { // some files are newer than their entries
+	if c.at.State != stateDone { // during an update, files may be newer than their entries
 		return c.at, nil, nil
 	}
 	return c.at, c.docs[ref], nil
 }
 
-// follow makes the cache one of the files as they are at a record. The error is errSwappedOut if
-// the record is no longer the newest.
-func (c *Cache) follow(d dir, now appliedRecord) (err error) {
+// advanceTo moves the cache to the record now, evicting the entries that have changed. It returns
+// errSwappedOut if now is no longer the current record.
+func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	m := c.mark
 	switch {
-	case now.Changes == 0: // a node of an earlier version, which does not say that it exchanges data/
+	case now.Changes == 0: // an older node, which does not announce that it replaces data/
 		m = nil
 	case m == nil || now.inode != c.at.inode:
 		m, err = d.mapApplied(now.inode)
@@ -230,10 +231,10 @@ func (c *Cache) follow(d dir, now appliedRecord) (err error) {
 	return nil
 }
 
-// mark is data/.applied in memory, where the kernel shows what the node writes into the file.
+// mark is a shared memory mapping of data/.applied, in which the node's writes appear immediately.
 type mark struct{ slots []byte }
 
-// mapApplied maps data/.applied, if it is still the file that was read.
+// mapApplied maps data/.applied into memory, provided that it still has the given inode.
 func (d dir) mapApplied(inode uint64) (*mark, error) {
 	fd, err := d.open(appliedName, 0)
 	if err != nil {
@@ -257,8 +258,8 @@ func (d dir) mapApplied(inode uint64) (*mark, error) {
 	return m, nil
 }
 
-// read returns the whole file, because its slots may be seen half written. It returns zeros if
-// the file was truncated: then the memory cannot be read.
+// read returns a copy of the whole file, because a slot may be only partly written. If the file
+// was truncated, accessing the mapping faults and read returns zeros.
 func (m *mark) read() (b [appliedSize]byte) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {

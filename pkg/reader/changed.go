@@ -7,15 +7,13 @@ import (
 	"time"
 )
 
-// maxUnsettled is how often Changed sees files that are being changed before it
-// returns. If that takes longer, the node is probably unable to write them, for example
-// because the disk is full.
+// maxUnsettled is how many polls Changed waits for an update to finish before returning anyway. An
+// update that takes longer is probably stuck, for example because the disk is full.
 const maxUnsettled = 5
 
-// Changed waits until the files differ from those of the marker since, or until they
-// are ready, and returns their marker. With a zero Marker it returns as soon as there
-// are files. It compares states instead of collecting events, so that the last change
-// is never missed:
+// Changed waits until the files are ready and differ from the marker since, and returns their new
+// marker. With a zero Marker, it returns as soon as the files are ready. It compares states instead
+// of collecting events, so the latest change is never missed:
 //
 //	for m, err := r.View(load); ; m, err = r.View(load) {
 //		...
@@ -24,12 +22,11 @@ const maxUnsettled = 5
 //		}
 //	}
 //
-// Changed finds a change within Interval. It checks the files regularly, which takes
-// about twenty microseconds each time. Unlike inotify, that works on every file system,
-// and also when data/ is replaced as a whole.
+// Changed polls the files every r.Interval; each poll takes about 20 microseconds. Unlike inotify,
+// polling works on every file system and keeps working when data/ is replaced.
 //
-// If the context ends, the error is its cause, joined with ErrNotReady if there are no
-// files.
+// If ctx is done, Changed returns the context's cause. The error also wraps [ErrNotReady] if the
+// files are not ready.
 func (r *Reader) Changed(ctx context.Context, since Marker) (Marker, error) {
 	tick := time.NewTicker(max(r.Interval, time.Millisecond))
 	defer tick.Stop()

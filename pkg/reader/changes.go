@@ -6,20 +6,20 @@ import (
 	"strings"
 )
 
-// ErrMissed means that the node no longer knows what has changed since a marker. Read
-// everything again.
-var ErrMissed = errors.New("the changes are no longer known")
+// ErrMissed means that the list of changes since a marker is no longer available. The caller must
+// read all documents again.
+var ErrMissed = errors.New("the list of changes is no longer available")
 
-// Ref names a document: its kind (tenant, client, scope or keyset), its tenant, and the
-// client's id or the scope's name. The tenant of the platform's own keyset is "global".
+// Ref identifies a document. Kind is tenant, client, scope or keyset, and Name is the client ID or
+// scope name. The platform's own keyset has the Tenant "global".
 type Ref struct{ Kind, Tenant, Name string }
 
-// Changes returns the documents that have changed since a marker, and the marker of the
-// files now. Deleted documents are among them: reading them returns ErrNotFound. A document
-// may be named although it is as before, and twice. The error is ErrMissed after a restore, and if
-// more has changed than the node notes, which is some 500 documents.
+// Changes returns the documents that have changed since a marker, and the current marker. The list
+// includes deleted documents, for which a read returns [ErrNotFound]. It may also contain
+// duplicates and documents whose content is unchanged. Changes returns [ErrMissed] after a restore,
+// or if more documents have changed than the node keeps track of (about 500).
 //
-// The first marker comes from Reader.View:
+// Use [Reader.View] to obtain the first marker:
 //
 //	m, err := r.View(loadAll)
 //	for {
@@ -40,12 +40,12 @@ func (r *Reader) Changes(since Marker) ([]Ref, Marker, error) {
 	return changed, rec.toMarker(), nil
 }
 
-// The file data.changes is a ring with the paths of changed documents, a line each. Byte n of
-// all lines ever written is at n modulo its size.
+// changesSize is the size of data.changes, a ring buffer with the paths of changed documents, one
+// per line. The nth byte ever written is stored at offset n % changesSize.
 const changesSize = 64 << 10
 
-// changes returns the documents that changed between two records of the same marker. ok is false
-// if that is no longer known.
+// changes returns the documents that changed between an earlier record, given by its inode and its
+// ring offset from, and the record now. ok is false if that information is no longer available.
 func (r *Reader) changes(d dir, inode, from uint64, now appliedRecord) (all []Ref, ok bool) {
 	if inode != now.inode || from == 0 || from > now.Changes || now.Changes-from > changesSize/2 {
 		return nil, false
@@ -61,7 +61,8 @@ func (r *Reader) changes(d dir, inode, from uint64, now appliedRecord) (all []Re
 	start := from % changesSize
 	text := string(append(ring[start:], ring[:start]...)[:now.Changes-from])
 
-	// The node may have written half of the ring in the meantime, and no more.
+	// The node may have written more during the read. The text is reliable only if the node is
+	// still within half a ring of from.
 	after, err := d.applied()
 	if err != nil || after.Changes-from > changesSize/2 {
 		return nil, false
@@ -75,7 +76,7 @@ func (r *Reader) changes(d dir, inode, from uint64, now appliedRecord) (all []Re
 	return all, true
 }
 
-// refOf returns the document at a path in data/.
+// refOf parses a path relative to data/ into a document reference.
 func refOf(path string) (ref Ref, ok bool) {
 	part := strings.Split(path, "/")
 	switch {
@@ -83,7 +84,7 @@ func refOf(path string) (ref Ref, ok bool) {
 		return Ref{"tenant", part[1], ""}, true
 	case len(part) == 3 && part[0] == "keys":
 		return Ref{"keyset", part[1], ""}, true
-	case len(part) != 4 || part[0] != "tenants" || part[2] != "clients" && part[2] != "scopes":
+	case len(part) != 4 || part[0] != "tenants" || (part[2] != "clients" && part[2] != "scopes"):
 		return ref, false
 	}
 

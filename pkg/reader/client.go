@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Client has the fields of an OAuth 2.0 / OpenID Connect client that a server needs,
-// with the names of RFC 7591. Raw is the whole document.
+// Client holds the fields of an OAuth 2.0 or OpenID Connect client that an authorization server
+// needs. Field names follow RFC 7591. Raw is the complete JSON document.
 type Client struct {
 	head
 
@@ -30,7 +30,7 @@ type Client struct {
 	JWKSURI                 string                     `json:"jwks_uri"`
 	JWKS                    json.RawMessage            `json:"jwks"` // the client's public keys, or null
 	RequirePKCE             bool                       `json:"require_pkce"`
-	AccessTokenTTL          Duration                   `json:"access_token_ttl"` // 0 for the tenant's value; the same holds for the other two
+	AccessTokenTTL          Duration                   `json:"access_token_ttl"` // a zero TTL means the tenant's default; see [Client.Lifetimes]
 	IDTokenTTL              Duration                   `json:"id_token_ttl"`
 	RefreshTokenTTL         Duration                   `json:"refresh_token_ttl"`
 	IdentityProviders       []string                   `json:"identity_providers"`
@@ -38,18 +38,19 @@ type Client struct {
 	Labels                  map[string]string          `json:"labels"`
 	Settings                map[string]json.RawMessage `json:"settings"`
 
-	// What a consent page shows.
+	// Information for the consent page.
 	ClientURI string            `json:"client_uri"`
 	LogoURI   string            `json:"logo_uri"`
 	PolicyURI string            `json:"policy_uri"`
 	TOSURI    string            `json:"tos_uri"`
-	Localized map[string]string `json:"localized"` // client_name#ja and the like, also of the addresses
+	Localized map[string]string `json:"localized"` // translated names and URLs, with keys such as client_name#ja
 
-	// Registered says that a program has registered the client over HTTP. It is unverified, which a consent page should say.
+	// Registered reports whether the client was created through dynamic client registration. Such
+	// clients are unverified, and a consent page should say so.
 	Registered bool `json:"registered"`
 
-	DefaultScopes     []string `json:"default_scopes"`      // granted when a request names none
-	AccessTokenFormat string   `json:"access_token_format"` // jwt or opaque; "" as the server does
+	DefaultScopes     []string `json:"default_scopes"`      // granted when a request specifies no scope
+	AccessTokenFormat string   `json:"access_token_format"` // jwt or opaque; "" for the server's default
 	SubjectType       string   `json:"subject_type"`        // public or pairwise; "" for public
 
 	BackchannelLogoutURI              string `json:"backchannel_logout_uri"`
@@ -61,7 +62,7 @@ type Client struct {
 	Raw      json.RawMessage `json:"-"`
 }
 
-// Secret is a hashed client secret. See Client.CheckSecret.
+// Secret is a hashed client secret. See [Client.CheckSecret].
 type Secret struct {
 	ID        string    `json:"id"`
 	State     string    `json:"state"` // active, retiring
@@ -84,20 +85,20 @@ func (v *View) Client(tenant, id string) (*Client, error) {
 	return c, err
 }
 
-// Clients returns the sorted ids of a tenant's clients.
+// Clients returns the sorted IDs of a tenant's clients.
 func (v *View) Clients(tenant string) ([]string, error) { return v.listDocuments(tenant, "clients") }
 
-// Lifetimes returns how long tokens of the client are good: as the client says, or else its tenant.
+// Lifetimes returns the client's token lifetimes, using the tenant's default for any that is unset.
 func (c *Client) Lifetimes(t *Tenant) (access, id, refresh time.Duration) {
 	return cmp.Or(c.AccessTokenTTL, t.TokenPolicy.AccessTokenTTL).Std(),
 		cmp.Or(c.IDTokenTTL, t.TokenPolicy.IDTokenTTL).Std(),
 		cmp.Or(c.RefreshTokenTTL, t.TokenPolicy.RefreshTokenTTL).Std()
 }
 
-// AllowsRedirect reports whether the client may use a redirect URI. It must be equal to
-// a registered one (RFC 9700 section 2.1). On the loopback interface a native
-// application may use any port (RFC 8252 section 7.3). That includes localhost, which
-// native applications use too.
+// AllowsRedirect reports whether the client may use uri as its redirect URI. The URI must exactly
+// match a registered one (RFC 9700 section 2.1), except that a native application may use any port
+// on a loopback address (RFC 8252 section 7.3). The exception also covers localhost, because native
+// applications use it in practice.
 func (c *Client) AllowsRedirect(uri string) bool {
 	for _, registered := range c.RedirectURIs {
 		if uri == registered {
@@ -107,9 +108,9 @@ func (c *Client) AllowsRedirect(uri string) bool {
 			continue
 		}
 		for _, host := range []string{"http://127.0.0.1", "http://[::1]", "http://localhost"} {
-			ours, one := withoutPort(registered, host)
-			theirs, other := withoutPort(uri, host)
-			if one && other && ours == theirs {
+			registeredRest, registeredOK := withoutPort(registered, host)
+			uriRest, uriOK := withoutPort(uri, host)
+			if registeredOK && uriOK && registeredRest == uriRest {
 				return true
 			}
 		}
@@ -118,8 +119,8 @@ func (c *Client) AllowsRedirect(uri string) bool {
 	return false
 }
 
-// withoutPort returns the part of a URI after host and port. ok is false if the URI has
-// another host, also if that only begins with the same name.
+// withoutPort returns the part of uri that follows the host and optional port. ok is false if uri
+// has a different host, including one that merely starts with host.
 func withoutPort(uri, host string) (rest string, ok bool) {
 	rest, ok = strings.CutPrefix(uri, host)
 	if port, found := strings.CutPrefix(rest, ":"); found {

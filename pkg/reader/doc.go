@@ -1,27 +1,24 @@
-// Package reader reads the files that a node publishes, for an authorization server on
-// the same machine: tenants, clients, scopes and public keys. It needs no network.
+// Package reader gives an authorization server access to the tenants, clients, scopes and public
+// keys that a cpctl node on the same machine publishes as files. It does not use the network.
 //
-// The package imports only the standard library and golang.org/x/crypto, and nothing
-// else of cpctl. It changes no file and starts no goroutine. All methods
-// may be called from any number of goroutines.
+// The package imports only the standard library and golang.org/x/crypto, and does not depend on the
+// rest of cpctl apart from a small helper for secret hashes. It never writes files or starts
+// goroutines. All methods are safe for concurrent use.
 //
-// For other languages, docs/files.md describes the format of the files. A server can
-// rely on this:
+// The file format is described in docs/files.md, for servers written in other languages. A server
+// can rely on the following:
 //
-//   - A document is complete, and never older than in an earlier read.
-//   - A method of Reader reads one document, with some twenty system calls: it reads the
-//     file and the node's description of the published state.
-//   - Cache keeps documents in memory, and is never behind the files.
-//   - Documents that belong together are read inside of Reader.View, which reads again if
-//     the files were changed in between. A document that is missing in a settled view does not
-//     exist.
-//   - After a boot of the machine nothing can be read until the node has compared its files
-//     with its log: ErrNotReady. From then on the files can be read even while the node is
-//     stopped.
-//   - A change that was answered with "published": true was in the files before the answer.
-//     Reader.Changed reports it within Interval.
+//   - A document is always complete, and never older than in a previous read.
+//   - A [Reader] lookup reads one document and the marker file, data/.applied, which describes the
+//     published state. This takes about 20 system calls.
+//   - A [Cache] keeps documents in memory, but is never older than the files.
+//   - [Reader.View] reads several documents consistently, and retries if the files change during
+//     the read. A document that is missing from a settled view does not exist.
+//   - After a reboot, reads fail with [ErrNotReady] until the node has verified the files against
+//     its log. From then on, the files can be read even while the node is stopped.
+//   - If the response to a write contains "published": true, the change is already in the files.
+//     [Reader.Changed] reports it within the polling interval.
 //
-// A node that leaves its cluster, or that cannot write its files, keeps showing the
-// last state. "cpctl cluster status" shows how far a node is behind; this package does
-// not.
+// If a node leaves its cluster or cannot write its files, the last published state stays readable.
+// This package cannot detect that; "cpctl cluster status" shows how far behind a node is.
 package reader

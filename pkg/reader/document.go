@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// head has the first members of every document.
+// head holds the fields that every document starts with.
 type head struct {
 	FormatVersion string `json:"format_version"`
 	Kind          string `json:"kind"`
@@ -16,8 +16,8 @@ type head struct {
 
 func (h *head) header() *head { return h }
 
-// readDocument reads and decodes a document. The kind in the document must be the given
-// one, and matches must accept its names.
+// readDocument reads and decodes the document at path. It returns an [ErrDamaged] error if the
+// document has a different kind or if matches, which checks the document's name, returns false.
 func readDocument[T any, P interface {
 	*T
 	header() *head
@@ -34,11 +34,11 @@ func readDocument[T any, P interface {
 	err = json.Unmarshal(b, doc) // after a type error the other fields are still decoded
 	switch h := doc.header(); {
 	case h.FormatVersion != "" && !strings.HasPrefix(h.FormatVersion, "1."): // minor versions only add fields
-		return nil, nil, fmt.Errorf("data/%s has format version %q, and this reader knows 1", path, h.FormatVersion)
+		return nil, nil, fmt.Errorf("data/%s has format version %q, but this reader supports only version 1", path, h.FormatVersion)
 	case err != nil:
-		return nil, nil, damaged(path, "cannot be read (%v)", err)
+		return nil, nil, damaged(path, "cannot be decoded (%v)", err)
 	case h.Kind != kind || !matches(doc):
-		return nil, nil, damaged(path, "holds the document of another path")
+		return nil, nil, damaged(path, "contains an object that does not match its path")
 	}
 
 	return doc, b, nil

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Duration is a time.Duration with the JSON form of documents: "15m", and "" for zero.
+// Duration is a [time.Duration] that documents encode as a string such as "15m", or "" for zero.
 type Duration time.Duration
 
-// UnmarshalJSON decodes a duration in Go's syntax.
+// UnmarshalJSON decodes a string in the format of [time.ParseDuration].
 func (d *Duration) UnmarshalJSON(b []byte) error {
 	var s string
 	if err := json.Unmarshal(b, &s); err != nil || s == "" {

@@ -8,14 +8,14 @@ import (
 	"syscall"
 )
 
-// maxFile is the maximum size of a file. An archive takes no larger document either.
+// maxFile is the maximum size of a published file. Archives have the same limit for documents.
 const maxFile = 4 << 20
 
-// dir is the descriptor of an open directory. Paths below it are opened one part at a
-// time, and links are not followed.
+// dir is the file descriptor of an open directory. Paths within it are opened one element at a
+// time, without following symbolic links.
 type dir int
 
-// openData opens data/. Links in the path above it are followed.
+// openData opens data/. Symbolic links are followed in the parent path, but not for data/ itself.
 func openData(path string) (dir, error) {
 	fd, err := retryInterrupted(func() (int, error) {
 		return syscall.Open(path, syscall.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW|syscall.O_CLOEXEC, 0)
@@ -23,7 +23,7 @@ func openData(path string) (dir, error) {
 	return dir(fd), err
 }
 
-// isAt reports whether the directory is still the one at path.
+// isAt reports whether path still refers to d.
 func (d dir) isAt(path string) bool {
 	var here, there syscall.Stat_t
 	return syscall.Fstat(int(d), &here) == nil && syscall.Lstat(path, &there) == nil && here.Dev == there.Dev && here.Ino == there.Ino
@@ -31,8 +31,8 @@ func (d dir) isAt(path string) bool {
 
 func (d dir) close() { syscall.Close(int(d)) }
 
-// open opens a file below the directory, or a directory with O_DIRECTORY. O_NONBLOCK
-// prevents that it waits for the writer of a named pipe.
+// open opens a file within d, or a directory if flags has O_DIRECTORY. It uses O_NONBLOCK so that
+// opening a named pipe does not block.
 func (d dir) open(path string, flags int) (int, error) {
 	at := int(d)
 	for {
@@ -66,13 +66,13 @@ func (d dir) read(path string) ([]byte, error) {
 		return nil, pathError(path, err)
 	}
 	if st.Mode&syscall.S_IFMT != syscall.S_IFREG {
-		return nil, damaged(path, "is no regular file")
+		return nil, damaged(path, "is not a regular file")
 	}
 	if st.Size > maxFile {
-		return nil, damaged(path, "has %d bytes; at most %d are read", st.Size, maxFile)
+		return nil, damaged(path, "is too large (%d bytes, limit is %d)", st.Size, maxFile)
 	}
 
-	b := make([]byte, st.Size+1) // one byte more than needed, to see the end without another read
+	b := make([]byte, st.Size+1) // the extra byte detects a file that has grown
 	n := 0
 	for n < len(b) {
 		m, err := retryInterrupted(func() (int, error) { return syscall.Read(fd, b[n:]) })
@@ -85,11 +85,10 @@ func (d dir) read(path string) ([]byte, error) {
 		n += m
 	}
 
-	return nil, damaged(path, "grew while it was read: another program than the node writes it")
+	return nil, damaged(path, "grew while being read, so a program other than the node is writing to it")
 }
 
-// list returns the names in a directory. The error is fs.ErrNotExist if it does not
-// exist.
+// list returns the names in a directory. The error wraps fs.ErrNotExist if there is no directory.
 func (d dir) list(path string) ([]string, error) {
 	fd, err := d.open(path, syscall.O_DIRECTORY)
 	if err != nil {
@@ -101,7 +100,7 @@ func (d dir) list(path string) ([]string, error) {
 	return names, pathError(path, err)
 }
 
-// retryInterrupted repeats a system call that was interrupted by a signal.
+// retryInterrupted retries a system call as long as it fails with EINTR.
 func retryInterrupted(call func() (int, error)) (int, error) {
 	for {
 		if n, err := call(); err != syscall.EINTR {
@@ -116,9 +115,9 @@ func pathError(path string, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.ENOTDIR):
-		return damaged(path, "leads over a link, or something that is no directory")
+		return damaged(path, "has a symbolic link or non-directory in its path")
 	case errors.Is(err, syscall.EACCES):
-		return fmt.Errorf("data/%s: %w; is this process of the group of cpctl node --files-group?", path, err)
+		return fmt.Errorf("data/%s: %w; this process must belong to the group set with cpctl node --files-group", path, err)
 	}
 
 	return fmt.Errorf("data/%s: %w", path, err)

@@ -9,14 +9,15 @@ import (
 	"strings"
 )
 
-// issuers has the tenants by the host of their issuer. Longer paths come first.
+// issuers maps an issuer's host to the tenants on that host, with longer issuer paths first.
 type issuers map[string][]issuer
 
 type issuer struct{ path, slug string }
 
-// Issuer finds the tenant of a request by its host and path: the tenant's issuer is the address, or
-// a part of the path above. rest is the path below the issuer, such as "/token". The host may
-// have a port. The error is ErrNotFound if no tenant has such an issuer.
+// Issuer returns the tenant that an HTTP request is for, given the request's host and path. The
+// tenant's issuer must match the host and be the longest prefix of path that ends at a segment
+// boundary. rest is the remainder of the path, such as "/token". The host may include a port.
+// Issuer returns [ErrNotFound] if no issuer matches.
 func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
 	all, err := cached(c, Ref{Kind: kindIssuers}, c.readIssuers)
 	if err != nil {
@@ -28,7 +29,7 @@ func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
 			return i.slug, rest, nil
 		}
 	}
-	return "", "", fmt.Errorf("a tenant with the issuer https://%s%s: %w", host, path, ErrNotFound)
+	return "", "", fmt.Errorf("tenant for https://%s%s: %w", host, path, ErrNotFound)
 }
 
 func (c *Cache) readIssuers() (issuers, error) {
@@ -40,7 +41,7 @@ func (c *Cache) readIssuers() (issuers, error) {
 	all := issuers{}
 	for _, slug := range slugs {
 		t, err := c.Tenant(slug)
-		if errors.Is(err, ErrNotFound) { // deleted since then
+		if errors.Is(err, ErrNotFound) { // deleted after the tenants were listed
 			continue
 		}
 		if err != nil {
@@ -59,7 +60,7 @@ func (c *Cache) readIssuers() (issuers, error) {
 	return all, nil
 }
 
-// hostOf returns a host as the index has it: lower case, and without the default ports.
+// hostOf normalizes a host by lowercasing it and removing a default port.
 func hostOf(host string) string {
 	host = strings.ToLower(host)
 	host = strings.TrimSuffix(host, ":443")

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Key has the public part of a signing key.
+// Key holds the public part of a signing key.
 type Key struct {
 	KID         string          `json:"kid"`
 	Alg         string          `json:"alg"`
@@ -16,14 +16,14 @@ type Key struct {
 	CreatedAt   time.Time       `json:"created_at"`
 	ActivatedAt time.Time       `json:"activated_at"`
 	RetiringAt  time.Time       `json:"retiring_at"`
-	VerifyUntil time.Time       `json:"verify_until"` // of a retiring key
+	VerifyUntil time.Time       `json:"verify_until"` // when a retiring key stops being published
 	RevokedAt   time.Time       `json:"revoked_at"`
 }
 
-// SignsUntil returns until when the key may sign tokens; zero if it may not. The active key
-// has no such end, and ok is true with a zero time. The key before it may sign for the
-// jwks_max_age of the tenant's key policy after the rotation: so a server that gets the
-// new key a little later has tokens all the time.
+// SignsUntil reports whether, and until when, the key may sign tokens. For the active key, it
+// returns the zero time and true, meaning that there is no deadline. A retiring key may keep signing
+// for p.JWKSMaxAge after the rotation, so that a server that receives the new key late can still
+// issue tokens. For any other key, ok is false.
 func (k *Key) SignsUntil(p KeyPolicy) (until time.Time, ok bool) {
 	switch k.State {
 	case "active":
@@ -34,9 +34,9 @@ func (k *Key) SignsUntil(p KeyPolicy) (until time.Time, ok bool) {
 	return time.Time{}, false
 }
 
-// Keys returns the public part of all keys of a tenant, or of the platform ("global"):
-// the active key, the next one, the retiring ones and the revoked ones, in this order,
-// and then those of further algorithms.
+// Keys returns the public parts of a tenant's signing keys, or of the platform's if tenant is
+// "global". The order is active, next, retiring, revoked, followed by the keys of any additional
+// algorithms.
 func (v *View) Keys(tenant string) ([]Key, error) {
 	if !isSlug(tenant) {
 		return nil, notFound("keyset", tenant)
@@ -55,9 +55,8 @@ func (v *View) Keys(tenant string) ([]Key, error) {
 	return append(ks.Keys, ks.More...), nil
 }
 
-// JWKS returns the public key set of a tenant, or of the platform ("global"), ready to
-// be served. It has the active key, the next one, and those whose tokens may still be
-// verified.
+// JWKS returns a tenant's JSON Web Key Set, or the platform's if tenant is "global", ready to be
+// served. It contains the active key, the next key, and retiring keys whose tokens may still be valid.
 func (v *View) JWKS(tenant string) ([]byte, error) {
 	if !isSlug(tenant) {
 		return nil, notFound("keyset", tenant)
@@ -76,7 +75,7 @@ func (v *View) JWKS(tenant string) ([]byte, error) {
 		Keys []json.RawMessage `json:"keys"`
 	}
 	if err := json.Unmarshal(b, &set); err != nil || set.Keys == nil {
-		return nil, damaged(path, "is no key set")
+		return nil, damaged(path, "is not a valid JWKS")
 	}
 	return b, nil
 }

@@ -2,20 +2,20 @@ package reader
 
 import "sync"
 
-// Loaded is what a function has made of the files. See Load.
+// Loaded holds a value that is derived from the published files. See [Load].
 type Loaded[T any] struct {
 	load  func(*View) (T, error)
 	cache *Cache
 
 	mu    sync.Mutex
 	value T
-	of    Marker // zero before the first load
+	of    Marker // files from which value was computed; zero before the first load
 }
 
-// version tells two states of the documents apart.
+// version identifies the content of the published documents.
 type version struct {
 	inode, changes uint64
-	digest         string // if the node does not count its changes
+	digest         string // used only if the node does not write data.changes
 }
 
 func (m Marker) version() version {
@@ -25,14 +25,14 @@ func (m Marker) version() version {
 	return version{m.inode, 0, m.Digest}
 }
 
-// Load returns a value that is always made of the current files: load is called by the first Get,
-// and by the first one after a change. It is for what a program derives from many documents. For
-// single documents Cache is faster after a change.
+// Load returns a value that stays up to date with the published files. [Loaded.Get] calls load the
+// first time, and again after each change. Use Load for data that is derived from many documents.
+// For individual documents, [Cache] is faster after a change.
 func Load[T any](files *Reader, load func(*View) (T, error)) *Loaded[T] {
 	return &Loaded[T]{load: load, cache: NewCache(files)}
 }
 
-// Get returns the value. All callers get the same one, and must not change it.
+// Get returns the current value. All callers share it and must not modify it.
 func (l *Loaded[T]) Get() (T, error) {
 	var none T
 	at, _, err := l.cache.catchUp(Ref{})
@@ -43,8 +43,10 @@ func (l *Loaded[T]) Get() (T, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := at.toMarker()
-	if l.of == now || l.of.Settled && l.of.version() == now.version() {
-		return l.value, nil // on a full disk files are being changed for minutes, and loaded only once for each attempt
+	// On a full disk, an update can stay unfinished for minutes. Comparing the markers ensures that
+	// the value is loaded only once for each of the node's attempts.
+	if l.of == now || (l.of.Settled && l.of.version() == now.version()) {
+		return l.value, nil
 	}
 	var value T
 	m, err := l.cache.files.View(func(v *View) (err error) {

@@ -2,15 +2,15 @@ package reader
 
 import "strings"
 
-// Limits of names, in bytes. They and the functions below are those of the node; a test
-// compares both.
+// Length limits for names, in bytes. These limits and the functions below duplicate the node's
+// rules; a test checks that they agree.
 const (
 	maxSlug = 63
-	maxName = 80 // client ids and scope names
+	maxName = 80 // client IDs and scope names
 )
 
-// isSlug reports whether s can be the slug of a tenant, or "global". It is checked
-// before a name from a URL becomes part of a path.
+// isSlug reports whether s is a valid tenant slug or "global". Names may come from URLs, so they
+// must pass this check before being used in a file path.
 func isSlug(s string) bool {
 	if s == "" || len(s) > maxSlug || s[0] == '-' || s[len(s)-1] == '-' {
 		return false
@@ -33,7 +33,8 @@ func escape(name string) string {
 	var b strings.Builder
 	for i := range len(name) {
 		c := name[i]
-		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '-' || c == '.' && i > 0 {
+		alphanumeric := (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')
+		if alphanumeric || c == '_' || c == '-' || (c == '.' && i > 0) {
 			b.WriteByte(c)
 		} else {
 			b.Write([]byte{'%', upperHex[c>>4], upperHex[c&15]})
@@ -43,7 +44,7 @@ func escape(name string) string {
 	return b.String()
 }
 
-// unescape is the inverse of escape. It refuses names that escape cannot return.
+// unescape is the inverse of escape. It rejects file names that escape would not produce.
 func unescape(file string) (string, bool) {
 	var name []byte
 	for i := 0; i < len(file); i++ {

@@ -10,24 +10,23 @@ import (
 	"time"
 )
 
-// Errors to test for with errors.Is. Other errors come from the disk, such as
-// fs.ErrPermission.
+// Errors to test for with [errors.Is]. File system errors, such as fs.ErrPermission, are also
+// possible.
 var (
 	// ErrNotFound means that the document does not exist.
 	ErrNotFound = errors.New("not found")
 
-	// ErrNotReady means that the node has not verified its files since the machine was
-	// started, or has not published any yet. Try again later, or wait with
-	// Reader.Changed.
+	// ErrNotReady means that the node has not published any files yet, or has not verified them
+	// since the machine booted. Try again later, or wait with [Reader.Changed].
 	ErrNotReady = errors.New("the files are not ready")
 
-	// ErrWithdrawn means that the state of the node differs from that of the majority.
-	// The files must not be used until the node is repaired. The files of another node
-	// are valid. errors.Is also reports it as ErrNotReady.
+	// ErrWithdrawn means that the node's state has diverged from the majority of the cluster. Its
+	// files must not be used until the node is repaired, but other nodes' files are still valid.
+	// ErrWithdrawn wraps [ErrNotReady].
 	ErrWithdrawn = fmt.Errorf("%w: withdrawn", ErrNotReady)
 
-	// ErrDamaged means that a file is not as the node has written it. "cpctl cluster
-	// check --repair" or a restart of the node repairs it.
+	// ErrDamaged means that a file was modified or corrupted after the node wrote it. To repair
+	// it, run "cpctl cluster check --repair" or restart the node.
 	ErrDamaged = errors.New("damaged")
 )
 
@@ -37,20 +36,20 @@ func notReady(format string, args ...any) error {
 
 // Reader reads the files of one node.
 type Reader struct {
-	// Interval is the time between two checks of Changed, 100 ms by default. Set it
-	// before the first call.
+	// Interval is the polling interval of [Reader.Changed]. The default is 100 ms. Set it before
+	// the first call.
 	Interval time.Duration
 
 	data string // path of data/
-	boot string
+	boot string // ID of the current boot
 }
 
-// Open returns a reader for the node with this --data-dir, which is the directory above
-// data/. The node need not have been started yet.
+// Open returns a Reader for the node whose --data-dir is dataDir, which is the parent directory of
+// data/. The node does not need to have been started yet.
 func Open(dataDir string) (*Reader, error) {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return nil, fmt.Errorf("which boot is this: %w (a systemd unit needs ProcSubset=all)", err)
+		return nil, fmt.Errorf("read boot ID: %w (under systemd, set ProcSubset=all)", err)
 	}
 
 	st, err := os.Stat(dataDir)
@@ -58,16 +57,16 @@ func Open(dataDir string) (*Reader, error) {
 		return nil, err
 	}
 	if !st.IsDir() {
-		return nil, fmt.Errorf("%s is no directory; give the --data-dir of the node", dataDir)
+		return nil, fmt.Errorf("%s is not a directory; use the node's --data-dir", dataDir)
 	}
 	if _, err := os.Lstat(filepath.Join(dataDir, appliedName)); err == nil {
-		return nil, fmt.Errorf("%s is what a node publishes; give its --data-dir, the directory above", dataDir)
+		return nil, fmt.Errorf("%s is the directory of published files; use its parent, the node's --data-dir", dataDir)
 	}
 	return &Reader{Interval: 100 * time.Millisecond, data: filepath.Join(dataDir, "data"), boot: strings.TrimSpace(string(boot))}, nil
 }
 
-// open opens the current data/ and checks that its files are valid. If the marker of a
-// tree is missing, the tree may just have been replaced, so it tries again.
+// open opens the current data/ and checks that its files may be used. It retries if the check
+// fails and data/ has been replaced in the meantime.
 func (r *Reader) open() (d dir, rec appliedRecord, err error) {
 	for range maxTries {
 		d, err = openData(r.data)
@@ -78,7 +77,7 @@ func (r *Reader) open() (d dir, rec appliedRecord, err error) {
 		}
 		rec, err = d.applied()
 		if err == nil && rec.State == stateWithdrawn {
-			err = fmt.Errorf("%w: the state of this node differs from that of the others; repair it with: cpctl cluster check --repair", ErrWithdrawn)
+			err = fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair", ErrWithdrawn)
 		}
 		if err == nil && rec.BootID != r.boot {
 			err = notReady("the node has not verified %s since the machine started", r.data)
@@ -97,8 +96,8 @@ func (r *Reader) open() (d dir, rec appliedRecord, err error) {
 	return 0, rec, err
 }
 
-// readOne reads one document. After an error it tries again in a view, because the tree
-// may have been replaced while it was read.
+// readOne reads one document. On error it retries within a view, because data/ may have been
+// replaced during the read.
 func readOne[T any](r *Reader, get func(*View) (T, error)) (T, error) {
 	var x T
 	d, _, err := r.open()
@@ -114,7 +113,7 @@ func readOne[T any](r *Reader, get func(*View) (T, error)) (T, error) {
 	return x, nil
 }
 
-// readInView reads something that needs several files, in a view.
+// readInView calls get through [Reader.View] and returns its result.
 func readInView[T any](r *Reader, get func(*View) (T, error)) (x T, err error) {
 	_, err = r.View(func(v *View) (err error) { x, err = get(v); return err })
 	return x, err
@@ -133,7 +132,7 @@ func (r *Reader) Client(tenant, id string) (*Client, error) {
 	return readOne(r, func(v *View) (*Client, error) { return v.Client(tenant, id) })
 }
 
-// Clients returns the sorted ids of a tenant's clients.
+// Clients returns the sorted IDs of a tenant's clients.
 func (r *Reader) Clients(tenant string) ([]string, error) {
 	return readInView(r, func(v *View) ([]string, error) { return v.Clients(tenant) })
 }
@@ -148,14 +147,14 @@ func (r *Reader) Scopes(tenant string) ([]string, error) {
 	return readInView(r, func(v *View) ([]string, error) { return v.Scopes(tenant) })
 }
 
-// JWKS returns the public key set of a tenant, or of the platform ("global"), ready to
-// be served.
+// JWKS returns a tenant's JSON Web Key Set, or the platform's if tenant is "global", ready to be
+// served.
 func (r *Reader) JWKS(tenant string) ([]byte, error) {
 	return readOne(r, func(v *View) ([]byte, error) { return v.JWKS(tenant) })
 }
 
-// Keys returns the public part of all keys of a tenant, or of the platform ("global"):
-// the active key, the next one, the retiring ones and the revoked ones, in this order.
+// Keys returns the public parts of a tenant's signing keys, or of the platform's if tenant is
+// "global". See [View.Keys] for their order.
 func (r *Reader) Keys(tenant string) ([]Key, error) {
 	return readOne(r, func(v *View) ([]Key, error) { return v.Keys(tenant) })
 }

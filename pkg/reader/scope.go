@@ -2,7 +2,8 @@ package reader
 
 import "encoding/json"
 
-// Scope has the fields of a scope that a server needs. Raw is the whole document.
+// Scope holds the fields of a scope that an authorization server needs. Raw is the complete JSON
+// document.
 type Scope struct {
 	head
 

@@ -6,29 +6,31 @@ import (
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// CheckSecret reports whether secret is a valid secret of the client at the given time.
-// It returns false for a disabled client, and for one that does not authenticate with a
-// secret. Its duration does not depend on where secrets differ.
+// CheckSecret reports whether secret is one of the client's valid secrets at the given time. It
+// returns false if the client is disabled or does not authenticate with a secret. The comparison
+// runs in constant time.
 //
-// A generated secret takes a microsecond. An imported secret is stored as argon2id,
-// because people may have chosen it, and takes about 30 ms and 19 MiB. A hash that came
-// from another server takes what it took there, at most a second or so and 256 MiB. So a
-// server should limit how many of them it checks at once.
+// Checking a secret that cpctl generated takes about a microsecond. An imported secret may have
+// been chosen by a person, so it is hashed with argon2id, which takes about 30 ms and 19 MiB. A hash
+// imported from another server keeps its original cost, up to about a second and 256 MiB. Servers
+// should therefore limit the number of concurrent checks.
 func (c *Client) CheckSecret(secret []byte, now time.Time) bool {
-	if !c.Enabled || c.TokenEndpointAuthMethod != "client_secret_basic" && c.TokenEndpointAuthMethod != "client_secret_post" {
+	usesSecret := c.TokenEndpointAuthMethod == "client_secret_basic" || c.TokenEndpointAuthMethod == "client_secret_post"
+	if !c.Enabled || !usesSecret {
 		return false
 	}
 
-	good := false
-	for i := range c.Secrets { // check all of them, so that the duration does not reveal which one it is
-		good = c.Secrets[i].Check(secret, now) || good
+	valid := false
+	for i := range c.Secrets { // check every secret, so that timing does not reveal which one matched
+		valid = c.Secrets[i].Check(secret, now) || valid
 	}
 
-	return good
+	return valid
 }
 
-// Check reports whether this is the secret, and valid at the given time. It is for libraries that go
-// through the hashes of a client themselves; Client.CheckSecret also checks the client.
+// Check reports whether secret matches s and s is valid at the given time. It is for libraries that
+// iterate over a client's hashes themselves. Unlike [Client.CheckSecret], it does not check whether
+// the client is enabled or uses a secret.
 func (s *Secret) Check(secret []byte, now time.Time) bool {
 	known := s.State == "active" || s.State == "retiring"
 	return known && (s.ExpiresAt.IsZero() || now.Before(s.ExpiresAt)) && secrethash.Verify(s.Hash, secret)

@@ -8,17 +8,18 @@ import (
 	"time"
 )
 
-// signer is the key in a file.
+// signer is a cached signing key and the metadata of the file from which it was read.
 type signer struct {
 	file os.FileInfo
 	key  *SigningKey
 }
 
-// SigningKey returns the key in a file that "cpctl key export" keeps current, while it may sign
-// tokens of the tenant. The file is read again when it has changed. The error is ErrNotReady
-// if the key was revoked or replaced, and the next one or the file is not there yet.
+// SigningKey returns the private key in file, which "cpctl key export" keeps up to date, provided
+// that the key may currently sign tokens for the tenant. The file is read again when it changes.
+// SigningKey returns [ErrNotReady] if the file does not exist yet, or if its key has been revoked or
+// rotated out and the file has not been updated yet.
 func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
-	key, err := c.exported(file)
+	key, err := c.readExportedKey(file)
 	if err != nil {
 		return nil, err
 	}
@@ -37,11 +38,11 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 			return key, nil
 		}
 	}
-	return nil, notReady("%s has key %s, which may not sign for tenant %s", file, key.KID, tenant)
+	return nil, notReady("%s contains key %s, which is not a current signing key of tenant %s", file, key.KID, tenant)
 }
 
-// exported returns the key in a file.
-func (c *Cache) exported(file string) (*SigningKey, error) {
+// readExportedKey returns the key in file, using the cached copy if the file is unchanged.
+func (c *Cache) readExportedKey(file string) (*SigningKey, error) {
 	now, err := os.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w", ErrNotReady, err)

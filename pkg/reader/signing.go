@@ -14,8 +14,8 @@ import (
 	"strings"
 )
 
-// SigningKey is the output of "cpctl key export" for a process that signs tokens: the
-// private key, and the two header members of a token that belong to it.
+// SigningKey is a private key exported by "cpctl key export", together with the kid and alg header
+// values for tokens that it signs.
 type SigningKey struct {
 	KID string
 	Alg string        // such as RS256, ES256 or EdDSA
@@ -29,7 +29,7 @@ func ParseSigningKey(jwk []byte) (*SigningKey, error) {
 		N, E, D, P, Q, X, Y     base64URL
 	}
 	if err := json.Unmarshal(jwk, &k); err != nil {
-		return nil, errors.New("a signing key that is no JWK") // the error of encoding/json could contain a part of the key
+		return nil, errors.New("signing key is not a valid JWK") // err is omitted because it may quote part of the key
 	}
 
 	out := &SigningKey{KID: k.Kid, Alg: k.Alg}
@@ -50,24 +50,24 @@ func ParseSigningKey(jwk []byte) (*SigningKey, error) {
 		if err == nil {
 			out.Key = private
 			if public, e := private.PublicKey.Bytes(); e != nil || k.Crv != name || string(public[1:]) != string(k.X)+string(k.Y) {
-				err = errors.New("its private part is of another key")
+				err = errors.New("private key does not match public key")
 			}
 		}
 	case "OKP EdDSA":
 		if k.Crv != "Ed25519" || len(k.D) != ed25519.SeedSize {
-			err = errors.New("it is no Ed25519 key")
+			err = errors.New("not an Ed25519 key")
 			break
 		}
 		private := ed25519.NewKeyFromSeed(k.D)
 		out.Key = private
 		if string(private[ed25519.SeedSize:]) != string(k.X) {
-			err = errors.New("its private part is of another key")
+			err = errors.New("private key does not match public key")
 		}
 	default:
-		err = fmt.Errorf("kty %q does not go with alg %q", k.Kty, k.Alg)
+		err = fmt.Errorf("unsupported combination of kty %q and alg %q", k.Kty, k.Alg)
 	}
 	if err == nil && (k.Kid == "" || k.Use != "sig") {
-		err = errors.New(`it has no kid, or is not for use "sig"`)
+		err = errors.New(`kid must be set and use must be "sig"`)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("signing key %q: %w", k.Kid, err)
@@ -75,11 +75,11 @@ func ParseSigningKey(jwk []byte) (*SigningKey, error) {
 	return out, nil
 }
 
-// newRSAKey returns the key with these numbers.
+// newRSAKey builds and validates an RSA private key from its JWK parameters.
 func newRSAKey(n, e, d, p, q base64URL) (*rsa.PrivateKey, error) {
 	number := func(b []byte) *big.Int { return new(big.Int).SetBytes(b) }
 	if len(e) == 0 || len(e) > 4 {
-		return nil, errors.New("its public exponent is odd")
+		return nil, errors.New("invalid RSA public exponent")
 	}
 
 	k := &rsa.PrivateKey{
@@ -87,7 +87,7 @@ func newRSAKey(n, e, d, p, q base64URL) (*rsa.PrivateKey, error) {
 		D:         number(d), Primes: []*big.Int{number(p), number(q)},
 	}
 	if err := k.Validate(); err != nil {
-		return nil, errors.New("its numbers do not make a key")
+		return nil, errors.New("invalid RSA key parameters")
 	}
 
 	k.Precompute()
@@ -107,7 +107,7 @@ func (b *base64URL) UnmarshalJSON(in []byte) error {
 	return err
 }
 
-// decodeBase64 decodes strictly: it accepts only one encoding of the same bytes.
+// decodeBase64 decodes s, accepting only the canonical encoding.
 func decodeBase64(form *base64.Encoding, s string) ([]byte, error) {
 	if strings.ContainsAny(s, "\r\n") { // package base64 would ignore them
 		return nil, base64.CorruptInputError(0)

@@ -6,7 +6,8 @@ import (
 	"io/fs"
 )
 
-// Tenant has the fields of a tenant that a server needs. Raw is the whole document.
+// Tenant holds the fields of a tenant that an authorization server needs. Raw is the complete JSON
+// document.
 type Tenant struct {
 	head
 
@@ -25,7 +26,7 @@ type Tenant struct {
 	Raw             json.RawMessage            `json:"-"`
 }
 
-// TokenPolicy has the lifetimes of tokens for clients without their own.
+// TokenPolicy holds the default token lifetimes for clients that do not set their own.
 type TokenPolicy struct {
 	AccessTokenTTL    Duration `json:"access_token_ttl"`
 	IDTokenTTL        Duration `json:"id_token_ttl"`
@@ -33,17 +34,17 @@ type TokenPolicy struct {
 	MaxAccessTokenTTL Duration `json:"max_access_token_ttl"`
 }
 
-// OAuthPolicy limits the tenant's clients. All existing clients comply with it.
+// OAuthPolicy restricts the tenant's clients. All existing clients comply with it.
 type OAuthPolicy struct {
 	GrantTypesAllowed               []string `json:"grant_types_allowed"`
 	TokenEndpointAuthMethodsAllowed []string `json:"token_endpoint_auth_methods_allowed"`
 	RequirePKCE                     bool     `json:"require_pkce"`
 }
 
-// KeyPolicy has the settings of key rotation that a server needs.
+// KeyPolicy holds the key rotation settings that an authorization server needs.
 type KeyPolicy struct {
 	Alg        string   `json:"alg"`
-	JWKSMaxAge Duration `json:"jwks_max_age"` // max-age of Cache-Control for the key set
+	JWKSMaxAge Duration `json:"jwks_max_age"` // Cache-Control max-age for the JWKS
 }
 
 // Tenant returns a tenant.

@@ -8,22 +8,22 @@ import (
 	"time"
 )
 
-// Limits of a view whose files are being changed. Writing a file takes less than a
-// millisecond, so the change is usually soon over.
+// Retry limits for a view that overlaps with an update. Writing a file takes less than a
+// millisecond, so updates usually finish quickly.
 const (
 	maxTries       = 5
-	maxSwaps       = 100                  // replacements of data/ before View returns an error
-	settleTimeout  = 5 * time.Millisecond // how long one try waits for the end of a change
+	maxSwaps       = 100                  // replacements of data/ that View tolerates before failing
+	settleTimeout  = 5 * time.Millisecond // how long each attempt waits for an update to finish
 	settleInterval = 200 * time.Microsecond
 )
 
-// Marker identifies a state of the files. Two equal markers belong to the same files.
+// Marker identifies a version of the published files. Equal markers refer to the same files.
 type Marker struct {
 	ClusterID string
-	Index     uint64 // of the raft log, as in --min-index and in the "index" of answers
-	Revision  uint64 // of the state; documents have revisions up to this one
-	Digest    string // of all documents, as in "cpctl cluster status -o json"
-	Settled   bool   // no file was being changed
+	Index     uint64 // Raft log index, as in --min-index and the "index" field of responses
+	Revision  uint64 // revision of the state; no document has a higher one
+	Digest    string // digest of all documents, as in "cpctl cluster status -o json"
+	Settled   bool   // true if no update was in progress
 
 	sequence, inode, changes uint64
 }
@@ -43,27 +43,27 @@ func (r *Reader) Marker() (Marker, error) {
 	return rec.toMarker(), nil
 }
 
-// View is an open data/. It is valid only during the function that gets it.
+// View is an open handle to data/. It is valid only until the function passed to [Reader.View]
+// returns.
 type View struct{ dir dir }
 
-// View calls look with a view of the files. If the files are changed during the call, it
-// calls look again, at most five times, and look must begin from the start.
+// View calls fn with a view of the files. If the files change during the call, View calls fn again,
+// for up to five attempts, so fn must discard any results of an earlier call.
 //
-// If the returned marker is settled, everything that the last call has read belongs to
-// the same moment, and what it did not find does not exist. Otherwise the files were
-// changed during every call. Each document is then complete, but they may be from
-// different moments.
+// If the returned marker is settled, everything that the last call read comes from the same
+// revision, and any document that it did not find does not exist. Otherwise the files changed during
+// every attempt. Each document is still complete, but they may come from different revisions.
 //
-// The error is that of look, or says why the files cannot be read.
-func (r *Reader) View(look func(*View) error) (m Marker, err error) {
+// View returns the error from fn, or an error that explains why the files cannot be read.
+func (r *Reader) View(fn func(*View) error) (m Marker, err error) {
 	for try, swapped := 0, 0; try < maxTries && swapped < maxSwaps; {
 		var again bool
-		m, again, err = r.lookOnce(look)
+		m, again, err = r.viewOnce(fn)
 		if !again {
 			return m, err
 		}
 
-		// A read of a tree that is being deleted does not count as a try.
+		// An attempt that failed because data/ was replaced has its own, higher limit.
 		if errors.Is(err, errSwappedOut) {
 			swapped++
 		} else {
@@ -73,12 +73,12 @@ func (r *Reader) View(look func(*View) error) (m Marker, err error) {
 	return m, err
 }
 
-// errSwappedOut is the error if data/ was replaced during a read.
-var errSwappedOut = notReady("data/ was replaced again and again while it was read")
+// errSwappedOut indicates that data/ was replaced during a read. Callers outside the package see it
+// only after the retries are exhausted.
+var errSwappedOut = notReady("data/ was replaced repeatedly while it was being read")
 
-// lookOnce calls look once. again is true if the files have changed during the call, or if
-// data/ was replaced.
-func (r *Reader) lookOnce(look func(*View) error) (m Marker, again bool, err error) {
+// viewOnce calls fn once. again is true if the files changed or data/ was replaced during the call.
+func (r *Reader) viewOnce(fn func(*View) error) (m Marker, again bool, err error) {
 	d, before, err := r.open()
 	if err != nil {
 		return Marker{}, false, err
@@ -94,10 +94,10 @@ func (r *Reader) lookOnce(look func(*View) error) (m Marker, again bool, err err
 
 	m = before.toMarker()
 	v := &View{d}
-	err = look(v)
-	v.dir = -1 // the descriptor number may be used again, and look may have kept v
-	after, gone := d.applied()
-	if gone != nil {
+	err = fn(v)
+	v.dir = -1 // fn may have retained v, and the descriptor number may be reused
+	after, markerErr := d.applied()
+	if markerErr != nil {
 		return Marker{}, true, errSwappedOut
 	}
 	if !m.Settled || after != before {
@@ -107,8 +107,8 @@ func (r *Reader) lookOnce(look func(*View) error) (m Marker, again bool, err err
 	return m, false, err
 }
 
-// list returns the names of a directory's documents, sorted; name converts the name of
-// a file.
+// list returns the sorted names of the documents in a directory. name converts a file name to a
+// document name, and returns false for files to skip.
 func (v *View) list(path string, name func(file string) (string, bool)) ([]string, error) {
 	files, err := v.dir.list(path)
 	if err != nil {
@@ -126,8 +126,8 @@ func (v *View) list(path string, name func(file string) (string, bool)) ([]strin
 	return names, nil
 }
 
-// listDocuments returns the names of a tenant's documents of one kind. A directory
-// exists only while it has a document.
+// listDocuments returns the names of a tenant's clients or scopes. Their directory exists only if
+// it contains at least one document.
 func (v *View) listDocuments(tenant, kind string) ([]string, error) {
 	if !isSlug(tenant) {
 		return nil, notFound("tenant", tenant)
@@ -139,7 +139,7 @@ func (v *View) listDocuments(tenant, kind string) ([]string, error) {
 		return name, ok && legal
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = v.Tenant(tenant) // either there are none, or the tenant does not exist
+		_, err = v.Tenant(tenant) // distinguish an empty list from a missing tenant
 		return []string{}, err
 	}
 	return names, err

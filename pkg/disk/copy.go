@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copyAndRemove is Move for a directory that the file system cannot move. The original
-// is removed only after the complete copy is synced and has its final name. After a
-// crash both may exist, and the original must not be used any more.
+// copyAndRemove implements [Move] for a directory that the file system cannot rename. The source is
+// removed only after the copy is complete, synced and under its final name. After a crash both may
+// exist, in which case the source must no longer be used.
 func copyAndRemove(fs FS, from, to string) error {
 	scratch := filepath.Join(filepath.Dir(to), Unsaved+filepath.Base(to))
 	if err := Remove(fs, scratch); err != nil { // left by an interrupted attempt
@@ -31,7 +31,7 @@ func copyAndRemove(fs FS, from, to string) error {
 	return SyncDir(fs, filepath.Dir(from))
 }
 
-// copyTree copies a directory with everything in it, and syncs the copy.
+// copyTree copies a directory recursively and syncs the copy.
 func copyTree(fs FS, from, to string) error {
 	if err := MakeAll(fs, to); err != nil {
 		return err
@@ -55,7 +55,7 @@ func copyTree(fs FS, from, to string) error {
 	return SyncDir(fs, to)
 }
 
-// copyFile copies a file. Parts that contain only zeros become holes.
+// copyFile copies a file, turning all-zero chunks into holes.
 func copyFile(fs FS, from, to string) error {
 	in, err := os.Open(from)
 	if err != nil {
@@ -86,7 +86,7 @@ func copyFile(fs FS, from, to string) error {
 	return nil
 }
 
-// copyBytes writes the content of a file and returns its size.
+// copyBytes copies in to out, skipping all-zero chunks, and returns the number of bytes read.
 func copyBytes(fs FS, in io.Reader, out int) (size int64, err error) {
 	chunk := make([]byte, 64<<10)
 	zeros := make([]byte, 64<<10)

@@ -1,16 +1,15 @@
-// Package disk has the system calls with which cpctl changes its disk, and common
-// operations that are made of them, such as saving a whole file or removing a
-// directory.
+// Package disk wraps the system calls that cpctl uses to modify the disk, and builds common
+// operations on them, such as saving a file atomically or removing a directory tree.
 //
-// Tests replace FS by one that fails or that records the calls. Only raft.db is written
-// without it, because bbolt makes its own calls.
+// Tests replace [FS] with an implementation that injects failures or records calls. Only raft.db
+// bypasses FS, because bbolt makes its own system calls.
 //
-// The guarantees are those of POSIX and no more: data is on disk after Sync or Datasync
-// of its file, and a name after Sync of its directory.
+// The package assumes no more than POSIX guarantees: a file's data is durable after Sync or
+// Datasync on the file, and a directory entry is durable after Sync on the directory.
 package disk
 
-// FS has the system calls that change the disk. A name is given with the descriptor of
-// its directory, and an open file by its own descriptor.
+// FS is the set of system calls that modify the disk. A name is relative to a directory's file
+// descriptor, as with openat(2), and an open file is identified by its own descriptor.
 type FS interface {
 	Mkdir(dir int, name string, mode uint32) error
 	Create(dir int, name string, mode uint32) (fd int, err error) // opens the new file for reading and writing; the name must not exist
@@ -23,8 +22,8 @@ type FS interface {
 	Rmdir(dir int, name string) error
 	Chmod(fd int, mode uint32) error
 	Chown(fd int, gid int) error
-	Sync(fd int) error     // a file or a directory
-	Datasync(fd int) error // the content and the size of a file
+	Sync(fd int) error     // flushes a file or directory
+	Datasync(fd int) error // flushes only a file's content and size
 }
 
 // Or returns fs, or the real disk if fs is nil.

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Open opens a directory. It follows links, because the operator has chosen the path.
+// Open opens a directory. It follows symbolic links, because the path comes from the operator.
 func Open(path string) (fd int, err error) {
 	err = retryInterrupted(func() error {
 		fd, err = unix.Open(path, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -19,7 +19,7 @@ func Open(path string) (fd int, err error) {
 	return fd, nil
 }
 
-// OpenDir opens a directory below a descriptor. It does not follow links.
+// OpenDir opens the subdirectory name in dir, without following symbolic links.
 func OpenDir(dir int, name string) (fd int, err error) {
 	err = retryInterrupted(func() error {
 		fd, err = unix.Openat(dir, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
@@ -28,8 +28,8 @@ func OpenDir(dir int, name string) (fd int, err error) {
 	return fd, err
 }
 
-// OpenFile opens a regular file below a descriptor with the flags of open(2). It does
-// not follow links, and does not wait for the other end of a named pipe.
+// OpenFile opens the regular file name in dir with the given open(2) flags. It does not follow
+// symbolic links or block on a named pipe.
 func OpenFile(dir int, name string, flags int) (fd int, err error) {
 	err = retryInterrupted(func() error {
 		fd, err = unix.Openat(dir, name, flags|unix.O_NOFOLLOW|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -47,14 +47,14 @@ func OpenFile(dir int, name string, flags int) (fd int, err error) {
 	return fd, nil
 }
 
-// Lstat returns the metadata of a name below a descriptor. It does not follow links.
+// Lstat returns the metadata of name in dir, without following symbolic links.
 func Lstat(dir int, name string) (st unix.Stat_t, err error) {
 	err = retryInterrupted(func() error { return unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	return st, err
 }
 
-// ReadAll reads from the beginning of a file until b is full or the file ends. It
-// returns the number of bytes.
+// ReadAll reads from the start of a file until b is full or the file ends, and returns the number
+// of bytes read.
 func ReadAll(fd int, b []byte) (n int, err error) {
 	for n < len(b) {
 		k, err := unix.Pread(fd, b[n:], int64(n))

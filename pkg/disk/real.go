@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Real is the real disk.
+// Real implements [FS] with real system calls.
 type Real struct{}
 
 var _ FS = Real{}
 
-// retryInterrupted repeats a system call that was interrupted by a signal. The Go
-// runtime sends such signals.
+// retryInterrupted retries a system call as long as it fails with EINTR, which the Go runtime's own
+// signals can cause.
 func retryInterrupted(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
@@ -76,18 +76,17 @@ func (Real) Truncate(fd int, size int64) error {
 	return retryInterrupted(func() error { return unix.Ftruncate(fd, size) })
 }
 
-// Rename renames a file or directory. It replaces a file or an empty directory with the
-// new name.
+// Rename renames a file or directory, replacing any file or empty directory at the destination.
 func (Real) Rename(from int, name string, to int, newName string) error {
 	return retryInterrupted(func() error { return unix.Renameat(from, name, to, newName) })
 }
 
-// Exchange exchanges two names in one step.
+// Exchange atomically swaps two directory entries.
 func (Real) Exchange(a int, name string, b int, otherName string) error {
 	return retryInterrupted(func() error { return exchange(a, name, b, otherName) })
 }
 
-// Unlink removes a name that is not a directory.
+// Unlink removes a directory entry that is not itself a directory.
 func (Real) Unlink(dir int, name string) error {
 	return retryInterrupted(func() error { return unix.Unlinkat(dir, name, 0) })
 }
@@ -107,12 +106,12 @@ func (Real) Chown(fd int, gid int) error {
 	return retryInterrupted(func() error { return unix.Fchown(fd, -1, gid) })
 }
 
-// Sync waits until an open file or directory is on disk.
+// Sync flushes an open file or directory to disk.
 func (Real) Sync(fd int) error {
 	return retryInterrupted(func() error { return unix.Fsync(fd) })
 }
 
-// Datasync waits until the content of an open file is on disk.
+// Datasync flushes the content of an open file to disk.
 func (Real) Datasync(fd int) error {
 	return retryInterrupted(func() error { return datasync(fd) })
 }

@@ -4,8 +4,7 @@ package disk
 
 import "golang.org/x/sys/unix"
 
-// The command line is built for other systems than Linux, and saves files there. Nodes run
-// on Linux alone.
+// Nodes run only on Linux, but the CLI is also built for other systems, where it needs to save files.
 
 func exchange(int, string, int, string) error { return unix.ENOSYS }
 

@@ -10,15 +10,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Unsaved begins the names of files that Save is still writing.
+// Unsaved is the name prefix of the temporary files that [Save] writes.
 const Unsaved = ".save-"
 
 // saveCount numbers the temporary files.
 var saveCount atomic.Uint64
 
-// Save replaces the file at path and returns when the new one is on disk. After a power
-// failure there is either the old or the new file. The mode is 0600. Save is for the
-// few files that cannot be restored from the raft log. Files in data/ are not synced.
+// Save atomically and durably replaces the file at path, with mode 0600. After a power failure,
+// either the old or the new file exists. Save is meant for the few files that cannot be rebuilt
+// from the Raft log; the files in data/ are not synced.
 func Save(fs FS, path string, b []byte) error {
 	dir, err := Open(filepath.Dir(path))
 	if err != nil {
@@ -34,7 +34,7 @@ func Save(fs FS, path string, b []byte) error {
 func save(fs FS, dir int, name string, b []byte) error {
 	var scratch string
 	fd, err := -1, error(unix.EEXIST)
-	for err == unix.EEXIST { // another process uses the name
+	for err == unix.EEXIST { // the name is taken by another process
 		scratch = Unsaved + name + "-" + strconv.FormatUint(saveCount.Add(1), 10)
 		fd, err = fs.Create(dir, scratch, 0o600)
 	}
@@ -56,8 +56,8 @@ func save(fs FS, dir int, name string, b []byte) error {
 	return SyncNames(fs, dir)
 }
 
-// Move renames a file or directory and returns when that is on disk. A directory that
-// the file system cannot move is copied and then removed.
+// Move durably renames a file or directory. If the file system cannot rename a directory, Move
+// copies it and then removes the source.
 func Move(fs FS, from, to string) error {
 	err := func() error {
 		a, err := Open(filepath.Dir(from))
@@ -73,7 +73,7 @@ func Move(fs FS, from, to string) error {
 		if err := fs.Rename(a, filepath.Base(from), b, filepath.Base(to)); err != nil {
 			return err
 		}
-		// Sync the new name first, so that a crash cannot lose both.
+		// Sync the destination first, so that a crash cannot lose both names.
 		return errors.Join(SyncNames(fs, b), SyncNames(fs, a))
 	}()
 	if errors.Is(err, unix.EXDEV) {
@@ -85,7 +85,7 @@ func Move(fs FS, from, to string) error {
 	return nil
 }
 
-// SyncDir waits until the names in a directory are on disk.
+// SyncDir flushes the entries of the directory at path to disk.
 func SyncDir(fs FS, path string) error {
 	fd, err := Open(path)
 	if err != nil {

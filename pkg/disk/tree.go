@@ -10,8 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MakeAll creates a directory and all missing ones above it, with mode 0700. They are
-// on disk when it returns.
+// MakeAll durably creates a directory and any missing parents, with mode 0700.
 func MakeAll(fs FS, path string) error {
 	switch st, err := os.Stat(path); {
 	case err == nil && st.IsDir():
@@ -22,12 +21,12 @@ func MakeAll(fs FS, path string) error {
 		return err
 	}
 
-	above := filepath.Dir(path)
-	if err := MakeAll(fs, above); err != nil {
+	parent := filepath.Dir(path)
+	if err := MakeAll(fs, parent); err != nil {
 		return err
 	}
 
-	dir, err := Open(above)
+	dir, err := Open(parent)
 	if err != nil {
 		return err
 	}
@@ -36,13 +35,12 @@ func MakeAll(fs FS, path string) error {
 		return &os.PathError{Op: "mkdir", Path: path, Err: err}
 	}
 	if err := SyncNames(fs, dir); err != nil {
-		return &os.PathError{Op: "sync", Path: above, Err: err}
+		return &os.PathError{Op: "sync", Path: parent, Err: err}
 	}
 	return nil
 }
 
-// Remove removes a path and everything below it. It returns no error if the path does
-// not exist.
+// Remove removes path and everything under it. It returns nil if path does not exist.
 func Remove(fs FS, path string) error {
 	dir, err := Open(filepath.Dir(path))
 	if errors.Is(err, os.ErrNotExist) {
@@ -52,16 +50,16 @@ func Remove(fs FS, path string) error {
 		return err
 	}
 	defer unix.Close(dir)
-	whole := math.MaxInt
-	if _, err := RemoveAll(fs, dir, filepath.Base(path), &whole); err != nil {
+	unlimited := math.MaxInt
+	if _, err := RemoveAll(fs, dir, filepath.Base(path), &unlimited); err != nil {
 		return &os.PathError{Op: "remove", Path: path, Err: err}
 	}
 	return nil
 }
 
-// RemoveAll removes a name and everything below it. It does not follow links. It
-// removes at most *budget names, which it counts down, and reports whether everything
-// is removed.
+// RemoveAll removes name in dir and everything under it, without following symbolic links. It
+// decrements *budget for each entry and stops when the budget is used up. done reports whether
+// everything was removed.
 func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) {
 	*budget--
 	if *budget < 0 {
@@ -71,13 +69,13 @@ func RemoveAll(fs FS, dir int, name string, budget *int) (done bool, err error) 
 	switch err := fs.Unlink(dir, name); err {
 	case nil, unix.ENOENT:
 		return true, nil
-	case unix.EISDIR, unix.EPERM: // POSIX has EPERM for a directory
+	case unix.EISDIR, unix.EPERM: // POSIX specifies EPERM for unlinking a directory
 	default:
 		return false, err
 	}
 
 	fd, err := OpenDir(dir, name)
-	if err == unix.EACCES { // the mode was changed
+	if err == unix.EACCES { // someone changed the directory's permissions
 		err = unix.Fchmodat(dir, name, 0o700, 0)
 		if err == nil {
 			fd, err = OpenDir(dir, name)

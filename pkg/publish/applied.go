@@ -11,34 +11,34 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// States in data/.applied.
+// Values of [Applied.State].
 const (
-	StateIntent = "intent" // the files are being changed to Index
-	StateDone   = "done"   // the files are at Index
+	StateIntent = "intent" // the files are being updated to Index
+	StateDone   = "done"   // the files are complete as of Index
 
-	// StateWithdrawn means that the files must not be used, because they do not show
-	// the state of the cluster. Such a record has no boot id, so that readers which do
-	// not know this state do not use the files either.
+	// StateWithdrawn means that the files must not be used, because they do not reflect the
+	// cluster's state. A withdrawn record has no boot ID, so that older readers that do not know
+	// this state also reject the files.
 	StateWithdrawn = "withdrawn"
 )
 
-// appliedName is the only file in data/ that is not a document.
+// appliedName is the name of the marker file, the only file in data/ that is not a document.
 const appliedName = ".applied"
 
-// Applied is the content of data/.applied: the state that the files show. It is valid
-// only during the boot with BootID, because files are not synced.
+// Applied is the record in data/.applied, which describes the state in the published files. Because
+// the files are not synced, it is valid only during the boot identified by BootID.
 type Applied struct {
 	State     string `json:"state"`
-	Index     uint64 `json:"index"`    // last log entry that the files include
-	Term      uint64 `json:"term"`     // of the published image
-	Revision  uint64 `json:"revision"` // of the state
+	Index     uint64 `json:"index"`    // last log entry included in the files
+	Term      uint64 `json:"term"`     // Raft term of the published image
+	Revision  uint64 `json:"revision"` // revision of the published image
 	Digest    string `json:"digest"`   // store.Image.DataDigest
 	ClusterID string `json:"cluster_id"`
 	BootID    string `json:"boot_id"` // /proc/sys/kernel/random/boot_id
 }
 
-// ReadApplied reads data/.applied of a published directory. The error has CodeNotFound
-// if the file does not exist, and CodeIntegrity if it is damaged.
+// ReadApplied reads the marker file in dataDir, which is the path of data/. The error has
+// CodeNotFound if the file does not exist, and CodeIntegrity if it is corrupt.
 func ReadApplied(dataDir string) (Applied, error) {
 	path := dataDir + "/" + appliedName
 	fd, err := disk.OpenFile(unix.AT_FDCWD, path, unix.O_RDONLY)
@@ -55,16 +55,17 @@ func ReadApplied(dataDir string) (Applied, error) {
 		return Applied{}, fmt.Errorf("read %s: %w", path, err)
 	}
 	if !ok {
-		return Applied{}, store.Errorf(store.CodeIntegrity, "%s holds no whole record", path)
+		return Applied{}, store.Errorf(store.CodeIntegrity, "%s contains no valid record", path)
 	}
 	return a, nil
 }
 
-// openApplied opens the marker of a tree. It returns nil if there is no usable one.
+// openApplied opens a tree's marker file. It returns a nil file if the marker is missing or
+// unusable. The boolean result reports whether the marker contains a valid record.
 func openApplied(t *tree) (*slots.File, record, bool, error) {
 	fd, err := disk.OpenFile(t.fd, appliedName, unix.O_RDWR)
 	if err != nil {
-		return nil, record{}, false, nil // missing, a link or a directory: it will be created
+		return nil, record{}, false, nil // missing or not a regular file; it will be recreated
 	}
 
 	var a record
@@ -72,17 +73,17 @@ func openApplied(t *tree) (*slots.File, record, bool, error) {
 	if err == nil {
 		err = t.perm.apply(t.sys, fd, t.perm.file)
 	}
-	// After a power failure the file may exist without its blank slots. It cannot be used,
-	// because a record is written into only one of them.
-	if err != nil || size != slots.Size || !ok && m.Damaged {
+	// After a power failure, the file may exist without its initial blank slots. Such a file is
+	// unusable, because a write would repair only one of the two slots.
+	if err != nil || size != slots.Size || (!ok && m.Damaged) {
 		unix.Close(fd)
 		return nil, record{}, false, err
 	}
 	return m, a, ok, nil
 }
 
-// makeApplied creates an empty marker in a tree.
-func makeApplied(t *tree) (*slots.File, error) {
+// createApplied creates an empty marker file in a tree.
+func createApplied(t *tree) (*slots.File, error) {
 	fd, scratch, err := t.work.tempFile(t.perm, slots.Blank())
 	if err != nil {
 		return nil, err

@@ -13,11 +13,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// publishOrder returns the position of a path among the changes of a tenant. A document
-// comes after those to which it refers, and the tenant itself is last.
+// publishOrder returns a path's rank in the order in which a tenant's files are written. Each
+// document is written after the documents that it refers to, and tenant.json is written last.
 func publishOrder(name string) int {
 	dir, file := path.Split(name)
-	inList := strings.Count(dir, "/") == 3 // and may have any name
+	inList := strings.Count(dir, "/") == 3 // checked first: a client or scope may be named "tenant"
 	switch {
 	case inList && strings.HasSuffix(dir, "/scopes/"):
 		return 0
@@ -77,8 +77,8 @@ func groupByTenant(paths []string) [][]string {
 	return groups
 }
 
-// topmostEmpty returns what to remove for a deleted document: the document itself, or
-// the highest directory above it without any documents.
+// topmostEmpty returns the path to remove for a deleted document: its highest ancestor directory
+// that no longer contains documents, or the document itself if there is no such directory.
 func topmostEmpty(img *store.Image, name string) string {
 	for dir := path.Dir(name); dir != "." && !hasDocuments(img, dir); dir = path.Dir(dir) {
 		name = dir
@@ -86,13 +86,13 @@ func topmostEmpty(img *store.Image, name string) string {
 	return name
 }
 
-// update makes the tree equal to the image at the given paths. old is the image that
-// the tree shows so far, or nil if that is unknown.
+// update makes the given paths in the tree match img. old is the image that the tree currently
+// contains, or nil if that is unknown.
 func (t *tree) update(img, old *store.Image, paths []string) error {
 	groups := groupByTenant(paths)
 	reused := t.reuseDirs()
 	err := t.updateTenants(img, old, groups)
-	if err != nil && reused { // another program may have removed one of them
+	if err != nil && reused { // another program may have removed a cached directory
 		t.closeDirs()
 		err = t.updateTenants(img, old, groups)
 	}
@@ -158,8 +158,8 @@ func (t *tree) updateTenant(img, old *store.Image, paths []string) error {
 	return nil
 }
 
-// repairDir creates a missing directory, sets its permissions, and removes what belongs
-// to no document. A comparison does not list that if the directory has just got its first
+// repairDir creates a directory if it is missing, sets its permissions, and removes foreign entries
+// from it. A comparison can miss those entries if the directory has only just received its first
 // document.
 func (t *tree) repairDir(img *store.Image, name string) error {
 	fd, err := t.openDir(name, true)
@@ -184,10 +184,10 @@ func (t *tree) repairDir(img *store.Image, name string) error {
 	return nil
 }
 
-// tenantReplaced reports whether the tree has another tenant than the image under the
-// same slug, because the tenant was deleted and created again. It also looks at the old
-// image: a failed attempt may have removed the old tenant's file, while files that are
-// equal in both tenants are not part of the batch.
+// tenantReplaced reports whether the tenant was deleted and recreated, so that the tree and img have
+// different tenants under the same slug. It checks oldImage as well as the file on disk, because a
+// failed attempt may already have removed the old tenant.json along with files that are identical
+// in both tenants, and those files are not part of the batch.
 func (t *tree) tenantReplaced(img, oldImage *store.Image, slug string, paths []string) bool {
 	name := "tenants/" + slug + "/tenant.json"
 	doc := publishedDoc(img, name)
@@ -203,8 +203,8 @@ func (t *tree) tenantReplaced(img, oldImage *store.Image, slug string, paths []s
 	return err == nil && differentTenants(old, doc.Bytes)
 }
 
-// differentTenants reports whether two documents belong to different tenants. A damaged
-// document may belong to any tenant.
+// differentTenants reports whether two tenant documents describe different tenants. It returns false
+// if either document is corrupt.
 func differentTenants(a, b []byte) bool {
 	type identity struct {
 		UID            string `json:"uid"`
@@ -226,18 +226,17 @@ func (t *tree) read(name string) ([]byte, error) {
 		return nil, err
 	}
 	defer unix.Close(fd)
-	b := make([]byte, 256<<10) // documents are not larger, because a command is not
+	b := make([]byte, 256<<10) // a document is never larger than the command that wrote it
 	n, err := disk.ReadAll(fd, b)
 	return b[:n], err
 }
 
-// exchangeMinFiles is the number of changed files from which the whole tree is
-// exchanged, if they are also at least an eighth of all files. Readers then see the
-// change at one moment. For smaller changes a new tree would cost too much.
+// exchangeMinFiles is the minimum number of changed files for which the whole tree is exchanged, so
+// that readers see the change atomically. The change must also affect at least an eighth of all
+// files. For smaller changes, writing a new tree would be too expensive.
 const exchangeMinFiles = 1024
 
-// isLarge reports whether a change of n files is large enough to exchange the whole
-// tree.
+// isLarge reports whether a change to n files justifies exchanging the whole tree.
 func isLarge(n int, img *store.Image) bool {
 	c := img.Counts()
 	return n >= exchangeMinFiles && 8*n >= 3*c.Tenants+c.Clients+c.Scopes

@@ -8,10 +8,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// The file data.changes, next to data/, has the paths of the documents that changed last, so that a
-// reader which keeps documents in memory reads only these again. It is a ring: byte n of all lines
-// ever written is at n modulo changesSize. The marker says how many bytes there were. A
-// reader uses at most half of the ring, because the node may be writing the next lines.
+// The file data.changes, next to data/, lists the paths of recently changed documents, so that a
+// caching reader can reload only those. It is a ring buffer: the nth byte ever written is stored at
+// offset n % changesSize, and the marker file holds the total number of bytes written. Readers use
+// at most half of the ring, because the node may be writing to the other half. Advancing the total
+// by changesSize therefore forces readers to reload everything.
 const (
 	changesName = dataName + ".changes"
 	changesSize = 64 << 10
@@ -21,16 +22,16 @@ const (
 type record struct {
 	Applied
 
-	// Changes is the number of bytes ever written to data.changes. It also promises that the
-	// marker says "intent" before data/ is exchanged or removed, so that readers may map it
-	// into memory. Earlier versions do not write it.
+	// Changes is the total number of bytes written to data.changes. Earlier versions omit it. Its
+	// presence also guarantees that the marker is set to "intent" before data/ is exchanged or
+	// removed, which makes it safe for readers to memory-map the marker.
 	Changes uint64 `json:"changes,omitempty"`
 }
 
-// noteChanges writes the paths that are about to change into data.changes, and returns the
-// number for the marker once they have changed. If they cannot be written, readers read everything
-// again: deleted objects have to disappear on a full disk, too.
-func (p *Publisher) noteChanges(paths []string) (end uint64) {
+// recordChanges writes the paths that are about to change to data.changes, and returns the Changes
+// value to put in the marker afterward. If the paths cannot be written, the value forces readers to
+// reload everything. That is not an error, because deletions must be published even on a full disk.
+func (p *Publisher) recordChanges(paths []string) (end uint64) {
 	text := []byte(strings.Join(paths, "\n") + "\n")
 	if len(text) > changesSize/2 || p.writeChanges(text) != nil {
 		return p.changes + changesSize
@@ -53,7 +54,7 @@ func (p *Publisher) writeChanges(text []byte) error {
 	return p.sys.Pwrite(fd, text[first:], 0)
 }
 
-// openChanges opens data.changes, and creates it if there is no usable one.
+// openChanges opens data.changes, recreating it if it is missing or unusable.
 func (p *Publisher) openChanges() (fd int, err error) {
 	t := p.root
 	var st unix.Stat_t
@@ -73,12 +74,12 @@ func (p *Publisher) openChanges() (fd int, err error) {
 		unix.Close(fd)
 		return -1, err
 	}
-	p.changes += changesSize // the earlier lines are missing
+	p.changes += changesSize // earlier lines are lost, so readers must reload everything
 	return fd, nil
 }
 
-// retireMarker says in the open marker that the files are being changed. Readers that have it
-// in memory then look for the marker that is in data/ now.
+// retireMarker sets the open marker file to "intent" before it is replaced. Readers that have it
+// memory-mapped then reopen data/ and find the new marker.
 func (p *Publisher) retireMarker() error {
 	a := p.foundApplied
 	if p.publishedImage != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkRequest is one call of Check.
+// checkRequest is a pending call to [Publisher.Check].
 type checkRequest struct {
 	img    *store.Image // nil for the published image
 	repair bool
@@ -18,19 +18,20 @@ type checkRequest struct {
 	err    error
 }
 
-// fail ends the request with an error.
+// fail completes the request with a CodeUnavailable error.
 func (r *checkRequest) fail(why string) {
-	r.err = store.Errorf(store.CodeUnavailable, "files cannot be compared: %s", why)
+	r.err = store.Errorf(store.CodeUnavailable, "cannot check the published files: %s", why)
 	close(r.done)
 }
 
-// Check compares every file with the published image and returns the differences,
-// sorted by path. With repair it also repairs them.
+// Check compares every file with the published image and returns the differences, sorted by path.
+// If repair is true, it also repairs them.
 //
-// A newer img is used instead if it is not published within a second. The error has
-// CodeUnavailable while the files are not verified or cannot be written.
+// If img is not nil, Check first waits up to a second for it to be published, and compares the
+// files with img if it is still newer than the published image. The error has CodeUnavailable while
+// the files are unverified or cannot be written.
 func (p *Publisher) Check(img *store.Image, repair bool) ([]Fault, error) {
-	if img != nil { // it is probably being published now
+	if img != nil { // img is probably being published right now
 		ctx, cancel := context.WithTimeout(context.Background(), p.handoverTimeout)
 		_ = p.Wait(ctx, img.Index) // the check below reports errors in more detail
 		cancel()
@@ -39,7 +40,7 @@ func (p *Publisher) Check(img *store.Image, repair bool) ([]Fault, error) {
 	p.mu.Lock()
 	if !p.started || p.ended {
 		p.mu.Unlock()
-		return nil, store.Errorf(store.CodeUnavailable, "files cannot be compared: they are not being published")
+		return nil, store.Errorf(store.CodeUnavailable, "cannot check the published files: publishing is not running")
 	}
 
 	p.checks = append(p.checks, r)
@@ -61,9 +62,9 @@ func (p *Publisher) nextCheck() *checkRequest {
 	return r
 }
 
-// refuseChecks ends all waiting requests that would have to wait for long.
-func (p *Publisher) refuseChecks() {
-	why := "they are newer than the state, which has to catch up"
+// rejectChecks fails all pending requests. It is called when they cannot be served soon.
+func (p *Publisher) rejectChecks() {
+	why := "they are newer than the node's state, which is still catching up"
 	if st := p.Status(); st.Degraded {
 		why = st.Err
 	}
@@ -72,8 +73,8 @@ func (p *Publisher) refuseChecks() {
 	}
 }
 
-// imageFor returns the image for a comparison: the one that the files show, or a newer
-// one of the request.
+// imageFor returns the image to compare the files with: the request's image if it is newer than the
+// published one, and otherwise the published image.
 func (p *Publisher) imageFor(r *checkRequest) *store.Image {
 	if r != nil && r.img != nil && r.img.Index > max(p.publishedImage.Index, p.publishedIndex) {
 		return r.img
@@ -81,13 +82,13 @@ func (p *Publisher) imageFor(r *checkRequest) *store.Image {
 	return p.publishedImage
 }
 
-// startComparison starts to compare all files. r is nil if no caller has requested it.
+// startComparison starts comparing all files. r is nil for a background comparison.
 func (p *Publisher) startComparison(r *checkRequest) {
 	a, err := newComparison(p.root, p.imageFor(r))
 	if err != nil {
-		p.log.Error("files cannot be compared", "err", err)
+		p.log.Error("cannot check the published files", "err", err)
 		if r != nil {
-			r.err = fmt.Errorf("compare the files: %w", err)
+			r.err = fmt.Errorf("check published files: %w", err)
 			close(r.done)
 		}
 		return
@@ -120,19 +121,19 @@ func (p *Publisher) rootFaults() (faults []Fault) {
 	return faults
 }
 
-// closeDamagedMarker closes the marker if it has a fault. The next batch creates a new
-// one.
+// closeDamagedMarker closes the marker file if it is listed in faults, so that the next batch
+// recreates it.
 func (p *Publisher) closeDamagedMarker(faults []Fault) {
 	for _, f := range faults {
 		if f.Path == appliedName && p.marker != nil {
-			_ = p.retireMarker() // the file may be gone, or on a broken disk
+			_ = p.retireMarker() // best effort: the file may be gone or the disk may be failing
 			p.marker.Close()
 			p.marker = nil
 		}
 	}
 }
 
-// continueComparison compares the next files. It reports whether there is more to do.
+// continueComparison compares the next group of files, and reports whether there is more work.
 func (p *Publisher) continueComparison() (more bool) {
 	if p.comparison == nil {
 		r := p.nextCheck()
@@ -152,7 +153,7 @@ func (p *Publisher) continueComparison() (more bool) {
 
 	faults := p.comparison.faults
 	if len(faults) > 0 && (p.comparisonFor == nil || p.comparisonFor.repair) {
-		p.log.Warn("files were not as published", "first", faults[0].Path, "problem", faults[0].Problem, "count", len(faults))
+		p.log.Warn("published files do not match the state; repairing", "first", faults[0].Path, "problem", faults[0].Problem, "count", len(faults))
 		p.closeDamagedMarker(faults)
 		b := batch{img: img, whole: isLarge(len(faults), img)}
 		b.add(p.comparison.paths()...)

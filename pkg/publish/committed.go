@@ -15,21 +15,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Committed is the record in raft/committed: the newest state that this node has shown
-// to readers.
+// Committed is the record in raft/committed. It identifies the newest state that this node has made
+// visible to readers.
 type Committed struct {
-	Index     uint64 `json:"index"`      // of the last visible entry
-	Term      uint64 `json:"term"`       // of that entry
+	Index     uint64 `json:"index"`      // index of the last visible log entry
+	Term      uint64 `json:"term"`       // term of that entry
 	Digest    string `json:"digest"`     // store.Image.StateDigest at that index
 	ClusterID string `json:"cluster_id"` // filled in by Write if it is empty
 }
 
-// syncDelay is how long a write may wait for its sync. Together with the sync itself
-// that is less than 100 ms.
+// syncDelay is the longest that a write waits before its sync starts. Including the sync itself, a
+// write becomes durable within 100 ms.
 const syncDelay = 50 * time.Millisecond
 
-// CommittedMarker is the file raft/committed. After kill -9 it is exact. After a power
-// failure the last 100 ms may be missing.
+// CommittedMarker is the file raft/committed. It loses nothing if the process is killed. A power
+// failure may lose the writes of the last 100 ms.
 type CommittedMarker struct {
 	path      string
 	clusterID string
@@ -41,16 +41,15 @@ type CommittedMarker struct {
 	fail   func(error)
 	closed bool
 
-	unsynced chan struct{} // has one element while a write waits for its sync
+	unsynced chan struct{} // holds a value while a write is waiting to be synced
 	stop     chan struct{}
 	stopped  chan struct{}
 }
 
-// OpenCommitted opens the marker at path and returns its newest record, or false if
-// there is none yet. It creates a missing file in the existing directory, and that file
-// is on disk when it returns. fs is the disk to write to, the real one if nil. The
-// error has CodeIntegrity if both records are damaged, or if the marker belongs to
-// another cluster.
+// OpenCommitted opens the marker at path and returns its newest record. The boolean result is false
+// if nothing has been recorded yet. If the file is missing, OpenCommitted creates and syncs it; the
+// directory must exist. A nil fs means the real disk. The error has CodeIntegrity if both records
+// are corrupt or the marker belongs to another cluster.
 func OpenCommitted(fs disk.FS, path, clusterID string) (*CommittedMarker, Committed, bool, error) {
 	fs = disk.Or(fs)
 	file, c, err := openCommitted(fs, path, clusterID)
@@ -68,7 +67,7 @@ func OpenCommitted(fs disk.FS, path, clusterID string) (*CommittedMarker, Commit
 
 // openCommitted opens or creates the file.
 func openCommitted(fs disk.FS, path, clusterID string) (*slots.File, Committed, error) {
-	if st, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || err == nil && st.Mode().IsRegular() && st.Size() == 0 {
+	if st, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) || (err == nil && st.Mode().IsRegular() && st.Size() == 0) {
 		if err := createCommitted(fs, path, clusterID); err != nil {
 			return nil, Committed{}, fmt.Errorf("create %s: %w", path, err)
 		}
@@ -86,7 +85,7 @@ func openCommitted(fs disk.FS, path, clusterID string) (*slots.File, Committed, 
 	case !ok:
 		err = store.Errorf(store.CodeIntegrity, "%s is damaged: neither of its two records can be read", path)
 	case c.ClusterID != clusterID:
-		err = store.Errorf(store.CodeIntegrity, "%s belongs to cluster %s, this node to cluster %s", path, c.ClusterID, clusterID)
+		err = store.Errorf(store.CodeIntegrity, "%s belongs to cluster %s, but this node belongs to cluster %s", path, c.ClusterID, clusterID)
 	}
 	if err != nil {
 		unix.Close(fd)
@@ -95,13 +94,14 @@ func openCommitted(fs disk.FS, path, clusterID string) (*slots.File, Committed, 
 	return file, c, nil
 }
 
-// Damaged reports whether one of the two records was damaged when the marker was
-// opened. A power failure does not cause this, because a disk writes the sector of a
-// record completely or not at all. The damaged record may have been the newer one, so
-// the caller must not rely on the other. The next Write replaces it.
+// Damaged reports whether one of the two records was corrupt when the marker was opened. A power
+// failure cannot cause this, because each record fills one sector and sectors are written
+// atomically. The corrupt record may have been the newer one, so the caller must not rely on the
+// remaining record. The next Write overwrites the corrupt record.
 func (m *CommittedMarker) Damaged() bool { return m.file.Damaged }
 
-// Check returns the fault of the file, or "". With repair it writes the file again.
+// Check verifies the file and describes the problem, or returns "" if there is none. If repair is
+// true, it rewrites a corrupt file.
 func (m *CommittedMarker) Check(repair bool) (fault string, repaired bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -111,7 +111,7 @@ func (m *CommittedMarker) Check(repair bool) (fault string, repaired bool) {
 	return slots.Check(m.path, m.file, repair)
 }
 
-// createCommitted creates the file with a record of index 0, so that it always has a
+// createCommitted creates the file with a record for index 0, so that the file always contains a
 // valid record.
 func createCommitted(fs disk.FS, path, clusterID string) error {
 	first, err := slots.Encode(1, Committed{ClusterID: clusterID})
@@ -121,18 +121,18 @@ func createCommitted(fs disk.FS, path, clusterID string) error {
 	return disk.Save(fs, path, append(first, slots.Blank()[slots.SlotSize:]...))
 }
 
-// OnFail sets a function that is called once, with the first error, by Write or by the
-// background sync. It must be set before the first Write. The node's function ends the
-// process with exit code 13, because the node can no longer record what it shows.
+// OnFail sets a function to call once, with the first error from Write or the background sync. It
+// must be set before the first Write. The node uses it to exit with code 13, because it can no
+// longer record which state it has made visible.
 func (m *CommittedMarker) OnFail(fail func(error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fail = fail
 }
 
-// Write writes a record. It must be called before readers can see the state of that
-// index. It makes one system call, and the sync follows later. After an error, also of
-// a sync, every further Write returns the same error.
+// Write writes a record. It must be called before the state at c.Index becomes visible to readers.
+// It makes a single system call and leaves the sync to the background. Once a write or sync has
+// failed, every later Write returns the same error.
 func (m *CommittedMarker) Write(c Committed) error {
 	if c.ClusterID == "" {
 		c.ClusterID = m.clusterID
@@ -147,13 +147,13 @@ func (m *CommittedMarker) Write(c Committed) error {
 		return fmt.Errorf("write %s: %w", m.path, slots.ErrClosed)
 	case c.ClusterID != m.clusterID:
 		defer m.mu.Unlock()
-		return fmt.Errorf("write %s: cluster %s is not %s", m.path, c.ClusterID, m.clusterID)
+		return fmt.Errorf("write %s: got cluster %s, expected %s", m.path, c.ClusterID, m.clusterID)
 	}
 
 	err := m.file.Write(c)
 	m.mu.Unlock()
 	if err != nil {
-		return m.failed("write", err)
+		return m.recordFailure("write", err)
 	}
 
 	select {
@@ -163,8 +163,8 @@ func (m *CommittedMarker) Write(c Committed) error {
 	return nil
 }
 
-// Sync waits until all writes are on disk. It is for a caller that will delete
-// something which an older state would need.
+// Sync flushes all writes to disk. Call it before deleting anything that would be needed to restart
+// from an older record.
 func (m *CommittedMarker) Sync() error {
 	m.mu.Lock()
 	if m.closed || m.err != nil {
@@ -175,17 +175,18 @@ func (m *CommittedMarker) Sync() error {
 	err := m.sync(m.file.FD) // under the lock, because Close closes the descriptor
 	m.mu.Unlock()
 	if err != nil {
-		return m.failed("sync", err)
+		return m.recordFailure("sync", err)
 	}
 	return nil
 }
 
-// failed keeps the first error and calls the function of OnFail with it.
-func (m *CommittedMarker) failed(what string, err error) error {
+// recordFailure stores the first error and passes it to the OnFail function. It returns the first
+// error.
+func (m *CommittedMarker) recordFailure(op string, err error) error {
 	m.mu.Lock()
 	first := m.err == nil
 	if first {
-		m.err = fmt.Errorf("%s %s: %w", what, m.path, err)
+		m.err = fmt.Errorf("%s %s: %w", op, m.path, err)
 	}
 	err, fail := m.err, m.fail
 	m.mu.Unlock()
@@ -195,7 +196,7 @@ func (m *CommittedMarker) failed(what string, err error) error {
 	return err
 }
 
-// syncWrites syncs the writes, at most once per syncDelay.
+// syncWrites syncs pending writes in the background, at most once per syncDelay.
 func (m *CommittedMarker) syncWrites() {
 	defer close(m.stopped)
 	for {
@@ -212,13 +213,13 @@ func (m *CommittedMarker) syncWrites() {
 		}
 
 		if err := m.sync(m.file.FD); err != nil {
-			m.failed("sync", err)
+			m.recordFailure("sync", err)
 			return
 		}
 	}
 }
 
-// Close syncs and closes the file. It returns the first error of the marker.
+// Close syncs and closes the file. It returns the first error that the marker encountered.
 func (m *CommittedMarker) Close() error {
 	m.mu.Lock()
 	if m.closed {
@@ -231,10 +232,10 @@ func (m *CommittedMarker) Close() error {
 	close(m.stop)
 	<-m.stopped
 	if err := m.sync(m.file.FD); err != nil {
-		m.failed("sync", err)
+		m.recordFailure("sync", err)
 	}
 	if err := m.file.Close(); err != nil {
-		m.failed("close", err)
+		m.recordFailure("close", err)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

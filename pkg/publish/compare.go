@@ -15,11 +15,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Problems of a file in data/.
+// Values of [Fault.Problem].
 const (
-	ProblemChanged = "changed" // the bytes differ from the document, or it is not a file
+	ProblemChanged = "changed" // the content differs from the document, or it is not a regular file
 	ProblemMissing = "missing"
-	ProblemForeign = "foreign" // the name belongs to no document and no directory of documents
+	ProblemForeign = "foreign" // the entry is neither a document nor a directory that contains documents
 	ProblemMode    = "mode"    // wrong permissions, group or owner
 )
 
@@ -33,8 +33,8 @@ type Fault struct {
 // topDirs are the directories in data/.
 var topDirs = []string{"tenants/", "keys/"}
 
-// inTopDirs reports whether a name is one of topDirs or below it. Other documents are
-// not published.
+// inTopDirs reports whether name is one of topDirs or inside one. Only documents in these
+// directories are published.
 func inTopDirs(name string) bool {
 	for _, top := range topDirs {
 		if strings.HasPrefix(name, top) || name+"/" == top {
@@ -44,7 +44,7 @@ func inTopDirs(name string) bool {
 	return false
 }
 
-// hasDocuments reports whether the image has a published document below a directory.
+// hasDocuments reports whether img has any published document under dir.
 func hasDocuments(img *store.Image, dir string) bool {
 	if inTopDirs(dir) {
 		for range img.Scan(dir + "/") {
@@ -62,14 +62,14 @@ func publishedDoc(img *store.Image, name string) *store.Doc {
 	return img.Get(name)
 }
 
-// isForeign reports whether a name in data/ belongs to no document and no directory of
+// isForeign reports whether a path in data/ is neither a document nor a directory that contains
 // documents.
 func isForeign(img *store.Image, name string) bool {
 	return publishedDoc(img, name) == nil && !hasDocuments(img, name)
 }
 
-// allPaths returns the paths to compare, sorted: every document of the image and every
-// name in the tree. Names inside an unknown directory are left out.
+// allPaths returns the sorted paths to compare: every document in img and every entry in the tree.
+// It does not descend into foreign directories.
 func (t *tree) allPaths(img *store.Image) ([]string, error) {
 	var all []string
 	for _, top := range topDirs {
@@ -87,11 +87,11 @@ func (t *tree) allPaths(img *store.Image) ([]string, error) {
 	return slices.Compact(all), nil
 }
 
-// list appends the names below a directory of the tree.
+// list recursively appends the paths under dir to all.
 func (t *tree) list(img *store.Image, dir string, all []string) ([]string, error) {
 	at, err := t.openDir(dir, false)
 	if err != nil {
-		return all, nil // check reports the fault
+		return all, nil // tree.check will report the problem
 	}
 
 	fd, err := disk.OpenDir(at, ".")
@@ -99,7 +99,7 @@ func (t *tree) list(img *store.Image, dir string, all []string) ([]string, error
 		return all, fmt.Errorf("list %s: %w", dir, err)
 	}
 
-	// ReadDir needs a real path on file systems that do not return the types of entries.
+	// ReadDir needs a real path on file systems that do not report entry types.
 	f := os.NewFile(uintptr(fd), fmt.Sprintf("/proc/self/fd/%d", fd))
 	entries, err := f.ReadDir(-1)
 	if err := errors.Join(err, f.Close()); err != nil {
@@ -124,8 +124,8 @@ func (t *tree) list(img *store.Image, dir string, all []string) ([]string, error
 	return all, nil
 }
 
-// check compares one path with the image and returns its problem, or "". It reuses buf
-// and returns it, perhaps enlarged.
+// check compares one path with img and returns its problem, or "" if it matches. It also returns
+// buf, which it may have grown, for reuse.
 func (t *tree) check(img *store.Image, name string, buf []byte) (problem string, _ []byte) {
 	doc := publishedDoc(img, name)
 	dirWanted := doc == nil && hasDocuments(img, name)
@@ -175,7 +175,7 @@ func (t *tree) check(img *store.Image, name string, buf []byte) (problem string,
 	return "", buf
 }
 
-// compare returns all faults of the tree.
+// compare returns all differences between the tree and img.
 func (t *tree) compare(img *store.Image) ([]Fault, error) {
 	a, err := newComparison(t, img)
 	if err != nil {
@@ -186,11 +186,11 @@ func (t *tree) compare(img *store.Image) ([]Fault, error) {
 	return a.faults, nil
 }
 
-// comparison compares all files in several steps, so that changes can be published
-// between them. Each path is compared with the current image.
+// comparison compares all files incrementally, so that changes can be published between steps. Each
+// step uses the image that is current at that time.
 type comparison struct {
-	names   []string        // paths that are not compared yet
-	foreign map[string]bool // names that belonged to no document when they were listed
+	names   []string        // paths not yet compared
+	foreign map[string]bool // paths that were foreign when they were listed
 	faults  []Fault
 	buf     []byte
 }
@@ -215,7 +215,9 @@ func (a *comparison) compareNext(t *tree, img *store.Image, n int) (done bool) {
 	for _, name := range a.names[:n] {
 		var problem string
 		problem, a.buf = t.check(img, name, a.buf)
-		if a.foreign[name] && hasDocuments(img, name) { // its first document is new, and the rest was not listed
+		// The directory received its first document after the listing, so its other entries were
+		// never listed.
+		if a.foreign[name] && hasDocuments(img, name) {
 			problem = ProblemForeign
 		}
 		if problem != "" {
@@ -227,8 +229,8 @@ func (a *comparison) compareNext(t *tree, img *store.Image, n int) (done bool) {
 	return len(a.names) == 0
 }
 
-// paths returns the paths with faults, except for data/ itself and its marker, which
-// every batch repairs.
+// paths returns the paths that differ. It omits data/ itself and the marker file, which every batch
+// repairs anyway.
 func (a *comparison) paths() []string {
 	var out []string
 	for _, f := range a.faults {

@@ -25,8 +25,8 @@ func (p *Publisher) newApplied(state string, img *store.Image, index uint64) App
 	}
 }
 
-// ensureMarker repairs the mode and the marker of data/. It returns false if data/ is
-// no longer the directory that is open.
+// ensureMarker repairs the permissions of data/ and recreates its marker file if necessary. It
+// returns false if data/ is no longer the directory that the publisher has open.
 func (p *Publisher) ensureMarker() (bool, error) {
 	if !sameFile(p.dir, dataName, p.root.fd) {
 		return false, nil
@@ -38,7 +38,7 @@ func (p *Publisher) ensureMarker() (bool, error) {
 		return true, nil
 	}
 
-	mark, err := makeApplied(p.root)
+	mark, err := createApplied(p.root)
 	if err != nil {
 		return false, err
 	}
@@ -51,7 +51,7 @@ func (p *Publisher) ensureMarker() (bool, error) {
 	return true, err
 }
 
-// sameFile reports whether a name in a directory is the open file fd.
+// sameFile reports whether name in dir refers to the open file fd.
 func sameFile(dir int, name string, fd int) bool {
 	var open unix.Stat_t
 	st, err := disk.Lstat(dir, name)

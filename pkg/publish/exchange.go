@@ -11,15 +11,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// exchange writes a whole tree of the image into restore.tmp/, compares it with the
-// image, and then exchanges it with data/ in one step. Readers see either the old tree
-// or the new one. Open descriptors of the old tree remain valid.
+// exchange writes img as a complete tree in restore.tmp/, verifies it, and atomically exchanges it
+// with data/. Readers see either the old tree or the new one, and open descriptors of the old tree
+// remain valid.
 func (p *Publisher) exchange(img *store.Image, done Applied) error {
 	if err := p.work.open(); err != nil {
 		return err
 	}
 
-	p.changes += changesSize // the new marker may get the inode of an old one
+	p.changes += changesSize // force a reload, because the new marker may reuse an old marker's inode
 	name := p.work.newName()
 	t, mark, err := p.stage(name, img, done)
 	if err == nil && p.marker != nil && p.mayHaveReaders() {
@@ -47,7 +47,7 @@ func (p *Publisher) exchange(img *store.Image, done Applied) error {
 	return nil
 }
 
-// stage writes the tree of an image below a name in the work directory.
+// stage writes img as a tree in the subdirectory name of the work directory, and verifies it.
 func (p *Publisher) stage(name string, img *store.Image, done Applied) (*tree, *slots.File, error) {
 	maker := newTree(p.sys, p.perm, p.work.fd, p.work)
 	fd, err := maker.mkdir(p.work.fd, name)
@@ -68,20 +68,20 @@ func (p *Publisher) stage(name string, img *store.Image, done Applied) (*tree, *
 	t.closeDirs()
 	faults, err := t.compare(img)
 	if err == nil && len(faults) > 0 {
-		err = fmt.Errorf("%s is %s after it was written: %w", faults[0].Path, faults[0].Problem, unix.EIO)
+		err = fmt.Errorf("%s failed verification after being written (%s): %w", faults[0].Path, faults[0].Problem, unix.EIO)
 	}
 	if err != nil {
 		return t, nil, err
 	}
 
-	mark, err := makeApplied(t)
+	mark, err := createApplied(t)
 	if err == nil {
 		err = mark.Write(record{done, p.changes})
 	}
 	return t, mark, err
 }
 
-// swap puts the staged tree in the place of data/. The old tree is deleted later.
+// swap replaces data/ with the staged tree. The old tree is deleted later.
 func (p *Publisher) swap(name string) error {
 	err := p.sys.Exchange(p.work.fd, name, p.dir, dataName)
 	if disk.CannotMove(err) {

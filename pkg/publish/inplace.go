@@ -12,11 +12,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Some file systems cannot exchange directories, and overlayfs cannot move those that
-// came with the image of a container. Files are then replaced one by one, each by a
-// rename, and deleted in place.
+// Some file systems cannot exchange directories, and overlayfs cannot move directories that are part
+// of a container image. In those cases, files are replaced individually by renaming, and directories
+// are deleted in place.
 
-// probeExchange tests with two empty directories what the file system can do.
+// probeExchange uses two empty directories to test whether the file system can exchange directories.
 func (p *Publisher) probeExchange() error {
 	if err := p.work.open(); err != nil {
 		return err
@@ -28,15 +28,15 @@ func (p *Publisher) probeExchange() error {
 		err = p.sys.Exchange(p.work.fd, a, p.work.fd, b)
 	}
 
-	// This rename always fails, because the target is not empty. The error says whether
-	// data/ could be moved at all.
+	// This rename always fails, because the target is not empty. If it fails with EXDEV, data/
+	// cannot be moved at all.
 	layered := err == nil && p.sys.Rename(p.dir, dataName, p.dir, workDirName) == unix.EXDEV
 
-	_ = errors.Join(p.work.deleteNow(a), p.work.deleteNow(b)) // the next start removes the rest
+	_ = errors.Join(p.work.deleteNow(a), p.work.deleteNow(b)) // leftovers are removed at the next start
 	p.work.removeIfEmpty()
 
 	if disk.CannotMove(err) {
-		p.log.Warn("this file system cannot exchange directories: a change of many files is seen file by file", "path", p.cfg.Dir, "err", err)
+		p.log.Warn("this file system cannot exchange directories; large changes will be published file by file instead of atomically", "path", p.cfg.Dir, "err", err)
 		p.noExchange = true
 		return nil
 	}
@@ -48,22 +48,22 @@ func (p *Publisher) probeExchange() error {
 	return nil
 }
 
-// mayHaveReaders reports whether programs may be reading data/: it is the directory
-// that this node publishes, and its files were verified since the boot.
+// mayHaveReaders reports whether other programs may be reading data/. That is the case if data/ is
+// the directory that this node publishes and its files have been verified since the machine booted.
 func (p *Publisher) mayHaveReaders() bool {
-	current := p.verified || p.appliedKnown && p.foundApplied.State != StateWithdrawn && p.foundApplied.BootID == p.cfg.BootID
+	current := p.verified || (p.appliedKnown && p.foundApplied.State != StateWithdrawn && p.foundApplied.BootID == p.cfg.BootID)
 	return current && sameFile(p.dir, dataName, p.root.fd)
 }
 
-// canExchange reports whether a staged tree can replace data/. If data/ cannot be
-// moved, it must be deleted first, which is only possible while there are no readers.
+// canExchange reports whether a staged tree can replace data/. If data/ cannot be moved, it must be
+// deleted first, which is safe only if it has no readers.
 func (p *Publisher) canExchange() bool {
-	return !p.immovable && !p.noExchange || !p.mayHaveReaders()
+	return (!p.immovable && !p.noExchange) || !p.mayHaveReaders()
 }
 
-// removeData deletes a data/ that cannot be moved and returns ENOENT, so that the new
-// tree can take its name. If there may be readers, it changes nothing and returns
-// reason. The next attempt then changes the files in place.
+// removeData deletes a data/ that cannot be moved, and returns ENOENT so that the caller renames the
+// new tree into its place. If data/ may have readers, removeData leaves it alone and returns reason;
+// the next attempt will then update the files in place.
 func (p *Publisher) removeData(reason error) error {
 	if errors.Is(reason, unix.EXDEV) {
 		p.immovable = true
@@ -74,8 +74,8 @@ func (p *Publisher) removeData(reason error) error {
 		return reason
 	}
 
-	whole := math.MaxInt
-	if _, err := disk.RemoveAll(p.sys, p.dir, dataName, &whole); err != nil {
+	unlimited := math.MaxInt
+	if _, err := disk.RemoveAll(p.sys, p.dir, dataName, &unlimited); err != nil {
 		return err
 	}
 
@@ -83,8 +83,8 @@ func (p *Publisher) removeData(reason error) error {
 	return unix.ENOENT
 }
 
-// replace renames a temporary file over the current one without an exchange. If a
-// directory has the name, it is removed first.
+// replace renames a temporary file over name, for file systems that cannot exchange names. If name
+// is a directory, it is removed first.
 func (t *tree) replace(scratch string, dir int, name string) error {
 	err := t.sys.Rename(t.work.fd, scratch, dir, name)
 	switch err {
@@ -99,14 +99,14 @@ func (t *tree) replace(scratch string, dir int, name string) error {
 	return t.sys.Rename(t.work.fd, scratch, dir, name)
 }
 
-// removeInPlace deletes a directory that cannot be moved. Readers may see a part of it until
-// it is done. It deletes files before directories, so that a tenant disappears before its
-// clients, and they disappear before their scopes.
+// removeInPlace deletes a directory that cannot be moved, so readers may see it partly deleted. It
+// deletes files before subdirectories, in sorted order, so that a tenant disappears before its
+// clients, and clients disappear before their scopes.
 func (t *tree) removeInPlace(dir int, name string) error {
 	fd, err := disk.OpenDir(dir, name)
-	if err != nil { // it cannot be listed: delete it in any order
-		whole := math.MaxInt
-		_, err := disk.RemoveAll(t.sys, dir, name, &whole)
+	if err != nil { // the directory cannot be listed, so delete it in any order
+		unlimited := math.MaxInt
+		_, err := disk.RemoveAll(t.sys, dir, name, &unlimited)
 		return err
 	}
 
@@ -123,7 +123,7 @@ func (t *tree) removeInPlace(dir int, name string) error {
 	for _, n := range names {
 		switch err := t.sys.Unlink(fd, n); err {
 		case nil, unix.ENOENT:
-		case unix.EISDIR, unix.EPERM: // POSIX has EPERM for a directory
+		case unix.EISDIR, unix.EPERM: // POSIX specifies EPERM for unlinking a directory
 			dirs = append(dirs, n)
 		default:
 			return err

@@ -5,19 +5,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 )
 
-// Marker is a file with a small record that is replaced in place. It is synced only by
-// Sync and Close.
+// Marker is a file that holds one small record and is updated in place. Only Sync and Close flush it
+// to disk.
 type Marker = slots.Marker
 
-// OpenMarker opens the marker at path and decodes its newest valid record into v. If
-// there is no file, it creates one with v in the existing directory, and that is on
-// disk when it returns. The error has CodeIntegrity if both records are damaged.
+// OpenMarker opens the marker at path and decodes its newest valid record into v. If the file is
+// missing, OpenMarker creates it with the record v and syncs it; the directory must exist. The error
+// has CodeIntegrity if both records are corrupt.
 func OpenMarker(fs disk.FS, path string, v any) (*Marker, error) {
 	return slots.OpenMarker(fs, path, v)
 }
 
-// ReadMarker decodes the newest valid record of a marker into v without changing the
-// file. whole is false if one of its two records is damaged, which may have been the
-// newer one. The error is os.ErrNotExist if there is no marker, and has CodeIntegrity
-// if both records are damaged.
+// ReadMarker decodes a marker's newest valid record into v, without modifying the file. whole is
+// false if one of the two records is corrupt, in which case v may not be the latest record. The
+// error wraps os.ErrNotExist if the file is missing, and has CodeIntegrity if both records are
+// corrupt.
 func ReadMarker(path string, v any) (whole bool, err error) { return slots.ReadMarker(path, v) }

@@ -16,12 +16,12 @@ import (
 
 const dataName = "data"
 
-// bootFile contains the id of the current boot.
+// bootFile contains the ID of the current boot.
 const bootFile = "/proc/sys/kernel/random/boot_id"
 
-// bootID returns the id of this boot. If it cannot be read, as in a service with
-// ProcSubset=pid, it returns a random id. The next start and all readers then regard
-// the files as those of another boot.
+// bootID returns the ID of the current boot. If the ID cannot be read, as in a systemd service with
+// ProcSubset=pid, it returns a random ID along with the error. Readers, and the node at its next
+// start, then treat the files as left over from an earlier boot.
 func bootID(file string) (id string, err error) {
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -30,30 +30,30 @@ func bootID(file string) (id string, err error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// openData prepares the data directory. It deletes what a crash has left, makes sure
-// that data/ exists and can be exchanged, and reads its marker. It ignores some errors
-// of a full or read-only disk, because the existing files may be usable. Later writes
-// report them again.
+// openData prepares the data directory. It removes leftovers from a crash, makes sure that data/
+// exists, tests whether it can be exchanged, and reads its marker file. It ignores some errors caused
+// by a full or read-only disk, because the existing files may still be usable. Later writes will
+// report those errors.
 func (p *Publisher) openData() error {
-	if p.perm.gid >= 0 && !p.perm.isShared(p.dir) { // members of the group may enter data/, but not list its parent
+	if p.perm.gid >= 0 && !p.perm.isShared(p.dir) { // let the group reach data/ without listing its parent
 		err := (permissions{gid: p.perm.gid}).apply(p.sys, p.dir, 0o710)
-		if err != nil && !p.perm.canPass(p.dir) { // on a volume of root the group may already have access
-			return fmt.Errorf("give %s to group %d: %w", p.cfg.Dir, p.perm.gid, err)
+		if err != nil && !p.perm.groupCanEnter(p.dir) { // on a root-owned volume, the group may already have access
+			return fmt.Errorf("change group of %s to %d: %w", p.cfg.Dir, p.perm.gid, err)
 		}
 	}
-	whole := math.MaxInt
-	if _, err := disk.RemoveAll(p.sys, p.dir, workDirName, &whole); isDiskError(err) {
-		p.log.Warn("a leftover cannot be removed", "path", p.cfg.Dir+"/"+workDirName, "err", err)
+	unlimited := math.MaxInt
+	if _, err := disk.RemoveAll(p.sys, p.dir, workDirName, &unlimited); isDiskError(err) {
+		p.log.Warn("cannot remove leftover temporary files", "path", p.cfg.Dir+"/"+workDirName, "err", err)
 	} else if err != nil {
-		return fmt.Errorf("remove the leftover %s/%s: %w", p.cfg.Dir, workDirName, err)
+		return fmt.Errorf("remove leftover %s/%s: %w", p.cfg.Dir, workDirName, err)
 	}
 	if err := p.sys.Mkdir(p.dir, dataName, 0o700); err != nil && err != unix.EEXIST {
-		return fmt.Errorf("make %s/%s: %w", p.cfg.Dir, dataName, err)
+		return fmt.Errorf("create %s/%s: %w", p.cfg.Dir, dataName, err)
 	}
 
 	fd, err := disk.OpenDir(p.dir, dataName)
 	if err == unix.ENOTDIR || err == unix.ELOOP {
-		return fmt.Errorf("%s/%s is not a directory: it is exchanged as a whole, so it can be no link", p.cfg.Dir, dataName)
+		return fmt.Errorf("%s/%s is not a directory; it cannot be a symbolic link, because the node replaces the whole directory", p.cfg.Dir, dataName)
 	}
 	if err != nil {
 		return fmt.Errorf("open %s/%s: %w", p.cfg.Dir, dataName, err)
@@ -61,12 +61,12 @@ func (p *Publisher) openData() error {
 
 	p.root = newTree(p.sys, p.perm, fd, p.work)
 	if err := p.perm.apply(p.sys, fd, p.perm.dir); err != nil {
-		return fmt.Errorf("give %s/%s to group %d: %w", p.cfg.Dir, dataName, p.perm.gid, err)
+		return fmt.Errorf("change group of %s/%s to %d: %w", p.cfg.Dir, dataName, p.perm.gid, err)
 	}
-	if mounted, err := mountPoint(p.dir, dataName); err != nil {
+	if mounted, err := isMountPoint(p.dir, dataName); err != nil {
 		return fmt.Errorf("%s: %w", p.cfg.Dir, err)
 	} else if mounted {
-		return fmt.Errorf("%s/%s is a mount point: it is exchanged as a whole, so mount %s instead", p.cfg.Dir, dataName, p.cfg.Dir)
+		return fmt.Errorf("%s/%s is a mount point, but the node must be able to replace the whole directory; mount %s instead", p.cfg.Dir, dataName, p.cfg.Dir)
 	}
 	if err := p.probeExchange(); err != nil && !isDiskError(err) {
 		return err
@@ -82,30 +82,32 @@ func (p *Publisher) readMarker() (err error) {
 		return fmt.Errorf("read %s/%s/%s: %w", p.cfg.Dir, dataName, appliedName, err)
 	}
 	p.foundApplied, p.changes = found.Applied, found.Changes
-	if p.changes == 0 || found.State != StateDone { // it is unknown which files have changed
-		p.changes = max(p.changes+changesSize, uint64(time.Now().UnixMicro())) // no marker had such a number before
+	if p.changes == 0 || found.State != StateDone {
+		// The changed files are unknown, so make readers reload everything. Using the time ensures
+		// that no earlier marker had this value.
+		p.changes = max(p.changes+changesSize, uint64(time.Now().UnixMicro()))
 	}
 	if p.appliedKnown && p.foundApplied.ClusterID != p.cfg.ClusterID {
-		return store.Errorf(store.CodeIntegrity, "%s/%s holds the files of cluster %s, not of cluster %s",
+		return store.Errorf(store.CodeIntegrity, "%s/%s contains files of cluster %s, but this node belongs to cluster %s",
 			p.cfg.Dir, dataName, p.foundApplied.ClusterID, p.cfg.ClusterID).
-			WithHint("if they have no reader any more, remove %s/%s", p.cfg.Dir, dataName)
+			WithHint("if no program reads these files anymore, remove %s/%s", p.cfg.Dir, dataName)
 	}
 	return nil
 }
 
-// mountPoint reports whether something is mounted at a name in a directory.
-func mountPoint(dir int, name string) (bool, error) {
-	var above, here unix.Statx_t
+// isMountPoint reports whether name in dir is a mount point.
+func isMountPoint(dir int, name string) (bool, error) {
+	var parent, child unix.Statx_t
 	flags := unix.AT_SYMLINK_NOFOLLOW | unix.AT_NO_AUTOMOUNT
 	mask := unix.STATX_BASIC_STATS | unix.STATX_MNT_ID
-	if err := unix.Statx(dir, ".", flags, mask, &above); err != nil {
+	if err := unix.Statx(dir, ".", flags, mask, &parent); err != nil {
 		return false, fmt.Errorf("stat: %w", err)
 	}
-	if err := unix.Statx(dir, name, flags, mask, &here); err != nil {
+	if err := unix.Statx(dir, name, flags, mask, &child); err != nil {
 		return false, fmt.Errorf("stat %s: %w", name, err)
 	}
-	if above.Mask&here.Mask&unix.STATX_MNT_ID != 0 { // since Linux 5.8; it also finds bind mounts
-		return above.Mnt_id != here.Mnt_id, nil
+	if parent.Mask&child.Mask&unix.STATX_MNT_ID != 0 { // mount IDs (Linux 5.8 and later) also detect bind mounts
+		return parent.Mnt_id != child.Mnt_id, nil
 	}
-	return above.Dev_major != here.Dev_major || above.Dev_minor != here.Dev_minor, nil
+	return parent.Dev_major != child.Dev_major || parent.Dev_minor != child.Dev_minor, nil
 }

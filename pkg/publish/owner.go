@@ -12,8 +12,8 @@ type permissions struct {
 	gid       int    // -1 to keep the group of the process
 }
 
-// newPermissions returns the permissions for a group that may read the files, or for
-// the owner alone if group is negative.
+// newPermissions returns permissions that let group read the files. If group is negative, only the
+// owner has access.
 func newPermissions(group int) permissions {
 	if group < 0 {
 		return permissions{dir: 0o700, file: 0o600, gid: -1}
@@ -21,13 +21,13 @@ func newPermissions(group int) permissions {
 	return permissions{dir: 0o750, file: 0o640, gid: group}
 }
 
-// differ reports whether a file has another mode or group.
+// differ reports whether a file's mode or group differs from the expected one.
 func (o permissions) differ(st *unix.Stat_t, mode uint32) bool {
-	return st.Mode&0o7777 != mode || o.gid >= 0 && st.Gid != uint32(o.gid)
+	return st.Mode&0o7777 != mode || (o.gid >= 0 && st.Gid != uint32(o.gid))
 }
 
-// apply sets the group before the mode, so that no other group ever gets access. The
-// result does not depend on the umask.
+// apply sets a file's group and mode, regardless of the umask. It sets the group first, so that the
+// wrong group never has access.
 func (o permissions) apply(s disk.FS, fd int, mode uint32) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
@@ -44,15 +44,16 @@ func (o permissions) apply(s disk.FS, fd int, mode uint32) error {
 	return nil
 }
 
-// canPass reports whether members of the group may already enter a directory.
-func (o permissions) canPass(fd int) bool {
+// groupCanEnter reports whether the group already has search permission on a directory.
+func (o permissions) groupCanEnter(fd int) bool {
 	var st unix.Stat_t
 	err := unix.Fstat(fd, &st)
 	return err == nil && st.Gid == uint32(o.gid) && st.Mode&0o010 != 0
 }
 
-// isShared reports whether a directory is open to everybody, such as /run and /dev/shm, and only
-// its owner can replace data/ in it. Its mode stays, because others use it.
+// isShared reports whether everyone can enter a directory but other users cannot replace data/ in
+// it, as with /run and /dev/shm. The mode of such a directory is left alone, because other programs
+// depend on it.
 func (o permissions) isShared(fd int) bool {
 	var st unix.Stat_t
 	err := unix.Fstat(fd, &st)

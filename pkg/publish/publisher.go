@@ -15,36 +15,35 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Config is the configuration of a Publisher. Its zero value of Group means the group
-// root; -1 is the usual value.
+// Config configures a [Publisher]. Note that a zero Group means the root group; most callers want -1.
 type Config struct {
-	Dir       string       // the data directory, which must exist; it has data/ and restore.tmp/
-	ClusterID string       // the files of another cluster are refused
+	Dir       string       // the node's data directory, parent of data/ and restore.tmp/; must exist
+	ClusterID string       // Open rejects files that belong to another cluster
 	Group     int          // gid that may read data/ (0750 and 0640); -1 for the owner only (0700 and 0600)
-	Log       *slog.Logger // no messages if nil
-	BootID    string       // the kernel's if empty
-	Disk      disk.FS      // the real one if nil
-	Spare     func() bool  // reports whether files may use more of the disk; always if nil
+	Log       *slog.Logger // if nil, nothing is logged
+	BootID    string       // if empty, the kernel's boot ID is used
+	Disk      disk.FS      // if nil, the real disk is used
+	Spare     func() bool  // reports whether the files may use more disk space; nil means always
 }
 
-// Reasons why files are not written.
+// Values of [Status.Reason], which explain why files are not being written.
 const (
 	ReasonDiskFull = "disk_full"
 	ReasonIOError  = "io_error"
 	ReasonDrift    = "drift" // the files were withdrawn, because the state cannot be trusted
 )
 
-// Status is the state of publishing.
+// Status describes the progress and health of a [Publisher].
 type Status struct {
 	PublishedIndex uint64 // log index of the files; 0 while unknown
-	Ready          bool   // the files were verified since the boot
+	Ready          bool   // the files have been verified since the machine booted
 	Degraded       bool   // the files cannot be written; the publisher keeps trying
 	Reason         string // disk_full, io_error, drift, or "" if not degraded
 	Err            string // the last failure, "" if not degraded
 }
 
-// Publisher keeps data/ equal to the newest image. Its methods may be called from any
-// goroutine, but images must be passed in the order of their indexes.
+// Publisher keeps data/ in sync with the newest image. Its methods are safe for concurrent use, but
+// images must be passed in index order.
 type Publisher struct {
 	cfg          Config
 	log          *slog.Logger
@@ -52,7 +51,7 @@ type Publisher struct {
 	perm         permissions
 	dir          int     // descriptor of Config.Dir
 	foundApplied Applied // content of .applied when the publisher was opened
-	appliedKnown bool    // .applied could be read
+	appliedKnown bool    // whether foundApplied is valid
 
 	mu      sync.Mutex
 	queue   batch
@@ -62,8 +61,8 @@ type Publisher struct {
 	started bool
 	closed  bool
 
-	withdrawn  *string      // reason of Withdraw, nil otherwise
-	readmitted *store.Image // image of Readmit that is not published yet
+	withdrawn  *string      // reason passed to Withdraw; nil unless the files are withdrawn
+	readmitted *store.Image // image passed to Readmit, until it is published
 
 	ended   bool // nothing more will be published
 	wake    chan struct{}
@@ -73,31 +72,31 @@ type Publisher struct {
 	// After Start only the publishing goroutine uses the fields below.
 	root            *tree       // data/; nil until it is prepared
 	marker          *slots.File // data/.applied; nil until it exists
-	changes         uint64      // bytes ever written to data/.changes
+	changes         uint64      // total bytes written to data.changes
 	work            *workDir
 	verified        bool
-	markedWithdrawn bool          // data/.applied says that the files are withdrawn
-	waitingForState bool          // the files are newer than the state, and that was logged
-	firstImage      *store.Image  // image of Start
-	publishedImage  *store.Image  // image that the files show; nil until they are verified
+	markedWithdrawn bool          // the withdrawal has been written to data/.applied
+	waitingForState bool          // the files are newer than the state, and a warning was logged
+	firstImage      *store.Image  // image passed to Start, used to verify the files
+	publishedImage  *store.Image  // image that the files contain; nil until they are verified
 	publishedIndex  uint64        // log index of the files
 	comparison      *comparison   // the running comparison
-	comparisonFor   *checkRequest // its request; nil after a start or an error
+	comparisonFor   *checkRequest // request for that comparison; nil for a background comparison
 	failures        int           // number of failed attempts since the last success
 	retryAt         time.Time
-	failedBatch     batch         // of the last failed attempt
-	mustCompare     bool          // it is unknown which files differ
+	failedBatch     batch         // batch of the last failed attempt
+	mustCompare     bool          // the differing files are unknown, so all must be compared
 	inPlace         bool          // there was no space for a second tree
-	immovable       bool          // data/ came with the image of a container and cannot be moved
+	immovable       bool          // data/ is part of a container image and cannot be moved
 	noExchange      bool          // the file system cannot exchange directories
-	backoff         time.Duration // wait before the second attempt; doubles with each further one
-	handoverTimeout time.Duration // how long Check waits until an image is published
+	backoff         time.Duration // delay before the first retry; doubles with each failure
+	handoverTimeout time.Duration // how long Check waits for its image to be published
 }
 
-// Open opens a data directory for publishing. It makes sure that data/ exists and can
-// be exchanged, and deletes what a crash has left. It changes no published file. The
-// error has CodeIntegrity if data/ belongs to another cluster. If the disk cannot be
-// written, Open returns no error, and the publisher keeps trying.
+// Open opens a data directory for publishing. It makes sure that data/ exists, tests whether it can
+// be exchanged, and removes leftovers from a crash, but does not modify any published file. The error
+// has CodeIntegrity if data/ belongs to another cluster. An unwritable disk is not an error; the
+// publisher keeps retrying instead.
 func Open(cfg Config) (_ *Publisher, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -106,7 +105,7 @@ func Open(cfg Config) (_ *Publisher, err error) {
 	if cfg.BootID == "" {
 		cfg.BootID, err = bootID(bootFile)
 		if err != nil {
-			cfg.Log.Warn("programs that read the files will find them not ready: the boot id cannot be read; a systemd unit needs ProcSubset=all", "err", err)
+			cfg.Log.Warn("cannot read the boot ID, so readers will report the published files as not ready; under systemd, set ProcSubset=all", "err", err)
 		}
 	}
 	p := &Publisher{
@@ -126,10 +125,10 @@ func Open(cfg Config) (_ *Publisher, err error) {
 	return p, nil
 }
 
-// Start starts publishing with the newest image that the node has shown before. If
-// .applied says that the files already show it since this boot, readers can use them at
-// once. Otherwise all files are compared and repaired first. Start does not wait for
-// that; see Status and Wait.
+// Start starts publishing. img is the newest image that the node has made visible so far. If
+// .applied shows that the files were written during this boot and match img, readers can use them
+// immediately. Otherwise all files are verified and repaired first. Start does not wait for that; see
+// [Publisher.Status] and [Publisher.Wait].
 func (p *Publisher) Start(img *store.Image) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -141,22 +140,23 @@ func (p *Publisher) Start(img *store.Image) {
 	go p.run()
 }
 
-// Status returns the state of publishing.
+// Status returns the publisher's current status.
 func (p *Publisher) Status() Status {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.status
 }
 
-// Close publishes the pending documents if the files are verified, empties restore.tmp/, and
-// stops. It returns an error if the files are not up to date.
+// Close publishes any pending changes, provided that the files are verified. It then empties
+// restore.tmp/ and stops the publisher. It returns an error if the publisher is degraded, which means
+// that the files are not up to date.
 func (p *Publisher) Close() error {
 	p.mu.Lock()
-	again, started := p.closed, p.started
+	alreadyClosed, started := p.closed, p.started
 	p.closed = true
 	p.mu.Unlock()
 	switch {
-	case again:
+	case alreadyClosed:
 		if started {
 			<-p.stopped
 		}
@@ -189,7 +189,7 @@ func (p *Publisher) closeFiles() {
 	unix.Close(p.dir)
 }
 
-// reason returns the reason code of an error.
+// reason returns the [Status.Reason] for a write error.
 func reason(err error) string {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return ReasonDiskFull

@@ -7,11 +7,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// batch is what will be published next: the newest image, and the paths at which the
-// files may differ from it.
+// batch is a unit of publishing work: the newest image, and the paths at which the files may differ
+// from it.
 type batch struct {
 	img   *store.Image // nil if only the index has changed
-	idle  uint64       // applied index without changes of files
+	idle  uint64       // highest index passed to Idle
 	paths map[string]struct{}
 	whole bool // exchange the whole tree
 }
@@ -34,9 +34,9 @@ func (b *batch) setImage(img *store.Image) {
 	}
 }
 
-// Publish publishes an image that differs from the previous one at the given paths. It
-// returns without waiting for files. Images that arrive while files are being written
-// are published together: each path once, with the newest content.
+// Publish queues an image that differs from the previous one at the given paths, and returns without
+// waiting for the files. Images that arrive while files are being written are coalesced, so that each
+// path is written once, with its newest content.
 func (p *Publisher) Publish(img *store.Image, changed []string) {
 	p.enqueue(func(b *batch) {
 		b.setImage(img)
@@ -45,8 +45,8 @@ func (p *Publisher) Publish(img *store.Image, changed []string) {
 	})
 }
 
-// Replace publishes an image whose differences are unknown, such as an installed
-// snapshot. The whole tree is written and exchanged.
+// Replace queues an image whose differences are unknown, such as an installed Raft snapshot. The
+// whole tree is rewritten and exchanged.
 func (p *Publisher) Replace(img *store.Image) {
 	p.enqueue(func(b *batch) {
 		b.setImage(img)
@@ -54,13 +54,13 @@ func (p *Publisher) Replace(img *store.Image) {
 	})
 }
 
-// Idle reports that the node has applied entries up to index and has passed on all
-// changes of files.
+// Idle notifies the publisher that the node has applied the log up to index, and that all resulting
+// file changes have already been queued.
 func (p *Publisher) Idle(index uint64) {
 	p.enqueue(func(b *batch) { b.idle = max(b.idle, index) })
 }
 
-// enqueue changes the queue and wakes the publishing goroutine.
+// enqueue calls change on the queued batch and wakes the publishing goroutine.
 func (p *Publisher) enqueue(change func(*batch)) {
 	p.mu.Lock()
 	if p.withdrawn == nil { // a withdrawn state is not published; Readmit replaces it
@@ -87,14 +87,14 @@ func (p *Publisher) takeQueue() batch {
 	return b
 }
 
-// waiter is one call of Wait.
+// waiter is a pending call to [Publisher.Wait].
 type waiter struct {
 	index uint64
-	done  chan error // of capacity 1
+	done  chan error // buffered, capacity 1
 }
 
-// Wait waits until the verified files show index. The error has CodeUnavailable if the
-// files cannot be written now.
+// Wait blocks until the files are verified and include the log entry at index. The error has
+// CodeUnavailable if the files cannot currently be written.
 func (p *Publisher) Wait(ctx context.Context, index uint64) error {
 	p.mu.Lock()
 	if answered, err := p.waitResult(index); answered {
@@ -117,7 +117,7 @@ func (p *Publisher) Wait(ctx context.Context, index uint64) error {
 	return ctx.Err()
 }
 
-// waitResult returns the result of Wait if it is known now. The caller holds the lock.
+// waitResult reports whether Wait can return now, and with which error. p.mu must be held.
 func (p *Publisher) waitResult(index uint64) (bool, error) {
 	switch {
 	case p.status.Ready && p.status.PublishedIndex >= index:
@@ -125,7 +125,7 @@ func (p *Publisher) waitResult(index uint64) (bool, error) {
 	case p.ended:
 		return true, store.Errorf(store.CodeUnavailable, "the node is stopping")
 	case p.status.Reason == ReasonDrift:
-		return true, store.Errorf(store.CodeUnavailable, "files are not written: %s", p.status.Err)
+		return true, store.Errorf(store.CodeUnavailable, "publishing is suspended: %s", p.status.Err)
 	case p.status.Degraded:
 		return true, store.Errorf(store.CodeUnavailable, "files cannot be written: %s", p.status.Err)
 	}
@@ -133,8 +133,7 @@ func (p *Publisher) waitResult(index uint64) (bool, error) {
 	return false, nil
 }
 
-// updateStatus changes the status and ends the calls of Wait whose result is then
-// known.
+// updateStatus calls change on the status and releases the Wait calls that can now return.
 func (p *Publisher) updateStatus(change func(*Status)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

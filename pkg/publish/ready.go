@@ -7,8 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isDiskError reports whether an error of the disk may be temporary, so that the
-// publisher tries again.
+// isDiskError reports whether err is a possibly temporary disk error that is worth retrying.
 func isDiskError(err error) bool {
 	for _, e := range []unix.Errno{unix.ENOSPC, unix.EDQUOT, unix.EIO, unix.EROFS} {
 		if errors.Is(err, e) {
@@ -18,7 +17,7 @@ func isDiskError(err error) bool {
 	return false
 }
 
-// prepare calls openData, and closes everything after an error.
+// prepare calls openData. On error, it closes whatever openData has opened.
 func (p *Publisher) prepare() error {
 	err := p.openData()
 	if err != nil {
@@ -35,10 +34,10 @@ func (p *Publisher) prepare() error {
 	return err
 }
 
-// retryPrepare repeats prepare after it has failed in Open.
+// retryPrepare retries prepare, with backoff, after it failed in Open.
 func (p *Publisher) retryPrepare() (more bool) {
 	if p.failures > 0 && p.idleTime() > 0 {
-		p.refuseChecks()
+		p.rejectChecks()
 		return false
 	}
 	if err := p.prepare(); err != nil {
@@ -50,10 +49,10 @@ func (p *Publisher) retryPrepare() (more bool) {
 	return true
 }
 
-// checkRoom returns ENOSPC if the remaining space is reserved for the node's raft log.
-func (y *workDir) checkRoom() error {
-	if y.hasRoom != nil && !y.hasRoom() {
-		return fmt.Errorf("the rest of the disk is kept for the log: %w", unix.ENOSPC)
+// checkRoom returns ENOSPC if the remaining disk space is reserved for the Raft log.
+func (w *workDir) checkRoom() error {
+	if w.hasRoom != nil && !w.hasRoom() {
+		return fmt.Errorf("the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 	}
 	return nil
 }

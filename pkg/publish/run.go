@@ -6,11 +6,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// compareStep is the number of paths that are compared or deleted before the queue is
-// checked again.
+// compareStep is the number of paths to compare or delete between checks of the queue.
 const compareStep = 256
 
-// maxBackoff is the longest time between two attempts to write files.
+// maxBackoff is the maximum delay between attempts to write the files.
 const maxBackoff = 5 * time.Second
 
 // stopTimeout is how long a stopping node continues to verify files.
@@ -42,8 +41,7 @@ func (p *Publisher) run() {
 	}
 }
 
-// doNext does the next part of the work. It reports whether there may be more to do
-// now.
+// doNext performs one step of work, and reports whether more work may be ready.
 func (p *Publisher) doNext() (more bool) {
 	if held, more := p.handleWithdrawal(); held {
 		return more
@@ -56,7 +54,7 @@ func (p *Publisher) doNext() (more bool) {
 	}
 	if p.failures > 0 {
 		if time.Now().Before(p.retryAt) {
-			p.refuseChecks()
+			p.rejectChecks()
 			return false
 		}
 		p.publish(p.takeQueue())
@@ -73,7 +71,7 @@ func (p *Publisher) doNext() (more bool) {
 	return p.deleteExpired(compareStep) || more
 }
 
-// idleTime returns how long there is nothing to do, unless something new arrives.
+// idleTime returns the time until the next scheduled retry or deletion.
 func (p *Publisher) idleTime() time.Duration {
 	next := time.Now().Add(time.Hour)
 	if p.failures > 0 && p.retryAt.Before(next) {
@@ -85,7 +83,7 @@ func (p *Publisher) idleTime() time.Duration {
 	return max(time.Until(next), 0)
 }
 
-// shutdown publishes the pending documents and empties restore.tmp/.
+// shutdown publishes any pending changes and empties restore.tmp/.
 func (p *Publisher) shutdown() {
 	held, _ := p.handleWithdrawal()
 	for end := time.Now().Add(stopTimeout); !held && p.root != nil && !p.verified && p.failures == 0 && time.Now().Before(end); {
@@ -105,7 +103,7 @@ func (p *Publisher) shutdown() {
 	}
 }
 
-// endWaiters ends all waiting calls, because nothing more will be published.
+// endWaiters fails all pending Wait and Check calls, because nothing more will be published.
 func (p *Publisher) endWaiters() {
 	p.updateStatus(func(*Status) { p.ended = true })
 	if p.comparisonFor != nil {
@@ -121,13 +119,12 @@ func (p *Publisher) endWaiters() {
 func (p *Publisher) deleteExpired(budget int) (more bool) {
 	more, err := p.work.deleteExpired(time.Now(), budget)
 	if err != nil {
-		p.log.Warn("leaving it for the next start", "err", err)
+		p.log.Warn("cannot delete old files; will retry at the next start", "err", err)
 	}
 	return more
 }
 
-// publish makes the files equal to the image of the batch, and repeats what an earlier
-// attempt has failed to write.
+// publish makes the files match the batch's image. It also retries the last failed batch.
 func (p *Publisher) publish(b batch) {
 	b = p.addFailed(b)
 	img := b.img
@@ -152,7 +149,7 @@ func (p *Publisher) publish(b batch) {
 	p.updateStatus(func(s *Status) { *s = Status{PublishedIndex: p.publishedIndex, Ready: true} })
 }
 
-// addFailed adds the batch of the last failed attempt. The result always has an image.
+// addFailed merges the last failed batch into b. The result always has an image.
 func (p *Publisher) addFailed(b batch) batch {
 	f := p.failedBatch
 	for name := range f.paths {
@@ -171,14 +168,14 @@ func (p *Publisher) addFailed(b batch) batch {
 	return b
 }
 
-// indexOf returns the log index of the files after a batch is written.
+// indexOf returns the log index that the files will have once b is written.
 func (p *Publisher) indexOf(b *batch) uint64 {
 	return max(b.img.Index, b.idle, p.publishedIndex)
 }
 
-// degrade records a failed batch and sets the time of the next attempt.
+// degrade records a failed batch, marks the publisher as degraded, and schedules a retry.
 func (p *Publisher) degrade(b batch, err error) {
-	p.changes += changesSize // some files may have changed
+	p.changes += changesSize // some files may have changed, so readers must reload everything
 	p.failedBatch = b
 	if b.whole {
 		p.mustCompare = true

@@ -325,7 +325,7 @@ func TestMountPoints(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := mountPoint(parent, filepath.Base(name)); err != nil || got != want {
+		if got, err := isMountPoint(parent, filepath.Base(name)); err != nil || got != want {
 			t.Errorf("%s is a mount point: %v, %v, want %v", name, got, err, want)
 		}
 		unix.Close(parent)

@@ -13,29 +13,29 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// maxHandles is the maximum number of open directories of a tree.
+// maxHandles is the maximum number of directory descriptors that a tree caches.
 const maxHandles = 128
 
-// dirsReuseTime is how long open directories are used for further changes.
+// dirsReuseTime is how long cached directory descriptors are reused across batches.
 const dirsReuseTime = time.Second
 
-// tree is a directory of published files. It opens names relative to descriptors and
-// never follows links. Only one goroutine may use it.
+// tree is a directory of published files. It opens names relative to directory descriptors and never
+// follows symbolic links. It is not safe for concurrent use.
 type tree struct {
 	sys  disk.FS
 	perm permissions
 	fd   int            // the root directory
 	work *workDir       // for temporary and removed files
-	dirs map[string]int // open directories below the root, until closeDirs
+	dirs map[string]int // cached descriptors of subdirectories, by path
 
-	dirsSince time.Time // no directory was open longer
+	dirsSince time.Time // when dirs was last empty
 }
 
-func newTree(s disk.FS, own permissions, fd int, y *workDir) *tree {
-	return &tree{sys: s, perm: own, fd: fd, work: y, dirs: map[string]int{}}
+func newTree(s disk.FS, perm permissions, fd int, work *workDir) *tree {
+	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}}
 }
 
-// closeDirs closes the open directories. They may be removed before the next use.
+// closeDirs closes the cached directories, which may be removed before the tree is used again.
 func (t *tree) closeDirs() {
 	for _, fd := range t.dirs {
 		unix.Close(fd)
@@ -43,8 +43,8 @@ func (t *tree) closeDirs() {
 	clear(t.dirs)
 }
 
-// reuseDirs reports whether there are open directories for the next change. It closes those
-// that were open for long.
+// reuseDirs reports whether the next batch will use cached directories. It first clears the cache if
+// it is older than dirsReuseTime.
 func (t *tree) reuseDirs() bool {
 	if time.Since(t.dirsSince) > dirsReuseTime {
 		t.closeDirs()
@@ -61,9 +61,9 @@ func (t *tree) close() error {
 	return unix.Close(t.fd)
 }
 
-// openDir returns the descriptor of a directory, "." for the root. It is valid until
-// the next call. With create it creates missing directories, and removes files in their
-// place.
+// openDir returns the descriptor of a directory, or of the root if name is ".". The descriptor is
+// valid until the next call. If create is true, openDir creates missing directories and removes any
+// file that is in the way.
 func (t *tree) openDir(name string, create bool) (int, error) {
 	if len(t.dirs) > maxHandles {
 		t.closeDirs()
@@ -71,7 +71,7 @@ func (t *tree) openDir(name string, create bool) (int, error) {
 	return t.openPath(name, create)
 }
 
-// openPath opens a directory and all above it.
+// openPath opens a directory and its ancestors, and caches their descriptors.
 func (t *tree) openPath(name string, create bool) (int, error) {
 	if name == "." {
 		return t.fd, nil
@@ -91,7 +91,7 @@ func (t *tree) openPath(name string, create bool) (int, error) {
 	case err == nil:
 	case !create:
 		return -1, &fs.PathError{Op: "open", Path: name, Err: err}
-	case err == unix.EACCES: // the mode was changed
+	case err == unix.EACCES: // someone changed the directory's permissions
 		err = unix.Fchmodat(parent, base, t.perm.dir, 0)
 		if err == nil {
 			fd, err = disk.OpenDir(parent, base)
@@ -106,7 +106,7 @@ func (t *tree) openPath(name string, create bool) (int, error) {
 		fd, err = t.mkdir(parent, base)
 	}
 	if err != nil {
-		return -1, &fs.PathError{Op: "make", Path: name, Err: err}
+		return -1, &fs.PathError{Op: "mkdir", Path: name, Err: err}
 	}
 
 	t.dirs[name] = fd
@@ -131,7 +131,7 @@ func (t *tree) mkdir(parent int, name string) (int, error) {
 }
 
 // createFile creates a file with the given bytes and returns its descriptor.
-func createFile(s disk.FS, own permissions, dir int, name string, b []byte) (int, error) {
+func createFile(s disk.FS, perm permissions, dir int, name string, b []byte) (int, error) {
 	fd, err := s.Create(dir, name, 0o600)
 	if err != nil {
 		return -1, err
@@ -139,7 +139,7 @@ func createFile(s disk.FS, own permissions, dir int, name string, b []byte) (int
 
 	err = s.Write(fd, b)
 	if err == nil {
-		err = own.apply(s, fd, own.file)
+		err = perm.apply(s, fd, perm.file)
 	}
 	if err != nil {
 		unix.Close(fd)
@@ -148,15 +148,14 @@ func createFile(s disk.FS, own permissions, dir int, name string, b []byte) (int
 	return fd, nil
 }
 
-// moveIntoPlace moves a temporary file to its name. A reader sees either the old file
-// or the new one. replaces says whether the name probably exists, which only decides
-// the call that is tried first.
+// moveIntoPlace atomically moves the temporary file scratch to name in dir. replaces is a hint that
+// name already exists; it only determines which system call is tried first.
 func (t *tree) moveIntoPlace(scratch string, dir int, name string, replaces bool) error {
 	if !replaces {
 		switch err := t.sys.Rename(t.work.fd, scratch, dir, name); err {
 		case nil:
 			return nil
-		case unix.EISDIR, unix.ENOTEMPTY, unix.EEXIST: // a directory has the name
+		case unix.EISDIR, unix.ENOTEMPTY, unix.EEXIST: // name is a directory
 		default:
 			return errors.Join(err, t.work.deleteFile(scratch))
 		}
@@ -164,7 +163,7 @@ func (t *tree) moveIntoPlace(scratch string, dir int, name string, replaces bool
 
 	err := t.sys.Exchange(t.work.fd, scratch, dir, name)
 	if err == nil {
-		return t.work.deleteFile(scratch) // the old one
+		return t.work.deleteFile(scratch) // scratch now refers to the old file
 	}
 	if err == unix.ENOENT {
 		err = t.sys.Rename(t.work.fd, scratch, dir, name)
@@ -236,13 +235,13 @@ func (t *tree) remove(name string) error {
 	return nil
 }
 
-// removeName deletes a file at once. It moves a directory into the work directory, so
-// that a reader never sees a part of it.
+// removeName removes a file or directory. A directory is moved to the work directory and deleted
+// later, so that readers never see it partly deleted.
 func (t *tree) removeName(dir int, name string) error {
 	switch err := t.sys.Unlink(dir, name); err {
 	case nil, unix.ENOENT:
 		return nil
-	case unix.EISDIR, unix.EPERM: // POSIX has EPERM for a directory
+	case unix.EISDIR, unix.EPERM: // POSIX specifies EPERM for unlinking a directory
 		err := t.work.removeLater(dir, name)
 		if disk.CannotMove(err) {
 			return t.removeInPlace(dir, name)

@@ -1,9 +1,10 @@
 package publish
 
-// verify does the next part of the check before readers may use the files.
+// verify performs one step of the startup verification, which must finish before readers may use
+// the files.
 func (p *Publisher) verify() (more bool) {
 	if p.failures > 0 && p.idleTime() > 0 {
-		p.refuseChecks()
+		p.rejectChecks()
 		return false
 	}
 	if p.comparison == nil {
@@ -12,7 +13,7 @@ func (p *Publisher) verify() (more bool) {
 			return true
 		}
 		if p.filesAreNewer() {
-			p.refuseChecks()
+			p.rejectChecks()
 			return false
 		}
 
@@ -35,7 +36,7 @@ func (p *Publisher) verify() (more bool) {
 	b.setImage(p.firstImage)
 	p.firstImage = b.img // a failed attempt continues with this image
 	b.add(a.paths()...)
-	b.whole = b.whole || isLarge(len(a.faults), b.img) || p.immovable && !p.mayHaveReaders()
+	b.whole = b.whole || isLarge(len(a.faults), b.img) || (p.immovable && !p.mayHaveReaders())
 	p.publish(b)
 	if p.verified {
 		p.log.Info("files verified", "index", p.publishedIndex, "repaired", len(a.faults))
@@ -43,14 +44,14 @@ func (p *Publisher) verify() (more bool) {
 	return true
 }
 
-// filesMatchMarker reports whether the files were written since the boot and show the
-// first image.
+// filesMatchMarker reports whether, according to the marker file, the files were written during this
+// boot and match p.firstImage.
 func (p *Publisher) filesMatchMarker() bool {
 	return p.failures == 0 && p.appliedKnown && p.foundApplied.State == StateDone && p.foundApplied.BootID == p.cfg.BootID &&
 		p.foundApplied.Digest == p.firstImage.DataDigest() && p.foundApplied.Index <= p.firstImage.Index
 }
 
-// acceptFiles lets readers use the files at once, and starts to compare them.
+// acceptFiles makes the files available to readers immediately, and compares them in the background.
 func (p *Publisher) acceptFiles() {
 	p.verified = true
 	p.publishedImage = p.firstImage
@@ -64,19 +65,19 @@ func (p *Publisher) acceptFiles() {
 	p.startComparison(nil)
 }
 
-// filesAreNewer reports whether the files of this boot may be newer than every image so
-// far. Publishing must then wait, because readers must never see an older state. It
-// also makes the newest image the first one.
+// filesAreNewer reports whether the files written during this boot may be newer than every image
+// received so far. If so, publishing must wait, because readers must never see an older state. It
+// also advances p.firstImage to the newest queued image.
 func (p *Publisher) filesAreNewer() bool {
 	p.mu.Lock()
 	if img := p.queue.img; img != nil && img.Index >= p.firstImage.Index {
-		p.firstImage = img // its changes remain in the queue and are written twice, which does no harm
+		p.firstImage = img // its changes stay queued and are written twice, which is harmless
 	}
 	index := max(p.firstImage.Index, p.queue.idle)
 	p.mu.Unlock()
 	wait := p.appliedKnown && p.foundApplied.BootID == p.cfg.BootID && index < p.foundApplied.Index
 	if wait && !p.waitingForState {
-		p.log.Warn("files are newer than the state: waiting for it to catch up", "files", p.foundApplied.Index, "state", index)
+		p.log.Warn("published files are newer than the node's state; waiting for the state to catch up", "files", p.foundApplied.Index, "state", index)
 	}
 	p.waitingForState = wait
 	return wait

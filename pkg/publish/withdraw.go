@@ -6,10 +6,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Withdraw tells readers not to use the files, because their state cannot be trusted.
-// The files stay, but data/.applied says that they are withdrawn and has no boot id.
-// Nothing is published until Readmit. Withdraw may be called before Start. After Start
-// it does not wait for the disk.
+// Withdraw signals readers to stop using the files, because the node's state cannot be trusted. The
+// files remain on disk, but data/.applied is set to "withdrawn" and its boot ID is cleared. Nothing
+// is published until [Publisher.Readmit] is called. If Withdraw is called before Start, it writes the
+// marker itself; after Start, it returns without waiting for the disk.
 func (p *Publisher) Withdraw(why string) {
 	p.mu.Lock()
 	if p.withdrawn != nil || p.closed {
@@ -24,13 +24,13 @@ func (p *Publisher) Withdraw(why string) {
 	p.mu.Unlock()
 	p.updateStatus(func(*Status) {})
 	if !started {
-		p.markWithdrawn() // there may already be readers; after an error the publishing goroutine tries again
+		p.markWithdrawn() // readers may already exist; on error, the publishing goroutine retries
 		return
 	}
 	p.wakeUp()
 }
 
-// Readmit ends a withdrawal. It publishes the whole image, and later images as usual.
+// Readmit reverses [Publisher.Withdraw]. It republishes all of img and resumes normal publishing.
 func (p *Publisher) Readmit(img *store.Image) {
 	p.mu.Lock()
 	if p.withdrawn == nil || p.closed {
@@ -41,13 +41,13 @@ func (p *Publisher) Readmit(img *store.Image) {
 	p.withdrawn = nil
 	p.readmitted = img
 	p.queue = batch{}
-	p.status = Status{} // here, because the image may be published as soon as the lock is free
+	p.status = Status{} // reset under the lock, because img may be published as soon as it is released
 	p.mu.Unlock()
 	p.wakeUp()
 }
 
-// handleWithdrawal completes a call of Withdraw, or restarts publishing after Readmit.
-// If held is true, nothing else may be published now.
+// handleWithdrawal carries out a pending Withdraw or Readmit. If held is true, the caller must not
+// publish anything in this step.
 func (p *Publisher) handleWithdrawal() (held, more bool) {
 	p.mu.Lock()
 	withdrawn := p.withdrawn
@@ -67,7 +67,7 @@ func (p *Publisher) handleWithdrawal() (held, more bool) {
 	}
 	p.comparison = nil
 	p.comparisonFor = nil
-	p.refuseChecks()
+	p.rejectChecks()
 	if p.markedWithdrawn || time.Now().Before(p.retryAt) {
 		return true, p.deleteExpired(compareStep)
 	}
@@ -76,7 +76,7 @@ func (p *Publisher) handleWithdrawal() (held, more bool) {
 	return true, true
 }
 
-// markWithdrawn writes into data/.applied that the files are withdrawn.
+// markWithdrawn records the withdrawal in data/.applied.
 func (p *Publisher) markWithdrawn() {
 	err := error(nil)
 	if p.root == nil {
@@ -100,7 +100,7 @@ func (p *Publisher) markWithdrawn() {
 	if err != nil {
 		p.failures++
 		if p.failures == 1 {
-			p.log.Error("readers of the files cannot be told not to use them", "err", err)
+			p.log.Error("cannot mark the published files as withdrawn; readers may still be using them", "err", err)
 		}
 		p.retryAt = time.Now().Add(min(p.backoff<<min(p.failures-1, 10), maxBackoff))
 		return
@@ -109,7 +109,7 @@ func (p *Publisher) markWithdrawn() {
 	p.markedWithdrawn = true
 }
 
-// restart publishes the whole image, whatever the files show now.
+// restart resets the publisher and republishes all of img, regardless of the files' current content.
 func (p *Publisher) restart(img *store.Image) {
 	p.markedWithdrawn = false
 	p.verified = false

@@ -7,18 +7,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// write makes the files equal to an image. It either exchanges the whole tree with its
-// marker, or changes single files between the markers "intent" and "done".
+// write makes the files match img. It either exchanges the whole tree, including its marker file, or
+// sets the marker to "intent", updates individual files, and sets the marker to "done".
 func (p *Publisher) write(img *store.Image, b *batch) error {
-	if p.mustCompare || b.whole && !p.canExchange() {
-		a, err := p.root.compare(img)
+	if p.mustCompare || (b.whole && !p.canExchange()) {
+		faults, err := p.root.compare(img)
 		if err != nil {
 			return err
 		}
-		for _, f := range a {
+		for _, f := range faults {
 			b.add(f.Path)
 		}
-		b.whole = b.whole || isLarge(len(a), img)
+		b.whole = b.whole || isLarge(len(faults), img)
 	}
 
 	done := p.newApplied(StateDone, img, p.indexOf(b))
@@ -34,8 +34,8 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 		return p.writeApplied(done)
 	}
 	paths := slices.Collect(maps.Keys(b.paths)) // update sorts them
-	changes := p.noteChanges(paths)
-	if p.verified || p.appliedKnown && p.foundApplied.BootID == p.cfg.BootID {
+	changes := p.recordChanges(paths)
+	if p.verified || (p.appliedKnown && p.foundApplied.BootID == p.cfg.BootID) {
 		if err := p.writeApplied(p.newApplied(StateIntent, img, done.Index)); err != nil {
 			return err
 		}

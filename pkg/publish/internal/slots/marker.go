@@ -12,8 +12,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Marker is a file with a small record that is replaced in place, like raft/committed.
-// It is synced only by Sync and Close.
+// Marker is a file that holds one small record and is updated in place, like raft/committed. Only
+// Sync and Close flush it to disk.
 type Marker struct {
 	path string
 
@@ -22,9 +22,9 @@ type Marker struct {
 	closed bool
 }
 
-// OpenMarker opens the marker at path and decodes its newest valid record into v. If
-// there is no file, it creates one with v in the existing directory, and that is on
-// disk when it returns. The error has CodeIntegrity if both records are damaged.
+// OpenMarker opens the marker at path and decodes its newest valid record into v. If the file is
+// missing, OpenMarker creates it with the record v and syncs it; the directory must exist. The error
+// has CodeIntegrity if both records are corrupt.
 func OpenMarker(fs disk.FS, path string, v any) (*Marker, error) {
 	fs = disk.Or(fs)
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
@@ -53,7 +53,7 @@ func OpenMarker(fs disk.FS, path string, v any) (*Marker, error) {
 	return &Marker{path: path, file: file}, nil
 }
 
-// Write replaces the older of the two records by v.
+// Write overwrites the older of the two records with v.
 func (m *Marker) Write(v any) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -66,7 +66,8 @@ func (m *Marker) Write(v any) error {
 	return nil
 }
 
-// Check returns the fault of the file, or "". With repair it writes the file again.
+// Check verifies the file and describes the problem, or returns "" if there is none. If repair is
+// true, it rewrites a corrupt file.
 func (m *Marker) Check(repair bool) (fault string, repaired bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -76,7 +77,7 @@ func (m *Marker) Check(repair bool) (fault string, repaired bool) {
 	return Check(m.path, m.file, repair)
 }
 
-// Sync waits until all writes are on disk.
+// Sync flushes all writes to disk.
 func (m *Marker) Sync() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

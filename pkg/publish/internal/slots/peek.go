@@ -10,11 +10,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ReadMarker decodes the newest valid record of a marker into v. It changes nothing, so
-// it can be used for the data directory of another node. whole is false if one of the
-// two records is damaged, which may have been the newer one. The error is
-// os.ErrNotExist if there is no marker, and has CodeIntegrity if both records are
-// damaged.
+// ReadMarker decodes a marker's newest valid record into v. It never writes, so it is safe to use on
+// another node's data directory. whole is false if one of the two records is corrupt, in which case
+// v may not be the latest record. The error wraps os.ErrNotExist if the file is missing, and has
+// CodeIntegrity if both records are corrupt.
 func ReadMarker(path string, v any) (whole bool, err error) {
 	fd, err := disk.OpenFile(unix.AT_FDCWD, path, unix.O_RDONLY)
 	if err != nil {

@@ -1,12 +1,12 @@
 // Package slots stores one small record in a file that is written in place.
 //
-// The file has two slots that are written in turn, so that an interrupted write leaves the
-// previous record. A slot is one line of text:
+// The file has two slots, which are written alternately so that an interrupted write leaves the
+// previous record intact. A slot is one line of text:
 //
 //	crc32c, 8 hex digits; space; sequence, decimal; space; JSON; spaces; newline
 //
-// The checksum covers everything after the first space. The slot with the higher sequence
-// is valid. A slot with nothing but spaces was never written.
+// The checksum covers everything after the first space. The slot with the higher sequence number is
+// the current one. A slot that contains only spaces has never been written.
 package slots
 
 import (
@@ -23,16 +23,16 @@ import (
 )
 
 const (
-	SlotSize = 512          // bytes: one sector, which a disk writes whole or not at all
-	Size     = 2 * SlotSize // bytes of the file
+	SlotSize = 512          // slot size in bytes: one sector, which disks write atomically
+	Size     = 2 * SlotSize // file size in bytes
 )
 
-// ErrClosed is the error for the use of a marker after Close.
+// ErrClosed is returned when a marker is used after Close.
 var ErrClosed = errors.New("closed")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode returns the slot for a record.
+// Encode returns the bytes of a slot that holds v as JSON.
 func Encode(sequence uint64, v any) ([]byte, error) {
 	body, err := json.Marshal(v)
 	if err != nil {
@@ -41,13 +41,13 @@ func Encode(sequence uint64, v any) ([]byte, error) {
 	return Frame(sequence, body)
 }
 
-// Frame returns the slot for a record that is already JSON.
+// Frame is like [Encode] for a record that is already encoded as JSON.
 func Frame(sequence uint64, body []byte) ([]byte, error) {
 	b := make([]byte, 9, SlotSize)
 	b = strconv.AppendUint(b, sequence, 10)
 	b = append(append(b, ' '), body...)
 	if len(b) >= SlotSize {
-		return nil, fmt.Errorf("a marker of %d bytes does not fit its slot", len(b))
+		return nil, fmt.Errorf("marker record of %d bytes is too large for its slot", len(b))
 	}
 
 	for len(b) < SlotSize-1 {
@@ -58,11 +58,10 @@ func Frame(sequence uint64, body []byte) ([]byte, error) {
 	return b, nil
 }
 
-// checksum returns the first nine bytes of a slot.
+// checksum computes the first nine bytes of the slot b: its checksum and a space.
 func checksum(b []byte) string { return fmt.Sprintf("%08x ", crc32.Checksum(b[9:], castagnoli)) }
 
-// Decode returns the sequence and the JSON of a slot. It accepts only what Frame
-// writes.
+// Decode returns a slot's sequence number and JSON. It accepts only the exact output of [Frame].
 func Decode(b []byte) (sequence uint64, body []byte, ok bool) {
 	if len(b) != SlotSize || string(b[:9]) != checksum(b) {
 		return 0, nil, false
@@ -79,7 +78,7 @@ func Decode(b []byte) (sequence uint64, body []byte, ok bool) {
 	return sequence, body, err == nil && bytes.Equal(again, b)
 }
 
-// Newest decodes the newer of the two records into v.
+// Newest decodes the newest valid record in b into v.
 func Newest(b []byte, v any) (sequence uint64, slot int, ok bool) {
 	var best []byte
 	for i := range len(b) / SlotSize {
@@ -102,8 +101,8 @@ type File struct {
 	Sys      disk.FS
 	FD       int
 	sequence uint64
-	slot     int  // of the next write
-	Damaged  bool // a slot was neither valid nor blank when the file was opened
+	slot     int  // slot for the next write
+	Damaged  bool // whether a slot was neither valid nor blank when the file was opened
 	last     any  // the newest record
 }
 
@@ -134,8 +133,8 @@ func Open(s disk.FS, fd int, v any) (m *File, size int, ok bool, err error) {
 	return m, size, ok, nil
 }
 
-// Write writes v into the older slot and does not sync it. After an error the newer
-// slot is unchanged, and the next call uses the same slot again.
+// Write writes v to the older slot, without syncing. If it fails, the newer slot is unchanged and
+// the next call writes to the same slot again.
 func (m *File) Write(v any) error {
 	b, err := Encode(m.sequence+1, v)
 	if err != nil {
@@ -162,7 +161,7 @@ func Sound(b []byte) bool {
 	return len(b) == Size
 }
 
-// Fault returns the fault of the file of an open marker, or "".
+// Fault rereads the marker's file and describes any corruption, or returns "" if it is intact.
 func (m *File) Fault() string {
 	b := make([]byte, Size+1)
 	n, err := disk.ReadAll(m.FD, b)
@@ -178,13 +177,13 @@ func (m *File) Fault() string {
 	case !Sound(b[:n]):
 		return "one of its two records is damaged"
 	case sequence != m.sequence:
-		return "it is not what was written last"
+		return "it does not contain the last record written"
 	}
 
 	return ""
 }
 
-// rewrite writes both records again.
+// rewrite writes the newest record to both slots.
 func (m *File) rewrite() error {
 	if err := m.Write(m.last); err != nil {
 		return err
@@ -192,13 +191,13 @@ func (m *File) rewrite() error {
 	return m.Write(m.last)
 }
 
-// Check compares the file at path with the open marker, and with repair writes it
-// again. It does not repair a file that was replaced, because the open marker is then
-// another file.
+// Check verifies that the file at path is the open marker m and is intact. If repair is true, it
+// rewrites a corrupt file. A file that was removed or replaced cannot be repaired, because m no
+// longer refers to it.
 func Check(path string, m *File, repair bool) (fault string, repaired bool) {
 	var at, open unix.Stat_t
 	if unix.Lstat(path, &at) != nil || unix.Fstat(m.FD, &open) != nil || at.Dev != open.Dev || at.Ino != open.Ino {
-		return "it was removed or replaced under the running node, which has to be started again", false
+		return "it was removed or replaced while the node was running; restart the node", false
 	}
 
 	fault = m.Fault()
@@ -208,13 +207,13 @@ func Check(path string, m *File, repair bool) (fault string, repaired bool) {
 	return fault, m.rewrite() == nil && m.Fault() == ""
 }
 
-// Sync waits until all writes are on disk.
+// Sync flushes all writes to disk.
 func (m *File) Sync() error { return m.Sys.Datasync(m.FD) }
 
-// Close closes the file without a sync.
+// Close closes the file without syncing it.
 func (m *File) Close() error { return unix.Close(m.FD) }
 
-// Blank returns the content of a marker without records.
+// Blank returns the content of a marker file with two empty slots.
 func Blank() []byte {
 	line := append(bytes.Repeat([]byte(" "), SlotSize-1), '\n')
 	return append(line, line...)

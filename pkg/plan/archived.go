@@ -9,34 +9,34 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Archived says of a document where it comes from.
+// Archived holds additional information about a document that is being restored from an archive.
 type Archived struct {
-	TenantUID string `json:"tenant_uid"`        // of its tenant in the archive
-	IfGone    bool   `json:"if_gone,omitempty"` // only wanted if the state has none: another document needs it
+	TenantUID string `json:"tenant_uid"`        // UID of the document's tenant in the archive
+	IfGone    bool   `json:"if_gone,omitempty"` // a dependency of another document; restore it only if missing
 }
 
-// bringBack plans that a document of an archive is there again.
-func (p *planner) bringBack(path string, w *Wanted) error {
+// planRestore plans the restore of one archived document.
+func (p *planner) planRestore(path string, w *Wanted) error {
 	ref := w.Ref()
 	doc := p.img.Get(path)
-	if doc != nil && w.Archived.IfGone || !p.belongs(ref, w) {
+	if (doc != nil && w.Archived.IfGone) || !p.checkArchivedTenant(ref, w) {
 		return nil
 	}
 
-	next, err := p.archived(ref, doc, w)
+	next, err := p.restoredDocument(ref, doc, w)
 	if err != nil {
-		return p.faultsOf(ref, err)
+		return p.collectErrors(ref, err)
 	}
 	if next == nil {
 		p.plan.Unchanged++
 		return nil
 	}
-	return p.put(ref, path, doc, next)
+	return p.addRestored(ref, path, doc, next)
 }
 
-// belongs reports whether the tenant of an archived document is there, and is the one that
-// the document was of.
-func (p *planner) belongs(ref store.Ref, w *Wanted) bool {
+// checkArchivedTenant reports whether an archived document may be restored into its tenant. It
+// records an error if the tenant is missing, or has been recreated and Replace is not set.
+func (p *planner) checkArchivedTenant(ref store.Ref, w *Wanted) bool {
 	if ref.Tenant == store.GlobalOwner {
 		return true
 	}
@@ -44,18 +44,18 @@ func (p *planner) belongs(ref store.Ref, w *Wanted) bool {
 	tenant := p.img.Get(store.TenantPath(ref.Tenant))
 	switch {
 	case tenant == nil && ref.Kind != "tenant" && p.wanted[store.TenantPath(ref.Tenant)] == nil:
-		p.fault(ref, "", "tenant %q is gone; to bring it back with all that it had: --tenant %s", ref.Tenant, ref.Tenant)
+		p.addError(ref, "", "tenant %q no longer exists; use --tenant %s to restore it with all of its objects", ref.Tenant, ref.Tenant)
 		return false
 	case tenant != nil && tenant.Head.(*store.Tenant).UID != w.Archived.TenantUID && !p.Replace:
-		p.fault(ref, "", "tenant %q was deleted and created again since; to put the archived objects into the new one: --replace", ref.Tenant)
+		p.addError(ref, "", "tenant %q was deleted and recreated after the archive was saved; use --replace to restore the objects into the new tenant", ref.Tenant)
 		return false
 	}
 	return true
 }
 
-// archived returns a document of an archive as it can be there now, nil if nothing of it is
-// missing.
-func (p *planner) archived(ref store.Ref, doc *store.Doc, w *Wanted) (*document, error) {
+// restoredDocument returns the archived document, adjusted for the current state. doc is the
+// current document, if any. The result is nil if there is nothing to restore.
+func (p *planner) restoredDocument(ref store.Ref, doc *store.Doc, w *Wanted) (*document, error) {
 	old := &store.Doc{Path: ref.Path(), Bytes: w.Manifest}
 	switch ref.Kind {
 	case "tenant":
@@ -63,10 +63,10 @@ func (p *planner) archived(ref store.Ref, doc *store.Doc, w *Wanted) (*document,
 		if err != nil {
 			return nil, err
 		}
-		if doc != nil { // what was protected since then stays so
+		if doc != nil { // a restore never removes deletion protection
 			t.Protected = t.Protected || doc.Head.(*store.Tenant).Protected
 		}
-		return &document{whole: t, uid: &t.UID, applied: &t.Applied, meta: &t.Meta}, nil
+		return &document{value: t, uid: &t.UID, applied: &t.Applied, meta: &t.Meta}, nil
 
 	case "client":
 		c, err := store.Stored[store.Client](old)
@@ -77,23 +77,24 @@ func (p *planner) archived(ref store.Ref, doc *store.Doc, w *Wanted) (*document,
 		if err != nil {
 			return nil, err
 		}
-		return &document{whole: c, uid: &c.UID, applied: &c.Applied, meta: &c.Meta}, p.archivedSecrets(c, current)
+		return &document{value: c, uid: &c.UID, applied: &c.Applied, meta: &c.Meta}, p.filterArchivedSecrets(c, current)
 
 	case "scope":
 		s, err := store.Stored[store.Scope](old)
 		if err != nil {
 			return nil, err
 		}
-		return &document{whole: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
+		return &document{value: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
 	}
-	return p.archivedKeys(old, doc)
+	return p.mergeArchivedKeys(old, doc)
 }
 
-// archivedSecrets leaves out what must not come back. A client that is there has the
-// secrets that are good: one that it no longer has was revoked, or has expired.
-func (p *planner) archivedSecrets(c, current *store.Client) error {
+// filterArchivedSecrets removes the credentials that must not be restored from the archived client
+// c. If the client still exists, it keeps its current secrets, because any secret that is only in
+// the archive has been revoked or has expired.
+func (p *planner) filterArchivedSecrets(c, current *store.Client) error {
 	if current != nil && current.UID != c.UID && !p.Replace {
-		return store.Errorf(store.CodeInvalid, "was deleted and created again since; to put the archived one in its place: --replace")
+		return store.Errorf(store.CodeInvalid, "was deleted and recreated after the archive was saved; use --replace to overwrite it with the archived client")
 	}
 
 	withheld, err := p.revoked.FilterClient(c)
@@ -122,10 +123,11 @@ func (p *planner) noteWithheld(withheld []revocation.Withheld) {
 	}
 }
 
-// archivedKeys merges a keyset with the current one. No current key is dropped. A key that
-// is only in the archive was revoked or has expired, unless the tenant was created again:
-// then the old keys verify for a while the tokens that they have signed.
-func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
+// mergeArchivedKeys merges an archived keyset into the current one, without dropping any current
+// key. A key that is only in the archive has normally been revoked or has expired, and is skipped.
+// The exception is a recreated tenant (Replace): its old keys are added as retiring keys, so that
+// the tokens they signed can still be verified for a while.
+func (p *planner) mergeArchivedKeys(old, doc *store.Doc) (*document, error) {
 	archived, err := store.Stored[store.Keyset](old)
 	if err != nil {
 		return nil, err
@@ -136,10 +138,10 @@ func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
 		if err != nil || !usable {
 			return nil, err
 		}
-		return &document{whole: archived, applied: &archived.Applied, meta: &archived.Meta}, nil
+		return &document{value: archived, applied: &archived.Applied, meta: &archived.Meta}, nil
 	}
 
-	// The current keys stay, so revoked ones need no replacement.
+	// The current keys are kept, so revoked keys do not need replacements.
 	withheld, err := p.revoked.MarkRevoked(archived)
 	if err != nil {
 		return nil, err
@@ -154,8 +156,8 @@ func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
 	now := p.source.Meta().UpdatedAt
 	added := false
 	for _, k := range archived.Keys {
-		signed := k.State == store.KeyActive || k.State == store.KeyRetiring && k.VerifyUntil > now
-		if !signed || slices.ContainsFunc(current.All(), func(other *store.Key) bool { return other.KID == k.KID }) {
+		hasValidTokens := k.State == store.KeyActive || (k.State == store.KeyRetiring && k.VerifyUntil > now)
+		if !hasValidTokens || slices.ContainsFunc(current.All(), func(other *store.Key) bool { return other.KID == k.KID }) {
 			continue
 		}
 		if k.State == store.KeyActive {
@@ -170,11 +172,10 @@ func (p *planner) archivedKeys(old, doc *store.Doc) (*document, error) {
 	if !added {
 		return nil, nil
 	}
-	return &document{whole: current, applied: &current.Applied, meta: &current.Meta}, nil
+	return &document{value: current, applied: &current.Applied, meta: &current.Meta}, nil
 }
 
-// verificationTTL returns how long a tenant's keys verify after they have signed for the
-// last time.
+// verificationTTL returns how long a tenant's keys stay published after they stop signing.
 func (p *planner) verificationTTL(slug string) store.Duration {
 	tenant := p.img.Get(store.TenantPath(slug))
 	if tenant == nil { // the platform's own keys
@@ -183,8 +184,8 @@ func (p *planner) verificationTTL(slug string) store.Duration {
 	return tenant.Head.(*store.Tenant).KeyPolicy.VerificationTTL
 }
 
-// put adds an archived document to the plan if it differs from the one that is there.
-func (p *planner) put(ref store.Ref, path string, doc *store.Doc, next *document) error {
+// addRestored adds a restored document to the plan if it differs from the current document.
+func (p *planner) addRestored(ref store.Ref, path string, doc *store.Doc, next *document) error {
 	o := Object{Name: ref.String(), Action: Create, path: path}
 	meta := p.source.Meta()
 	meta.CreatedAt = next.meta.CreatedAt
@@ -193,25 +194,24 @@ func (p *planner) put(ref store.Ref, path string, doc *store.Doc, next *document
 		o.Action = Update
 		o.Revision = doc.Revision
 
-		// 1. What the server notes is that of the document that is there.
-		var noted struct {
+		// Compare the documents, ignoring the server-managed metadata.
+		var managed struct {
 			Applied *store.Applied `json:"applied"`
 			store.Meta
 		}
-		if err := json.Unmarshal(doc.Bytes, &noted); err != nil {
+		if err := json.Unmarshal(doc.Bytes, &managed); err != nil {
 			return err
 		}
-		*next.applied = noted.Applied
-		*next.meta = noted.Meta
-		if bytes.Equal(store.Encode(next.whole), doc.Bytes) {
+		*next.applied = managed.Applied
+		*next.meta = managed.Meta
+		if bytes.Equal(store.Encode(next.value), doc.Bytes) {
 			p.plan.Unchanged++
 			return nil
 		}
 	}
 
-	// 2. The next document.
 	*next.meta = meta
-	o.payload = store.Encode(next.whole)
+	o.payload = store.Encode(next.value)
 	if doc != nil && !p.Brief && ref.Kind != "keyset" {
 		fields, err := store.Difference(doc.Bytes, o.payload)
 		if err != nil {

@@ -148,7 +148,7 @@ func TestArchivedKeysAreMerged(t *testing.T) {
 		w := newWorld(t)
 		w.apply(mine, acme)
 		p := &planner{Options: Options{Replace: c.replace}, img: w.img, source: w.source, revoked: revocation.In(w.img, 0)}
-		next, err := p.archivedKeys(c.archived, c.now)
+		next, err := p.mergeArchivedKeys(c.archived, c.now)
 		if err != nil {
 			t.Errorf("%s: %v", c.fact, err)
 			continue
@@ -156,7 +156,7 @@ func TestArchivedKeysAreMerged(t *testing.T) {
 
 		got := ""
 		if next != nil {
-			for _, k := range next.whole.(*store.Keyset).Keys {
+			for _, k := range next.value.(*store.Keyset).Keys {
 				got += " " + k.State
 				if k.State == store.KeyRetiring && k.VerifyUntil <= w.source.now {
 					t.Errorf("%s: a key retires at once", c.fact)

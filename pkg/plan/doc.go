@@ -1,8 +1,8 @@
-// Package plan computes how the state becomes what manifests want: which documents are
-// created, changed and deleted, the difference by field, and the documents that take
-// effect together in one sys.change.
+// Package plan computes the changes that make the state match a set of manifests: which documents
+// to create, update and delete, how their fields differ, and the resulting documents, which are
+// committed atomically in one sys.change.
 //
-// New makes a Plan. The leader makes one for every apply, and the command line for
-// archives. The package is pure: it knows no log, no clock and no randomness. The new
-// parts of a document, such as its uid, come from a Source.
+// Start reading at [New]. The leader computes a [Plan] for every apply, and the CLI computes one
+// when it works with an archive. The package is deterministic and does not use the log, a clock or
+// randomness. Generated values, such as a new document's UID, come from a [Source].
 package plan

@@ -8,9 +8,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// follow plans how one document follows its manifest.
-func (p *planner) follow(path string, w *Wanted) error {
-	// 1. The document that is there, or that its tenant will bring.
+// planManifest plans the change that makes one document match its manifest.
+func (p *planner) planManifest(path string, w *Wanted) error {
+	// 1. Find the current document, or the system scope that its new tenant will be created with.
 	ref := w.Ref()
 	doc := p.img.Get(path)
 	if err := p.checkIdentity(ref, doc, w.Expect); err != nil {
@@ -20,25 +20,25 @@ func (p *planner) follow(path string, w *Wanted) error {
 		doc = &initial
 	}
 	if doc == nil && ref.Kind != "tenant" && p.img.Get(store.TenantPath(ref.Tenant)) == nil && p.wanted[store.TenantPath(ref.Tenant)] == nil {
-		p.fault(ref, "", "tenant %q is neither in the cluster nor in the manifests", ref.Tenant)
+		p.addError(ref, "", "tenant %q not found in the cluster or in the manifests", ref.Tenant)
 		return nil
 	}
 
 	if p.Owner == "" {
-		return p.patch(ref, path, doc, w)
+		return p.planPatch(ref, path, doc, w)
 	}
 
-	// 2. Whose it is.
+	// 2. Check the owner.
 	before, err := doc.Applied()
 	if err != nil {
 		return err
 	}
 	if before != nil && before.Owner != p.Owner && !p.TakeOver {
-		p.fault(ref, "applied.owner", "it is applied by owner %q, and this is %q; to take it over: %s", before.Owner, p.Owner, errtext.TakeOverFlag)
+		p.addError(ref, "applied.owner", "the object is owned by %q, not %q; to change its owner, use %s", before.Owner, p.Owner, errtext.TakeOverFlag)
 		return nil
 	}
 
-	// 3. The document as it is wanted.
+	// 3. Build the desired document.
 	var current []byte
 	var fields []string
 	if doc != nil {
@@ -50,18 +50,19 @@ func (p *planner) follow(path string, w *Wanted) error {
 	patch, named, err := store.ManifestPatch(current, w.Manifest, fields)
 	var next *document
 	if err == nil {
-		next, err = p.complete(ref, doc, patch, w)
+		next, err = p.buildDocument(ref, doc, patch, w)
 	}
 	if err != nil {
-		if err := p.faultsOf(ref, err); err != nil {
+		if err := p.collectErrors(ref, err); err != nil {
 			return err
 		}
-		return p.standIn(ref, path, doc)
+		return p.addPlaceholder(ref, path, doc)
 	}
 	return p.add(ref, path, doc, next, &store.Applied{Owner: p.Owner, Fields: named}, named)
 }
 
-// checkIdentity returns a conflict unless the current document and its tenant have the expected uids.
+// checkIdentity returns a conflict error unless the current document and its tenant have the
+// expected UIDs.
 func (p *planner) checkIdentity(ref store.Ref, doc *store.Doc, expect *Identity) error {
 	if expect == nil {
 		return nil
@@ -79,13 +80,13 @@ func (p *planner) checkIdentity(ref store.Ref, doc *store.Doc, expect *Identity)
 	case expect.UID == current.UID:
 		return nil
 	}
-	return store.Errorf(store.CodeConflict, "%s was created, deleted or replaced in the meantime; nothing was changed", ref).
+	return store.Errorf(store.CodeConflict, "%s was created, deleted or replaced by another request; nothing was changed", ref).
 		WithHint("see: cpctl history %s", ref)
 }
 
-// patch plans a merge patch in place of a manifest. It changes the fields that it names, also those that manifests own, and
-// null deletes the object.
-func (p *planner) patch(ref store.Ref, path string, doc *store.Doc, w *Wanted) error {
+// planPatch treats w.Manifest as a JSON merge patch. The patch changes every field that it
+// specifies, even fields that have an owner. A null patch deletes the object.
+func (p *planner) planPatch(ref store.Ref, path string, doc *store.Doc, w *Wanted) error {
 	if string(w.Manifest) == "null" {
 		if doc != nil {
 			p.delete(ref, doc)
@@ -99,43 +100,43 @@ func (p *planner) patch(ref store.Ref, path string, doc *store.Doc, w *Wanted) e
 	}
 	patch, named, err := store.ManifestPatch(current, w.Manifest, nil)
 	if err != nil {
-		return p.faultsOf(ref, err)
+		return p.collectErrors(ref, err)
 	}
-	next, err := p.complete(ref, doc, patch, w)
+	next, err := p.buildDocument(ref, doc, patch, w)
 	if err != nil {
-		return p.faultsOf(ref, err)
+		return p.collectErrors(ref, err)
 	}
 	return p.add(ref, path, doc, next, *next.applied, named)
 }
 
-// standIn puts an empty tenant or scope in the place of a new one whose manifest is faulty,
-// so that what refers to it can be judged as well.
-func (p *planner) standIn(ref store.Ref, path string, doc *store.Doc) error {
+// addPlaceholder adds an empty tenant or scope in place of a new one whose manifest is invalid, so
+// that objects that refer to it can still be validated.
+func (p *planner) addPlaceholder(ref store.Ref, path string, doc *store.Doc) error {
 	if doc != nil || ref.Kind == "client" {
 		return nil
 	}
-	next, err := p.complete(ref, nil, store.ReadPatch(nil), &Wanted{})
+	next, err := p.buildDocument(ref, nil, store.ReadPatch(nil), &Wanted{})
 	if err != nil {
 		return err
 	}
 	return p.add(ref, path, nil, next, nil, nil)
 }
 
-// document is a document that is planned.
+// document is a planned document, with pointers to the fields that all kinds have in common.
 type document struct {
-	whole       any // *store.Tenant, *store.Client or *store.Scope
+	value       any // *store.Tenant, *store.Client or *store.Scope
 	uid         *string
 	applied     **store.Applied
 	meta        *store.Meta
 	needsSecret bool
-	secretNote  string // what the difference says of a secret that becomes active
+	secretNote  string // note shown in the diff when a secret becomes active
 
 	// revokesToken is set if the change revokes the client's registration access token.
 	revokesToken bool
 }
 
-// complete makes the whole document of a patch.
-func (p *planner) complete(ref store.Ref, doc *store.Doc, patch *store.Patch, w *Wanted) (*document, error) {
+// buildDocument applies patch to doc, which is nil for a new object, and returns the full document.
+func (p *planner) buildDocument(ref store.Ref, doc *store.Doc, patch *store.Patch, w *Wanted) (*document, error) {
 	switch ref.Kind {
 	case "tenant":
 		current, err := stored[store.Tenant](doc)
@@ -150,7 +151,7 @@ func (p *planner) complete(ref store.Ref, doc *store.Doc, patch *store.Patch, w 
 		if err != nil {
 			return nil, err
 		}
-		return &document{whole: t, uid: &t.UID, applied: &t.Applied, meta: &t.Meta}, nil
+		return &document{value: t, uid: &t.UID, applied: &t.Applied, meta: &t.Meta}, nil
 
 	case "client":
 		current, err := stored[store.Client](doc)
@@ -162,8 +163,8 @@ func (p *planner) complete(ref store.Ref, doc *store.Doc, patch *store.Patch, w 
 			return nil, err
 		}
 
-		d := &document{whole: c, uid: &c.UID, applied: &c.Applied, meta: &c.Meta}
-		err = p.secret(ref, c, d, w)
+		d := &document{value: c, uid: &c.UID, applied: &c.Applied, meta: &c.Meta}
+		err = p.planSecret(ref, c, d, w)
 		if current != nil && p.img.Counters().Level >= 3 {
 			meta := p.source.Meta()
 			c.RememberEnded(current.Secrets, meta.UpdatedAt, meta.UpdatedBy)
@@ -179,25 +180,25 @@ func (p *planner) complete(ref store.Ref, doc *store.Doc, patch *store.Patch, w 
 	if err != nil {
 		return nil, err
 	}
-	return &document{whole: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
+	return &document{value: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
 }
 
-// add adds the next document to the plan if it differs from the one that is there. named
-// are the fields that its manifest names.
+// add adds next to the plan if it differs from the current document. named lists the fields that
+// the manifest sets.
 func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document, applied *store.Applied, named []string) error {
 	o := Object{Name: ref.String(), path: path, NeedsSecret: next.needsSecret}
 	exists := doc != nil && doc.Revision > 0
 	if exists {
-		// 1. Without the note of who applies it: has anything changed?
+		// Compare before and after setting the ownership record, to tell an update from an adoption.
 		o.Revision = doc.Revision
-		same := bytes.Equal(store.Encode(next.whole), doc.Bytes)
+		sameValues := bytes.Equal(store.Encode(next.value), doc.Bytes)
 		*next.applied = applied
-		noted := bytes.Equal(store.Encode(next.whole), doc.Bytes)
+		identical := bytes.Equal(store.Encode(next.value), doc.Bytes)
 		switch {
-		case noted && same, same && ref.Kind == "tenant" && p.KeepTenants:
+		case identical && sameValues, sameValues && ref.Kind == "tenant" && p.KeepTenants:
 			p.plan.Unchanged++
 			return nil
-		case same:
+		case sameValues:
 			o.Action = Adopt
 		default:
 			o.Action = Update
@@ -206,7 +207,6 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 			return err
 		}
 	} else {
-		// 2. A new one gets an id.
 		o.Action = Create
 		*next.applied = applied
 		if *next.uid == "" {
@@ -223,14 +223,14 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 		}
 	}
 
-	// 3. What the server notes in it.
+	// Set the server-managed metadata.
 	meta := p.source.Meta()
 	if exists {
 		meta.CreatedAt = next.meta.CreatedAt
 		meta.UpdatedAt = max(meta.CreatedAt, meta.UpdatedAt)
 	}
 	*next.meta = meta
-	o.payload = store.Encode(next.whole)
+	o.payload = store.Encode(next.value)
 
 	if !p.Brief {
 		var old []byte
@@ -253,10 +253,11 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	return nil
 }
 
-// recordOperatorChange limits the registration access token of a client that changes from doc to
-// next. A manifest adopts the client, which revokes the token. An undo locks the fields that it changes.
+// recordOperatorChange restricts a client's registration access token when an operator changes the
+// client from doc to next. Applying a manifest adopts the client and revokes the token. An undo
+// only locks the fields that it changes.
 func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
-	client, ok := next.whole.(*store.Client)
+	client, ok := next.value.(*store.Client)
 	if !ok || client.RegistrationTokenHash == "" {
 		return nil
 	}
@@ -269,11 +270,12 @@ func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
 	return err
 }
 
-// canLockFields reports whether the cluster is at level 4, which has [store.Client.LockedFields].
+// canLockFields reports whether the cluster has reached level 4, which adds
+// [store.Client.LockedFields].
 func (p *planner) canLockFields() bool { return p.img.Counters().Level >= 4 }
 
-// addSystemScopes adds the scopes with which a new tenant begins. Manifests may change
-// them at once.
+// addSystemScopes adds the system scopes that every new tenant starts with. Manifests in the same
+// apply may modify them.
 func (p *planner) addSystemScopes(slug string) error {
 	for _, s := range store.SystemScopes(slug) {
 		ref := store.Ref{Kind: "scope", Tenant: slug, Name: s.Name}
@@ -299,7 +301,7 @@ func (p *planner) addSystemScopes(slug string) error {
 	return nil
 }
 
-// stored decodes a document, nil if there is none.
+// stored decodes doc. It returns nil if doc is nil.
 func stored[T any](doc *store.Doc) (*T, error) {
 	if doc == nil {
 		return nil, nil

@@ -2,19 +2,19 @@ package plan
 
 import "encoding/json"
 
-// These methods are kept for programs that call them. encoding/json does the same without them.
+// These methods exist only for backward compatibility. encoding/json does not need them.
 
-// AppendJSON appends the document as json.Marshal writes it.
+// AppendJSON appends the JSON encoding of w to b.
 //
 // Deprecated: use json.Marshal.
 func (w Wanted) AppendJSON(b []byte) (line []byte, ok bool) { return appendJSON(b, w) }
 
-// AppendJSON appends the object as json.Marshal writes it.
+// AppendJSON appends the JSON encoding of o to b.
 //
 // Deprecated: use json.Marshal.
 func (o Object) AppendJSON(b []byte) (line []byte, ok bool) { return appendJSON(b, o) }
 
-// UnmarshalJSON reads a wanted document.
+// UnmarshalJSON implements [json.Unmarshaler].
 //
 // Deprecated: use json.Unmarshal.
 func (w *Wanted) UnmarshalJSON(b []byte) error {
@@ -22,7 +22,7 @@ func (w *Wanted) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*wanted)(w))
 }
 
-// UnmarshalJSON reads an object.
+// UnmarshalJSON implements [json.Unmarshaler].
 //
 // Deprecated: use json.Unmarshal.
 func (o *Object) UnmarshalJSON(b []byte) error {

@@ -6,26 +6,27 @@ import (
 	"github.com/cpctl/cpctl/internal/parallel"
 )
 
-// How many documents make a goroutine worth it: some, or clients whose secret may have to be
-// hashed.
+// Minimum number of documents per goroutine. The minimum is much lower if any client has a secret,
+// because hashing a secret is slow.
 const (
-	leastShare   = 256
-	leastSecrets = 4
+	minDocsPerWorker    = 256
+	minSecretsPerWorker = 4
 )
 
-// followAll is followEach on all processors, if there are many documents. None is a tenant.
-func (p *planner) followAll(paths []string) error {
-	share := leastShare
+// planParallel is like planEach, but spreads large inputs over all CPUs. paths must not contain
+// tenants.
+func (p *planner) planParallel(paths []string) error {
+	share := minDocsPerWorker
 	if slices.ContainsFunc(paths, func(path string) bool { return p.wanted[path].Secret != nil }) {
-		share = leastSecrets
+		share = minSecretsPerWorker
 	}
 	planners := make([]planner, parallel.Count(len(paths), share))
 	errs := make([]error, len(planners))
 	parallel.Parts(len(paths), share, func(i, from, to int) {
 		planners[i] = *p
 		planners[i].plan = new(Plan)
-		planners[i].faults = nil
-		errs[i] = planners[i].followEach(paths[from:to])
+		planners[i].fieldErrors = nil
+		errs[i] = planners[i].planEach(paths[from:to])
 	})
 
 	for i := range planners {
@@ -35,20 +36,20 @@ func (p *planner) followAll(paths []string) error {
 		p.plan.Objects = append(p.plan.Objects, planners[i].plan.Objects...)
 		p.plan.Unchanged += planners[i].plan.Unchanged
 		p.plan.StillRevoked = append(p.plan.StillRevoked, planners[i].plan.StillRevoked...)
-		p.faults = append(p.faults, planners[i].faults...)
+		p.fieldErrors = append(p.fieldErrors, planners[i].fieldErrors...)
 	}
-	p.faults = p.faults[:min(len(p.faults), maxFaults)]
+	p.fieldErrors = p.fieldErrors[:min(len(p.fieldErrors), maxFieldErrors)]
 	return nil
 }
 
-// followEach plans documents one after the other.
-func (p *planner) followEach(paths []string) error {
+// planEach plans the documents at paths sequentially.
+func (p *planner) planEach(paths []string) error {
 	for _, path := range paths {
-		bring := p.follow
+		planOne := p.planManifest
 		if p.wanted[path].Archived != nil {
-			bring = p.bringBack
+			planOne = p.planRestore
 		}
-		if err := bring(path, p.wanted[path]); err != nil {
+		if err := planOne(path, p.wanted[path]); err != nil {
 			return err
 		}
 	}

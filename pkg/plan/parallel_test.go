@@ -13,7 +13,7 @@ import (
 // A plan is the same however many processors make it, with its faults.
 func TestAPlanDoesNotDependOnTheProcessors(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
-	all := tenantsOf(3, 4*leastShare)
+	all := tenantsOf(3, 4*minDocsPerWorker)
 	all = append(all, Wanted{Kind: "scope", Tenant: "t01", Name: "openid", Manifest: json.RawMessage(`{"description":"Another"}`)}) // comes with its tenant
 	faulty := append([]Wanted(nil), all...)
 	for i := range faulty {
@@ -39,7 +39,7 @@ func TestAPlanDoesNotDependOnTheProcessors(t *testing.T) {
 	_, first := plan(1, faulty)
 	_, second := plan(4, faulty)
 	var refusal *store.Error
-	if !errors.As(first, &refusal) || len(refusal.Fields) != maxFaults || !reflect.DeepEqual(first, second) {
+	if !errors.As(first, &refusal) || len(refusal.Fields) != maxFieldErrors || !reflect.DeepEqual(first, second) {
 		t.Errorf("the faults are\n%v\nand with four processors\n%v", first, second)
 	}
 }

@@ -13,137 +13,141 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Wanted is one document as its manifest wants it.
+// Wanted is the desired state of one object, as given by its manifest.
 type Wanted struct {
 	Kind     string          `json:"kind"` // tenant, client or scope
 	Tenant   string          `json:"tenant"`
-	Name     string          `json:"name,omitempty"` // client id or scope name
+	Name     string          `json:"name,omitempty"` // client ID or scope name
 	Manifest json.RawMessage `json:"manifest"`
 
-	// Secret is the secret that the client is to have. Nil: the one that it has.
+	// Secret is the desired client secret. If it is nil, the client keeps its current secrets.
 	Secret *string `json:"secret,omitempty"`
 
-	// Archived is set if the manifest is a whole document from an archive, which is to be
-	// there again.
+	// Archived is set if Manifest is a complete document to restore from an archive.
 	Archived *Archived `json:"archived,omitempty"`
 
-	// SecretHashes are hashes in place of a secret: of a client that comes from another
-	// cluster. The first one becomes active, a second one retires.
+	// SecretHashes replace Secret for a client that is moved from another cluster. The first hash
+	// becomes the active secret, and the second, if any, becomes a retiring secret.
 	SecretHashes []string `json:"secret_hashes,omitempty"`
 
-	// SecretFollows says in a dry run that the apply will have a secret for the client.
+	// SecretFollows is set in a dry run if the real apply will supply a secret for the client.
 	SecretFollows bool `json:"secret_follows,omitempty"`
 
-	// Expect makes the plan fail with a conflict if the name has passed to another object, or the
-	// slug to another tenant. Earlier versions ignore it.
+	// Expect makes the plan fail with a conflict if the name now belongs to a different object, or
+	// the slug to a different tenant. Earlier versions ignore it.
 	Expect *Identity `json:"expect,omitempty"`
 }
 
-// Identity distinguishes an object from others that had or will have its name.
+// Identity distinguishes an object from earlier or later objects with the same name.
 type Identity struct {
-	UID       string `json:"uid,omitempty"`        // empty: the object does not exist
-	TenantUID string `json:"tenant_uid,omitempty"` // empty: any tenant
+	UID       string `json:"uid,omitempty"`        // empty if the object must not exist
+	TenantUID string `json:"tenant_uid,omitempty"` // empty to accept any tenant
 }
 
-// NamesSecret reports whether the manifest has a secret, of the client or in its settings.
+// NamesSecret reports whether the manifest contains a client secret or a secret in its settings.
 func (w *Wanted) NamesSecret() bool {
 	return w.Secret != nil || len(w.SecretHashes) > 0 ||
 		slices.ContainsFunc(store.SecretTexts(w.Manifest), func(text string) bool { return text != "" })
 }
 
-// Ref returns the name of the document.
+// Ref returns a reference to the object.
 func (w *Wanted) Ref() store.Ref { return store.Ref{Kind: w.Kind, Tenant: w.Tenant, Name: w.Name} }
 
-// Options say how manifests are applied.
+// Options control how manifests are applied.
+//
+// Request digests format Options with %+v, so its fields must not be renamed, reordered or added to.
 type Options struct {
-	Owner    string `json:"owner"`               // of the manifests; "": they are patches, see planner.patch
-	TakeOver bool   `json:"take_over,omitempty"` // what another owner has applied is taken from it
+	Owner    string `json:"owner"`               // owner of the applied objects; if empty, manifests are treated as merge patches
+	TakeOver bool   `json:"take_over,omitempty"` // take ownership of objects that have a different owner
 
-	// Prune deletes the clients and scopes that the owner has applied before and the
-	// manifests no longer have, in the tenants that the manifests name. PruneTenants
-	// deletes tenants likewise, with all that is in them.
+	// Prune deletes the owner's clients and scopes that are no longer in the manifests, but only in
+	// tenants that the manifests mention. PruneTenants deletes the owner's tenants that the
+	// manifests no longer mention, including all of their objects.
 	Prune        bool `json:"prune,omitempty"`
 	PruneTenants bool `json:"prune_tenants,omitempty"`
 
-	// Replace puts archived documents in the place of objects that were deleted and created
-	// again since.
+	// Replace lets archived documents overwrite objects that were deleted and recreated after the
+	// archive was saved.
 	Replace bool `json:"replace,omitempty"`
 
-	// KeepTenants leaves a tenant alone that has the wanted values: the caller may not
-	// change tenants, need not note in them who has applied them, and is told of no others.
+	// KeepTenants is for callers that may not modify tenants. A tenant that already has the desired
+	// values is left unchanged instead of being adopted, and Plan.Left lists no tenants.
 	KeepTenants bool `json:"-"`
 
-	// Brief leaves out the fields of the difference, for a caller who has seen them.
+	// Brief omits the per-field differences, for a caller that has already seen them.
 	Brief bool `json:"-"`
 }
 
-// Source makes what a plan cannot compute. It returns the same for the same document each
-// time, so that a plan can be made again. Its methods are called by several goroutines.
+// Source supplies the values that a plan cannot compute deterministically. It must return the same
+// values for the same document every time, so that a plan can be recomputed, and it must be safe for
+// concurrent use.
 type Source interface {
-	// Meta returns what the server notes in a document that is new or changed.
+	// Meta returns the server-managed metadata for a new or changed document.
 	Meta() store.Meta
 
-	// UID returns the id of a new document.
+	// UID returns the UID for a new document.
 	UID(ref store.Ref) (string, error)
 
-	// Secret returns a secret as it is stored, without its id.
+	// Secret returns the stored (hashed) form of a secret, without an ID.
 	Secret(ref store.Ref, plain string) (store.Secret, error)
 
-	// HasSecret reports whether a stored secret is this one.
+	// HasSecret reports whether plain matches the stored secret.
 	HasSecret(ref store.Ref, stored store.Secret, plain string) bool
 }
 
-// Action says what becomes of an object.
+// Action is the change that a plan makes to an object.
 type Action string
 
-// The actions.
+// Possible actions.
 const (
 	Create Action = "create"
 	Update Action = "update"
 	Delete Action = "delete"
-	Adopt  Action = "adopt" // the object has the wanted values; who has applied them is noted
+	Adopt  Action = "adopt" // the values already match; only the ownership record changes
 )
 
-// Field is the difference of one field.
+// Field describes how one field changes.
 type Field = store.FieldDifference
 
-// Object is an object that a plan changes.
+// Object describes a planned change to one object.
 type Object struct {
 	Action   Action  `json:"action"`
-	Name     string  `json:"name"`               // client/acme/web
-	Revision uint64  `json:"revision,omitempty"` // of the document that the plan was made from; 0: there is none
-	Fields   []Field `json:"fields,omitempty"`   // the difference
+	Name     string  `json:"name"`               // such as client/acme/web
+	Revision uint64  `json:"revision,omitempty"` // object's revision when the plan was computed; 0 if it did not exist
+	Fields   []Field `json:"fields,omitempty"`   // fields that change
 
-	// NeedsSecret says that the client will authenticate with a secret and has none.
+	// NeedsSecret reports that the client's authentication method requires a secret, but the client
+	// has none.
 	NeedsSecret bool `json:"needs_secret,omitempty"`
 
 	path    string
-	payload []byte // the next document, with both revisions 0; nil if it is deleted
-	implied bool   // it comes with its tenant, and no manifest names it
+	payload []byte // new document, with both revisions set to 0; nil for a deletion
+	implied bool   // a system scope of a new tenant that has no manifest of its own
 }
 
-// Plan is what becomes of a state.
+// Plan is the set of changes that an apply would make.
 type Plan struct {
-	Objects   []Object // in the order of their paths
-	Unchanged int      // wanted documents that are as they are wanted
+	Objects   []Object // sorted by path
+	Unchanged int      // number of objects that already match their manifests
 
-	// Left names what the owner has applied before and the manifests no longer have, and what
-	// stays because it is not pruned: some clients and scopes, then some tenants. LeftTotal
-	// counts all of them.
+	// Left lists the owner's objects that are no longer in the manifests but are kept because
+	// pruning is off: clients and scopes first, then tenants. The list may be truncated; LeftTotal is
+	// the full count.
 	Left      []string
 	LeftTotal int
 
-	// StillRevoked lists the credentials in archived documents that are left out because they
-	// were revoked since.
+	// StillRevoked lists the archived credentials that are not restored because they were revoked
+	// after the archive was saved.
 	StillRevoked []store.Field
 }
 
-// Named returns the objects without the system scopes that come with a new tenant.
+// Named returns the planned objects, excluding system scopes that are created implicitly with a new
+// tenant.
 func (p *Plan) Named() []Object {
 	return slices.DeleteFunc(slices.Clone(p.Objects), func(o Object) bool { return o.implied })
 }
 
-// Count returns how many objects have an action, without those that come with a tenant.
+// Count returns the number of objects with action a, excluding implicitly created system scopes.
 func (p *Plan) Count(a Action) (n int) {
 	for i := range p.Objects {
 		if p.Objects[i].Action == a && !p.Objects[i].implied {
@@ -153,8 +157,8 @@ func (p *Plan) Count(a Action) (n int) {
 	return n
 }
 
-// Fingerprint returns a digest of what the plan does to which revision of each object. Two
-// plans for the same manifests that have the same one make the same difference.
+// Fingerprint returns a digest of each object's action, name and current revision. Two plans for
+// the same manifests make the same changes if their fingerprints are equal.
 func (p *Plan) Fingerprint() string {
 	h := sha256.New()
 	for i := range p.Objects {
@@ -164,7 +168,7 @@ func (p *Plan) Fingerprint() string {
 	return hex.EncodeToString(h.Sum(nil))
 }
 
-// Documents returns the documents that take effect together.
+// Documents returns the documents to commit atomically.
 func (p *Plan) Documents() []mutation.StageDoc {
 	docs := make([]mutation.StageDoc, len(p.Objects))
 	for i, o := range p.Objects {
@@ -173,26 +177,27 @@ func (p *Plan) Documents() []mutation.StageDoc {
 	return docs
 }
 
-// planner makes one plan.
+// planner holds the state for computing one plan.
 type planner struct {
 	Options
-	img     *store.Image
-	source  Source
-	revoked *revocation.Known
-	wanted  map[string]*Wanted   // by path
-	initial map[string]store.Doc // the system scopes of new tenants, by path
-	plan    *Plan
-	faults  []store.Field
+	img         *store.Image
+	source      Source
+	revoked     *revocation.Known
+	wanted      map[string]*Wanted   // by path
+	initial     map[string]store.Doc // the system scopes of new tenants, by path
+	plan        *Plan
+	fieldErrors []store.Field
 }
 
-// An error has to fit into an answer of 1 MiB.
+// These limits keep the error list within the 1 MiB limit of a response.
 const (
-	maxFaults     = 1000
-	maxFaultBytes = 512 << 10
+	maxFieldErrors     = 1000
+	maxFieldErrorBytes = 512 << 10
 )
 
-// New plans how a state follows manifests. An error of CodeInvalid lists the faults of all
-// documents, and comes with the plan of the others, by which these can be judged, too.
+// New computes the plan that makes img match wanted. If any manifests are invalid, it returns a
+// CodeInvalid error that lists the problems in all of them, together with a plan for the valid ones,
+// so that the caller can validate those as well.
 func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, error) {
 	p := &planner{Options: o, img: img, source: source, plan: &Plan{}, wanted: make(map[string]*Wanted, len(wanted))}
 	p.revoked = revocation.In(img, source.Meta().UpdatedAt)
@@ -202,17 +207,17 @@ func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, er
 		}
 	}
 
-	// 1. Each document is wanted once, and has a name.
-	var tenants []string // their paths
+	// 1. Check that every object has a valid name and appears only once.
+	var tenants []string // paths of tenant documents
 	others := make([]string, 0, len(wanted))
 	for i := range wanted {
 		w := &wanted[i]
 		path, err := pathOf(w)
 		switch {
 		case err != nil:
-			p.fault(w.Ref(), "", "%v", err)
+			p.addError(w.Ref(), "", "%v", err)
 		case p.wanted[path] != nil:
-			p.fault(w.Ref(), "", "is given twice")
+			p.addError(w.Ref(), "", "is defined more than once")
 		case w.Kind == "tenant":
 			p.wanted[path] = w
 			tenants = append(tenants, path)
@@ -222,31 +227,31 @@ func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, er
 		}
 	}
 
-	// 2. Tenants come first, because a new one brings its system scopes.
+	// 2. Plan tenants first, because a new tenant adds system scopes that other manifests may modify.
 	slices.Sort(tenants)
 	slices.Sort(others)
-	if err := p.followEach(tenants); err != nil {
+	if err := p.planEach(tenants); err != nil {
 		return nil, err
 	}
-	if err := p.followAll(others); err != nil {
+	if err := p.planParallel(others); err != nil {
 		return nil, err
 	}
 
-	// 3. What the manifests no longer have.
+	// 3. Handle objects that are no longer in the manifests.
 	if err := p.prune(); err != nil {
 		return nil, err
 	}
 	slices.SortFunc(p.plan.Objects, func(a, b Object) int { return cmp.Compare(a.path, b.path) })
-	return p.plan, p.refusal()
+	return p.plan, p.validationError()
 }
 
-// pathOf returns the path of a document that can be wanted.
+// pathOf validates the kind and name of w and returns its document's path.
 func pathOf(w *Wanted) (string, error) {
 	ref := w.Ref()
 	switch {
 	case ref.Kind == "tenant", ref.Kind == "client", ref.Kind == "scope", ref.Kind == "keyset" && w.Archived != nil:
 	default:
-		return "", fmt.Errorf("%q is no kind of manifest: it is tenant, client or scope", ref.Kind)
+		return "", fmt.Errorf("invalid kind %q: must be tenant, client or scope", ref.Kind)
 	}
 
 	path := ref.Path()
@@ -254,38 +259,39 @@ func pathOf(w *Wanted) (string, error) {
 	return path, err
 }
 
-func (p *planner) fault(ref store.Ref, path, format string, args ...any) {
-	if len(p.faults) < maxFaults {
-		p.faults = append(p.faults, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
+func (p *planner) addError(ref store.Ref, path, format string, args ...any) {
+	if len(p.fieldErrors) < maxFieldErrors {
+		p.fieldErrors = append(p.fieldErrors, store.Field{Object: ref.String(), Path: path, Message: fmt.Sprintf(format, args...)})
 	}
 }
 
-func (p *planner) refusal() error {
-	if len(p.faults) == 0 {
+func (p *planner) validationError() error {
+	if len(p.fieldErrors) == 0 {
 		return nil
 	}
 	size := 0
-	for i, f := range p.faults {
+	for i, f := range p.fieldErrors {
 		size += len(f.Object) + len(f.Path) + len(f.Message)
-		if size > maxFaultBytes {
-			p.faults = p.faults[:max(i, 1)]
+		if size > maxFieldErrorBytes {
+			p.fieldErrors = p.fieldErrors[:max(i, 1)]
 			break
 		}
 	}
-	return store.Invalid("the change", p.faults)
+	return store.Invalid("the change", p.fieldErrors)
 }
 
-// faultsOf adds the faults of an error about one document. Another error is returned.
-func (p *planner) faultsOf(ref store.Ref, err error) error {
+// collectErrors records a CodeInvalid error about one document and returns nil. It returns any other
+// error unchanged.
+func (p *planner) collectErrors(ref store.Ref, err error) error {
 	e, ok := err.(*store.Error)
 	if !ok || e.Code != store.CodeInvalid {
 		return err
 	}
 	if len(e.Fields) == 0 {
-		p.fault(ref, "", "%s", e.Message)
+		p.addError(ref, "", "%s", e.Message)
 	}
 	for _, f := range e.Fields {
-		p.fault(ref, f.Path, "%s", f.Message)
+		p.addError(ref, f.Path, "%s", f.Message)
 	}
 	return nil
 }

@@ -8,25 +8,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// prune deletes what the owner has applied before and the manifests no longer have.
+// prune handles the owner's objects that are no longer in the manifests. Depending on the options,
+// it plans their deletion or lists them in Plan.Left.
 func (p *planner) prune() error {
-	named := map[string]bool{} // tenants
+	named := map[string]bool{} // slugs of the tenants that the manifests mention
 	restores := false
 	for _, w := range p.wanted {
 		named[w.Tenant] = true
-		restores = w.Archived != nil // of all documents, or of none
+		restores = w.Archived != nil // either all documents are archived or none are
 	}
 
 	if p.Prune {
 		for _, slug := range slices.Sorted(maps.Keys(named)) {
-			if err := p.pruneBelow(slug); err != nil {
+			if err := p.pruneTenantObjects(slug); err != nil {
 				return err
 			}
 		}
 	}
 
 	if p.PruneTenants {
-		for _, slug := range p.goneTenants(named) {
+		for _, slug := range p.orphanedTenants(named) {
 			p.deleteTenant(slug)
 		}
 	}
@@ -36,9 +37,8 @@ func (p *planner) prune() error {
 	return p.findLeft(named)
 }
 
-// goneTenants returns the tenants that the owner has applied before and the manifests no longer
-// name.
-func (p *planner) goneTenants(named map[string]bool) (slugs []string) {
+// orphanedTenants returns the owner's tenants that the manifests no longer mention.
+func (p *planner) orphanedTenants(named map[string]bool) (slugs []string) {
 	for d := range p.img.Overlay().Tenants().List() {
 		t := d.Head.(*store.Tenant)
 		if t.Applied != nil && t.Applied.Owner == p.Owner && !named[t.Slug] {
@@ -48,10 +48,10 @@ func (p *planner) goneTenants(named map[string]bool) (slugs []string) {
 	return slugs
 }
 
-// maxLeft is how many names Plan.Left has of tenants, and of the objects in tenants.
+// maxLeft limits Plan.Left to this many tenants plus this many clients and scopes.
 const maxLeft = 100
 
-// findLeft notes what the manifests no longer have, and stays.
+// findLeft fills Plan.Left with the objects that are no longer in the manifests but are not pruned.
 func (p *planner) findLeft(named map[string]bool) error {
 	var left []string
 	total := 0
@@ -77,7 +77,7 @@ func (p *planner) findLeft(named map[string]bool) error {
 
 	var tenants []string
 	if !p.PruneTenants && !p.KeepTenants {
-		for _, slug := range p.goneTenants(named) {
+		for _, slug := range p.orphanedTenants(named) {
 			tenants = append(tenants, store.Ref{Kind: "tenant", Tenant: slug}.String())
 		}
 	}
@@ -86,17 +86,17 @@ func (p *planner) findLeft(named map[string]bool) error {
 	return nil
 }
 
-// appliedBy reports whether an owner has applied a document. It looks at the text of the member, as
-// every document is written, because a tenant may have 100,000 of them. An owner needs no escapes.
+// appliedBy reports whether d has the given owner. A tenant may have 100,000 documents, so it
+// searches the canonical JSON text instead of decoding it. Owner names never need JSON escaping.
 func appliedBy(d *store.Doc, owner string) bool {
-	_, member, found := bytes.Cut(d.Bytes, []byte("\n  \"applied\": {"))
-	member, _, _ = bytes.Cut(member, []byte("\n  }"))
-	return found && bytes.Contains(member, []byte(`"owner": "`+owner+`"`))
+	_, field, found := bytes.Cut(d.Bytes, []byte("\n  \"applied\": {"))
+	field, _, _ = bytes.Cut(field, []byte("\n  }"))
+	return found && bytes.Contains(field, []byte(`"owner": "`+owner+`"`))
 }
 
-// pruneBelow deletes clients and scopes of a tenant. A system scope cannot be deleted: the
-// fields that were applied to it go back to their defaults.
-func (p *planner) pruneBelow(slug string) error {
+// pruneTenantObjects deletes the owner's clients and scopes in a tenant that are no longer in the
+// manifests. System scopes cannot be deleted, so their applied fields are reset to the defaults.
+func (p *planner) pruneTenantObjects(slug string) error {
 	for d := range p.img.Scan("tenants/" + slug + "/") {
 		ref, err := store.ParsePath(d.Path)
 		if err != nil {
@@ -121,26 +121,25 @@ func (p *planner) pruneBelow(slug string) error {
 	return nil
 }
 
-// release sets the applied fields of a document to their defaults, and forgets who has
-// applied them.
+// release resets a document's applied fields to their defaults and removes its owner.
 func (p *planner) release(ref store.Ref, doc *store.Doc, applied *store.Applied) error {
 	patch, _, err := store.ManifestPatch(doc.Bytes, []byte("{}"), applied.Fields)
 	if err != nil {
 		return err
 	}
-	next, err := p.complete(ref, doc, patch, &Wanted{})
+	next, err := p.buildDocument(ref, doc, patch, &Wanted{})
 	if err != nil {
 		return err
 	}
 	return p.add(ref, doc.Path, doc, next, nil, nil)
 }
 
-// deleteTenant deletes a tenant with all that is in it.
+// deleteTenant plans the deletion of a tenant and all of its objects.
 func (p *planner) deleteTenant(slug string) {
 	for _, prefix := range []string{"tenants/" + slug + "/", "keys/" + slug + "/"} {
 		for d := range p.img.Scan(prefix) {
 			ref, err := store.ParsePath(d.Path)
-			if err == nil && ref.Kind != "jwks" { // the published keys follow from the keyset
+			if err == nil && ref.Kind != "jwks" { // jwks.json is derived from the keyset
 				p.delete(ref, d)
 			}
 		}

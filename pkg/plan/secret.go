@@ -6,12 +6,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// secret gives a client the secret that its manifest names, unless it has it already.
-func (p *planner) secret(ref store.Ref, c *store.Client, d *document, w *Wanted) error {
+// planSecret gives the client the secret from its manifest, unless that secret is already active.
+func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wanted) error {
 	if !c.UsesSecret() {
-		c.Secrets = []store.Secret{} // they would be good for nothing
+		c.Secrets = []store.Secret{} // the client could not use them
 		if w.NamesSecret() {
-			return store.Errorf(store.CodeInvalid, "authenticates with %s, which takes no secret", c.TokenEndpointAuthMethod)
+			return store.Errorf(store.CodeInvalid, "authentication method %s does not use a secret", c.TokenEndpointAuthMethod)
 		}
 		return nil
 	}
@@ -24,14 +24,14 @@ func (p *planner) secret(ref store.Ref, c *store.Client, d *document, w *Wanted)
 
 	hashes := w.SecretHashes
 	if len(c.Secrets) > 0 && len(hashes) > 1 {
-		hashes = hashes[:1] // what retires elsewhere is for a new client
+		hashes = hashes[:1] // a retiring secret is imported only for a client without secrets
 	}
 	for i, hash := range slices.Backward(hashes) {
-		is := func(s store.Secret) bool { return s.Hash == hash }
-		if retiring := i > 0; retiring && p.revoked.CheckSecret(ref, is) != nil {
-			continue // the client can do without it
+		matches := func(s store.Secret) bool { return s.Hash == hash }
+		if retiring := i > 0; retiring && p.revoked.CheckSecret(ref, matches) != nil {
+			continue // a revoked retiring secret is skipped; the client still has the active one
 		}
-		err := p.activate(ref, c, d, is, func() (store.Secret, error) {
+		err := p.activate(ref, c, d, matches, func() (store.Secret, error) {
 			return store.Secret{Hint: "...", Hash: hash}, store.CheckSecretHash(hash)
 		})
 		if err != nil {
@@ -42,22 +42,22 @@ func (p *planner) secret(ref store.Ref, c *store.Client, d *document, w *Wanted)
 	return nil
 }
 
-// activate makes a secret the active one of a client. is tells it from others, and create
-// makes it if the client does not have it.
-func (p *planner) activate(ref store.Ref, c *store.Client, d *document, is func(store.Secret) bool, create func() (store.Secret, error)) error {
-	// One that retires is good for a while only: it becomes the active secret again.
-	known := slices.IndexFunc(c.Secrets, is)
+// activate makes a secret the client's active secret. matches identifies the secret among the
+// stored ones, and create builds it if the client does not have it yet.
+func (p *planner) activate(ref store.Ref, c *store.Client, d *document, matches func(store.Secret) bool, create func() (store.Secret, error)) error {
+	// A retiring secret would soon expire, so it has to be reactivated.
+	known := slices.IndexFunc(c.Secrets, matches)
 	if known >= 0 && c.Secrets[known].State == store.SecretActive {
 		return nil
 	}
-	if err := p.revoked.CheckSecret(ref, is); err != nil {
+	if err := p.revoked.CheckSecret(ref, matches); err != nil {
 		return err
 	}
 
 	now := p.source.Meta().UpdatedAt
 	if known >= 0 {
 		s := c.Secrets[known]
-		d.secretNote = s.ID + " becomes active again, and the one after it retires"
+		d.secretNote = s.ID + " becomes active again, and the current secret starts retiring"
 		return c.AddSecret(store.Secret{Hint: s.Hint, Hash: s.Hash, Mark: s.Mark}, now, store.DefaultOverlap)
 	}
 
@@ -65,6 +65,6 @@ func (p *planner) activate(ref store.Ref, c *store.Client, d *document, is func(
 	if err != nil {
 		return err
 	}
-	d.secretNote = "a new one"
+	d.secretNote = "new secret"
 	return c.AddSecret(secret, now, store.DefaultOverlap)
 }

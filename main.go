@@ -1,5 +1,5 @@
-// Command cpctl is the control plane of a multi-tenant identity platform: the
-// node that replicates it and the operator's verbs against it.
+// Command cpctl is the control plane of a multi-tenant identity platform. The same binary runs
+// the nodes of a cluster and is the command-line client that manages them.
 package main
 
 import (

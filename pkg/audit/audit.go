@@ -10,37 +10,36 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Limits of the files. A line has about 450 bytes, so a file of 16 MiB has about 37,000
-// lines. It is rarely rotated, and small enough to be opened in an editor. All files
-// together have about a million lines, or take a tenth of a small disk, on which each
-// file is smaller too.
+// Size limits for the log files. A line is about 450 bytes, so a 16 MiB file holds about 37,000
+// lines: it is rarely rotated, yet small enough to open in an editor. The whole log holds about a
+// million lines. On a small disk it is limited to a tenth of the disk and uses smaller files.
 const (
 	fileBytes    = 16 << 20
-	minFileBytes = 64 << 10 // on the smallest disk
+	minFileBytes = 64 << 10 // lower bound for the rotation size on small disks
 	totalBytes   = 512 << 20
 	totalPercent = 10
-	minOldFiles  = 2 // these are kept on any disk, so that a rotation never leaves an empty record
+	minOldFiles  = 2 // rotated files kept regardless of disk size, so that rotation never empties the log
 )
 
-// syncDelay is how long a line may be only in memory. No write waits for it: kill -9
-// loses no line, and a power failure loses the lines of this time.
+// syncDelay is how long a written line may stay unsynced. Writers do not wait for the sync: kill -9
+// loses no lines, but a power failure can lose those written in the last syncDelay.
 const syncDelay = 100 * time.Millisecond
 
-// Options are the options of a log. Only Dir is required.
+// Options configures a [Log]. Only Dir is required.
 type Options struct {
 	Dir      string // created if it does not exist
 	Node     string // name of the node
-	Required bool   // refuse changes whose lines cannot be written to disk
+	Required bool   // reject changes that cannot be logged to disk
 
-	// Space reports whether the disk has room for more than the node's raft log, and
-	// its size in bytes (0 if unknown). If it is nil, there is always room.
+	// Space reports whether the disk has free space beyond the reserve for the Raft log, and the
+	// disk size in bytes (0 if unknown). If Space is nil, free space is not checked.
 	Space func() (spare bool, total uint64)
 
-	Disk disk.FS          // the real one if nil
-	Now  func() time.Time // time.Now if nil
-	Log  *slog.Logger     // no messages if nil
+	Disk disk.FS          // defaults to the operating system's file system
+	Now  func() time.Time // defaults to time.Now
+	Log  *slog.Logger     // defaults to discarding messages
 
-	fileBytes, totalBytes int64 // the constants above if zero; tests set lower limits
+	fileBytes, totalBytes int64 // if nonzero, override the constants of the same name in tests
 }
 
 // withDefaults returns the options with defaults for missing values.
@@ -64,9 +63,9 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Open opens the log below o.Dir and repairs the end that a crash may have left. It
-// returns no error if the disk fails. The log then tries again with each line. Until
-// that succeeds, lines are lost, and required ones are refused.
+// Open opens the log in o.Dir and truncates any incomplete line left by a crash. Disk errors do not
+// make Open fail; the log retries on later writes. Until a retry succeeds, [Log.Record] drops lines
+// and, if o.Required is set, [Log.Ask] returns an error.
 func Open(o Options) *Log {
 	l := &Log{opts: o.withDefaults(), file: -1, dirFD: -1, syncRound: newRound(), unsynced: make(chan struct{}, 1), syncNow: make(chan struct{}, 1),
 		quit: make(chan struct{}), syncStopped: make(chan struct{})}
@@ -79,10 +78,10 @@ func Open(o Options) *Log {
 	return l
 }
 
-// Required reports whether changes need a line on disk, see Ask.
+// Required reports whether a change must be logged to disk before it is made. See [Log.Ask].
 func (l *Log) Required() bool { return l.opts.Required }
 
-// Recordable returns the error that Ask would return now.
+// Recordable returns the error that [Log.Ask] would currently return.
 func (l *Log) Recordable() error {
 	if !l.opts.Required {
 		return nil
@@ -94,7 +93,7 @@ func (l *Log) Recordable() error {
 		if err := l.ready(); err != nil {
 			return struct{}{}, err
 		}
-		return struct{}{}, l.failure // the log retries all the time and then clears it
+		return struct{}{}, l.failure // cleared when a background retry succeeds
 	})
 	if err != nil {
 		return l.unavailableError(err)
@@ -102,10 +101,9 @@ func (l *Log) Recordable() error {
 	return nil
 }
 
-// Ask writes a line about a requested change to disk before the change is made, if the
-// log is required, and otherwise does nothing. Callers at the same time share a sync.
-// If it returns an error, the change must not be made. The error is an *store.Error of
-// CodeUnavailable.
+// Ask logs a requested change and waits until the line is synced to disk. It does nothing unless
+// [Options.Required] is set. Concurrent callers share one sync. If Ask returns an error, which is a
+// [*store.Error] with CodeUnavailable, the caller must not make the change.
 func (l *Log) Ask(ctx context.Context, e Event) error {
 	if !l.opts.Required {
 		return nil
@@ -133,7 +131,7 @@ func (l *Log) Ask(ctx context.Context, e Event) error {
 		err = l.waitSync(ctx, w.round)
 	}
 	if err == nil && l.displacedCount.Load() != w.displacements {
-		err = errDisplaced // the line is not in the log's files any more
+		err = errDisplaced // the line went to a file that is no longer part of the log
 	}
 	if err != nil {
 		return l.unavailableError(err)

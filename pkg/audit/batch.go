@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Lines of callers at the same time are written together: the first caller writes those that
-// have come until it gets the lock of the log, and the others wait for it.
+// Concurrent calls to Record are batched. The first caller acquires the log's lock and writes all
+// lines queued up to that point, while the other callers wait.
 
-// waitingLines are the lines that the next caller with the lock writes.
+// waitingLines is the queue of lines for the next batch.
 type waitingLines struct {
 	mu   sync.Mutex
-	next *lineGroup // nil: there are none
+	next *lineGroup // nil if the queue is empty
 }
 
-// lineGroup is lines that are written together.
+// lineGroup is a batch of lines that are written together.
 type lineGroup struct {
 	lines []waitingLine
-	done  chan struct{} // closed when they are written, or when the disk has not answered in time
+	done  chan struct{} // closed when the write finishes or times out
 }
 
 type waitingLine struct {
@@ -28,8 +28,8 @@ type waitingLine struct {
 	at    time.Time
 }
 
-// add adds a line to the next group. It returns nil if too many are waiting. first says that
-// the caller has to write the group.
+// add queues a line and returns its batch, or nil if the queue is full. If first is true, the
+// caller must write the batch.
 func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -44,7 +44,7 @@ func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 	return w.next, first
 }
 
-// take returns the lines that are waiting. Later ones belong to the next group.
+// take removes and returns the queued lines. Lines added later start a new batch.
 func (w *waitingLines) take() []waitingLine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -53,9 +53,9 @@ func (w *waitingLines) take() []waitingLine {
 	return lines
 }
 
-// Record adds a line. It does not wait for a sync, and not long for a disk that hangs.
-// It returns no error: lines that cannot be written, or for which too many others wait, are
-// counted and reported in the node's log, and later in a line of their own.
+// Record appends an event to the log. It does not wait for a sync, and it times out if the disk
+// hangs. If the write fails or the queue is full, the line is dropped. Dropped lines are counted
+// and reported in the node's log, and in an audit.lost line once writes succeed again.
 func (l *Log) Record(e Event) {
 	at := e.Time
 	if at.IsZero() {
@@ -74,7 +74,7 @@ func (l *Log) Record(e Event) {
 
 	defer close(group.done)
 	withTimeout(l, func() (struct{}, error) {
-		runtime.Gosched() // callers who were answered together have their lines in a moment
+		runtime.Gosched() // let requests that completed at the same time join this batch
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		lines := l.waiting.take()

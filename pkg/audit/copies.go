@@ -19,19 +19,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// A copy is a directory members/<node id>/ below the log's own. It has finished files named like
-// those of the log, so [Verify] works on it, and copy.json with what the lines do not tell. Files
-// are replaced atomically. A file's modification time is the time of its last line, which lets
-// readers skip old files and tells which file to delete first.
+// A copy of another member's log is stored in members/<node id>/ under the log directory. Its files
+// are named like rotated log files, so [Verify] works on it, and copy.json holds its metadata. Files
+// are replaced atomically. A file's modification time is set to the time of its last line, so that
+// readers can skip old files and the oldest file can be deleted first.
 const (
 	copiesDir    = "members"
 	copyInfoFile = "copy.json"
 
-	// copyFileBytes is the size from which a file of a copy is no longer extended.
+	// copyFileBytes is the file size at which a copy starts a new file.
 	copyFileBytes = 1 << 20
 )
 
-// nodeIDPattern matches node ids. They come from other nodes and become directory names.
+// nodeIDPattern validates node IDs, which come from other nodes and are used as directory names.
 var nodeIDPattern = lazy.Regexp(`^[0-9A-Za-z][0-9A-Za-z_-]{0,63}$`)
 
 // copyInfo is the content of copy.json.
@@ -93,12 +93,12 @@ func (c *storedCopy) fileSizes() map[string]int64 {
 // copyDir returns the directory of the copy of a node's log.
 func (l *Log) copyDir(id string) (string, error) {
 	if !nodeIDPattern().MatchString(id) {
-		return "", fmt.Errorf("%q is not a node id", id)
+		return "", fmt.Errorf("invalid node ID %q", id)
 	}
 	return filepath.Join(l.opts.Dir, copiesDir, id), nil
 }
 
-// Copies lists the logs of other members that this node has.
+// Copies lists this node's copies of other members' logs.
 func (l *Log) Copies() ([]Copy, error) {
 	return openForReader(l, func() (copies []Copy, err error) {
 		l.copyMu.Lock()

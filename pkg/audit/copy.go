@@ -2,8 +2,8 @@ package audit
 
 import "time"
 
-// TypeHandover is the event of a node that has copied the log of a removed member. Its message
-// has the copy's last line number and hash, so the node's own chain vouches for the copy.
+// TypeHandover is logged by a node that has copied the log of a removed member. The message holds
+// the copy's last sequence number and hash, so the node's own hash chain also protects the copy.
 const TypeHandover = "audit.handover"
 
 // Copy describes a node's copy of another member's log. The lines are stored verbatim, so their

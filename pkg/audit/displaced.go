@@ -10,14 +10,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Another program, such as logrotate, may move, remove, replace or truncate the newest
-// file while the log is open. Further lines in it would never be read. The log then
-// begins a new file and continues the chain of hashes there. The first line of that file
-// says what happened.
+// Another program, such as logrotate, may move, remove, replace or truncate the current file while
+// the log is open. Lines written to such a displaced file would never be read, so the log continues
+// the hash chain in a new file, whose first line describes the event.
 
-// Reopen closes the newest file and opens the one that now has its name. The log also
-// does this itself when it notices the change. Reopen does it at once, even shortly
-// after a failure.
+// Reopen closes the current file and opens it again by name. The log does this automatically when
+// it detects that the file was moved. Reopen does it immediately, ignoring the retry interval.
 func (l *Log) Reopen() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -37,25 +35,24 @@ func (l *Log) Reopen() error {
 	return err
 }
 
-// checkPlaceLocked closes the newest file if it was moved, removed, replaced or
-// truncated. The next line then opens a new file, which begins with a line about that.
+// checkPlaceLocked closes the current file if it was moved, removed, replaced or truncated. The
+// next write opens a new file and logs the event there.
 func (l *Log) checkPlaceLocked() {
-	what := l.displacedLocked()
-	if what == "" {
+	change := l.displacedLocked()
+	if change == "" {
 		return
 	}
 
-	l.displacement = fmt.Sprintf("%s was %s while the node ran", current, what)
+	l.displacement = fmt.Sprintf("%s was %s while the node was running", current, change)
 	if l.firstSeq > 0 {
-		l.displacement += fmt.Sprintf("; it held the lines %d to %d", l.firstSeq, l.lastSeq)
+		l.displacement += fmt.Sprintf("; it contained lines %d to %d", l.firstSeq, l.lastSeq)
 	}
 	l.displacedCount.Add(1)
 	l.closeFiles()
 }
 
-// refreshFilesLocked updates the list of files for a reader, because finished files may
-// have been moved away or put back. Errors are ignored here, and the next line tries
-// again.
+// refreshFilesLocked updates the file list before a read, because rotated files may have been moved
+// away or restored. It ignores errors; the next write retries.
 func (l *Log) refreshFilesLocked() {
 	l.checkPlaceLocked()
 	if l.file < 0 && !l.closed {
@@ -68,8 +65,8 @@ func (l *Log) refreshFilesLocked() {
 	}
 }
 
-// displacedLocked returns what another program did to the open file, or "" if it is
-// still in its place.
+// displacedLocked describes how another program changed the open file, such as "replaced". It
+// returns "" if the file is intact.
 func (l *Log) displacedLocked() string {
 	if l.file < 0 {
 		return ""
@@ -96,11 +93,11 @@ func (l *Log) displacedLocked() string {
 	return ""
 }
 
-// endsWithLastLineLocked reports whether the files end with the last line that this log
-// has written. A line whose write has failed may be there as well.
+// endsWithLastLineLocked reports whether the files on disk end with the last line that this Log
+// wrote. It allows one more line, because a write that returned an error may have reached the disk.
 func (l *Log) endsWithLastLineLocked(last *Line) bool {
 	if last == nil {
-		last, _ = l.lastOldLine() // an unreadable line counts as a different one
+		last, _ = l.lastOldLine() // an unreadable line counts as a mismatch
 	}
 	switch {
 	case last == nil:
@@ -112,34 +109,34 @@ func (l *Log) endsWithLastLineLocked(last *Line) bool {
 	return last.Seq == l.lastSeq+1 && last.Prev == l.lastHash
 }
 
-// resumeLocked continues the chain from memory in an empty file. size is the size of
-// the file that has the name now.
+// resumeLocked continues the in-memory hash chain in an empty file. size is the size of the file
+// found at the current path, which is renamed first unless it is empty.
 func (l *Log) resumeLocked(size int64) error {
 	text := l.displacement
 	if text == "" {
-		text = fmt.Sprintf("%s does not end with line %d any more", current, l.lastSeq)
+		text = fmt.Sprintf("%s no longer ends with line %d", current, l.lastSeq)
 	}
 
 	if size > 0 {
 		name, err := l.setAsideLocked()
 		if err != nil {
-			return fmt.Errorf("set a strange file aside: %w", err)
+			return fmt.Errorf("rename unexpected file: %w", err)
 		}
-		text += "; what stood in its place is in " + name
+		text += "; the file found at that path was renamed to " + name
 	}
 
 	if err := l.writeOwnLine(TypeReopened, text); err != nil {
 		return err
 	}
 
-	l.opts.Log.Warn("the audit log continues in a new file", "file", l.Path(), "because", text)
+	l.opts.Log.Warn("continuing the audit log in a new file", "file", l.Path(), "because", text)
 	l.displacement = ""
 	return nil
 }
 
-// setAsideLocked renames a newest file with unexpected content and creates an empty
-// one. If the file fits into the chain, it gets the name of its place there, so that
-// its lines can still be read.
+// setAsideLocked renames a current file that has unexpected content and creates an empty file. If
+// the old file starts with a sequence number of this log, it is named like a rotated file so that
+// its lines remain readable.
 func (l *Log) setAsideLocked() (name string, err error) {
 	name = fmt.Sprintf("cut-%012d", l.lastSeq)
 	first := firstSeqOf(l.file, 0)

@@ -14,9 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// open opens the files and cuts off an incomplete end, which it records in a line. It
-// reads only the end of the newest file, so it takes the same time for any length of
-// the log.
+// open opens the log files. If the current file ends in an incomplete line, open truncates it and
+// logs that. It reads only the tail of the file, so its cost does not grow with the log.
 func (l *Log) open() (err error) {
 	defer func() {
 		if err != nil {
@@ -48,7 +47,7 @@ func (l *Log) open() (err error) {
 	return l.recover()
 }
 
-// createFile creates the newest file.
+// createFile creates the current file and syncs the directory.
 func (l *Log) createFile() (err error) {
 	l.file, err = l.opts.Disk.Create(l.dirFD, current, 0o600)
 	if err != nil {
@@ -57,7 +56,7 @@ func (l *Log) createFile() (err error) {
 	return disk.SyncNames(l.opts.Disk, l.dirFD)
 }
 
-// recover finds the last whole line, and cuts off everything after it.
+// recover finds the last valid line and truncates the file after it.
 func (l *Log) recover() error {
 	var st unix.Stat_t
 	if err := unix.Fstat(l.file, &st); err != nil {
@@ -77,7 +76,7 @@ func (l *Log) recover() error {
 	}
 
 	l.size = t.end
-	l.displacement = "" // the file was put back, or a copy of it is there
+	l.displacement = "" // the file was moved back, or replaced by an identical copy
 	switch {
 	case t.last != nil:
 		l.lastSeq, l.lastHash = t.last.Seq, t.last.Hash
@@ -95,23 +94,23 @@ func (l *Log) recover() error {
 		return nil
 	}
 
-	text := fmt.Sprintf("%d bytes behind the last whole line were cut off", st.Size-t.end)
+	text := fmt.Sprintf("truncated %d bytes after the last complete line", st.Size-t.end)
 	if kept, err := l.saveCutOff(t.end, st.Size); err != nil {
 		return err
 	} else if kept != "" {
-		text += "; they are in " + kept
+		text += "; saved them in " + kept
 	}
 	if err := l.opts.Disk.Truncate(l.file, t.end); err != nil {
 		return err
 	}
 
-	l.opts.Log.Warn("the audit log ended in a broken line", "file", l.Path(), "bytes", st.Size-t.end)
+	l.opts.Log.Warn("truncated an incomplete line at the end of the audit log", "file", l.Path(), "bytes", st.Size-t.end)
 	return l.writeOwnLine(TypeRecovered, text)
 }
 
-// saveCutOff saves the bytes that will be cut off, unless they are only the beginning
-// of a line. A crash leaves no more than that, but a power failure can leave whole
-// lines that do not fit into the chain, and an operator may want to look at them.
+// saveCutOff saves the bytes that are about to be truncated, unless they are just a partial line.
+// A process crash leaves at most a partial line, but a power failure can leave complete lines that
+// break the hash chain, and an operator may want to inspect those.
 func (l *Log) saveCutOff(from, to int64) (name string, err error) {
 	b := make([]byte, to-from)
 	if err := readAt(l.file, b, from); err != nil {
@@ -125,8 +124,8 @@ func (l *Log) saveCutOff(from, to int64) (name string, err error) {
 	return name, disk.Save(l.opts.Disk, filepath.Join(l.opts.Dir, name), b)
 }
 
-// firstSeqAfterOld returns the number after the last line of the finished files. It is
-// used if the first line of the newest file cannot be read.
+// firstSeqAfterOld returns the sequence number that follows the rotated files. It is the fallback
+// when the first line of the current file is unreadable.
 func (l *Log) firstSeqAfterOld() uint64 {
 	if last, err := l.lastOldLine(); err == nil && last != nil {
 		return last.Seq + 1
@@ -134,7 +133,7 @@ func (l *Log) firstSeqAfterOld() uint64 {
 	return 1
 }
 
-// lastOldLine returns the last whole line of the finished files.
+// lastOldLine returns the last valid line of the newest rotated file, or nil.
 func (l *Log) lastOldLine() (*Line, error) {
 	if len(l.oldFiles) == 0 {
 		return nil, nil
@@ -150,28 +149,28 @@ func (l *Log) lastOldLine() (*Line, error) {
 	return t.last, err
 }
 
-// limits returns the maximum size of one file and of all files. disk is the size of the
-// disk in bytes, 0 if unknown.
-func (o *Options) limits(disk uint64) (one, all int64) {
-	all = o.totalBytes
-	if disk > 0 {
-		all = min(all, int64(disk/100*totalPercent))
+// limits returns the maximum size of a single file and of the whole log. diskSize is in bytes, or 0
+// if unknown.
+func (o *Options) limits(diskSize uint64) (perFile, total int64) {
+	total = o.totalBytes
+	if diskSize > 0 {
+		total = min(total, int64(diskSize/100*totalPercent))
 	}
-	return max(min(o.fileBytes, all/8), min(o.fileBytes, minFileBytes)), all
+	return max(min(o.fileBytes, total/8), min(o.fileBytes, minFileBytes)), total
 }
 
-// rotate finishes the newest file and creates the next one. It deletes the oldest files
-// if all finished ones are larger than maxOldBytes. The lines of the finished file are
-// synced first, so that a crash leaves no gap in the chain.
+// rotate renames the current file, creates a new one, and deletes the oldest rotated files if their
+// total size exceeds maxOldBytes. It syncs the current file first, so that a crash cannot leave a
+// gap in the hash chain.
 func (l *Log) rotate(maxOldBytes int64) error {
 	err := l.opts.Disk.Datasync(l.file)
-	if err != nil && !l.mustRotate { // a failed sync is the reason of mustRotate
-		return fmt.Errorf("finish the file: %w", err)
+	if err != nil && !l.mustRotate { // with mustRotate, syncing this file has already failed
+		return fmt.Errorf("rotate file: %w", err)
 	}
 
 	err = l.opts.Disk.Rename(l.dirFD, current, l.dirFD, oldName(l.firstSeq))
 	if err != nil {
-		return fmt.Errorf("finish the file: %w", err)
+		return fmt.Errorf("rotate file: %w", err)
 	}
 
 	l.oldFiles = append(l.oldFiles, oldFile{l.firstSeq, l.size})
@@ -181,16 +180,16 @@ func (l *Log) rotate(maxOldBytes int64) error {
 	l.size = 0
 	l.mustRotate = false
 	if err := l.createFile(); err != nil {
-		l.closeFiles() // the next line tries again
-		return fmt.Errorf("begin a file: %w", err)
+		l.closeFiles() // the next write retries
+		return fmt.Errorf("create file: %w", err)
 	}
 
 	l.deleteOldFiles(maxOldBytes)
 	return nil
 }
 
-// deleteOldFiles deletes the oldest files until the finished ones have at most
-// maxBytes.
+// deleteOldFiles deletes the oldest rotated files until the rest fit in maxBytes. It keeps at least
+// minOldFiles.
 func (l *Log) deleteOldFiles(maxBytes int64) {
 	total := int64(0)
 	for _, f := range l.oldFiles {
@@ -199,7 +198,7 @@ func (l *Log) deleteOldFiles(maxBytes int64) {
 	for len(l.oldFiles) > minOldFiles && total > maxBytes {
 		f := l.oldFiles[0]
 		if err := l.opts.Disk.Unlink(l.dirFD, oldName(f.firstSeq)); err != nil && err != unix.ENOENT {
-			l.opts.Log.Warn("an old audit file was not deleted", "file", oldName(f.firstSeq), "error", err)
+			l.opts.Log.Warn("cannot delete an old audit log file", "file", oldName(f.firstSeq), "error", err)
 			return
 		}
 		l.oldFiles, total = l.oldFiles[1:], total-f.size

@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// Line is a line of a file. The fields are in this order, and all but TenantUID are always present.
+// Line is one line of a log file. Fields are written in this order; only TenantUID may be omitted.
 type Line struct {
 	Seq       uint64    `json:"seq"` // increases by one with each line, across files
 	Time      time.Time `json:"time"`
@@ -27,39 +27,40 @@ type Line struct {
 	Revision  uint64    `json:"revision"`
 	Result    string    `json:"result"`
 	Message   string    `json:"message"`
-	TenantUID string    `json:"tenant_uid,omitempty"` // see [Event]; earlier versions wrote none
-	Prev      string    `json:"prev"`                 // hash of the previous line; empty in the first line of all
-	Hash      string    `json:"hash"`                 // SHA-256 of this line without this member and without the newline
+	TenantUID string    `json:"tenant_uid,omitempty"` // see [Event]; earlier versions omit it
+	Prev      string    `json:"prev"`                 // hash of the previous line; empty in line 1
+	Hash      string    `json:"hash"`                 // SHA-256 of this line, excluding this field and the newline
 }
 
-// Limits of the caller's texts, in bytes. Longer ones are cut and end in an ellipsis.
-// Valid names are shorter, but a refused request may have any.
+// Length limits for the fields of an [Event], in bytes. Longer values are truncated and end in an
+// ellipsis. Valid names always fit, but a rejected request can contain names of any length.
 const (
-	maxShort   = 64  // request ids, types, results, serials and node names have at most 64
-	maxActor   = 192 // role, a name of 64, a tenant of 63
-	maxTarget  = 384 // kind, a tenant of 63, a name of 255
+	maxShort   = 64  // request IDs, types, results, serials and node names
+	maxActor   = 192 // a role, a 64-byte name and a 63-byte tenant
+	maxTarget  = 384 // a kind, a 63-byte tenant and a 255-byte name
 	maxMessage = 256
-	maxNames   = 60 << 10 // names of changed objects, which are valid
-	maxLine    = 64 << 10 // far more than the limits allow; anything longer is not a line
+	maxNames   = 60 << 10 // list of changed objects, whose names are already validated
+	maxLine    = 64 << 10 // a whole line; readers treat longer lines as damaged
 )
 
-// sourceLog is the source of lines that do not come from a call (package auditlines).
+// sourceLog is the Source of lines derived from the Raft log, not from a request. See package
+// auditlines.
 const sourceLog = "log"
 
 const (
-	timeFormat    = "2006-01-02T15:04:05.000000Z"
-	hashLen       = 2 * sha256.Size
-	hashMemberLen = len(`,"hash":"`) + hashLen + len(`"}`)
+	timeFormat   = "2006-01-02T15:04:05.000000Z"
+	hashLen      = 2 * sha256.Size
+	hashFieldLen = len(`,"hash":"`) + hashLen + len(`"}`)
 )
 
-// appendLine appends a line with its newline and returns its hash.
+// appendLine appends an encoded line, including the newline, to b and also returns the line's hash.
 func appendLine(b []byte, seq uint64, at time.Time, node string, e Event, prev string) ([]byte, string) {
 	start := len(b)
-	text := func(name, s string, most int) {
+	text := func(name, s string, maxLen int) {
 		b = append(b, ',', '"')
 		b = append(b, name...)
 		b = append(b, '"', ':')
-		b = appendQuoted(b, s, most)
+		b = appendQuoted(b, s, maxLen)
 	}
 	number := func(name string, n uint64) {
 		b = append(b, ',', '"')
@@ -122,7 +123,7 @@ func appendQuoted(b []byte, s string, maxLen int) []byte {
 			b = append(b, '\\', byte(r))
 		case !unicode.IsPrint(r):
 			if r > 0xffff {
-				r = utf8.RuneError // rare and invisible: avoid the code for a surrogate pair
+				r = utf8.RuneError // too rare to be worth encoding as a surrogate pair
 			}
 			const digits = "0123456789abcdef"
 			b = append(b, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
@@ -134,10 +135,10 @@ func appendQuoted(b []byte, s string, maxLen int) []byte {
 	return append(b, '"')
 }
 
-// Faults of a line.
+// Errors for invalid lines.
 var (
-	errNotALine = errors.New("it is no line of this log")
-	errHash     = errors.New("it was changed: its hash does not match")
+	errNotALine = errors.New("not a valid audit log line")
+	errHash     = errors.New("the line was modified: its hash does not match")
 )
 
 // readLine decodes a line without its newline and checks its hash.
@@ -154,7 +155,7 @@ func readLine(b []byte) (*Line, error) {
 
 // checkHash checks the hash at the end of a line.
 func checkHash(b []byte) error {
-	end := len(b) - hashMemberLen
+	end := len(b) - hashFieldLen
 	if end < 0 || !bytes.HasPrefix(b[end:], []byte(`,"hash":"`)) || !bytes.HasSuffix(b, []byte(`"}`)) {
 		return errNotALine
 	}
@@ -168,8 +169,8 @@ func checkHash(b []byte) error {
 	return nil
 }
 
-// readPosition returns the number and the time of a line, as readLine does. Searching half a
-// gigabyte of lines takes a few seconds with it, and a minute if each line is decoded.
+// readPosition returns the sequence number and time of a line. It is a faster alternative to
+// readLine: scanning 500 MB takes a few seconds instead of a minute.
 func readPosition(b []byte) (seq uint64, at time.Time, err error) {
 	head, isLine := bytes.CutPrefix(b, []byte(`{"seq":`))
 	number, head, hasTime := bytes.Cut(head, []byte(`,"time":"`))

@@ -16,8 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Log is an open audit log. Its methods may be called at the same time. Lines are in
-// the order of the calls.
+// Log is an open audit log. It is safe for concurrent use. Lines are written in call order.
 type Log struct {
 	opts Options
 
@@ -26,55 +25,55 @@ type Log struct {
 
 	// mu guards the fields below it, up to syncRound.
 	mu          sync.Mutex
-	dirFD       int       // descriptor of the directory, -1 while it is not open
-	file        int       // descriptor of the newest file, -1 while it is not open
-	firstSeq    uint64    // number of the first line in the newest file, 0 while it is empty
-	size        int64     // of the whole lines in the newest file
-	fullSize    int64     // at which the newest file is finished
-	partialLine bool      // the newest file ends with a part of a line
-	mustRotate  bool      // a sync has failed: the content of the file is uncertain, so no line is added to it
-	lastSeq     uint64    // number of the last line
+	dirFD       int       // descriptor of the directory, or -1 if not open
+	file        int       // descriptor of the current file, or -1 if not open
+	firstSeq    uint64    // sequence number of the current file's first line, or 0 if it is empty
+	size        int64     // bytes of complete lines in the current file
+	fullSize    int64     // size at which the current file is rotated
+	partialLine bool      // the current file ends in a partial line
+	mustRotate  bool      // a sync failed, so the current file is unreliable and must not be appended to
+	lastSeq     uint64    // sequence number of the last line
 	lastHash    string    // hash of the last line
-	oldFiles    []oldFile // the finished files, the oldest first
+	oldFiles    []oldFile // rotated files, oldest first
 	lineBuf     []byte
 
-	displacement string // what another program did to the newest file, until a line says it
+	displacement string // how another program changed the current file; cleared once logged
 
-	failure      error     // why lines cannot be written now
-	lost         uint64    // number of lines that could not be written since then
+	failure      error     // why writes are failing, or nil
+	lost         uint64    // dropped lines not yet reported in an audit.lost line
 	loggedAt     time.Time // when the node's log last reported the failure
 	openFailedAt time.Time // when opening the files last failed
 	nextLine     chan struct{}
 	closed       bool
 
 	syncRound *syncRound // the next sync
-	unusedFDs []int      // descriptors of finished files, which syncLoop closes
+	unusedFDs []int      // descriptors that are no longer needed; syncLoop closes them
 
-	displacedCount atomic.Int64 // how often another program moved or changed the newest file
-	hung           atomic.Bool  // the disk does not answer
+	displacedCount atomic.Int64 // number of times another program moved or changed the current file
+	hung           atomic.Bool  // a disk operation timed out and has not returned yet
 	waiting        waitingLines
-	dropped        atomic.Uint64 // lines that were not written because too many were waiting
-	allLost        atomic.Uint64 // lines that could not be written since the start
+	dropped        atomic.Uint64 // lines dropped because the queue was full
+	allLost        atomic.Uint64 // total lines dropped since Open
 
 	unsynced, syncNow chan struct{}
 	quit, syncStopped chan struct{}
 }
 
 var (
-	errClosed    = errors.New("it is closed")
+	errClosed    = errors.New("the audit log is closed")
 	errDisplaced = errors.New("the file was moved, removed or replaced")
-	errNoRoom    = fmt.Errorf("the rest of the disk is kept for the node's log: %w", unix.ENOSPC)
+	errNoRoom    = fmt.Errorf("the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 )
 
 const (
-	retryInterval = time.Second // between attempts to open the files
-	logInterval   = time.Minute // between messages about the same failure
+	retryInterval = time.Second // delay between attempts to open the files
+	logInterval   = time.Minute // minimum delay between log messages about write failures
 )
 
-// Path returns the path of the newest file.
+// Path returns the path of the current file.
 func (l *Log) Path() string { return filepath.Join(l.opts.Dir, current) }
 
-// Failing returns the reason why lines cannot be written now, or "".
+// Failing returns the reason that writes are failing, or "" if the log is healthy.
 func (l *Log) Failing() string {
 	_, err := withTimeout(l, func() (struct{}, error) {
 		l.mu.Lock()
@@ -87,8 +86,8 @@ func (l *Log) Failing() string {
 	return err.Error()
 }
 
-// add writes lines, and before them one about lost lines. It returns how many it has written,
-// which may be fewer. After an error there are none.
+// add writes lines, preceded by an audit.lost line if any were dropped. It returns the number of
+// lines written, which may be less than len(lines) and is 0 on error.
 func (l *Log) add(lines ...waitingLine) (written int, err error) {
 	if err := l.ready(); err != nil {
 		return 0, err
@@ -110,13 +109,13 @@ func (l *Log) recordLost() error {
 		return err
 	}
 
-	l.opts.Log.Warn("the audit log is written again", "file", l.Path(), "lost", l.lost)
+	l.opts.Log.Warn("audit log writes have resumed", "file", l.Path(), "lost", l.lost)
 	l.lost = 0
 	return nil
 }
 
-// ready prepares the newest file for another line. It opens the file if necessary, cuts
-// off an incomplete line, and rotates a full file.
+// ready prepares the current file for a write. As needed, it opens the file, truncates a partial
+// line, and rotates a full file.
 func (l *Log) ready() error {
 	if l.closed {
 		return errClosed
@@ -141,15 +140,15 @@ func (l *Log) ready() error {
 
 	if l.partialLine {
 		if err := l.opts.Disk.Truncate(l.file, l.size); err != nil {
-			return fmt.Errorf("cut off a broken line: %w", err)
+			return fmt.Errorf("truncate incomplete line: %w", err)
 		}
 		l.partialLine = false
 	}
 
-	one, all := l.opts.limits(disk)
-	l.fullSize = one
-	if l.size > 0 && (l.mustRotate || l.size >= one) {
-		return l.rotate(all - one)
+	fileLimit, totalLimit := l.opts.limits(disk)
+	l.fullSize = fileLimit
+	if l.size > 0 && (l.mustRotate || l.size >= fileLimit) {
+		return l.rotate(totalLimit - fileLimit)
 	}
 	return nil
 }
@@ -161,14 +160,15 @@ func (l *Log) writeOwnLine(kind, text string) error {
 	return err
 }
 
-// maxWrite is the size in bytes from which a write takes no further line.
+// maxWrite is the buffer size in bytes at which writeLines stops adding lines.
 const maxWrite = 64 << 10
 
-// writeLines writes lines with a single call, until the file is full or the write is long.
+// writeLines writes one or more of the lines in a single system call and returns their number. It
+// stops early when the file is full or the buffer reaches maxWrite.
 func (l *Log) writeLines(lines []waitingLine) (written int, err error) {
 	b := l.lineBuf[:0]
 	hash := l.lastHash
-	for written == 0 || written < len(lines) && len(b) < maxWrite && l.size+int64(len(b)) < l.fullSize {
+	for written == 0 || (written < len(lines) && len(b) < maxWrite && l.size+int64(len(b)) < l.fullSize) {
 		line := lines[written]
 		written++
 		b, hash = appendLine(b, l.lastSeq+uint64(written), line.at, l.opts.Node, line.event, hash)
@@ -203,24 +203,22 @@ func (l *Log) countLost(err error) {
 	l.setFailure(err)
 }
 
-// setFailure stores the reason of a failure and reports it in the node's log, but not
-// for each line.
+// setFailure records a write failure and reports it in the node's log, at most once per logInterval.
 func (l *Log) setFailure(err error) {
 	l.failure = err
 	if now := l.opts.Now(); l.loggedAt.IsZero() || now.Sub(l.loggedAt).Abs() >= logInterval {
 		l.loggedAt = now
-		l.opts.Log.Error("the audit log cannot be written", "file", l.Path(), "error", err, "lost", l.lost, "required", l.opts.Required)
+		l.opts.Log.Error("cannot write the audit log", "file", l.Path(), "error", err, "lost", l.lost, "required", l.opts.Required)
 	}
 }
 
-// unavailableError returns the error for a change that cannot be recorded.
+// unavailableError returns the error that rejects a change because it cannot be logged.
 func (l *Log) unavailableError(err error) *store.Error {
 	return store.Errorf(store.CodeUnavailable, "node %q was started with --audit-required and cannot write its audit log %s: %v; nothing was changed",
-		l.opts.Node, l.Path(), err).WithHint("see to that disk, or ask another node")
+		l.opts.Node, l.Path(), err).WithHint("check that node's disk, or send the request to another node")
 }
 
-// Close syncs all lines and closes the log. It waits at most closeTimeout for a disk
-// that does not answer.
+// Close syncs all lines and closes the log. If the disk hangs, it gives up after closeTimeout.
 func (l *Log) Close() error { return l.closeWithin(closeTimeout) }
 
 // close closes the log without a timeout.
@@ -233,7 +231,7 @@ func (l *Log) close() error {
 
 	l.checkPlaceLocked()
 	if (l.lost > 0 || l.file < 0) && l.ready() == nil {
-		_ = l.recordLost() // the node's log already has the number
+		_ = l.recordLost() // the failure is already in the node's log
 	}
 	l.closed = true
 	l.mu.Unlock()
@@ -251,8 +249,8 @@ func (l *Log) close() error {
 	return err
 }
 
-// closeFiles gives up the open files. Their descriptors are closed after the sync that
-// may be using them.
+// closeFiles marks the files as closed. The descriptors are closed later by closeUnused, because a
+// running sync may still be using them.
 func (l *Log) closeFiles() {
 	for _, fd := range []int{l.file, l.dirFD} {
 		if fd >= 0 {
@@ -263,7 +261,7 @@ func (l *Log) closeFiles() {
 	l.dirFD = -1
 }
 
-// closeUnused closes the descriptors of finished files.
+// closeUnused closes the descriptors in unusedFDs.
 func (l *Log) closeUnused() {
 	for _, fd := range l.unusedFDs {
 		unix.Close(fd)
@@ -271,7 +269,7 @@ func (l *Log) closeUnused() {
 	l.unusedFDs = nil
 }
 
-// notify sends to a channel with a buffer of one, unless it is full.
+// notify signals a channel of capacity 1 without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -279,8 +277,7 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Wait waits until there is a line after seq, or the context is done, or the log is
-// closed.
+// Wait blocks until the log has a line after seq, ctx is done, or the log is closed.
 func (l *Log) Wait(ctx context.Context, seq uint64) {
 	more, err := withTimeout(l, func() (chan struct{}, error) { return l.lineAfter(seq), nil })
 	if err == nil && more == nil {
@@ -288,13 +285,13 @@ func (l *Log) Wait(ctx context.Context, seq uint64) {
 	}
 
 	select {
-	case <-more: // never, if the disk hangs
+	case <-more: // nil if the disk hangs, and then blocks forever
 	case <-ctx.Done():
 	}
 }
 
-// lineAfter returns a channel that is closed with the next line. It returns nil if
-// there is a line after seq, or if the log is closed.
+// lineAfter returns a channel that is closed when the next line is written. It returns nil if
+// there already is a line after seq, or if the log is closed.
 func (l *Log) lineAfter(seq uint64) chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

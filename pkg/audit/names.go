@@ -9,18 +9,17 @@ import (
 	"strings"
 )
 
-// oldFile is a finished file: audit-<firstSeq>.jsonl.
+// oldFile is a rotated file, named audit-<firstSeq>.jsonl.
 type oldFile struct {
 	firstSeq uint64
 	size     int64
 }
 
-// current is the name of the newest file. A full file is renamed after the number of
-// its first line.
+// current is the name of the file being written. Rotation renames it; see oldName.
 const current = "audit.jsonl"
 
-// oldName returns the name of a finished file. Its number has leading zeros, so that
-// names sort like numbers.
+// oldName returns the name of the rotated file whose first line has the given sequence number. The
+// number is zero-padded so that names sort in log order.
 func oldName(first uint64) string { return fmt.Sprintf("audit-%012d.jsonl", first) }
 
 // parseOldName is the inverse of oldName.
@@ -31,7 +30,7 @@ func parseOldName(name string) (first uint64, ok bool) {
 	return first, ok && suffix && err == nil && oldName(first) == name
 }
 
-// listOld returns the finished files in a directory, the oldest first.
+// listOld returns the rotated files in dir, oldest first.
 func listOld(dir string) ([]oldFile, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// Cursor is the position of a reader. The zero value is the beginning of the log. File
-// and Offset only make it faster to find the line after Seq.
+// Cursor is a reader's position in the log. The zero value is the beginning. Seq determines the
+// position; File and Offset are hints that speed up finding it.
 type Cursor struct {
-	Seq    uint64 `json:"seq"`    // number of the last line that was read
-	File   uint64 `json:"file"`   // number of the first line in its file
-	Offset int64  `json:"offset"` // after that line, in bytes
+	Seq    uint64 `json:"seq"`    // sequence number of the last line read
+	File   uint64 `json:"file"`   // sequence number of the first line in that file
+	Offset int64  `json:"offset"` // byte offset just past the last line read
 }
 
-// Page has some lines of the log, the oldest first.
+// Page is a batch of log lines, oldest first.
 type Page struct {
 	Lines   []string `json:"lines"`
 	Next    Cursor   `json:"next"`
@@ -29,9 +29,9 @@ type Page struct {
 type logFile struct {
 	f        *os.File
 	firstSeq uint64
-	lastSeq  uint64 // number of its last line, if the file is finished
+	lastSeq  uint64 // sequence number of the last line; set only for rotated files
 	size     int64
-	newest   bool // it is the newest file
+	newest   bool // this is the current file
 }
 
 // openPart opens a file for reading.
@@ -57,7 +57,7 @@ func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int)
 	for {
 		b, err := r.ReadSlice('\n')
 		at += int64(len(b))
-		if errors.Is(err, bufio.ErrBufferFull) { // longer than any line
+		if errors.Is(err, bufio.ErrBufferFull) { // too long to be a valid line
 			p.Damaged++
 			for errors.Is(err, bufio.ErrBufferFull) {
 				b, err = r.ReadSlice('\n')

@@ -14,8 +14,8 @@ import (
 func (l *Log) Read(c Cursor, since time.Time, maxBytes int) (*Page, error) {
 	p := &Page{Lines: []string{}, Next: c}
 	for size := 0; ; {
-		behind := p.Next
-		part, err := openForReader(l, func() (*logFile, error) { return l.openNextLocked(behind) })
+		cursor := p.Next
+		part, err := openForReader(l, func() (*logFile, error) { return l.openNextLocked(cursor) })
 		if err != nil || part == nil {
 			return p, err
 		}
@@ -38,7 +38,7 @@ func (l *Log) Read(c Cursor, since time.Time, maxBytes int) (*Page, error) {
 
 // End returns the cursor after the last line.
 func (l *Log) End() Cursor {
-	end, _ := withTimeout(l, func() (Cursor, error) { // the beginning if the disk hangs
+	end, _ := withTimeout(l, func() (Cursor, error) { // on timeout, end is the zero Cursor
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		return Cursor{Seq: l.lastSeq, File: l.firstSeq, Offset: l.size}, nil
@@ -46,17 +46,17 @@ func (l *Log) End() Cursor {
 	return end
 }
 
-// openForReader opens files. It does not wait for a disk that hangs.
+// openForReader calls open with a timeout and reports a hung disk as CodeUnavailable.
 func openForReader[T any](l *Log, open func() (T, error)) (T, error) {
 	opened, err := withTimeout(l, open)
 	if errors.Is(err, errHung) {
-		err = store.Errorf(store.CodeUnavailable, "the audit log %s cannot be read: %v", l.Path(), errHung)
+		err = store.Errorf(store.CodeUnavailable, "cannot read the audit log %s: %v", l.Path(), errHung)
 	}
 	return opened, err
 }
 
-// openNextLocked opens the file with the line behind a cursor, or the next one that is
-// still there; nil if no line is.
+// openNextLocked opens the file that contains the line after c or, if that file was deleted, the
+// next remaining file. It returns nil if there are no lines after c.
 func (l *Log) openNextLocked(c Cursor) (*logFile, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,7 +67,7 @@ func (l *Log) openNextLocked(c Cursor) (*logFile, error) {
 		if i+1 < len(l.oldFiles) {
 			next = l.oldFiles[i+1].firstSeq
 		}
-		if next == 0 { // the newest has no line yet
+		if next == 0 { // the current file is empty
 			next = l.lastSeq + 1
 		}
 		if next <= c.Seq+1 {

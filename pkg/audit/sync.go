@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// syncRound is one sync and the callers that wait for it.
+// syncRound lets several callers wait for the result of one sync.
 type syncRound struct {
 	done chan struct{}
 	err  error // may be read after done is closed
@@ -16,8 +16,8 @@ type syncRound struct {
 
 func newRound() *syncRound { return &syncRound{done: make(chan struct{})} }
 
-// waitSync waits for the sync of a line. Each sync begins after the lines of its round
-// were written. So callers that write while a sync is running share the next one.
+// waitSync requests an immediate sync and waits for round r to finish. A sync starts only after the
+// lines of its round are written, so callers that write during a sync share the next round.
 func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
 	notify(l.syncNow)
 	select {
@@ -28,8 +28,7 @@ func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
 	}
 }
 
-// syncLoop syncs lines, at once if a caller waits for them, and otherwise after
-// syncDelay.
+// syncLoop syncs new lines immediately if a caller is waiting, and otherwise after syncDelay.
 func (l *Log) syncLoop() {
 	defer close(l.syncStopped)
 	var later <-chan time.Time
@@ -57,9 +56,9 @@ func (l *Log) syncLoop() {
 	}
 }
 
-// retry checks whether lines can be written again, and whether the newest file is still
-// in its place. So a node recovers soon after its disk does, and not only with the next
-// line, which may come much later.
+// retry checks whether the current file was displaced and whether failed writes succeed again.
+// Running it periodically lets a node recover soon after its disk does, instead of at the next
+// event, which may be much later.
 func (l *Log) retry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,13 +81,13 @@ func (l *Log) retry() {
 	notify(l.unsynced) // a successful sync then clears the failure
 }
 
-// sync syncs the newest file and ends the current round.
+// sync syncs the current file and completes the pending round.
 func (l *Log) sync() {
 	l.mu.Lock()
 	r := l.syncRound
 	l.syncRound = newRound()
 	fd, err := l.file, l.failure
-	l.closeUnused() // only this goroutine used them
+	l.closeUnused() // safe: only this goroutine uses descriptors without holding mu
 	l.mu.Unlock()
 	if fd >= 0 {
 		err = l.opts.Disk.Datasync(fd)

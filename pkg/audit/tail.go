@@ -9,19 +9,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fileEnd is the valid end of a file.
+// fileEnd describes where the valid lines of a file end.
 type fileEnd struct {
 	last *Line // the last valid line, or nil
 	end  int64 // offset after that line
 }
 
-// tailBytes is how much of a file's end is read first: more than is normally written in
-// 100 ms.
+// tailBytes is the initial window size of readTail. It is more than the log normally writes within
+// syncDelay.
 const tailBytes = 64 << 10
 
-// readTail finds the last valid line. It reads a window at the end of the file, and
-// follows the hashes from the first valid line there. If the window has none, it tries
-// a larger one.
+// readTail finds the last valid line of a file. It reads a window at the end of the file and
+// follows the hash chain from the first complete line in it. If that line is invalid, it retries
+// with a larger window.
 func readTail(fd int, size int64) (fileEnd, error) {
 	for window := int64(tailBytes); ; window *= 2 {
 		start := max(size-window, 0)
@@ -31,7 +31,7 @@ func readTail(fd int, size int64) (fileEnd, error) {
 		}
 
 		at := start
-		if start > 0 { // in the middle of a line
+		if start > 0 { // the window may start in the middle of a line
 			skip := bytes.IndexByte(b, '\n') + 1
 			b, at = b[skip:], at+int64(skip)
 			if skip == 0 {
@@ -44,8 +44,8 @@ func readTail(fd int, size int64) (fileEnd, error) {
 	}
 }
 
-// followChain follows the hashes from the beginning of b, which is at an offset of the
-// file.
+// followChain returns the end of the unbroken hash chain at the start of b. at is the file offset
+// of b.
 func followChain(b []byte, at int64) fileEnd {
 	t := fileEnd{end: at}
 	for {
@@ -55,7 +55,10 @@ func followChain(b []byte, at int64) fileEnd {
 		}
 
 		line, err := readLine(b[:n])
-		if err != nil || t.last != nil && (line.Seq != t.last.Seq+1 || line.Prev != t.last.Hash) {
+		if err != nil {
+			return t
+		}
+		if t.last != nil && (line.Seq != t.last.Seq+1 || line.Prev != t.last.Hash) {
 			return t
 		}
 
@@ -64,20 +67,19 @@ func followChain(b []byte, at int64) fileEnd {
 	}
 }
 
-// firstSeqOf returns the number of the first line in a file, or otherwise if that line
-// cannot be read.
-func firstSeqOf(fd int, otherwise uint64) uint64 {
+// firstSeqOf returns the sequence number of a file's first line, or fallback if it is unreadable.
+func firstSeqOf(fd int, fallback uint64) uint64 {
 	b := make([]byte, tailBytes)
 	n, err := unix.Pread(fd, b, 0)
 	if err != nil || n <= 0 {
-		return otherwise
+		return fallback
 	}
 
 	line, _, _ := bytes.Cut(b[:n], []byte("\n"))
 	if l, err := readLine(line); err == nil {
 		return l.Seq
 	}
-	return otherwise
+	return fallback
 }
 
 // readAt reads len(b) bytes at an offset.

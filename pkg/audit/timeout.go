@@ -9,32 +9,31 @@ import (
 	"time"
 )
 
-// A disk may hang, for example a network mount. A call to it may then never return, and
-// the lock of the log stays taken. So a node that must continue takes this lock only with
-// a timeout.
+// A disk can hang, for example on a network mount. A system call may then block forever while the
+// log's lock is held. To keep the node responsive, callers acquire the lock through withTimeout.
 
 const (
 	diskTimeout     = 2 * time.Second  // how long a caller waits for the disk
 	closeTimeout    = 10 * time.Second // how long Close waits for the disk
-	maxWaitingLines = 4096             // lines that can wait for a disk that hangs
+	maxWaitingLines = 4096             // how many lines can be queued while the disk hangs
 )
 
-var errHung = fmt.Errorf("the disk has not answered for %s", diskTimeout)
+var errHung = fmt.Errorf("the disk has not responded for %s", diskTimeout)
 
-// withTimeout calls work, which takes the lock or waits for the disk, and returns its
-// result. After diskTimeout work continues in the background and the error is errHung. From
-// then on no caller waits for the disk until it has answered.
+// withTimeout calls work, which may block on the lock or the disk, and returns its result. After
+// diskTimeout it returns errHung and leaves work running in the background. Later calls then time
+// out immediately, until a disk operation completes.
 func withTimeout[T any](l *Log, work func() (T, error)) (result T, err error) {
 	type outcome struct {
 		result T
 		err    error
 	}
-	var parted atomic.Bool // set by the first of two events: the caller gives up, or work ends
+	var settled atomic.Bool // set when the caller times out or work returns, whichever is first
 	done := make(chan outcome, 1)
 	go func() {
 		result, err := work()
 		done <- outcome{result, err}
-		if parted.Swap(true) {
+		if settled.Swap(true) {
 			l.hung.Store(false)
 		}
 	}()
@@ -50,14 +49,14 @@ func withTimeout[T any](l *Log, work func() (T, error)) (result T, err error) {
 	case <-time.After(limit):
 	}
 
-	first := !l.hung.Swap(true) // work that ends from now on resets it
-	if parted.Swap(true) {
+	first := !l.hung.Swap(true) // cleared again when work returns
+	if settled.Swap(true) {
 		l.hung.Store(false)
 		o := <-done
 		return o.result, o.err
 	}
 	if first {
-		l.opts.Log.Error("the audit log does not answer, and its lines wait", "file", l.Path(), "error", errHung, "required", l.opts.Required)
+		l.opts.Log.Error("audit log write timed out; queuing lines", "file", l.Path(), "error", errHung, "required", l.opts.Required)
 	}
 	return result, errHung
 }

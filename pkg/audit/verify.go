@@ -18,27 +18,27 @@ type Report struct {
 	Last      uint64    `json:"last"`
 	From      time.Time `json:"from,omitzero"`
 	To        time.Time `json:"to,omitzero"`
-	Hash      string    `json:"hash"`      // of the last line; it depends on all lines before
-	Recovered int       `json:"recovered"` // how often an incomplete end was cut off after a crash
-	Lost      int       `json:"lost"`      // how often lines could not be written
-	Reopened  int       `json:"reopened"`  // how often the newest file was moved, removed or replaced
-	Torn      int64     `json:"torn"`      // bytes of an incomplete last line, which the next start cuts off
-	Fault     *Fault    `json:"fault"`     // the first fault, null if the log is valid
+	Hash      string    `json:"hash"`      // hash of the last line, which covers all earlier lines
+	Recovered int       `json:"recovered"` // number of audit.recovered lines
+	Lost      int       `json:"lost"`      // number of audit.lost lines
+	Reopened  int       `json:"reopened"`  // number of audit.reopened lines
+	Torn      int64     `json:"torn"`      // length of an incomplete last line, which the next start truncates
+	Fault     *Fault    `json:"fault"`     // the first problem, or null if the log is valid
 }
 
-// Fault is the place where the chain of hashes breaks.
+// Fault describes where and why the hash chain is broken.
 type Fault struct {
 	File    string `json:"file"`
-	Line    int    `json:"line"` // in the file, from 1
+	Line    int    `json:"line"` // 1-based line number in File
 	Problem string `json:"problem"`
 }
 
-// Verify checks the chain of hashes from the first remaining line to the last one. It
-// finds lines that were changed, removed, inserted or moved.
+// Verify checks the hash chain from the oldest remaining line to the newest. It detects lines that
+// were modified, removed, inserted or reordered.
 //
-// It cannot find that the last lines or the oldest files are missing. It also cannot
-// find that the whole chain was computed again by an intruder with write access. Compare
-// the hashes with lines that were copied elsewhere to find that.
+// It cannot detect that the newest lines or the oldest files were deleted, or that an attacker with
+// write access recomputed the whole chain. To detect that, compare the hashes with a copy of the
+// log that is stored elsewhere.
 func Verify(dir string) (*Report, error) {
 	old, err := listOld(dir)
 	if err != nil {
@@ -57,8 +57,8 @@ func Verify(dir string) (*Report, error) {
 	return verifyFiles(parts, err)
 }
 
-// openFiles opens the finished files and the newest one. After an error it returns those
-// before.
+// openFiles opens the rotated files and then the current file. On error it also returns the files
+// opened so far.
 func openFiles(dir string, old []oldFile, newest *logFile) (parts []*logFile, err error) {
 	for _, f := range old {
 		p, err := openPart(dir, oldName(f.firstSeq), &logFile{firstSeq: f.firstSeq, size: f.size})
@@ -75,7 +75,8 @@ func openFiles(dir string, old []oldFile, newest *logFile) (parts []*logFile, er
 	return append(parts, p), nil
 }
 
-// verifyFiles checks the files in their order, unless opening them has failed, and closes them.
+// verifyFiles verifies the files in order and closes them. If err, the error from opening them, is
+// not nil, it only closes the files and returns err.
 func verifyFiles(parts []*logFile, err error) (*Report, error) {
 	defer func() {
 		for _, p := range parts {
@@ -96,7 +97,7 @@ func verifyFiles(parts []*logFile, err error) (*Report, error) {
 	return r, nil
 }
 
-// addFile checks the next file.
+// addFile verifies the next file and updates the report.
 func (r *Report) addFile(p *logFile) error {
 	in := bufio.NewReaderSize(io.NewSectionReader(p.f, 0, p.size), maxLine)
 	name := filepath.Base(p.f.Name())
@@ -118,7 +119,7 @@ func (r *Report) addFile(p *logFile) error {
 			r.Torn = int64(len(b))
 			return nil
 		case errors.Is(err, io.EOF):
-			return fault("the line has no end")
+			return fault("the line is incomplete")
 		case err != nil:
 			return err
 		}
@@ -128,15 +129,15 @@ func (r *Report) addFile(p *logFile) error {
 		case err != nil:
 			return fault("%v", err)
 		case n == 1 && p.firstSeq != 0 && line.Seq != p.firstSeq:
-			return fault("the file should begin with line %d and begins with %d", p.firstSeq, line.Seq)
+			return fault("the file should begin with line %d but begins with line %d", p.firstSeq, line.Seq)
 		case r.Lines == 0 && line.Seq == 1 && line.Prev != "":
-			return fault("the first line of all follows another one")
+			return fault("line 1 must not refer to a previous line")
 		case r.Lines > 0 && line.Seq > r.Last+1 && line.Type == TypeReopened:
-			return fault("the lines %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
+			return fault("lines %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
 		case r.Lines > 0 && line.Seq != r.Last+1:
 			return fault("line %d follows line %d", line.Seq, r.Last)
 		case r.Lines > 0 && line.Prev != r.Hash:
-			return fault("line %d does not follow from line %d: one of them was replaced", line.Seq, r.Last)
+			return fault("line %d does not contain the hash of line %d: one of them was replaced", line.Seq, r.Last)
 		}
 
 		r.Lines++

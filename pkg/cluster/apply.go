@@ -5,49 +5,47 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ApplyRequest asks the leader to bring the state to what manifests want. The manifests,
-// a plan.Wanted on each line, follow it on the same stream. All of them take effect at one
-// revision, or none does.
+// ApplyRequest asks the leader to make the state match a set of manifests. The manifests follow on
+// the same stream, one [plan.Wanted] per line. They take effect atomically, in a single revision.
 type ApplyRequest struct {
 	RequestID string `json:"request_id"`
-	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the caller first made the request
-	NoTime    bool   `json:"no_time,omitempty"` // the time of the request cannot be read from its id
-	Again     bool   `json:"again,omitempty"`   // an earlier attempt may still be on its way
-	DryRun    bool   `json:"dry_run,omitempty"` // change nothing, only answer with the difference
+	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the first attempt
+	NoTime    bool   `json:"no_time,omitempty"` // RequestID does not encode the time of the request
+	Again     bool   `json:"again,omitempty"`   // an earlier attempt may still be in flight
+	DryRun    bool   `json:"dry_run,omitempty"` // return the diff without changing anything
 
-	// HashSecrets, together with DryRun, has the leader hash the secrets that are new, and remember
-	// the hashes for the apply that follows.
+	// HashSecrets, with DryRun, makes the leader hash new secrets and cache the hashes for the
+	// subsequent apply.
 	HashSecrets bool `json:"hash_secrets,omitempty"`
 
-	// Check, together with DryRun, makes every check of an apply. The answer has the refusals
-	// (Applied.Refused) and the difference. For a reader, rights are not checked.
+	// Check, with DryRun, runs all the validation of a real apply and returns any errors in
+	// [Applied.Refused] along with the diff. Permissions are not checked if the caller is a reader.
 	Check bool `json:"check,omitempty"`
 
-	// Restore says that the documents come from an archive. The answer then tells where the
-	// state is as it was before.
+	// Restore indicates that the documents come from an archive. [Applied.Saved] then names an
+	// archive of the previous state.
 	Restore bool `json:"restore,omitempty"`
 
-	// Undo is the revision of a change that is taken back. The manifests are merge patches then, and have no
-	// owner: earlier versions refuse that. 0: there is none.
+	// Undo is the revision to revert, or 0. If it is set, the manifests are merge patches and have no
+	// owner, which makes earlier versions reject the request.
 	Undo uint64 `json:"undo,omitempty"`
 
 	plan.Options
 
-	// MaxDeletes is how many objects may be deleted at most, what a tenant takes with it
-	// included. Negative: any number.
+	// MaxDeletes limits the number of deleted objects, including the contents of deleted tenants. A
+	// negative value means no limit.
 	MaxDeletes int `json:"max_deletes"`
 
-	// Fingerprint is that of the difference which the caller has seen. If it would be
-	// another one by now, nothing is changed. "": any. With one, the answer has the objects
-	// without their fields.
+	// Fingerprint, if set, identifies the diff that the caller has reviewed. If the current diff is
+	// different, nothing is changed. The response then lists the objects without their fields.
 	Fingerprint string `json:"fingerprint,omitempty"`
 
-	// Planned, if it is set, is called with the changes as soon as they are known. The leader may
-	// carry out another plan in the end, if one of the objects changes in between.
+	// Planned, if set, is called with the changes as soon as they are planned. The leader may end up
+	// executing a different plan if one of the objects is modified concurrently.
 	Planned func([]plan.Object) `json:"-"`
 }
 
-// Applied is the leader's answer to an ApplyRequest: what it did, or would do.
+// Applied is the response to an [ApplyRequest]. For a dry run it describes what would change.
 type Applied struct {
 	Created   int `json:"created"`
 	Updated   int `json:"updated"`
@@ -57,31 +55,31 @@ type Applied struct {
 
 	Revision  uint64 `json:"revision"`
 	Index     uint64 `json:"index"`
-	Replayed  bool   `json:"replayed,omitempty"` // an earlier attempt did it: how many objects of each kind it were is not known any more
-	Total     int    `json:"total,omitempty"`    // Replayed: how many objects it changed
+	Replayed  bool   `json:"replayed,omitempty"` // an earlier attempt succeeded; only Total is known, not the counts above
+	Total     int    `json:"total,omitempty"`    // number of changed objects, if Replayed
 	Published bool   `json:"published,omitempty"`
 	DryRun    bool   `json:"dry_run,omitempty"`
-	Saved     *Saved `json:"saved,omitempty"` // the state before a restore, or before tenants were deleted
+	Saved     *Saved `json:"saved,omitempty"` // archive of the state before a restore or a tenant deletion
 
 	NotSaved string `json:"not_saved,omitempty"` // why no archive was kept although tenants were deleted
 
-	Fingerprint string `json:"fingerprint,omitempty"` // of the difference (plan.Plan.Fingerprint)
+	Fingerprint string `json:"fingerprint,omitempty"` // see [plan.Plan.Fingerprint]
 
-	Checked bool         `json:"checked,omitempty"` // a dry run made the checks of an apply; earlier versions do not know them
-	Refused *store.Error `json:"refused,omitempty"` // why an apply would be refused
+	Checked bool         `json:"checked,omitempty"` // [ApplyRequest.Check] was honored; earlier versions ignore it
+	Refused *store.Error `json:"refused,omitempty"` // why a real apply would be rejected
 
-	// Left names objects of the owner that the manifests do not have, and that stay: at most
-	// plan.Plan.Left has, tenants last. LeftTotal is how many there are.
+	// Left lists the owner's objects that are missing from the manifests but were not deleted, with
+	// tenants last. It is truncated like [plan.Plan.Left]; LeftTotal is the full count.
 	Left      []string `json:"left,omitempty"`
 	LeftTotal int      `json:"left_total,omitempty"`
 
 	SideEffects
 
-	// Objects are those that change. On the wire they follow on lines of their own.
+	// Objects lists the changed objects. On the wire they follow the response, one per line.
 	Objects []plan.Object `json:"-"`
 }
 
-// AppliedBy returns the answer that says what a plan changes.
+// AppliedBy returns a response that describes the changes in p.
 func AppliedBy(p *plan.Plan) *Applied {
 	return &Applied{
 		Created:   p.Count(plan.Create),
@@ -97,5 +95,5 @@ func AppliedBy(p *plan.Plan) *Applied {
 	}
 }
 
-// Changes reports whether anything changed, or would.
+// Changes reports whether anything changed, or would change in a dry run.
 func (a *Applied) Changes() bool { return a.Created+a.Updated+a.Deleted+a.Adopted+a.Total > 0 }

@@ -18,8 +18,7 @@ const (
 	ArchiveDelete  = "delete"  // the state before tenants were deleted
 )
 
-// MaxArchives is how many archives an [ArchiveList] has at most, so that it fits in one
-// message.
+// MaxArchives limits the length of an [ArchiveList], so that it fits in one message.
 const MaxArchives = 1000
 
 // ArchivesRequest asks for the archives that the nodes keep.
@@ -33,7 +32,7 @@ type Archive struct {
 	Node     string     `json:"node"`
 	Kind     string     `json:"kind"` // backup, restore or delete
 	Path     string     `json:"path"`
-	Revision uint64     `json:"revision"` // of the state in it
+	Revision uint64     `json:"revision"` // revision of the archived state
 	Size     int64      `json:"size"`     // in bytes
 	SavedAt  store.Time `json:"saved_at"`
 }

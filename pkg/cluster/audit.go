@@ -7,15 +7,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
-// AuditRequest asks for the audit log of one member, or the next page of it.
+// AuditRequest requests a page of one member's audit log.
 type AuditRequest struct {
-	Node   string       `json:"node,omitempty"` // id; the node asked if empty
-	Behind audit.Cursor `json:"behind"`         // the line after which to continue
-	Since  time.Time    `json:"since"`          // older lines are left out
-	End    bool         `json:"end,omitempty"`  // nothing but where the log ends now
+	Node   string       `json:"node,omitempty"` // node ID; defaults to the receiving node
+	Behind audit.Cursor `json:"behind"`         // return the lines after this position
+	Since  time.Time    `json:"since"`          // omit older lines
+	End    bool         `json:"end,omitempty"`  // return only the position of the end of the log
 	WaitMS int64        `json:"wait_ms,omitempty"`
 
-	// Find leaves out other lines. Nodes of earlier versions send them anyway.
+	// Find selects the lines to return. Earlier versions ignore it.
 	Find *auditlines.Filter `json:"find,omitempty"`
 
 	// Holder is set if Node is a former member. It is the id of a member that has a copy of its log.
@@ -28,13 +28,13 @@ type AuditRequest struct {
 	Removals bool `json:"removals,omitempty"`
 }
 
-// AuditAnswer is a page of it.
+// AuditAnswer is the response to an [AuditRequest].
 type AuditAnswer struct {
 	audit.Page
-	Silent string `json:"silent,omitempty"` // why that member did not answer
+	Silent string `json:"silent,omitempty"` // why the member did not respond
 
-	// Members are those that can be asked, without their addresses: in answer to End, if no
-	// Node is given.
+	// Members lists the members whose logs can be requested, without addresses. It is set if the
+	// request has End and no Node.
 	Members []MemberName `json:"members,omitempty"`
 
 	// Former lists the former members, the most recent first. It accompanies Members.
@@ -80,13 +80,13 @@ type AuditCopyRequest struct {
 	Node string `json:"node"` // id
 }
 
-// AuditCheckRequest asks for the chain of one member to be followed.
+// AuditCheckRequest asks a member to verify the hash chain of an audit log.
 type AuditCheckRequest struct {
-	Node   string `json:"node,omitempty"`   // id; the node asked if empty
+	Node   string `json:"node,omitempty"`   // node ID; defaults to the receiving node
 	Holder string `json:"holder,omitempty"` // see [AuditRequest.Holder]
 }
 
-// AuditCheckAnswer says whether it is whole.
+// AuditCheckAnswer is the response to an [AuditCheckRequest].
 type AuditCheckAnswer struct {
 	audit.Report
 	Silent string `json:"silent,omitempty"`

@@ -2,73 +2,70 @@ package cluster
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// EnrolRequest asks for the first certificate of a node or a person. A node may
-// ask at the socket of a member on its own machine; everybody else shows a token.
+// EnrolRequest requests the first certificate of a node or a user. It requires a token, unless a
+// node sends it over the Unix socket of a member on the same machine.
 type EnrolRequest struct {
-	NodeID string // empty: a person
-	Name   string // of the node; a person gets the name in the token
+	NodeID string // empty for a user
+	Name   string // node name; a user's name comes from the token
 	CSR    []byte // certificate request, DER
-	Voter  bool   // the node wants a vote once it has caught up
-	Token  string // id of the token; empty at a socket
-	Secret []byte // of the token
-	Level  uint32 `json:",omitempty"` // the newest level of the cluster's rules that the node knows; 0: level 1
+	Voter  bool   // promote the node to voter once it has caught up
+	Token  string // token ID; empty on the Unix socket
+	Secret []byte // token secret
+	Level  uint32 `json:",omitempty"` // highest level that the node supports; 0 means 1
 }
 
-// Enrolment is the answer to an EnrolRequest, and to a request that renews a
-// certificate.
+// Enrolment is the response to an [EnrolRequest] or a [RenewRequest].
 type Enrolment struct {
 	ClusterID  string
-	Generation uint64 // counts how often the cluster was recovered from what was left of it
+	Generation uint64 // incremented each time the cluster is recovered after losing its quorum
 	CertPEM    []byte
-	CAPEM      []byte // the authorities to trust
-	ClusterKey []byte // text of the file cluster.key; only for a node that enrols
+	CAPEM      []byte // the CA certificates to trust
+	ClusterKey []byte // content of cluster.key; sent only to a joining node
 }
 
-// The phases in which a cluster goes from one certificate authority to the next.
-// The leader goes from announced to switched automatically.
+// Phases of a CA rotation. The leader advances from CAAnnounced to CASwitched automatically.
 const (
-	CAOne       = "one"       // there is one authority
-	CAAnnounced = "announced" // the members learn to trust the next authority too
-	CASwitched  = "switched"  // the next authority signs; the one before is still trusted
+	CAOne       = "one"       // no rotation is in progress
+	CAAnnounced = "announced" // members are adding the new CA to their trusted CAs
+	CASwitched  = "switched"  // the new CA signs certificates; the old CA is still trusted
 )
 
-// RotateRequest asks for a step from one certificate authority to the next.
-// Without any field set it begins a new one.
+// RotateRequest starts, finishes or queries a CA rotation. The zero value starts a rotation.
 type RotateRequest struct {
-	Retire bool // stop trusting the authority before
-	Force  bool // retire it even if certificates that it signed are in use
-	Look   bool // change nothing, only answer
+	Retire bool // stop trusting the old CA
+	Force  bool // retire the old CA even if certificates that it signed are in use
+	Look   bool // only report the current phase
 }
 
-// Authorities is the answer to a RotateRequest: which authorities there are.
+// Authorities is the response to a [RotateRequest].
 type Authorities struct {
 	Phase   string   `json:"phase"`   // CAOne, CAAnnounced or CASwitched
-	Signs   string   `json:"signs"`   // id of the authority that signs
-	Other   string   `json:"other"`   // id of the next authority, or of the one before; empty: there is none
-	Waiting []string `json:"waiting"` // when announced: members that do not trust both yet, or do not answer
+	Signs   string   `json:"signs"`   // ID of the CA that signs certificates
+	Other   string   `json:"other"`   // ID of the other CA during a rotation, or empty
+	Waiting []string `json:"waiting"` // in CAAnnounced, the members that are unreachable or do not trust both CAs yet
 }
 
-// RenewRequest asks for the next certificate of who is asking.
+// RenewRequest requests a new certificate for the caller.
 type RenewRequest struct {
-	CSR []byte // DER; of it only the key counts
+	CSR []byte // DER; only its public key is used
 }
 
-// The states of a certificate that is on record.
+// Values of [CertInfo.State].
 const (
 	CertGood    = "good"
-	CertRenewed = "renewed" // there is a newer one of its line; it is good until it ends
+	CertRenewed = "renewed" // superseded by a renewal, but valid until it expires
 	CertExpired = "expired"
-	CertRetired = "retired" // the authority that signed it is no longer trusted: cluster rotate-ca --retire
+	CertRetired = "retired" // signed by a CA that was retired with "cluster rotate-ca --retire"
 	CertRevoked = "revoked"
 )
 
-// CertList is the certificates on record, sorted by role, name and age.
+// CertList lists the issued certificates, sorted by role, name and age.
 type CertList struct {
 	ReadInfo
 	Items []CertInfo `json:"items"`
 }
 
-// CertInfo is one certificate.
+// CertInfo describes an issued certificate.
 type CertInfo struct {
 	Serial   string     `json:"serial"`
 	Role     string     `json:"role"`
@@ -80,17 +77,17 @@ type CertInfo struct {
 	NotAfter store.Time `json:"not_after"`
 	Revoked  bool       `json:"revoked"`
 	Why      string     `json:"why"`
-	Line     string     `json:"line"` // serial of the first one, of which this is a renewal
+	Line     string     `json:"line"` // serial of the first certificate in this chain of renewals
 
-	Authority string `json:"authority"` // id of the one that signed it; "" of an old record: the founding one
+	Authority string `json:"authority"` // ID of the issuing CA; empty in old records, meaning the cluster's first CA
 }
 
-// RevokeRequest names the certificate to take back.
+// RevokeRequest identifies a certificate to revoke.
 type RevokeRequest struct {
 	Serial string
 }
 
-// RevokeAnswer says what was taken back.
+// RevokeAnswer describes the revoked certificate.
 type RevokeAnswer struct {
 	Certificate CertInfo
 	Index       uint64

@@ -1,26 +1,23 @@
-// Package cluster defines what the members of a cluster say to each other and to
-// their callers: who the members are, how far each of them has come, and the
-// requests and answers of the commands that change the cluster.
+// Package cluster defines the messages that members exchange with each other and with clients:
+// membership, replication progress, and the requests and responses of the cluster commands.
 //
-// It holds types and next to no behaviour. Package node does what a request asks for,
-// and package rpc carries requests and answers between processes. Both import
-// this package, so that a message is defined once.
+// It contains types and almost no logic. Package node handles the requests, and package rpc carries
+// them between processes. Both import this package, so each message is defined once.
 //
-// The types cross the wire as JSON. A field without a tag has its Go name there,
-// so neither names nor tags may change; a new field has to be one that older
-// members may overlook.
+// Messages are encoded as JSON, and a field without a tag is sent under its Go name. Field names
+// and tags therefore must not change, and a new field must be safe for older versions to ignore.
 //
-// Begin with Member and Progress. The other files hold one subject each:
+// Start with [Member] and [Progress]. Each file covers one topic:
 //
-//	members.go       a member comes, gets a vote, leads, and leaves
-//	progress.go      how far a member has come and how it is
-//	status.go        how the cluster and its members are
-//	check.go         a member checks its own files
-//	documents.go     tenants, clients, scopes and key sets are read
-//	requests.go      the outcome of earlier changes
-//	audit.go         the audit log of a member is read
-//	certificates.go  certificates, and the authority that signs them
-//	tokens.go        tokens, with which newcomers get their certificates
-//	keys.go          the cluster key, which seals secrets, and signing keys
-//	restore.go       an archive takes the place of the state
+//	members.go       joining, promotion, leadership transfer and removal
+//	progress.go      the replication progress and health that members report to each other
+//	status.go        the status of the cluster and its members
+//	check.go         checking a member's files
+//	documents.go     reading tenants, clients, scopes and keysets
+//	requests.go      looking up the outcome of an earlier request
+//	audit.go         reading a member's audit log
+//	certificates.go  certificates and the CA
+//	tokens.go        join and login tokens
+//	keys.go          the cluster key and signing keys
+//	restore.go       restoring an archive
 package cluster

@@ -6,42 +6,42 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// ReadOptions say how new a read must be. The zero value is linearizable.
+// ReadOptions selects the consistency of a read. The zero value requests a linearizable read.
 type ReadOptions struct {
-	Stale    bool   `json:"stale,omitempty"`     // this node's state now, with or without a leader
-	MinIndex uint64 `json:"min_index,omitempty"` // wait until this log index is applied here; implies Stale
+	Stale    bool   `json:"stale,omitempty"`     // read the node's local state, even without a leader
+	MinIndex uint64 `json:"min_index,omitempty"` // wait until the node has applied this index; implies Stale
 }
 
-// ReadInfo says what a read was answered from.
+// ReadInfo identifies the node and the state that served a read.
 type ReadInfo struct {
 	Index    uint64 `json:"index"`
 	Revision uint64 `json:"revision"`
-	Cursor   string `json:"cursor,omitempty"` // of the state, for what comes after it; earlier versions have none
+	Cursor   string `json:"cursor,omitempty"` // history cursor for the changes after this state; earlier versions omit it
 	Node     string `json:"node"`
-	AgeMS    int64  `json:"age_ms"` // Stale: since the node last heard of a leader; -1 if it never did
+	AgeMS    int64  `json:"age_ms"` // for a stale read, time since the last contact with a leader; -1 if never
 }
 
-// ShownAt returns the index of the state that an answer was made from.
+// ShownAt returns the log index of the state that served the read.
 func (i ReadInfo) ShownAt() uint64 { return i.Index }
 
-// GetRequest names one document: a tenant (Name is its slug), client, scope,
-// keyset or jwks (Tenant alone).
+// GetRequest identifies one document. For a tenant, Name is the slug. A client or scope needs both
+// Tenant and Name, and a keyset or JWKS only Tenant.
 type GetRequest struct {
 	Kind   string      `json:"kind"`
 	Tenant string      `json:"tenant"`
 	Name   string      `json:"name"`
 	Read   ReadOptions `json:"read"`
 
-	// ExecFails says, with a keyset, that the caller's command for new keys fails ("key export
-	// --exec"). The node shows it in its status for a minute.
+	// ExecFails, in a keyset request, reports that the caller's "key export --exec" command is
+	// failing. The node shows this in its status for one minute.
 	ExecFails bool `json:"exec_fails,omitempty"`
 }
 
-// GetAnswer carries the document as it is shown to people.
+// GetAnswer contains a document in the form shown to users.
 type GetAnswer struct {
 	ReadInfo
 	Document json.RawMessage     `json:"document,omitempty"`
-	Exports  []mutation.Exported `json:"exports,omitempty"` // of a keyset: who was given private parts, the last ones
+	Exports  []mutation.Exported `json:"exports,omitempty"` // for a keyset, the most recent exports of private keys
 }
 
 // ListRequest asks for the documents of a kind (tenant, client, scope), sorted by
@@ -55,29 +55,28 @@ type ListRequest struct {
 	Read     ReadOptions       `json:"read"`
 }
 
-// ListAnswer is a page of documents as they are shown to people. Continue is
-// empty when nothing is left.
+// ListAnswer is a page of documents in the form shown to users. Continue is empty on the last page.
 type ListAnswer struct {
 	ReadInfo
 	Items    []json.RawMessage `json:"items"`
 	Continue string            `json:"continue,omitempty"`
 }
 
-// StateRequest asks for the documents of several tenants at one moment.
+// StateRequest requests a consistent view of the documents of several tenants.
 type StateRequest struct {
-	Tenants []string    `json:"tenants,omitempty"` // their slugs; none: all
-	Kinds   []string    `json:"kinds"`             // tenant, scope, client or keyset, in the order of the answer
+	Tenants []string    `json:"tenants,omitempty"` // slugs; empty means all tenants
+	Kinds   []string    `json:"kinds"`             // tenant, scope, client or keyset, in the desired order
 	Read    ReadOptions `json:"read"`
 }
 
-// StateAnswer carries the documents of several tenants, tenant by tenant. If all tenants
-// were asked for, the keys of the platform are at the end.
+// StateAnswer contains the requested documents, grouped by tenant. If all tenants were requested,
+// the global keyset comes last.
 type StateAnswer struct {
 	ReadInfo
 	Items []StateItem `json:"items"`
 }
 
-// StateItem is a document as it is shown to people.
+// StateItem is a document in the form shown to users.
 type StateItem struct {
 	Document json.RawMessage     `json:"document"`
 	Exports  []mutation.Exported `json:"exports,omitempty"` // as in GetAnswer

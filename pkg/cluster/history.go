@@ -2,16 +2,16 @@ package cluster
 
 import "github.com/cpctl/cpctl/internal/history"
 
-// HistoryRequest asks a node for changes of documents, the oldest first.
+// HistoryRequest requests changes from a node's history, oldest first.
 type HistoryRequest struct {
 	history.Query
-	WaitMS int64       `json:"wait_ms,omitempty"` // for a change, if there is none yet
+	WaitMS int64       `json:"wait_ms,omitempty"` // how long to wait if there are no changes yet
 	Read   ReadOptions `json:"read"`
 }
 
-// HistoryAnswer has some of them, up to the state of the node that ReadInfo names.
+// HistoryAnswer is a page of changes, none newer than the state that ReadInfo identifies.
 type HistoryAnswer struct {
 	history.Page
 	ReadInfo
-	Tenant string `json:"tenant,omitempty"` // the only one whose changes are shown
+	Tenant string `json:"tenant,omitempty"` // set if the changes are limited to this tenant
 }

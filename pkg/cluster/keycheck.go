@@ -6,24 +6,24 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// KeyCheckRequest asks whether relying parties can verify what the keys of a tenant sign, at
-// whichever node they get the public set.
+// KeyCheckRequest checks that tokens signed with a tenant's keys can be verified with the JWKS
+// that each node publishes.
 type KeyCheckRequest struct {
 	Tenant string `json:"tenant"` // or global
 }
 
-// KeyCheck is the JSON of `key check`.
+// KeyCheck is the JSON output of `key check`.
 type KeyCheck struct {
 	FormatVersion string         `json:"format_version"`
 	Kind          string         `json:"kind"` // key_check
 	Tenant        string         `json:"tenant"`
-	Index         uint64         `json:"index"` // of the state whose keys were tried
-	Keys          []SampleToken  `json:"keys"`  // that can sign
+	Index         uint64         `json:"index"` // log index of the checked state
+	Keys          []SampleToken  `json:"keys"`  // one for each key that can sign
 	Nodes         []NodeKeyCheck `json:"nodes"` // sorted by name
 }
 
-// SampleToken is a key that can sign, and what it has signed for a check. The token is good for
-// nothing, and never leaves the node that made it.
+// SampleToken is a test token signed with one signing key. The token grants no access and never
+// leaves the node that created it.
 type SampleToken struct {
 	KID   string `json:"kid"`
 	Alg   string `json:"alg"`
@@ -31,20 +31,20 @@ type SampleToken struct {
 	Token string `json:"-"`
 }
 
-// NodeKeyCheck is what a relying party finds at one node.
+// NodeKeyCheck is the result of verifying the sample tokens with one node's JWKS.
 type NodeKeyCheck struct {
 	Name    string   `json:"name"`
 	Checked bool     `json:"checked"`
-	Reason  string   `json:"reason"`  // why it was not
-	Refused []string `json:"refused"` // kids of the keys whose tokens its public set does not verify
+	Reason  string   `json:"reason"`  // why the node was not checked
+	Refused []string `json:"refused"` // IDs of the keys whose tokens failed verification
 }
 
-// KeySet is the public set of a tenant as a node publishes it.
+// KeySet is a tenant's JWKS as published by one node.
 type KeySet struct {
 	JWKS json.RawMessage `json:"jwks"`
 }
 
-// Refuses returns the kids of the tokens that the set does not verify.
+// Refuses returns the key IDs of the tokens that cannot be verified with the JWKS.
 func (s *KeySet) Refuses(tokens []SampleToken) []string {
 	var set jose.JSONWebKeySet
 	if json.Unmarshal(s.JWKS, &set) != nil {

@@ -2,79 +2,78 @@ package cluster
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// Member is one server of the cluster.
+// Member is a node in the Raft configuration.
 type Member struct {
 	ID      string // the node's id, a UUID
 	Name    string
 	Address string // HOST:PORT at which the other members reach it
-	Voter   bool   // it votes in elections and counts for a majority
+	Voter   bool   // votes in elections and counts toward the quorum
 }
 
-// AdmitRequest asks the leader to take an enrolled node in as a member, or to
-// note the new address of a member. The node must answer at Address already.
+// AdmitRequest asks the leader to add an enrolled node as a member, or to update a member's
+// address. The node must already be listening on Address.
 type AdmitRequest struct {
 	NodeID  string
 	Address string
-	Moved   bool   // the node is a member already, and had another address before
-	Level   uint32 `json:",omitempty"` // the newest level of the cluster's rules that the node knows; 0: level 1
+	Moved   bool   // the node is already a member and its address has changed
+	Level   uint32 `json:",omitempty"` // highest level that the node supports; 0 means 1
 }
 
-// Promotion is the answer to a request that gives a member a vote.
+// Promotion is the result of promoting a member to voter.
 type Promotion struct {
 	Member  Member
-	Voters  int  // number of voters now
-	CanLose int  // how many voters may fail before changes stop
-	Changed bool // false: the member had a vote before
+	Voters  int  // number of voters after the promotion
+	CanLose int  // how many voters can fail without losing the quorum
+	Changed bool // false if the member was already a voter
 }
 
-// RemoveRequest asks the leader to remove a member. A request that is sent again
-// with the same RequestID removes nothing more.
+// RemoveRequest asks the leader to remove a member. Retries with the same RequestID are idempotent.
 type RemoveRequest struct {
 	Name      string     `json:"name"` // name or id of the member
 	RequestID string     `json:"request_id,omitempty"`
-	AgeUS     int64      `json:"age_us,omitempty"`  // microseconds since the caller first made the request
-	NoTime    bool       `json:"no_time,omitempty"` // the time of the request cannot be read from its id
-	Again     bool       `json:"again,omitempty"`   // an earlier attempt may still be on its way
-	Members   uint64     `json:"members,omitempty"` // index of the list of members that the caller has seen: refused if it has changed since; 0: any
-	Decided   store.Time `json:"decided,omitempty"` // time of the newest unfinished removal that the caller has seen
-	Left      bool       `json:"left,omitempty"`    // the node itself was told to leave
+	AgeUS     int64      `json:"age_us,omitempty"`  // microseconds since the first attempt
+	NoTime    bool       `json:"no_time,omitempty"` // RequestID does not encode the time of the request
+	Again     bool       `json:"again,omitempty"`   // an earlier attempt may still be in flight
+	Members   uint64     `json:"members,omitempty"` // [Roster.Index] seen by the caller; if nonzero and outdated, the request is rejected
+	Decided   store.Time `json:"decided,omitempty"` // [Roster.Decided] seen by the caller
+	Left      bool       `json:"left,omitempty"`    // the node is removing itself after a [LeaveRequest]
 }
 
-// Removal is the answer to a RemoveRequest.
+// Removal is the result of a [RemoveRequest].
 type Removal struct {
 	Gone    Member // the member that was removed
-	Voters  int    // number of voters that are left
-	CanLose int    // how many of them may fail before changes stop
+	Voters  int    // number of remaining voters
+	CanLose int    // how many voters can fail without losing the quorum
 }
 
 // TransferRequest asks the leader to hand leadership to another voter.
 type TransferRequest struct {
-	Name string `json:"name,omitempty"` // name or id of the next leader; empty: the leader chooses
-	From string `json:"from,omitempty"` // name of the leader when the caller first asked, so that a retry causes no second change
+	Name string `json:"name,omitempty"` // name or ID of the new leader; if empty, the leader chooses
+	From string `json:"from,omitempty"` // name of the leader at the first attempt, so that a retry does not transfer again
 }
 
-// Transferred is the answer to a TransferRequest.
+// Transferred is the response to a [TransferRequest].
 type Transferred struct {
-	From    string `json:"from"`    // name of the leader before
-	Leader  string `json:"leader"`  // name of the leader now
-	Term    uint64 `json:"term"`    // raft's term of that leader
-	Index   uint64 `json:"index"`   // of the state, which includes the leader's first entry
-	Changed bool   `json:"changed"` // false: that node led already
+	From    string `json:"from"`    // name of the previous leader
+	Leader  string `json:"leader"`  // name of the new leader
+	Term    uint64 `json:"term"`    // Raft term of the new leader
+	Index   uint64 `json:"index"`   // applied index, which includes the new leader's first entry
+	Changed bool   `json:"changed"` // false if the node was already the leader
 }
 
-// MemberName says which member it is.
+// MemberName identifies a member.
 type MemberName struct {
 	Name    string `json:"name"`
 	ID      string `json:"id"`
 	Address string `json:"address"`
 }
 
-// MemberRef names a member, or its id.
+// MemberRef refers to a member by name or ID.
 type MemberRef struct {
 	Name string `json:"name"`
 }
 
-// Votes is what a cluster can bear.
+// Votes describes the fault tolerance of a cluster.
 type Votes struct {
 	Voters  int `json:"voters"`
 	CanLose int `json:"can_lose"` // how many more voters may fail before writes stop
@@ -83,49 +82,50 @@ type Votes struct {
 // RemoveAnswer describes the cluster after the removal.
 type RemoveAnswer struct {
 	Removed MemberName `json:"removed"`
-	*Votes             // nil: not known where the answer comes from
+	*Votes             // nil if the responding node does not know the counts
 
 	// AuditLogMissing is the reason why no other member could copy the whole audit log of the
 	// removed one. It is empty if the handover succeeded.
 	AuditLogMissing string `json:"audit_log_missing,omitempty"`
 }
 
-// PromoteAnswer says who votes now.
+// PromoteAnswer describes the cluster after a member was promoted to voter.
 type PromoteAnswer struct {
 	Promoted MemberName `json:"promoted"`
 	Votes
-	Changed bool `json:"changed"` // it did not vote before
+	Changed bool `json:"changed"` // false if the member was already a voter
 }
 
-// LeaveRequest tells the node that is asked to leave.
+// LeaveRequest asks the receiving node to leave the cluster.
 type LeaveRequest struct {
 	RequestID string `json:"request_id"`
 	AgeUS     int64  `json:"age_us,omitempty"`
 	NoTime    bool   `json:"no_time,omitempty"`
 }
 
-// Roster is who the members are, as the leader has it now. Index is of the entry
-// that made them so: it changes with every change of them.
+// Roster is the leader's current list of members. Index is the log index of the Raft configuration,
+// so it changes with every membership change.
 type Roster struct {
 	Index   uint64     `json:"index"`
-	Decided store.Time `json:"decided,omitempty"` // when the newest removal was decided that is not done yet
+	Decided store.Time `json:"decided,omitempty"` // start time of the most recent unfinished removal
 	Members []Member   `json:"members"`
 }
 
-// AutoremoveRequest says when members that are lost are removed; nil: tell how it is set.
+// AutoremoveRequest changes the settings for removing unreachable members, or only reads them if
+// Set is nil.
 type AutoremoveRequest struct {
 	Set  *Autoremove `json:"set,omitempty"`
-	Seen *Autoremove `json:"seen,omitempty"` // how it was set before: only then; nil: however it was
+	Seen *Autoremove `json:"seen,omitempty"` // if not nil, Set applies only if the current settings equal Seen
 }
 
-// Autoremove is after how long, while how many voters answer without the lost
-// one. No time: never.
+// Autoremove configures automatic removal. A member is removed once it has been unreachable for
+// After, provided that at least MinVoters other voters respond. A zero After disables removal.
 type Autoremove struct {
 	After     store.Duration `json:"after"`
 	MinVoters int            `json:"min_voters"`
 }
 
-// AutoremoveAnswer is how it is set.
+// AutoremoveAnswer contains the current settings.
 type AutoremoveAnswer struct {
 	Autoremove
 	Index uint64 `json:"index"`

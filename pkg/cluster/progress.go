@@ -8,77 +8,79 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Progress is how far a member has come and how it is, as it says itself. The
-// members ask each other for it all the time.
+// Progress is a member's own report of its replication progress and health. Members poll each
+// other for it continuously.
 type Progress struct {
-	// Who it is.
+	// The member's identity.
 	Name    string
 	ID      string
 	Address string
-	Version string // of cpctl
+	Version string // cpctl version
 
-	// Raft, as far as the member knows.
+	// The member's view of Raft.
 	Leads     bool
 	Term      uint64
 	Commit    uint64 // index of the last committed entry
-	Applied   uint64 // index of the last entry in the member's state
-	Published uint64 // index of the last entry in the member's files
+	Applied   uint64 // index of the last applied entry
+	Published uint64 // index of the last entry reflected in the published files
 
-	// The state behind the entry Applied.
+	// The state at index Applied.
 	Revision    uint64
-	Digest      string // of tenants/ and keys/
-	StateDigest string // of the whole state
+	Digest      string // digest of tenants/ and keys/
+	StateDigest string // digest of the whole state
 
-	// The member's files. A degraded member continues to apply entries.
+	// Degraded reports a problem with the member's files. A degraded member still applies entries.
 	Degraded bool
-	Reason   string // disk_full, io_error or drift; if not degraded, snapshot if raft's snapshots cannot be read back, or a side task that fails: backup, http or key_exec
+	// Reason is disk_full, io_error or drift if Degraded is set. Otherwise it may be snapshot, if
+	// Raft snapshots are unreadable, or name a failing background task: backup, http or key_exec.
+	Reason string
 
-	// The cluster keys that are on the member's disk, by their check values.
-	KeyCheck  string   // of the first key
-	KeyChecks []string // of all keys
-	KeyLess   bool     // the key that seals secrets is missing
+	// The cluster keys on the member's disk, identified by their check values.
+	KeyCheck  string   // the first key
+	KeyChecks []string // all keys
+	KeyLess   bool     // the member lacks the key that currently encrypts secrets
 
-	// The disk of raft's log.
+	// The disk that holds the Raft log.
 	LogDir   string
 	LogFree  uint64 // bytes
-	LogTotal uint64 // bytes; 0: unknown
-	Short    bool   // so little is free that the member counts as lost for changes
+	LogTotal uint64 // bytes; 0 if unknown
+	Short    bool   // free space is so low that the member counts as unavailable for writes
 
-	ContactMS  int64  // milliseconds since the member last heard of a leader; -1: never
+	ContactMS  int64  // milliseconds since the last contact with a leader; -1 if never
 	Unrecorded string // why the member cannot write its audit log
-	Clock      int64  // what the member's clock shows, microseconds since 1970
+	Clock      int64  // the member's clock, in microseconds since the Unix epoch
 	SkewMS     int64  // milliseconds by which the clock is ahead of the voters' median; 0 if it is close enough
 
 	// The certificate that the member uses.
 	Serial   string
-	Trusts   string // names the authorities that the member trusts (pki.BundleID)
-	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty: the certificate is good
+	Trusts   string // pki.BundleID of the CAs that the member trusts
+	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty if the certificate is valid
 
-	// Level is the newest level of the cluster's rules that the member is ready for. Versions
-	// that know level 1 alone do not say so.
+	// Level is the highest level that the member is ready for. Versions that support only level 1
+	// omit it.
 	Level uint32 `json:",omitempty"`
 
-	// KnownLevel is the newest level that the member's version knows. Versions that know
-	// level 2 at most do not say so.
+	// KnownLevel is the highest level that the member's version supports. Versions that support at
+	// most level 2 omit it.
 	KnownLevel uint32 `json:",omitempty"`
 
-	// AheadMS is how far the time of the cluster is ahead of its clocks, in milliseconds; 0 if
-	// by less than a minute. Versions that know level 2 at most do not say so.
+	// AheadMS is how far the cluster's command time is ahead of the members' clocks, in milliseconds,
+	// or 0 if by less than a minute. Versions that support at most level 2 omit it.
 	AheadMS int64 `json:",omitempty"`
 
-	History bool `json:",omitempty"` // the member has a history of changes, which others may ask for
+	History bool `json:",omitempty"` // the member keeps a change history that other members can request
 
-	LastBackup store.Time `json:",omitempty"` // the last automatic one; 0: none, or it makes none
+	LastBackup store.Time `json:",omitempty"` // time of the last automatic backup, or 0
 
 	// MakesBackups reports that the member runs with automatic backups. Earlier versions omit it.
 	MakesBackups bool `json:",omitempty"`
 
-	Drifted bool // the member's state differs from the majority's, so it answers no reads
-	Split   bool // the member's state differs from others, and there is no majority for any
+	Drifted bool // the member's state differs from the majority's, so it serves no reads
+	Split   bool // the members' states differ, and no state has a majority
 
-	// What the member that asked adds. It does not cross the wire.
-	Seen    time.Time `json:"-"` // when the answer came
-	Lagging bool      `json:"-"` // the member stays behind the others
+	// The polling member sets the following fields locally.
+	Seen    time.Time `json:"-"` // when the response arrived
+	Lagging bool      `json:"-"` // the member is persistently behind the others
 }
 
 // HasKey reports whether the member has a cluster key on its disk.

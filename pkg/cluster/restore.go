@@ -5,83 +5,82 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RestoreRequest asks the leader to replace tenants/ and keys/ by an archive,
-// which follows it on the same stream.
+// RestoreRequest asks the leader to replace tenants/ and keys/ with the contents of an archive. The
+// archive follows on the same stream.
 type RestoreRequest struct {
 	RequestID string `json:"request_id"`
-	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the caller first made the request
-	NoTime    bool   `json:"no_time,omitempty"` // the time of the request cannot be read from its id
-	DryRun    bool   `json:"dry_run,omitempty"` // change nothing, only answer
+	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the first attempt
+	NoTime    bool   `json:"no_time,omitempty"` // RequestID does not encode the time of the request
+	DryRun    bool   `json:"dry_run,omitempty"` // report the changes without making them
 
-	ExpectRevision *uint64 `json:"expect_revision,omitempty"` // the revision that the archive is to replace; nil: any
+	ExpectRevision *uint64 `json:"expect_revision,omitempty"` // if set, restore only if the cluster is at this revision
 
-	// WithoutKeys keeps the cluster's keysets and ignores those of the archive.
-	// A server of an older release would overlook a member of the request and
-	// restore everything, so the stream has another name instead.
+	// WithoutKeys keeps the cluster's keysets and ignores those in the archive. It is sent as a
+	// different stream name, because an older node would ignore an unknown field and restore the keys.
 	WithoutKeys bool `json:"-"`
 
 	// ReinstateRevoked restores the archive exactly, including keys and secrets that were revoked since.
 	ReinstateRevoked bool `json:"reinstate_revoked,omitempty"`
 }
 
-// Restored is the leader's answer to a RestoreRequest: what the restore did, or
-// would do.
+// Restored is the leader's response to a [RestoreRequest]. For a dry run it describes what would
+// change.
 type Restored struct {
 	Archive  snapshot.Manifest
 	Before   store.Counts // number of documents of each kind
 	After    store.Counts
 	Changes  []snapshot.Change
-	Digest   string // of tenants/ and keys/ afterwards
+	Digest   string // digest of tenants/ and keys/ after the restore
 	Revision uint64
 	Index    uint64
-	Replayed bool     // an earlier attempt did it; of its changes only Total is still known
+	Replayed bool     // an earlier attempt succeeded; only Total is known about its changes
 	Total    int      // number of documents that changed
-	LostKeys []string // signing keys that are lost although their keyset stays, such as key/acme/KID
-	NewKeys  int      // number of keysets made for tenants that came back without theirs
-	Saved    *Saved   // the state as it was before; nil if nothing was changed
+	LostKeys []string // signing keys removed from keysets that remain, such as key/acme/KID
+	NewKeys  int      // number of keysets generated for tenants that were restored without keys
+	Saved    *Saved   // archive of the previous state; nil if nothing changed
 
-	// LostSettings are the secrets in settings that the archive has and a restore without
-	// keys cannot bring: tenant/acme settings.smtp.password.
+	// LostSettings lists the secret settings in the archive that a restore without keys cannot
+	// recover, such as "tenant/acme settings.smtp.password".
 	LostSettings []string
 
 	SideEffects
 }
 
-// Saved says where the state is as it was before a restore.
+// Saved locates the archive that was saved automatically before a restore.
 type Saved struct {
 	Node string `json:"node"`
-	Path string `json:"path"` // of an archive on that node's machine
+	Path string `json:"path"` // path on that node's machine
 }
 
-// How much a RestoreAnswer lists.
+// Limits on the lists in a [RestoreAnswer].
 const (
 	MaxChanges = 1000 // documents
 	MaxTenants = 1000 // tenants in a Breakdown
 	MaxGone    = 10   // names in Breakdown.Gone
 )
 
-// RestoreAnswer is the JSON of `restore`.
+// RestoreAnswer is the JSON output of `restore`.
 type RestoreAnswer struct {
 	FormatVersion string            `json:"format_version"`
 	Kind          string            `json:"kind"` // restore
 	Archive       snapshot.Manifest `json:"archive"`
-	*Difference                     // nil if an earlier attempt did it: how it was before is not known any more
-	*Breakdown                      // as Difference
+	*Difference                     // nil if Replayed, because the previous state is no longer known
+	*Breakdown                      // nil if Replayed
 	Changes       []Change          `json:"changes"`                 // at most MaxChanges
-	ChangedTotal  int               `json:"changed_total"`           // how many there were
-	NewKeysets    int               `json:"new_keysets,omitempty"`   // made for tenants that came back without their keys
-	LostSettings  []string          `json:"lost_settings,omitempty"` // secrets that cannot be brought back without the keys; at most MaxChanges
-	Saved         *Saved            `json:"saved,omitempty"`         // the state as it was before
-	Digest        string            `json:"digest"`                  // of tenants/ and keys/ afterwards
+	ChangedTotal  int               `json:"changed_total"`           // total number of changes
+	NewKeysets    int               `json:"new_keysets,omitempty"`   // see [Restored.NewKeys]
+	LostSettings  []string          `json:"lost_settings,omitempty"` // see [Restored.LostSettings]; at most MaxChanges
+	Saved         *Saved            `json:"saved,omitempty"`         // archive of the previous state
+	Digest        string            `json:"digest"`                  // digest of tenants/ and keys/ after the restore
 	Revision      uint64            `json:"revision"`
 	Index         uint64            `json:"index"`
-	Replayed      bool              `json:"replayed"` // an earlier attempt did it; then no changes are listed
+	Replayed      bool              `json:"replayed"` // an earlier attempt succeeded, so Changes is empty
 	Published     bool              `json:"published"`
 	DryRun        bool              `json:"dry_run"`
 	SideEffects
 }
 
-// Difference is how a restore changes the state.
+// Difference counts the documents that a restore changes.
 type Difference struct {
 	Before  store.Counts `json:"before"`
 	After   store.Counts `json:"after"`
@@ -90,26 +89,25 @@ type Difference struct {
 	Removed int          `json:"removed"`
 }
 
-// Change is one document in which an archive and the state differ.
+// Change identifies a document that differs between an archive and the current state.
 type Change struct {
 	Op   string `json:"op"`   // "+" only in the archive, "-" only in the state, "~" in both
 	Name string `json:"name"` // client/acme/web
 }
 
-// Breakdown says tenant by tenant what a restore changes, and which objects are gone
-// afterwards.
+// Breakdown summarizes a restore by tenant and lists the objects that it deletes.
 type Breakdown struct {
-	Tenants      []TenantDifference `json:"tenants"`         // those that lose most first; at most MaxTenants
-	TenantsTotal int                `json:"tenants_total"`   // how many there were
-	Gone         []string           `json:"gone"`            // tenants, then keys, clients and scopes of others; at most MaxGone
-	GoneTotal    int                `json:"gone_total"`      // how many there were
-	Partial      bool               `json:"tenants_partial"` // made of the changes that an older release lists: it says nothing of keys inside keysets
+	Tenants      []TenantDifference `json:"tenants"`         // most deletions first; at most MaxTenants
+	TenantsTotal int                `json:"tenants_total"`   // total number of affected tenants
+	Gone         []string           `json:"gone"`            // deleted tenants, then keys, clients and scopes of other tenants; at most MaxGone
+	GoneTotal    int                `json:"gone_total"`      // length of Gone before truncation
+	Partial      bool               `json:"tenants_partial"` // derived from an older version's change list, which omits individual keys
 }
 
-// TenantDifference is how a restore changes one tenant, in documents.
+// TenantDifference counts the documents that a restore changes in one tenant.
 type TenantDifference struct {
-	Tenant  string `json:"tenant"` // its slug; "global" has the platform's own keys
-	Whole   string `json:"whole"`  // "added" or "removed" if the tenant itself is; "" if it stays
+	Tenant  string `json:"tenant"` // slug, or "global" for the platform's keys
+	Whole   string `json:"whole"`  // "added" or "removed" if the restore creates or deletes the tenant itself
 	Added   int    `json:"added"`
 	Changed int    `json:"changed"`
 	Removed int    `json:"removed"`

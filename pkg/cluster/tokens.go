@@ -5,23 +5,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// TokenRequest asks the cluster to accept a token that the caller has made. The
-// caller keeps the secret and sends its hash, so the same request may be sent
-// again.
+// TokenRequest registers a join or login token that the caller has generated. The caller keeps the
+// secret and sends only its hash, so the request is safe to retry.
 type TokenRequest struct {
 	ID     string         `json:"id"`
-	Hash   string         `json:"hash"` // of the secret
+	Hash   string         `json:"hash"` // hash of the secret
 	Role   string         `json:"role"`
-	Name   string         `json:"name"` // of the node or person that the token is for
+	Name   string         `json:"name"` // name of the node or user that the token is for
 	Tenant string         `json:"tenant,omitempty"`
-	TTL    store.Duration `json:"ttl"` // how long the token is good
+	TTL    store.Duration `json:"ttl"` // how long the token is valid
 }
 
-// TokenAnswer is the leader's answer to a request that creates or revokes a token.
+// TokenAnswer is the leader's response to a request that creates or revokes a token.
 type TokenAnswer struct {
-	Record mutation.TokenRecord // what the state holds of the token now
-	Index  uint64               // of the log entry that changed it
-	CA     string               // certificate of the cluster's authority, PEM; its fingerprint goes into the token
+	Record mutation.TokenRecord // the token's record after the change
+	Index  uint64               // log index of the change
+	CA     string               // PEM certificate of the CA, whose fingerprint is embedded in the token
 }
 
 // TokenRef names a token.
@@ -29,7 +28,7 @@ type TokenRef struct {
 	ID string `json:"id"`
 }
 
-// Token is what the cluster knows of a token: all but its secret.
+// Token describes a join or login token, without its secret.
 type Token struct {
 	ID        string     `json:"id"`
 	Role      string     `json:"role"`
@@ -40,19 +39,19 @@ type Token struct {
 	CreatedAt store.Time `json:"created_at"`
 	CreatedBy string     `json:"created_by"`
 	UsedAt    store.Time `json:"used_at"`
-	Serial    string     `json:"serial"` // of the certificate that it gave
+	Serial    string     `json:"serial"` // serial of the certificate issued for the token
 	RevokedAt store.Time `json:"revoked_at"`
 	RevokedBy string     `json:"revoked_by"`
 }
 
-// ChangedToken says what became of a token.
+// ChangedToken describes a token that was just created or revoked.
 type ChangedToken struct {
 	Token
 	Index uint64 `json:"index"`
-	CA    string `json:"ca"` // certificate of the cluster authority, PEM
+	CA    string `json:"ca"` // PEM certificate of the CA
 }
 
-// TokenList is all of them, sorted by id.
+// TokenList lists all tokens, sorted by ID.
 type TokenList struct {
 	ReadInfo
 	Items []Token `json:"items"`

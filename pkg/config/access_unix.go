@@ -14,9 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkOwner returns an error if the file or its locks belong to another user. It is
-// called before anything is written. If root changed the file of another user, its
-// owner could not use it any more.
+// checkOwner returns an error if the config file or its lock files belong to another user. It runs
+// before any write: if root replaced another user's file, that user could no longer read it.
 func checkOwner(path string) error {
 	me := os.Geteuid()
 	var foreign []string // quoted for a shell
@@ -34,8 +33,8 @@ func checkOwner(path string) error {
 
 		foreign = append(foreign, store.ShellWord(name))
 		if refusal == nil {
-			refusal = store.Errorf(store.CodeRefused, "%s belongs to user %d, and this is user %d", name, owner, me).
-				WithHint("nothing was changed; run it as that user: sudo -u '#%d' cpctl ...\nor name a file of your own: --config FILE", owner)
+			refusal = store.Errorf(store.CodeRefused, "%s is owned by user %d, but cpctl is running as user %d", name, owner, me).
+				WithHint("nothing was changed; run the command as the owner: sudo -u '#%d' cpctl ...\nor use your own config file: --config FILE", owner)
 		}
 	}
 
@@ -43,18 +42,18 @@ func checkOwner(path string) error {
 		return nil
 	}
 	if me != 0 {
-		return refusal.WithHint("nothing was changed; to make it yours: sudo chown %d %s\nor name another file: --config FILE", me, strings.Join(foreign, " "))
+		return refusal.WithHint("nothing was changed; to take ownership: sudo chown %d %s\nor use another config file: --config FILE", me, strings.Join(foreign, " "))
 	}
 	return refusal
 }
 
-// dontWait is a flag for opening a file that may be a named pipe.
+// dontWait is the flag that keeps opening a named pipe from blocking.
 const dontWait = unix.O_NONBLOCK
 
 // openToOthers reports whether other users may read or change a file.
 func openToOthers(st fs.FileInfo) bool { return st.Mode().Perm()&0o077 != 0 }
 
-// tryLock locks a file until it is closed, unless another process has locked it.
+// tryLock tries to lock f exclusively without blocking. Closing f releases the lock.
 func tryLock(f *os.File) (taken bool, err error) {
 	for {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)

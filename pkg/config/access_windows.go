@@ -12,14 +12,14 @@ import (
 // allowed it.
 func checkOwner(string) error { return nil }
 
-// dontWait is a flag for opening a file that may be a named pipe, which is none here.
+// dontWait is 0 because opening a named pipe does not block on Windows.
 const dontWait = 0
 
-// openToOthers returns false: the directory of a user's settings is the user's alone, and a
-// mode says nothing of that.
+// openToOthers returns false. On Windows, a user's configuration directory is private, and file
+// modes do not reflect who has access.
 func openToOthers(fs.FileInfo) bool { return false }
 
-// tryLock locks a file until it is closed, unless another process has locked it.
+// tryLock tries to lock f exclusively without blocking. Closing f releases the lock.
 func tryLock(f *os.File) (taken bool, err error) {
 	err = windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, new(windows.Overlapped))
 	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {

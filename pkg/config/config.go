@@ -1,9 +1,9 @@
-// Package config reads and writes the file with an operator's contexts: named clusters
-// with their addresses, credentials and a tenant.
+// Package config reads and writes the config file, which holds a user's contexts. A context is a
+// named set of server addresses, credentials and a default tenant.
 //
-// The file has private keys, so only its owner may read it. Certificate and key are in
-// the same file and written together, so that a crash cannot separate them. The package
-// does not connect to clusters and does not look into certificates.
+// The file contains private keys, so only its owner may have access. A certificate and its key are
+// written together, so that a crash cannot leave a mismatched pair. The package does not connect to
+// clusters or parse certificates.
 package config
 
 import (
@@ -18,24 +18,24 @@ import (
 // FormatVersion is the format version of the files that this build writes.
 const FormatVersion = "1.0"
 
-// File has all contexts. The zero value has none.
+// File is the content of a config file. The zero value has no contexts.
 type File struct {
 	Current  string // name of the current context, or ""
 	Contexts []Context
 }
 
-// Context is one cluster and the way in which a user connects to it.
+// Context holds the settings for connecting to one cluster.
 type Context struct {
 	Name        string     `yaml:"name"`
 	Servers     []string   `yaml:"servers,omitempty"` // HOST:PORT or unix:PATH; empty for the local node
 	Tenant      string     `yaml:"tenant,omitempty"`
-	CA          string     `yaml:"ca,omitempty"`          // PEM: one or more authorities
+	CA          string     `yaml:"ca,omitempty"`          // PEM; one or more CA certificates
 	Certificate string     `yaml:"certificate,omitempty"` // PEM
-	Key         PrivateKey `yaml:"key,omitempty"`         // PEM, of the certificate
+	Key         PrivateKey `yaml:"key,omitempty"`         // PEM; the private key for Certificate
 }
 
-// PrivateKey is a private key that package fmt does not print. A conversion to string
-// returns it.
+// PrivateKey is a private key that package fmt prints as a placeholder. Convert it to a string to
+// get the key itself.
 type PrivateKey string
 
 // Format prints a placeholder for every verb.
@@ -51,18 +51,18 @@ const maxContexts = 100
 
 var namePattern = lazy.Regexp(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 
-const nameHint = "1 to 64 letters, digits, dots, dashes and underscores, the first a letter or a digit"
+const nameHint = "use 1 to 64 letters, digits, dots, dashes or underscores, starting with a letter or digit"
 
-// CheckName checks the name of a context.
+// CheckName returns an error if name is not a valid context name.
 func CheckName(name string) error {
 	if !namePattern().MatchString(name) {
-		return store.Errorf(store.CodeInvalid, "%q is no name of a context", name).
+		return store.Errorf(store.CodeInvalid, "invalid context name %q", name).
 			WithHint("%s", nameHint)
 	}
 	return nil
 }
 
-// Find returns the context with a name, or nil.
+// Find returns the named context, or nil.
 func (f *File) Find(name string) *Context {
 	i := slices.IndexFunc(f.Contexts, func(c Context) bool { return c.Name == name })
 	if i < 0 {
@@ -83,8 +83,8 @@ func (f *File) Names() []string {
 
 // Put adds a context, or replaces the one with the same name.
 func (f *File) Put(c Context) {
-	if have := f.Find(c.Name); have != nil {
-		*have = c
+	if existing := f.Find(c.Name); existing != nil {
+		*existing = c
 		return
 	}
 	f.Contexts = append(f.Contexts, c)
@@ -102,20 +102,20 @@ func (f *File) Delete(name string) bool {
 	return len(f.Contexts) < before
 }
 
-// check checks the names and the number of the contexts.
+// check validates the names and the number of contexts.
 func (f *File) check() error {
 	if len(f.Contexts) > maxContexts {
-		return store.Errorf(store.CodeInvalid, "%d contexts; at most %d are kept", len(f.Contexts), maxContexts).
-			WithHint("take some out: cpctl context delete NAME")
+		return store.Errorf(store.CodeInvalid, "too many contexts: %d (maximum %d)", len(f.Contexts), maxContexts).
+			WithHint("delete unused contexts: cpctl context delete NAME")
 	}
 
 	seen := map[string]bool{}
 	for i, c := range f.Contexts {
-		if !namePattern().MatchString(c.Name) { // the name is not in the message, because it may be a misplaced key
-			return store.Errorf(store.CodeInvalid, "the name of context %d is none", i+1).WithHint("%s", nameHint)
+		if !namePattern().MatchString(c.Name) { // do not print the name: it may be a misplaced private key
+			return store.Errorf(store.CodeInvalid, "context %d has an invalid name", i+1).WithHint("%s", nameHint)
 		}
 		if seen[c.Name] {
-			return store.Errorf(store.CodeInvalid, "there are two contexts %q", c.Name)
+			return store.Errorf(store.CodeInvalid, "duplicate context %q", c.Name)
 		}
 		seen[c.Name] = true
 	}

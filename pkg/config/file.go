@@ -20,8 +20,8 @@ const (
 	lockInterval = 5 * time.Millisecond
 )
 
-// Read reads the file at path. The error is fs.ErrNotExist if there is none. It refuses
-// a file that other users can read or change.
+// Read reads the config file at path. If the file does not exist, the error matches
+// [fs.ErrNotExist]. Read rejects a file that other users can read or write.
 func Read(path string) (*File, error) {
 	b, err := readPrivate(path)
 	if err != nil {
@@ -35,9 +35,9 @@ func Read(path string) (*File, error) {
 	return f, nil
 }
 
-// Update reads the file at path, calls change, and writes the result. A missing file
-// counts as empty. If change returns an error, nothing is written. No other process can
-// change the file at the same time; Update waits for them until the context ends.
+// Update reads the file at path, calls change, and writes the result. A missing file is treated as
+// empty. If change returns an error, nothing is written. Update holds a lock that excludes other
+// processes, and waits for that lock until ctx is done.
 func Update(ctx context.Context, path string, change func(*File) error) error {
 	return withLock(ctx, path, func(path string) error {
 		f, err := Read(path)
@@ -59,9 +59,8 @@ func Update(ctx context.Context, path string, change func(*File) error) error {
 	})
 }
 
-// withLock calls work while no other process changes the file. The lock is a separate
-// file that is never removed. The file itself cannot be locked, because it is replaced
-// by a rename.
+// withLock calls work while holding the lock for the config file. It locks a separate file that is
+// never removed, because the config file itself is replaced by a rename on every write.
 func withLock(ctx context.Context, path string, work func(path string) error) error {
 	path, err := resolveLink(path)
 	if err != nil {
@@ -73,12 +72,12 @@ func withLock(ctx context.Context, path string, work func(path string) error) er
 
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return accessError("make", dir, err)
+		return accessError("create", dir, err)
 	}
 
 	lock, err := os.OpenFile(path+".lock", os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return accessError("write in", dir, err)
+		return accessError("write to", dir, err)
 	}
 	defer lock.Close()
 	for {
@@ -91,7 +90,7 @@ func withLock(ctx context.Context, path string, work func(path string) error) er
 		}
 		select {
 		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "%s is in use by another cpctl", path).WithHint("it holds the lock %s.lock", path)
+			return store.Errorf(store.CodeUnavailable, "%s is in use by another cpctl process", path).WithHint("that process holds the lock on %s.lock", path)
 		case <-time.After(lockInterval):
 		}
 	}
@@ -100,8 +99,8 @@ func withLock(ctx context.Context, path string, work func(path string) error) er
 	return work(path)
 }
 
-// Alone calls work if no other process is doing the same for the file at path, and
-// otherwise does nothing.
+// Alone calls work unless another process is inside Alone for the same path, in which case it
+// returns nil immediately.
 func Alone(path string, work func() error) error {
 	path, err := resolveLink(path)
 	if err != nil {
@@ -113,7 +112,7 @@ func Alone(path string, work func() error) error {
 
 	lock, err := os.OpenFile(path+".renew", os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return accessError("write in", filepath.Dir(path), err)
+		return accessError("write to", filepath.Dir(path), err)
 	}
 	defer lock.Close()
 	taken, err := tryLock(lock)
@@ -126,8 +125,8 @@ func Alone(path string, work func() error) error {
 	return work()
 }
 
-// removeLeftovers removes the files of a process that was killed while it wrote. They
-// contain copies of all keys.
+// removeLeftovers removes temporary files left by a process that was killed during a write. They
+// contain private keys.
 func removeLeftovers(path string) {
 	dir, name := filepath.Split(path)
 	for _, left := range append(listPrefix(dir, savefile.Unsaved+name+"-"), listPrefix(dir, savefile.Unsaved+name+loginInfix)...) {
@@ -138,7 +137,7 @@ func removeLeftovers(path string) {
 // listPrefix returns the paths of the files in a directory whose names begin with
 // prefix.
 func listPrefix(dir, prefix string) (paths []string) {
-	entries, _ := os.ReadDir(filepath.Clean(dir)) // without a list nothing is removed
+	entries, _ := os.ReadDir(filepath.Clean(dir)) // cleanup is best effort
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), prefix) {
 			paths = append(paths, filepath.Join(dir, e.Name()))
@@ -147,8 +146,7 @@ func listPrefix(dir, prefix string) (paths []string) {
 	return paths
 }
 
-// resolveLink returns the file to which a link points, so that the file is replaced and
-// not the link.
+// resolveLink resolves symbolic links in path, so that a write replaces the target, not the link.
 func resolveLink(path string) (string, error) {
 	to, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -160,9 +158,9 @@ func resolveLink(path string) (string, error) {
 	return to, nil
 }
 
-// readPrivate reads a file to which no other user may have access.
+// readPrivate reads a file, and returns an error if other users have access to it.
 func readPrivate(path string) ([]byte, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|dontWait, 0) // do not wait for the writer of a named pipe, which is refused below
+	f, err := os.OpenFile(path, os.O_RDONLY|dontWait, 0) // do not block on a named pipe, which is rejected below
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -180,22 +178,22 @@ func readPrivate(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case !st.Mode().IsRegular():
-		return nil, store.Errorf(store.CodeInvalid, "%s is no file of contexts, it is no regular file", path)
+		return nil, store.Errorf(store.CodeInvalid, "config file %s is not a regular file", path)
 	case openToOthers(st):
-		return nil, store.Errorf(store.CodeRefused, "%s has mode %04o: others could read or change the keys in it", path, st.Mode().Perm()).
-			WithHint("make it yours alone: chmod 600 %s\nif others may have read it, revoke its certificates: cpctl cert revoke SERIAL", store.ShellWord(path))
+		return nil, store.Errorf(store.CodeRefused, "%s has mode %04o: other users can read or change its private keys", path, st.Mode().Perm()).
+			WithHint("restrict access: chmod 600 %s\nif others may have read the file, revoke its certificates: cpctl cert revoke SERIAL", store.ShellWord(path))
 	case st.Size() > maxFile:
-		return nil, store.Errorf(store.CodeInvalid, "%s is too large for a file of contexts", path)
+		return nil, store.Errorf(store.CodeInvalid, "config file %s is too large", path)
 	}
 
 	return io.ReadAll(io.LimitReader(f, maxFile))
 }
 
 // accessError returns the error for a file or directory that this user cannot use.
-func accessError(what, path string, err error) error {
-	var at *os.PathError
-	if errors.As(err, &at) {
-		err = at.Err
+func accessError(verb, path string, err error) error {
+	var pathErr *os.PathError
+	if errors.As(err, &pathErr) {
+		err = pathErr.Err
 	}
-	return store.Errorf(store.CodeInvalid, "cannot %s %s: %v", what, path, err).WithHint("name another file: --config FILE")
+	return store.Errorf(store.CodeInvalid, "cannot %s %s: %v", verb, path, err).WithHint("use another config file: --config FILE")
 }

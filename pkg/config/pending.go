@@ -11,13 +11,12 @@ import (
 	"github.com/cpctl/cpctl/internal/savefile"
 )
 
-// maxPendingAge is how long an unfinished login is kept, which is longer than any token
-// is valid.
+// maxPendingAge is how long an unfinished login is kept. It exceeds the maximum token lifetime.
 const maxPendingAge = 30 * 24 * time.Hour
 
-// Pending returns the data of an unfinished login. If there are none for this id, it
-// calls begin and saves its result next to the file at path. That also proves that the
-// file can be written.
+// Pending returns the saved data of the unfinished login with the given ID. If there is none, it
+// calls begin and saves the result next to the config file at path. Saving also confirms that the
+// directory is writable.
 func Pending(ctx context.Context, path, id string, begin func() ([]byte, error)) (kept []byte, err error) {
 	err = withLock(ctx, path, func(path string) error {
 		removeOldPending(path)
@@ -32,14 +31,14 @@ func Pending(ctx context.Context, path, id string, begin func() ([]byte, error))
 			return err
 		}
 		if err := savefile.Save(name, kept); err != nil {
-			return accessError("write in", filepath.Dir(path), err)
+			return accessError("write to", filepath.Dir(path), err)
 		}
 		return nil
 	})
 	return kept, err
 }
 
-// Done deletes the data of a login that is finished.
+// Done deletes the data that [Pending] saved, once the login has finished.
 func Done(path, id string) error {
 	path, err := resolveLink(path)
 	if err != nil {
@@ -51,14 +50,13 @@ func Done(path, id string) error {
 	return nil
 }
 
-// loginInfix is between the name of the file and the id in the names of unfinished
-// logins.
+// loginInfix separates the config file's name from the login ID in the name of a pending file.
 const loginInfix = ".login-"
 
-// PendingFile returns the path of the data of an unfinished login.
+// PendingFile returns the path of the file that stores an unfinished login.
 func PendingFile(path, id string) string { return path + loginInfix + id }
 
-// removeOldPending deletes unfinished logins that are too old.
+// removeOldPending deletes unfinished logins that are older than maxPendingAge.
 func removeOldPending(path string) {
 	dir, name := filepath.Split(path)
 	for _, name := range listPrefix(dir, name+loginInfix) {

@@ -21,8 +21,8 @@ type document struct {
 	Contexts      []Context `yaml:"contexts"`
 }
 
-// encode encodes a file. It fails if decode would return something else, for example if
-// a text is not UTF-8.
+// encode returns f as YAML. It fails if the result does not decode to the same value, for example
+// because a string is not valid UTF-8.
 func encode(f *File) ([]byte, error) {
 	if err := f.check(); err != nil {
 		return nil, err
@@ -37,10 +37,10 @@ func encode(f *File) ([]byte, error) {
 
 	back, err := decode(b.Bytes())
 	if err != nil {
-		return nil, fmt.Errorf("what would be written cannot be read: %w", err)
+		return nil, fmt.Errorf("cannot encode the config file: the result is invalid: %w", err)
 	}
 	if !reflect.DeepEqual(back, canonical(f)) {
-		return nil, errors.New("what would be written is not what would be read")
+		return nil, errors.New("cannot encode the config file without altering its values")
 	}
 	return b.Bytes(), nil
 }
@@ -57,13 +57,13 @@ func canonical(f *File) *File {
 	return c
 }
 
-// decode decodes a file. An empty file has no contexts. Unknown members are an error:
-// they are either misspelled, or would be lost when the file is written. Errors never
-// contain text of the file, which may be a part of a key.
+// decode parses a config file. An empty file has no contexts. Unknown fields are an error, because
+// they are either typos or would be lost on the next write. Errors never quote values from the
+// file, which may be part of a private key.
 func decode(b []byte) (*File, error) {
 	b, err := text.Decode(b)
 	if err != nil {
-		return nil, store.Errorf(store.CodeInvalid, "it %v", err)
+		return nil, store.Errorf(store.CodeInvalid, "the file %v", err)
 	}
 
 	var root yaml.Node
@@ -75,18 +75,18 @@ func decode(b []byte) (*File, error) {
 	}
 
 	doc := root.Content[0]
-	version := member(doc, "format_version")
+	version := fieldValue(doc, "format_version")
 	major, _, _ := strings.Cut(version, ".")
 	switch ours, _, _ := strings.Cut(FormatVersion, "."); {
 	case version == "":
-		return nil, store.Errorf(store.CodeInvalid, "it has no format_version").WithHint("write at its top: format_version: %q", FormatVersion)
+		return nil, store.Errorf(store.CodeInvalid, "format_version is missing").WithHint("add this line at the top of the file: format_version: %q", FormatVersion)
 	case major != ours:
-		return nil, store.Errorf(store.CodeNewer, "it has format version %.16q; this build reads %s", version, FormatVersion).
-			WithHint("use the build of cpctl that wrote it, or another file: --config FILE")
+		return nil, store.Errorf(store.CodeNewer, "unsupported format version %.16q; this version of cpctl reads %s", version, FormatVersion).
+			WithHint("use the version of cpctl that wrote the file, or another config file: --config FILE")
 	}
 
 	f := new(File)
-	err = eachMember(doc, func(name string, value *yaml.Node) (err error) {
+	err = eachField(doc, func(name string, value *yaml.Node) (err error) {
 		switch name {
 		case "format_version":
 		case "current_context":
@@ -107,7 +107,7 @@ func decode(b []byte) (*File, error) {
 // readContext decodes one context.
 func readContext(n *yaml.Node) (Context, error) {
 	var c Context
-	err := eachMember(n, func(name string, value *yaml.Node) (err error) {
+	err := eachField(n, func(name string, value *yaml.Node) (err error) {
 		switch name {
 		case "name":
 			c.Name, err = scalar(value)
@@ -131,29 +131,29 @@ func readContext(n *yaml.Node) (Context, error) {
 	return c, err
 }
 
-// errUnknown is returned for an unknown member.
+// errUnknown is returned by the callback of eachField for an unknown field.
 var errUnknown = errors.New("unknown field")
 
-// eachMember calls read for each member of an object. A repeated member is an error.
-func eachMember(n *yaml.Node, read func(name string, value *yaml.Node) error) error {
+// eachField calls read for each field of a YAML mapping. Duplicate fields are an error.
+func eachField(n *yaml.Node, read func(name string, value *yaml.Node) error) error {
 	if isNull(n) {
 		return nil
 	}
 	if n.Kind != yaml.MappingNode {
-		return fault(n, "must be an object")
+		return errorAt(n, "must be an object")
 	}
 
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		if seen[key.Value] {
-			return fault(key, "is given twice")
+			return errorAt(key, "duplicate field")
 		}
 		seen[key.Value] = true
 
 		err := read(key.Value, n.Content[i+1])
 		if errors.Is(err, errUnknown) {
-			return fault(key, fmt.Sprintf("unknown field %.64q", key.Value))
+			return errorAt(key, fmt.Sprintf("unknown field %.64q", key.Value))
 		}
 		if err != nil {
 			return err
@@ -163,13 +163,13 @@ func eachMember(n *yaml.Node, read func(name string, value *yaml.Node) error) er
 	return nil
 }
 
-// list decodes a list; null is an empty one.
+// list decodes a YAML sequence. It treats null as an empty list.
 func list[T any](n *yaml.Node, read func(*yaml.Node) (T, error)) ([]T, error) {
 	if isNull(n) {
 		return nil, nil
 	}
 	if n.Kind != yaml.SequenceNode {
-		return nil, fault(n, "must be a list")
+		return nil, errorAt(n, "must be a list")
 	}
 
 	var all []T
@@ -183,19 +183,19 @@ func list[T any](n *yaml.Node, read func(*yaml.Node) (T, error)) ([]T, error) {
 	return all, nil
 }
 
-// scalar decodes a text as it is written, even if it looks like a number; null is "".
+// scalar returns a scalar's literal text, even if it looks like a number. It treats null as "".
 func scalar(n *yaml.Node) (string, error) {
 	if isNull(n) {
 		return "", nil
 	}
 	if n.Kind != yaml.ScalarNode || n.ShortTag() == "!!binary" {
-		return "", fault(n, "must be text")
+		return "", errorAt(n, "must be a string")
 	}
 	return n.Value, nil
 }
 
-// member returns the text of a member, or "".
-func member(n *yaml.Node, name string) string {
+// fieldValue returns the scalar value of the named field, or "".
+func fieldValue(n *yaml.Node, name string) string {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Kind == yaml.MappingNode && n.Content[i].Value == name {
 			return n.Content[i+1].Value
@@ -206,20 +206,20 @@ func member(n *yaml.Node, name string) string {
 
 func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
 
-// fault returns an error with a position in the file.
-func fault(n *yaml.Node, message string) error {
+// errorAt returns an error that includes the position of n in the file.
+func errorAt(n *yaml.Node, message string) error {
 	return store.Errorf(store.CodeInvalid, "line %d, column %d: %s", n.Line, n.Column, message)
 }
 
-// yamlErrorPattern matches errors of the parser that have a line number. The others may
-// contain text of the file, such as the name of an anchor.
+// yamlErrorPattern matches parser errors that have a line number. Other parser errors may quote the
+// file, for example the name of an anchor.
 var yamlErrorPattern = lazy.Regexp(`^yaml: (line [0-9]+: .*)$`)
 
 // yamlError returns the error for invalid YAML, without any text of the file.
 func yamlError(err error) error {
 	match := yamlErrorPattern().FindStringSubmatch(err.Error())
 	if match == nil {
-		return store.Errorf(store.CodeInvalid, "it is no YAML")
+		return store.Errorf(store.CodeInvalid, "invalid YAML")
 	}
 	return store.Errorf(store.CodeInvalid, "%s", match[1])
 }

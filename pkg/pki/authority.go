@@ -22,29 +22,28 @@ import (
 const (
 	// AuthorityLife is how long a certificate authority is valid.
 	AuthorityLife = 10 * 365 * 24 * time.Hour
-	// authorityBackdate is how long before its creation an authority is valid. The
-	// clock is often ahead when a cluster is founded, by a time zone or a year, and
-	// corrected later. Since the authority has signed nothing before, an earlier begin
-	// does no harm.
+	// authorityBackdate is how far a CA's NotBefore is set into the past. A new machine's clock is
+	// often ahead, by a time zone or even a year, and is corrected after the cluster is created.
+	// Backdating is harmless because the CA cannot have signed anything earlier.
 	authorityBackdate = 366 * 24 * time.Hour
-	// clockSkew is how far the clock of a peer may be behind the signer's before it
-	// refuses a new certificate.
+	// clockSkew is how far a peer's clock may lag behind the signer's before the peer rejects a new
+	// certificate as not yet valid.
 	clockSkew = 5 * time.Minute
 )
 
-// Authority is the certificate authority of a cluster: an ECDSA P-256 key, and a
-// certificate for ten years with the name cpctl://<cluster-id>. It signs the
-// certificates of members, and that of the next authority.
+// Authority is a cluster's certificate authority (CA). It has an ECDSA P-256 key and a ten-year
+// certificate for the URI cpctl://<cluster-id>. It signs the certificates of nodes and users, and
+// cross-signs its successor.
 type Authority struct {
 	cert *x509.Certificate
 	key  crypto.Signer
-	id   string // of the cluster
+	id   string // cluster ID
 }
 
-// NewAuthority creates the authority of a new cluster.
+// NewAuthority generates a CA for the given cluster.
 func NewAuthority(clusterID string, now time.Time) (*Authority, error) {
 	if !clusterIDPattern().MatchString(clusterID) {
-		return nil, fmt.Errorf("cluster id %q is not of the form [a-z0-9-]{1,63}", clusterID)
+		return nil, fmt.Errorf("invalid cluster ID %q: must match [a-z0-9-]{1,63}", clusterID)
 	}
 
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -61,11 +60,11 @@ func NewAuthority(clusterID string, now time.Time) (*Authority, error) {
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
-		MaxPathLen:            1, // the next authority, see Introduce
+		MaxPathLen:            1, // allows cross-signing the next CA; see Introduce
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, fmt.Errorf("make cluster authority: %w", err)
+		return nil, fmt.Errorf("create CA certificate: %w", err)
 	}
 
 	cert, err := x509.ParseCertificate(der)
@@ -75,68 +74,67 @@ func NewAuthority(clusterID string, now time.Time) (*Authority, error) {
 	return &Authority{cert: cert, key: key, id: clusterID}, nil
 }
 
-// LoadAuthority returns the authority with the certificate and key of CertPEM and
-// PrivateKey. The error is an *store.Error of CodeIntegrity, because both come from the
-// replicated state.
+// LoadAuthority parses the output of [Authority.CertPEM] and [Authority.PrivateKey]. Both come from
+// the replicated state, so any error is a [*store.Error] with CodeIntegrity.
 func LoadAuthority(certPEM, keyPKCS8 []byte) (*Authority, error) {
 	cert, err := parseCertPEM(certPEM)
 	if err != nil {
-		return nil, damaged("certificate of the cluster authority: %v", err)
+		return nil, damaged("invalid CA certificate: %v", err)
 	}
 
 	parsed, err := x509.ParsePKCS8PrivateKey(keyPKCS8)
 	if err != nil {
-		return nil, damaged("key of the cluster authority: %v", err)
+		return nil, damaged("invalid CA key: %v", err)
 	}
 
 	key, ok := parsed.(crypto.Signer)
 	if !ok || !samePublicKey(key.Public(), cert.PublicKey) {
-		return nil, damaged("the key is not that of the cluster authority's certificate")
+		return nil, damaged("the CA key does not match the CA certificate")
 	}
 	if !cert.IsCA || len(cert.URIs) != 1 || cert.URIs[0].Scheme != uriScheme || !clusterIDPattern().MatchString(cert.URIs[0].Host) {
-		return nil, damaged("the certificate is not that of a cluster authority")
+		return nil, damaged("the certificate is not a cpctl CA certificate")
 	}
 	return &Authority{cert: cert, key: key, id: cert.URIs[0].Host}, nil
 }
 
-// AuthorityTerm returns the begin and the end of an authority's validity.
+// AuthorityTerm returns the validity period of a CA certificate.
 func AuthorityTerm(certPEM []byte) (from, until time.Time, err error) {
 	cert, err := parseCertPEM(certPEM)
 	if err != nil {
-		return from, until, damaged("certificate of the cluster authority: %v", err)
+		return from, until, damaged("invalid CA certificate: %v", err)
 	}
 	return cert.NotBefore, cert.NotAfter, nil
 }
 
-// CertPEM returns the authority's certificate, which every member trusts.
+// CertPEM returns the CA certificate, which every node and user trusts.
 func (a *Authority) CertPEM() []byte { return certPEM(a.cert.Raw) }
 
-// PrivateKey returns the authority's key as PKCS #8 DER. It must be sealed before it is
-// stored or sent.
+// PrivateKey returns the CA key as PKCS #8 DER. The caller must encrypt it with [ClusterKey.Seal]
+// before storing or sending it.
 func (a *Authority) PrivateKey() ([]byte, error) { return x509.MarshalPKCS8PrivateKey(a.key) }
 
-// Sign signs a certificate for the identity id. It is valid from five minutes before
-// now, because clocks differ, for ttl, but not longer than the authority.
+// Sign issues a certificate for id. The certificate is backdated by five minutes to allow for clock
+// skew, and expires after ttl or when the CA expires, whichever comes first.
 //
-// Only the key of the certificate request is used, after a check that its holder has
-// the private part. Names in the request are ignored. The serial has 128 random bits,
-// and revocations refer to it. A refused request is an *store.Error of CodeInvalid.
+// Sign verifies the signature of the certificate request and uses only its public key; names in the
+// request are ignored. The serial consists of 128 random bits and identifies the certificate for
+// revocation. An invalid request results in a [*store.Error] with CodeInvalid.
 func (a *Authority) Sign(csrDER []byte, id Identity, ttl time.Duration, now time.Time) (certificate []byte, serial string, err error) {
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err != nil {
-		return nil, "", store.Errorf(store.CodeInvalid, "certificate request: %v", err)
+		return nil, "", store.Errorf(store.CodeInvalid, "invalid certificate request: %v", err)
 	}
 	if err := csr.CheckSignature(); err != nil {
-		return nil, "", store.Errorf(store.CodeInvalid, "certificate request proves no possession of its key: %v", err)
+		return nil, "", store.Errorf(store.CodeInvalid, "invalid signature on certificate request: %v", err)
 	}
 	if err := checkMemberKey(csr.PublicKey); err != nil {
-		return nil, "", store.Errorf(store.CodeInvalid, "certificate request: %v", err)
+		return nil, "", store.Errorf(store.CodeInvalid, "invalid certificate request: %v", err)
 	}
 	if err := id.check(); err != nil {
-		return nil, "", store.Errorf(store.CodeInvalid, "certificate of %s: %v", id, err)
+		return nil, "", store.Errorf(store.CodeInvalid, "cannot issue a certificate for %s: %v", id, err)
 	}
 	if id.ClusterID != a.id {
-		return nil, "", fmt.Errorf("the authority of cluster %s signs nothing for cluster %s", a.id, id.ClusterID)
+		return nil, "", fmt.Errorf("the CA of cluster %s cannot sign certificates for cluster %s", a.id, id.ClusterID)
 	}
 
 	end := now.Add(ttl)
@@ -144,7 +142,7 @@ func (a *Authority) Sign(csrDER []byte, id Identity, ttl time.Duration, now time
 		end = a.cert.NotAfter
 	}
 	if ttl <= 0 || !end.After(now) {
-		return nil, "", store.Errorf(store.CodeInvalid, "a certificate cannot end at %s, which is not after %s", end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+		return nil, "", store.Errorf(store.CodeInvalid, "certificate expiry %s must be after the current time %s", end.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
 
 	name, err := url.Parse(id.uri())
@@ -168,13 +166,13 @@ func (a *Authority) Sign(csrDER []byte, id Identity, ttl time.Duration, now time
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, csr.PublicKey, a.key)
 	if err != nil {
-		return nil, "", fmt.Errorf("sign certificate of %s: %w", id, err)
+		return nil, "", fmt.Errorf("sign certificate for %s: %w", id, err)
 	}
 	return certPEM(der), serialOf(number), nil
 }
 
-// checkMemberKey accepts ECDSA P-256, ECDSA P-384 and Ed25519 keys. Others are weak,
-// slow, or little reviewed.
+// checkMemberKey accepts ECDSA P-256, ECDSA P-384 and Ed25519 keys. Other key types are weak, slow,
+// or less well reviewed.
 func checkMemberKey(public any) error {
 	switch k := public.(type) {
 	case ed25519.PublicKey:
@@ -210,12 +208,12 @@ func certPEM(der []byte) []byte {
 func parseCertPEM(b []byte) (*x509.Certificate, error) {
 	block, _ := pem.Decode(b)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, errors.New("no PEM block of a certificate")
+		return nil, errors.New("no PEM certificate found")
 	}
 	return x509.ParseCertificate(block.Bytes)
 }
 
-// damaged returns an *store.Error of CodeIntegrity.
+// damaged returns a [*store.Error] with CodeIntegrity.
 func damaged(format string, args ...any) *store.Error {
 	return store.Errorf(store.CodeIntegrity, format, args...)
 }

@@ -12,10 +12,9 @@ import (
 	"time"
 )
 
-// Check checks that the credentials belong together: the key to the certificate, and
-// the certificate to one of the authorities. It does not check the time. It returns the
-// identity in the certificate, or an error and the usual name of the file at fault:
-// node.key, node.crt or ca.crt.
+// Check verifies that the key matches the certificate and that one of the CAs signed the
+// certificate. It ignores expiry. It returns the certificate's identity, or an error together with
+// the conventional name of the invalid file: node.key, node.crt or ca.crt.
 func (c Credentials) Check() (id Identity, file string, err error) {
 	cas, err := parseBundle(c.CAPEM)
 	if err != nil {
@@ -36,7 +35,7 @@ func (c Credentials) Check() (id Identity, file string, err error) {
 		return id, "node.crt", err
 	}
 	if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return own.CheckSignatureFrom(ca) == nil }) {
-		return id, "node.crt", errors.New("it was not signed by the authority in ca.crt")
+		return id, "node.crt", errors.New("the certificate was not signed by a CA in ca.crt")
 	}
 
 	id, err = IdentityOf(own)
@@ -46,10 +45,10 @@ func (c Credentials) Check() (id Identity, file string, err error) {
 
 	pair, err := tls.X509KeyPair(c.CertPEM, c.KeyPEM)
 	if err != nil {
-		return id, "node.key", fmt.Errorf("it is not the key of the certificate in node.crt: %w", err)
+		return id, "node.key", fmt.Errorf("the key does not match the certificate in node.crt: %w", err)
 	}
 
-	// The file also contains the public key, which is not used and must still be correct.
+	// The key file also embeds the public key. The parser ignores it, so re-encode to detect damage.
 	if signer, ok := pair.PrivateKey.(crypto.Signer); ok {
 		if b, err := EncodeKeyPEM(signer); err != nil || !bytes.Equal(b, c.KeyPEM) {
 			return id, "node.key", errNotAsWritten
@@ -62,17 +61,17 @@ func (c Credentials) Check() (id Identity, file string, err error) {
 func (c Credentials) Identity() (Identity, error) {
 	cert, err := parseCertPEM(c.CertPEM)
 	if err != nil {
-		return Identity{}, denied("own certificate: %v", err)
+		return Identity{}, denied("local certificate: %v", err)
 	}
 	return IdentityOf(cert)
 }
 
-// Term returns the begin and the end of the certificate's validity. It leaves out the
-// few minutes before the issue, which Sign adds because clocks differ.
+// Term returns when the certificate was issued and when it expires. The issue time excludes the
+// backdating that [Authority.Sign] applies.
 func (c Credentials) Term() (issued, ends time.Time, err error) {
 	cert, err := parseCertPEM(c.CertPEM)
 	if err != nil {
-		return issued, ends, denied("own certificate: %v", err)
+		return issued, ends, denied("local certificate: %v", err)
 	}
 	return cert.NotBefore.Add(clockSkew), cert.NotAfter, nil
 }
@@ -80,20 +79,20 @@ func (c Credentials) Term() (issued, ends time.Time, err error) {
 // Leaf returns the parsed certificate without verifying it.
 func (c Credentials) Leaf() (*x509.Certificate, error) { return parseCertPEM(c.CertPEM) }
 
-// SignedBy reports whether this authority has signed the certificate.
+// SignedBy reports whether a CA in caPEM signed the certificate.
 func (c Credentials) SignedBy(caPEM []byte) bool {
 	own, err := parseCertPEM(c.CertPEM)
 	return err == nil && Trusts(caPEM, own)
 }
 
-var errNotAsWritten = errors.New("it is not as it was written")
+var errNotAsWritten = errors.New("the PEM data was modified or damaged")
 
-// cutCertificate parses the first certificate in PEM, and returns what follows it. It refuses
-// any other encoding of the certificate.
+// cutCertificate parses the first PEM certificate in b and returns the remaining bytes. It accepts
+// only the canonical PEM encoding.
 func cutCertificate(b []byte) (cert *x509.Certificate, rest []byte, err error) {
 	block, rest := pem.Decode(b)
 	if block == nil || block.Type != "CERTIFICATE" {
-		return nil, nil, errors.New("it holds no certificate in PEM")
+		return nil, nil, errors.New("no PEM certificate found")
 	}
 	if !bytes.Equal(b[:len(b)-len(rest)], pem.EncodeToMemory(block)) {
 		return nil, nil, errNotAsWritten

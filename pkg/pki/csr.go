@@ -29,7 +29,7 @@ func CSRFor(private crypto.Signer, name string) ([]byte, error) {
 	template := &x509.CertificateRequest{Subject: pkix.Name{CommonName: name}}
 	csrDER, err := x509.CreateCertificateRequest(rand.Reader, template, private)
 	if err != nil {
-		return nil, fmt.Errorf("make certificate request of %q: %w", name, err)
+		return nil, fmt.Errorf("create certificate request for %q: %w", name, err)
 	}
 	return csrDER, nil
 }
@@ -48,7 +48,7 @@ func EncodeKeyPEM(key crypto.Signer) ([]byte, error) {
 func DecodeKeyPEM(b []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(b)
 	if block == nil || block.Type != "PRIVATE KEY" {
-		return nil, errors.New("it holds no private key in PEM")
+		return nil, errors.New("no PEM private key found")
 	}
 
 	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)

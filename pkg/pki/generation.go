@@ -13,18 +13,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A cluster that has lost its majority for good is recovered from one member, as its next
-// generation. Two data directories may be recovered separately, and both would then be the
-// second generation. So each recovery also has an id, a UUIDv7, and nodes belong together
-// only if number and id are equal. A certificate has both:
+// A cluster that has permanently lost its quorum is recovered from one member, which starts a new
+// generation. If two data directories were recovered independently, both would have the same
+// generation number. Each recovery therefore also has an ID, a UUIDv7, and nodes accept each other
+// only if both the number and the ID match. Certificates contain both:
 // cpctl://<cluster>/2.<recovery>/node/...
 //
-// Operators keep their certificates: a node accepts those of earlier generations, and
-// operators accept nodes of later ones. The reverse is refused.
+// User certificates survive a recovery: a node accepts users from earlier generations, and a user
+// accepts nodes from later generations. The reverse is rejected.
 
 var recoveryPattern = lazy.Regexp(`^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
-// NewRecovery returns the id of a new recovery, which includes its time.
+// NewRecovery returns a new recovery ID, which encodes the current time.
 func NewRecovery() (string, error) {
 	id, err := uuid.NewV7()
 	return id.String(), err
@@ -56,7 +56,7 @@ func parseGeneration(s string) (generation uint64, recovery string, err error) {
 		return 0, "", err
 	}
 	if recovered && !recoveryPattern().MatchString(recovery) {
-		return 0, "", fmt.Errorf("%q is no recovery", recovery)
+		return 0, "", fmt.Errorf("invalid recovery ID %q", recovery)
 	}
 	return generation, recovery, nil
 }
@@ -81,7 +81,7 @@ func (e *OtherGeneration) Earlier() bool {
 // Error implements error.
 func (e *OtherGeneration) Error() string { return e.refusal().Error() }
 
-// Unwrap returns an *store.Error of CodeDenied with a hint.
+// Unwrap returns a [*store.Error] with CodeDenied and a hint.
 func (e *OtherGeneration) Unwrap() error { return e.refusal() }
 
 // refusal returns the error with its message and hint.
@@ -89,29 +89,29 @@ func (e *OtherGeneration) refusal() *store.Error {
 	own, peer := e.Own, e.Peer
 	switch {
 	case peer.Generation > own.Generation:
-		return denied("this cluster was recovered as generation %d%s; %s is of that, and %s of generation %d",
+		return denied("this cluster was recovered as generation %d%s; %s belongs to that generation, but %s belongs to generation %d",
 			peer.Generation, recoveredOn(peer.Recovery), peer, own, own.Generation).WithHint("%s", rejoinHint(own))
 	case peer.Generation < own.Generation:
-		return denied("%s is of generation %d of this cluster, which was recovered as generation %d%s",
+		return denied("%s belongs to generation %d of this cluster, which was recovered as generation %d%s",
 			peer, peer.Generation, own.Generation, recoveredOn(own.Recovery)).WithHint("%s", leftBehindHint(own, peer))
 	}
 
-	return denied("%s is of another recovery of this cluster as generation %d%s; %s is of the one%s",
+	return denied("this cluster was recovered twice: %s belongs to generation %d%s, but %s belongs to a different recovery%s",
 		peer, peer.Generation, recoveredOn(peer.Recovery), own, recoveredOn(own.Recovery)).
-		WithHint("two data directories were recovered, and only one of them can be the cluster: keep one;\nstop the other for good, empty its directory and join it to the first")
+		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, empty its data directory, and join it to the cluster that you keep")
 }
 
 // leftBehindHint returns the hint about a node that belongs to an earlier generation.
 func leftBehindHint(own, peer Identity) string {
 	if own.Role != access.Node {
-		return "that node was left behind: ask another server, and stop that one for good"
+		return "that node was not part of the recovery: connect to another server, and shut that node down permanently"
 	}
 	return rejoinHint(peer)
 }
 
 // rejoinHint returns the hint about joining again with an empty data directory.
 func rejoinHint(id Identity) string {
-	return fmt.Sprintf("do not start %s on this directory again: empty it and join again\n(cpctl token create --role node --name %s, then cpctl node --join HOST:PORT --token-file FILE)", id, id.Name)
+	return fmt.Sprintf("do not restart %s with this data directory: empty it and join again\n(cpctl token create --role node --name %s, then cpctl node --join HOST:PORT --token-file FILE)", id, id.Name)
 }
 
 // recoveredOn returns the date of a recovery for a message.

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// Parameters of a new argon2id hash: 19 MiB, 2 passes and 1 lane take about 30 ms of a
-// core. They are the minimum in OWASP's password storage cheat sheet.
+// Parameters for new argon2id hashes: 19 MiB, 2 passes and 1 lane, which take about 30 ms on one
+// core. This is the minimum that the OWASP Password Storage Cheat Sheet recommends.
 const (
 	argonMemory = 19 * 1024 // KiB
 	argonTime   = 2
@@ -16,9 +16,10 @@ const (
 	argonBytes  = 32
 )
 
-// HashImported hashes a client secret that was made elsewhere. One that a program has made
-// (IsGenerated) gets the hash of HashSecret. Others, which people may have chosen, get argon2id in
-// the PHC string format, $argon2id$v=19$m=...,t=...,p=...$<salt>$<hash>, base64 without padding.
+// HashImported hashes a client secret that the caller supplied. A randomly generated secret (see
+// [IsGenerated]) gets the fast hash of [HashSecret]. Any other secret may have been chosen by a
+// person and gets argon2id in the PHC string format,
+// $argon2id$v=19$m=...,t=...,p=...$<salt>$<hash>, with unpadded base64.
 func HashImported(secret string, salt [16]byte) string {
 	if IsGenerated(secret) {
 		return HashSecret(secret, salt)

@@ -20,9 +20,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ReadSigningKeys reads the signing keys in a file of another server: PEM (PKCS #1, PKCS #8,
-// SEC 1, public keys, with their certificates), a JWK or a JWKS. alg is for keys whose file
-// names no algorithm; "": the usual one for their type.
+// ReadSigningKeys parses a file of signing keys exported from another server. It accepts a JWK, a
+// JWKS, or PEM (PKCS #1, PKCS #8, SEC 1 or public keys, optionally with certificates). alg applies
+// to keys that specify no algorithm; if it is empty, the default for the key type is used.
 func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 	if text := bytes.TrimSpace(b); len(text) > 0 && text[0] == '{' {
 		return readJWKs(text, alg)
@@ -52,7 +52,7 @@ func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 	}
 
 	if len(keys) == 0 {
-		return nil, store.Errorf(store.CodeInvalid, "the file has no key").WithHint("it is read as PEM, JWK or JWKS")
+		return nil, store.Errorf(store.CodeInvalid, "no key found in the file").WithHint("supported formats are PEM, JWK and JWKS")
 	}
 	if len(keys) == 1 {
 		keys[0].X5C = chain
@@ -63,7 +63,7 @@ func ReadSigningKeys(b []byte, alg string) ([]mutation.ImportedKey, error) {
 // parsePEM returns the private or public key of a block.
 func parsePEM(block *pem.Block) (any, error) {
 	if strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") || block.Type == "ENCRYPTED PRIVATE KEY" {
-		return nil, store.Errorf(store.CodeInvalid, "the key has a passphrase").WithHint("take it off first: openssl pkey -in FILE -out PLAIN-FILE")
+		return nil, store.Errorf(store.CodeInvalid, "the key is protected by a passphrase").WithHint("decrypt it first: openssl pkey -in FILE -out PLAIN-FILE")
 	}
 
 	var key any
@@ -80,10 +80,10 @@ func parsePEM(block *pem.Block) (any, error) {
 	case "RSA PUBLIC KEY":
 		key, err = x509.ParsePKCS1PublicKey(block.Bytes)
 	default:
-		return nil, store.Errorf(store.CodeInvalid, "the file has a %s, which is no signing key", strings.ToLower(block.Type))
+		return nil, store.Errorf(store.CodeInvalid, "unsupported PEM block %q: expected a signing key", strings.ToLower(block.Type))
 	}
-	if err != nil { // the error could have a part of the key
-		return nil, store.Errorf(store.CodeInvalid, "the %s in the file cannot be read", strings.ToLower(block.Type))
+	if err != nil { // omit err, which could contain key material
+		return nil, store.Errorf(store.CodeInvalid, "cannot parse the %s in the file", strings.ToLower(block.Type))
 	}
 	return key, nil
 }
@@ -94,7 +94,7 @@ func readJWKs(text []byte, alg string) ([]mutation.ImportedKey, error) {
 	if err := json.Unmarshal(text, &set); err != nil || len(set.Keys) == 0 {
 		var one jose.JSONWebKey
 		if err := json.Unmarshal(text, &one); err != nil {
-			return nil, store.Errorf(store.CodeInvalid, "the file has no JWK that can be read")
+			return nil, store.Errorf(store.CodeInvalid, "no valid JWK found in the file")
 		}
 		set.Keys = []jose.JSONWebKey{one}
 	}
@@ -115,12 +115,12 @@ func readJWKs(text []byte, alg string) ([]mutation.ImportedKey, error) {
 		keys = append(keys, *imported)
 	}
 	if len(keys) == 0 {
-		return nil, store.Errorf(store.CodeInvalid, "the file has no key for signatures")
+		return nil, store.Errorf(store.CodeInvalid, "no signing key found in the file")
 	}
 	return keys, nil
 }
 
-// newImportedKey returns a private or public key as it is sent. Its kid is the thumbprint.
+// newImportedKey converts a private or public key to its wire form, with its thumbprint as the kid.
 func newImportedKey(key any, alg string) (*mutation.ImportedKey, error) {
 	k := new(mutation.ImportedKey)
 	public := key
@@ -128,13 +128,13 @@ func newImportedKey(key any, alg string) (*mutation.ImportedKey, error) {
 		public = signer.Public()
 		der, err := x509.MarshalPKCS8PrivateKey(key)
 		if err != nil {
-			return nil, store.Errorf(store.CodeInvalid, "the key is of a type that signs no tokens")
+			return nil, store.Errorf(store.CodeInvalid, "unsupported key type for signing tokens")
 		}
 		k.Private = der
 	}
 
 	k.Alg = alg
-	if alg == "" || alg == "Ed25519" { // RFC 9864 has this name for EdDSA
+	if alg == "" || alg == "Ed25519" { // RFC 9864's name for EdDSA with this curve
 		usual, err := usualAlg(public)
 		if err != nil {
 			return nil, err
@@ -143,7 +143,7 @@ func newImportedKey(key any, alg string) (*mutation.ImportedKey, error) {
 	}
 	kid, jwk, err := encodePublic(public, k.Alg)
 	if err != nil {
-		return nil, store.Errorf(store.CodeInvalid, "the key is of a type that signs no tokens")
+		return nil, store.Errorf(store.CodeInvalid, "unsupported key type for signing tokens")
 	}
 	k.KID = kid
 	k.Public = jwk
@@ -167,24 +167,24 @@ func usualAlg(public any) (string, error) {
 			return string(jose.ES512), nil
 		}
 	}
-	return "", store.Errorf(store.CodeInvalid, "the key is of a type that signs no tokens")
+	return "", store.Errorf(store.CodeInvalid, "unsupported key type for signing tokens")
 }
 
-// CheckImportedKey returns an error unless the parts of a key belong together, and its
-// public part as it is published with the kid.
+// CheckImportedKey verifies that the private key, if present, matches the public key. It returns
+// the public JWK in its published form, with k.KID as the kid, and the key's thumbprint.
 func CheckImportedKey(k *mutation.ImportedKey) (public json.RawMessage, thumbprint string, err error) {
 	var jwk jose.JSONWebKey
 	if err := json.Unmarshal(k.Public, &jwk); err != nil || !jwk.IsPublic() {
-		return nil, "", store.Errorf(store.CodeInvalid, "the key has no public part")
+		return nil, "", store.Errorf(store.CodeInvalid, "the public key is missing or invalid")
 	}
 	if k.Private != nil {
 		private, err := x509.ParsePKCS8PrivateKey(k.Private)
 		signer, signs := private.(crypto.Signer)
 		if err != nil || !signs {
-			return nil, "", store.Errorf(store.CodeInvalid, "the private part of the key cannot be read")
+			return nil, "", store.Errorf(store.CodeInvalid, "cannot parse the private key")
 		}
 		if !samePublicKey(signer.Public(), jwk.Key) {
-			return nil, "", store.Errorf(store.CodeInvalid, "the private part is of another key")
+			return nil, "", store.Errorf(store.CodeInvalid, "the private key does not match the public key")
 		}
 	}
 
@@ -194,7 +194,7 @@ func CheckImportedKey(k *mutation.ImportedKey) (public json.RawMessage, thumbpri
 	}
 	kid, err := json.Marshal(k.KID)
 	if err != nil {
-		return nil, "", errors.New("the kid cannot be written")
+		return nil, "", errors.New("cannot encode the kid")
 	}
 	own := []byte(`"kid":"` + thumbprint + `"`)
 	return bytes.Replace(public, own, append([]byte(`"kid":`), kid...), 1), thumbprint, nil

@@ -8,9 +8,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Keyring has the cluster keys of a node: one, or two during a roll-over. It is
-// immutable. The state of the cluster says which key seals. The first key is the one
-// that sealed when the keyring was written.
+// Keyring is an immutable list of a node's cluster keys: normally one, and two during a rotation.
+// The replicated state determines which key encrypts new values. The first key is the one that was
+// active when the keyring was written.
 type Keyring struct {
 	keys [maxKeys]ClusterKey
 	n    int
@@ -18,8 +18,7 @@ type Keyring struct {
 
 const maxKeys = 2
 
-// NewKeyring returns a keyring of one key, and a second one if it is given and
-// different.
+// NewKeyring returns a keyring that contains first and at most one different key from other.
 func NewKeyring(first ClusterKey, other ...ClusterKey) Keyring {
 	r := Keyring{keys: [maxKeys]ClusterKey{first}, n: 1}
 	for _, k := range other {
@@ -31,12 +30,12 @@ func NewKeyring(first ClusterKey, other ...ClusterKey) Keyring {
 	return r
 }
 
-// ParseKeyring parses the file cluster.key, which has a line of ClusterKey.Encode for
-// each key. The error is an *store.Error of CodeIntegrity and never contains the input.
+// ParseKeyring parses the file cluster.key, which has one line per key; see [ClusterKey.Encode].
+// Errors are of type [*store.Error] with CodeIntegrity and never contain the input.
 func ParseKeyring(b []byte) (Keyring, error) {
 	lines := bytes.Split(bytes.TrimSuffix(b, []byte("\n")), []byte("\n"))
 	if len(lines) > maxKeys {
-		return Keyring{}, damaged("not the file of a cluster key: it has %d lines, at most %d keys are in one", len(lines), maxKeys)
+		return Keyring{}, damaged("invalid cluster key file: it has %d lines, but may contain at most %d keys", len(lines), maxKeys)
 	}
 
 	var keys []ClusterKey
@@ -50,7 +49,7 @@ func ParseKeyring(b []byte) (Keyring, error) {
 
 	r := NewKeyring(keys[0], keys[1:]...)
 	if r.n != len(keys) {
-		return Keyring{}, damaged("the file of the cluster key has the same key twice")
+		return Keyring{}, damaged("invalid cluster key file: it contains the same key twice")
 	}
 	return r, nil
 }
@@ -67,7 +66,7 @@ func (r Keyring) Encode() []byte {
 // Keys returns the keys in their order.
 func (r Keyring) Keys() []ClusterKey { return r.keys[:r.n:r.n] }
 
-// First returns the key that sealed when the ring was written.
+// First returns the key that was active when the keyring was written.
 func (r Keyring) First() ClusterKey { return r.keys[0] }
 
 // Key returns the key with this id and check value.
@@ -89,7 +88,7 @@ func (r Keyring) Checks() []string {
 	return out
 }
 
-// IDs returns the ids of the keys for a message.
+// IDs returns the key IDs, formatted for use in a message.
 func (r Keyring) IDs() string {
 	var out []string
 	for _, k := range r.Keys() {
@@ -98,7 +97,7 @@ func (r Keyring) IDs() string {
 	return strings.Join(out, " and ")
 }
 
-// Open opens a value that one of the keys has sealed; see ClusterKey.Open.
+// Open decrypts a value with the key that sealed it. See [ClusterKey.Open].
 func (r Keyring) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	for _, k := range r.Keys() {
 		if k.ID() == s.KeyID {
@@ -107,14 +106,14 @@ func (r Keyring) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	}
 
 	if r.n == 1 {
-		return r.First().Open(s, aad...) // returns a more exact error
+		return r.First().Open(s, aad...) // fails with a more specific error
 	}
-	return nil, damaged("sealed under the cluster key %q, but the keys of this node are %s", s.KeyID, r.IDs()).
-		WithHint("give the cluster key file that belongs to the cluster in which this was sealed")
+	return nil, damaged("the value was encrypted with cluster key %q, but this node has keys %s", s.KeyID, r.IDs()).
+		WithHint("use the cluster key file of the cluster that encrypted the value")
 }
 
 // Format prints only the ids, for every verb.
 func (r Keyring) Format(f fmt.State, _ rune) { fmt.Fprintf(f, "[cluster key %s]", r.IDs()) }
 
-// MarshalText returns only the ids, so that the keys get into no JSON and no log.
+// MarshalText returns only the IDs, which keeps the keys out of JSON and logs.
 func (r Keyring) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%v", r), nil }

@@ -16,21 +16,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// MaxCSR is the maximum size of a certificate request in bytes. One with an ECDSA P-384
-// key and a long name has less than 600.
+// MaxCSR is the maximum size of a certificate request in bytes. Even a request with an ECDSA P-384
+// key and a long name is smaller than 600 bytes.
 const MaxCSR = 4 << 10
 
-// EnrolServerTLS returns the TLS configuration of a node for clients without a
-// certificate. It allows only TLS 1.3 and the protocol alpn. The node sends its
-// certificate together with those of the authorities, because the client knows only the
-// fingerprint of one of them.
+// EnrolServerTLS returns a node's TLS configuration for clients that have no certificate yet. It
+// allows only TLS 1.3 and the protocol alpn. The node sends the CA certificates along with its own,
+// because the client knows only a CA fingerprint.
 func EnrolServerTLS(c Credentials, alpn string) (*tls.Config, error) {
 	own, _, id, err := c.parse()
 	if err != nil {
 		return nil, err
 	}
 	if id.Role != access.Node || alpn == "" {
-		return nil, fmt.Errorf("own certificate: %s cannot serve, only a node can, and one protocol", id)
+		return nil, fmt.Errorf("local certificate: %s cannot serve enrollment, which requires a node certificate and an ALPN protocol", id)
 	}
 
 	own.Certificate = slices.Clone(own.Certificate)
@@ -50,16 +49,16 @@ func EnrolServerTLS(c Credentials, alpn string) (*tls.Config, error) {
 		SessionTicketsDisabled: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if cs.NegotiatedProtocol != alpn {
-				return denied("the peer does not speak %q", alpn)
+				return denied("the peer does not support protocol %q", alpn)
 			}
 			return nil
 		},
 	}, nil
 }
 
-// ForNewcomers returns a function for tls.Config.GetConfigForClient. It selects cfg for
-// a client that offers only the protocol alpn. All other clients keep the configuration
-// that requires a certificate, so that no client can choose between the two.
+// ForNewcomers returns a callback for [tls.Config.GetConfigForClient] that selects cfg if the
+// client offers only the protocol alpn. All other clients get the default configuration, which
+// requires a certificate, so a client without one cannot negotiate any other protocol.
 func ForNewcomers(cfg *tls.Config, alpn string) func(*tls.ClientHelloInfo) (*tls.Config, error) {
 	return func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if len(hello.SupportedProtos) == 1 && hello.SupportedProtos[0] == alpn {
@@ -69,10 +68,10 @@ func ForNewcomers(cfg *tls.Config, alpn string) func(*tls.ClientHelloInfo) (*tls
 	}
 }
 
-// NewcomerTLS returns the TLS configuration with which the holder of a token connects
-// to a node. Before any data is sent, the node must show the certificate of a node that
-// is signed by the authority with this fingerprint (SHA-256 of its DER) and belongs to
-// the same cluster. Otherwise the error is an *store.Error of CodeDenied.
+// NewcomerTLS returns the TLS configuration for connecting to a node with a join or login token.
+// Before any data is sent, the server must present a node certificate from the CA with the given
+// fingerprint (the SHA-256 of its DER encoding), for the same cluster as that CA. Otherwise the
+// handshake fails with a [*store.Error] with CodeDenied.
 func NewcomerTLS(fingerprint [32]byte, alpn string) *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -83,10 +82,10 @@ func NewcomerTLS(fingerprint [32]byte, alpn string) *tls.Config {
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if cs.NegotiatedProtocol != alpn {
-				return denied("the server does not speak %q", alpn)
+				return denied("the server does not support protocol %q", alpn)
 			}
 			if len(cs.PeerCertificates) == 0 {
-				return denied("the server showed no certificate")
+				return denied("the server presented no certificate")
 			}
 
 			for _, ca := range cs.PeerCertificates[1:] {
@@ -96,14 +95,14 @@ func NewcomerTLS(fingerprint [32]byte, alpn string) *tls.Config {
 				}
 			}
 
-			return denied("the server is not of the cluster that the token is for: it does not have the authority %s", hex.EncodeToString(fingerprint[:8])).
-				WithHint("look at the address, and at where the token comes from; nothing was said to the server\nif the authority was replaced since (cpctl cluster rotate-ca), an admin makes another token: cpctl token create")
+			return denied("the server does not belong to the cluster that issued the token: it did not present CA %s", hex.EncodeToString(fingerprint[:8])).
+				WithHint("check the server address and which cluster issued the token; the token was not sent\nif the CA has been rotated since (cpctl cluster rotate-ca), ask an admin for a new token: cpctl token create")
 		},
 	}
 }
 
-// verifyNode verifies the certificate of a node. Its issuer is ca, or the next
-// authority if ca has certified that one.
+// verifyNode verifies that cert is a node certificate issued by ca, or by a successor that ca has
+// cross-signed.
 func verifyNode(cert, ca *x509.Certificate, intermediates []*x509.Certificate) (Identity, error) {
 	id, err := verifyIssuer(cert, ca, intermediates, x509.ExtKeyUsageServerAuth)
 	if err != nil {
@@ -115,39 +114,38 @@ func verifyNode(cert, ca *x509.Certificate, intermediates []*x509.Certificate) (
 	return id, nil
 }
 
-// notValidNow returns the error for a certificate that is not valid at the time of this
-// machine. One of the two clocks is or was wrong.
+// notValidNow returns the error for a certificate that is expired or not yet valid according to the
+// local clock. Either the local clock or the issuer's clock may be wrong.
 func notValidNow(cert *x509.Certificate) error {
-	what, why := "the certificate that the cluster shows", "the log of the node says why it has no newer one"
+	subject, advice := "the server's certificate", "check the node's log to see why the certificate was not renewed"
 	if cert.IsCA {
-		what = "the authority of the cluster"
-		why = "a clock was wrong when the cluster was founded:\n" +
-			"an admin types cpctl cluster rotate-ca at a node, and then makes another token: cpctl token create"
+		subject = "the cluster's CA certificate"
+		advice = "a clock was wrong when the cluster was created:\n" +
+			"ask an admin to run cpctl cluster rotate-ca on a node and then create a new token: cpctl token create"
 	}
 
 	now := time.Now()
-	term := "it has expired at " + cert.NotAfter.UTC().Format(time.RFC3339)
+	term := "it expired at " + cert.NotAfter.UTC().Format(time.RFC3339)
 	if now.Before(cert.NotBefore) {
-		term = "it begins at " + cert.NotBefore.UTC().Format(time.RFC3339)
+		term = "it becomes valid at " + cert.NotBefore.UTC().Format(time.RFC3339)
 	}
-	return denied("%s is not good now: %s, and the clock of this machine says %s%.0w", what, term, now.UTC().Format(time.RFC3339), errtext.ErrClock).
-		WithHint("set the clock of this machine; if it is right, %s", why)
+	return denied("%s is not valid: %s, and the time on this machine is %s%.0w", subject, term, now.UTC().Format(time.RFC3339), errtext.ErrClock).
+		WithHint("set the clock of this machine; if it is already correct, %s", advice)
 }
 
-// verifyIssuer verifies that an authority has issued a certificate and belongs to the
-// same cluster.
+// verifyIssuer verifies that cert chains to ca and that both belong to the same cluster.
 func verifyIssuer(cert, ca *x509.Certificate, intermediates []*x509.Certificate, use x509.ExtKeyUsage) (Identity, error) {
-	roots, between := x509.NewCertPool(), x509.NewCertPool()
+	roots, intermediatePool := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(ca)
 	for _, c := range intermediates {
-		between.AddCert(c)
+		intermediatePool.AddCert(c)
 	}
-	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
+	if _, err := cert.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediatePool, KeyUsages: []x509.ExtKeyUsage{use}}); err != nil {
 		var invalid x509.CertificateInvalidError
 		if errors.As(err, &invalid) && invalid.Reason == x509.Expired {
 			return Identity{}, notValidNow(invalid.Cert)
 		}
-		return Identity{}, denied("the certificate was not issued by the cluster's authority, or is not good now: %v", err)
+		return Identity{}, denied("the certificate is invalid or was not issued by the cluster's CA: %v", err)
 	}
 
 	id, err := IdentityOf(cert)
@@ -155,35 +153,35 @@ func verifyIssuer(cert, ca *x509.Certificate, intermediates []*x509.Certificate,
 		return id, err
 	}
 	if !ca.IsCA || len(ca.URIs) != 1 || ca.URIs[0].String() != uriScheme+"://"+id.ClusterID {
-		return id, denied("%s is of cluster %s, and the authority is not", id, id.ClusterID)
+		return id, denied("%s belongs to cluster %s, but the CA does not", id, id.ClusterID)
 	}
 	return id, nil
 }
 
-// CheckEnrolment checks the answer of a cluster to a newcomer. The certificate must be
-// for the key of the request, and signed by one of the authorities in the answer, one
-// of which must have this fingerprint. During a roll-over the signer may be the other
-// one, because NewcomerTLS has already verified the node with the fingerprint.
+// CheckEnrolment validates the response to an enrollment request. The certificate must be for the
+// key in csrDER and be signed by a CA in caPEM, and caPEM must include the CA with the given
+// fingerprint. During a CA rotation the signer may be the other CA. That is safe because
+// [NewcomerTLS] has already authenticated the node against the fingerprint.
 func CheckEnrolment(fingerprint [32]byte, csrDER, certPEM, caPEM []byte) (Identity, error) {
-	asked, err := x509.ParseCertificateRequest(csrDER)
+	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err != nil {
 		return Identity{}, err
 	}
 
 	cert, err := parseCertPEM(certPEM)
 	if err != nil {
-		return Identity{}, damaged("the certificate that the cluster sent: %v", err)
+		return Identity{}, damaged("the cluster sent an invalid certificate: %v", err)
 	}
-	if !samePublicKey(asked.PublicKey, cert.PublicKey) {
-		return Identity{}, damaged("the certificate that the cluster sent is for another key")
+	if !samePublicKey(csr.PublicKey, cert.PublicKey) {
+		return Identity{}, damaged("the cluster sent a certificate for a different key")
 	}
 
 	cas, err := parseBundle(caPEM)
 	if err != nil {
-		return Identity{}, damaged("the authority that the cluster sent: %v", err)
+		return Identity{}, damaged("the cluster sent an invalid CA certificate: %v", err)
 	}
 	if !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return sha256.Sum256(ca.Raw) == fingerprint }) {
-		return Identity{}, damaged("the cluster sent another authority than that of the token")
+		return Identity{}, damaged("the cluster sent a CA certificate that does not match the token")
 	}
 
 	for _, ca := range cas {
@@ -197,22 +195,22 @@ func CheckEnrolment(fingerprint [32]byte, csrDER, certPEM, caPEM []byte) (Identi
 	return Identity{}, err
 }
 
-// CSRKey returns the SHA-256, in hex, of the public key in a certificate request, after
-// a check that its holder has the private key.
+// CSRKey verifies the signature of a certificate request and returns the SHA-256 of its public key
+// in hex.
 func CSRKey(csrDER []byte) (string, error) {
 	if len(csrDER) > MaxCSR {
-		return "", store.Errorf(store.CodeInvalid, "a certificate request of %d bytes; at most %d are allowed", len(csrDER), MaxCSR)
+		return "", store.Errorf(store.CodeInvalid, "certificate request is too large: %d bytes (maximum %d)", len(csrDER), MaxCSR)
 	}
 
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err == nil {
-		err = checkMemberKey(csr.PublicKey) // before the signature, whose check is slow for a large key
+		err = checkMemberKey(csr.PublicKey) // first, because verifying a signature is slow for a huge key
 	}
 	if err == nil {
 		err = csr.CheckSignature()
 	}
 	if err != nil {
-		return "", store.Errorf(store.CodeInvalid, "certificate request: %v", err)
+		return "", store.Errorf(store.CodeInvalid, "invalid certificate request: %v", err)
 	}
 
 	return fmt.Sprintf("%x", sha256.Sum256(csr.RawSubjectPublicKeyInfo)), nil

@@ -1,14 +1,13 @@
-// Package pki has the certificates and the secrets of a cluster: its certificate
-// authority, the identities in certificates, TLS configurations, values sealed with the
-// cluster key, hashes of client secrets, and signing keys.
+// Package pki implements a cluster's cryptography: the CA, certificate identities, TLS
+// configurations, encryption with the cluster key ("sealing"), client secret hashes, and signing
+// keys.
 //
-// The leader calls it before a change is in the log, and never while one is applied,
-// because most functions use random numbers. The package has no state and does not
-// touch files.
+// Most functions use randomness, so the leader calls them before it proposes a change, and they are
+// never called while an entry is applied. The package has no state and does no file I/O.
 //
-//   - The identity of a member is one URI in its certificate (see Identity). Host names have
-//     no meaning, because the addresses of nodes change.
-//   - Each use of the cluster key has its own derived key, so that what one use publishes
+//   - A node or user is identified by a single URI in its certificate; see [Identity]. Host names
+//     are ignored, because node addresses change.
+//   - Each use of the cluster key has its own derived key, so a value published for one purpose
 //     reveals nothing about the others.
-//   - Untrusted input is refused with an *store.Error. Misuse gives other errors.
+//   - Invalid untrusted input results in a [*store.Error]. Programming errors result in plain errors.
 package pki

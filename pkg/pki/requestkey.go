@@ -8,9 +8,8 @@ import (
 	"fmt"
 )
 
-// RequestKey is the key for the digests of requests, by which repeated requests are
-// recognized. It remains the same when the cluster key changes. The state has it sealed
-// with the cluster key.
+// RequestKey is the HMAC key for request digests, which are used to recognize retries. It does not
+// change when the cluster key is rotated. It is stored in the state, encrypted with the cluster key.
 type RequestKey [64]byte // two keys of 32 bytes, for writes and for restores
 
 // NewRequestKey returns a random key.
@@ -19,24 +18,24 @@ func NewRequestKey() (k RequestKey, err error) {
 	return k, err
 }
 
-// Labels of the derived keys for these digests in clusters without their own request
+// Labels for deriving a request key from the cluster key, in clusters that have no stored request
 // key.
 const (
 	labelWrites   = "request"
 	labelRestores = "restore"
 )
 
-// RequestKey returns the request key of a cluster that was founded without its own.
+// RequestKey derives the request key for a cluster that was created without one.
 func (k ClusterKey) RequestKey() (r RequestKey) {
 	copy(r[:32], k.derive(labelMAC+labelWrites))
 	copy(r[32:], k.derive(labelMAC+labelRestores))
 	return r
 }
 
-// ParseRequestKey parses an opened request key.
+// ParseRequestKey parses a decrypted request key.
 func ParseRequestKey(b []byte) (k RequestKey, err error) {
 	if len(b) != len(k) {
-		return k, damaged("the request key has %d bytes, not %d", len(b), len(k))
+		return k, damaged("invalid request key: got %d bytes, expected %d", len(b), len(k))
 	}
 	return RequestKey(b), nil
 }
@@ -47,8 +46,8 @@ func (k RequestKey) Write(request []byte) [32]byte { return mac(k[:32], request)
 // Restore returns the digest of a restore.
 func (k RequestKey) Restore(archive []byte) [32]byte { return mac(k[32:], archive) }
 
-// SecretMark returns the mark by which a client's secret is known again: 16 bytes in
-// base64url. Without the key it says nothing of the secret.
+// SecretMark returns a keyed fingerprint, 16 bytes in base64url, that identifies a client secret
+// when it is submitted again. Without the key, the fingerprint reveals nothing about the secret.
 func (k RequestKey) SecretMark(tenant, client, secret string) string {
 	sum := mac(k[:32], []byte("client secret\x00"+tenant+"\x00"+client+"\x00"+secret))
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
@@ -64,5 +63,5 @@ func mac(key, data []byte) [32]byte {
 // Format prints a placeholder for every verb.
 func (k RequestKey) Format(f fmt.State, _ rune) { fmt.Fprint(f, "[request key]") }
 
-// MarshalText returns a placeholder, so that the key gets into no JSON and no log.
+// MarshalText returns a placeholder, which keeps the key out of JSON and logs.
 func (k RequestKey) MarshalText() ([]byte, error) { return []byte("[request key]"), nil }

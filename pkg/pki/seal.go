@@ -16,10 +16,10 @@ const sealEnc = "A256GCM"
 // of 96 bits. That is safe for 2^32 values per cluster key (NIST SP 800-38D section
 // 8.3).
 //
-// The parts of aad bind the result to its place, such as tenant, kid and algorithm, and
-// it can only be opened there. The additional data are the scheme, the key id and the
-// parts. Each has its length in front (4 bytes, big endian), so that no byte can move
-// from one part to the next.
+// The aad strings, such as tenant, kid and algorithm, bind the ciphertext to its context:
+// [ClusterKey.Open] needs the same strings. The GCM additional data consists of the scheme label,
+// the key ID and the aad strings. Each has a 4-byte big-endian length prefix, so that the
+// boundaries between them are unambiguous.
 func (k ClusterKey) Seal(plain []byte, aad ...string) (store.Sealed, error) {
 	var nonce [12]byte
 	rand.Read(nonce[:]) // never fails
@@ -37,27 +37,27 @@ func (k ClusterKey) Seal(plain []byte, aad ...string) (store.Sealed, error) {
 	}, nil
 }
 
-// Open is the inverse of Seal with the same parts. The error is an *store.Error of
-// CodeIntegrity. It distinguishes damage from a wrong cluster key.
+// Open decrypts a value that [ClusterKey.Seal] encrypted with the same aad. Errors are of type
+// [*store.Error] with CodeIntegrity, and the message distinguishes damaged data from a wrong key.
 func (k ClusterKey) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	if s.Enc != sealEnc {
-		return nil, damaged("sealed with %q, which this build does not know", s.Enc)
+		return nil, damaged("this version of cpctl does not support encryption algorithm %q", s.Enc)
 	}
 
 	id := k.ID()
 	if s.KeyID != id {
-		return nil, damaged("sealed under the cluster key %q, but the key of this node is %q", s.KeyID, id).
-			WithHint("give the cluster key file that belongs to the cluster in which this was sealed")
+		return nil, damaged("the value was encrypted with cluster key %q, but this node has key %q", s.KeyID, id).
+			WithHint("use the cluster key file of the cluster that encrypted the value")
 	}
 
 	nonce, err := decodeBase64(base64.RawURLEncoding, s.Nonce)
 	if err != nil || len(nonce) != 12 {
-		return nil, damaged("a sealed value has no nonce of 12 bytes")
+		return nil, damaged("invalid encrypted value: the nonce must be 12 bytes")
 	}
 
 	text, err := decodeBase64(base64.RawURLEncoding, s.Ciphertext)
 	if err != nil {
-		return nil, damaged("a sealed value is not base64url")
+		return nil, damaged("invalid encrypted value: the ciphertext is not base64url")
 	}
 
 	aead, err := k.aead()
@@ -67,7 +67,7 @@ func (k ClusterKey) Open(s store.Sealed, aad ...string) ([]byte, error) {
 
 	plain, err := aead.Open(nil, nonce, text, additionalData(id, aad))
 	if err != nil {
-		return nil, damaged("a sealed value does not open: it was changed, or it belongs to another place")
+		return nil, damaged("cannot decrypt the value: it was modified, or was encrypted for a different object")
 	}
 	return plain, nil
 }

@@ -16,14 +16,14 @@ const SecretPrefix = "cps_"
 
 const (
 	secretSeedBytes = 32
-	labelSecret     = "cpctl client secret 1\x00" // and the request id
-	labelSalt       = "cpctl client salt 1\x00"   // and the request id
+	labelSecret     = "cpctl client secret 1\x00" // followed by the request ID
+	labelSalt       = "cpctl client salt 1\x00"   // followed by the request ID
 	sha256Prefix    = "sha256$"
 )
 
-// DeriveSecret returns the client secret of a request: the prefix and 256 bits in
-// base64url. It is derived from 32 random bytes that the caller keeps for retries. So a
-// retry gets the same secret as the first attempt, and the cluster need not store it.
+// DeriveSecret derives a client secret, [SecretPrefix] followed by 256 bits in base64url, from a
+// request ID and a 32-byte random seed. The caller reuses the seed for retries, so every attempt
+// yields the same secret and the cluster does not need to store it.
 func DeriveSecret(seed []byte, requestID string) (string, error) {
 	raw, err := deriveFromSeed(seed, labelSecret, requestID, 32)
 	if err != nil {
@@ -45,10 +45,10 @@ func DeriveSalt(seed []byte, requestID string) ([16]byte, error) {
 // deriveFromSeed derives n bytes for a request.
 func deriveFromSeed(seed []byte, label, requestID string, n int) ([]byte, error) {
 	if len(seed) != secretSeedBytes {
-		return nil, fmt.Errorf("the seed of a secret has %d bytes, not %d", len(seed), secretSeedBytes)
+		return nil, fmt.Errorf("invalid secret seed: got %d bytes, expected %d", len(seed), secretSeedBytes)
 	}
 	if requestID == "" {
-		return nil, fmt.Errorf("a secret is derived for a request, and this one has no id")
+		return nil, fmt.Errorf("a request ID is required to derive a secret")
 	}
 	return hkdf.Key(sha256.New, seed, nil, label+requestID, n)
 }
@@ -61,16 +61,16 @@ func HashSecret(secret string, salt [16]byte) string {
 	return sha256Prefix + base64.RawURLEncoding.EncodeToString(salt[:]) + "$" + base64.RawURLEncoding.EncodeToString(digest[:])
 }
 
-// VerifySecret reports whether hash is that of secret. Its duration does not depend on where
-// they differ. It returns false for a hash that takes too much time or memory.
+// VerifySecret reports whether secret matches hash, using a constant-time comparison. It returns
+// false if the hash's parameters would require too much time or memory.
 func VerifySecret(hash, secret string) bool { return secrethash.Verify(hash, []byte(secret)) }
 
-// SecretHint returns what lists show of a secret: "..." and its last four characters. A
-// secret shorter than 16 bytes, or with an ending that is not visible ASCII, has only
-// the dots.
+// SecretHint returns the form of a secret that is shown in listings: "..." followed by the last
+// four characters. It returns just "..." if the secret is shorter than 16 bytes or those characters
+// are not visible ASCII.
 func SecretHint(secret string) string {
-	const dots, shown, least = "...", 4, 16
-	if len(secret) < least {
+	const dots, shown, minLen = "...", 4, 16
+	if len(secret) < minLen {
 		return dots
 	}
 
@@ -86,10 +86,10 @@ func saltedDigest(secret string, salt []byte) [32]byte {
 	return sha256.Sum256(append(append(make([]byte, 0, len(salt)+len(secret)), salt...), secret...))
 }
 
-// IsGenerated reports whether a secret has the form of those that programs make: the prefix and
-// 256 random bits, as cpctl does, or what secrethash.IsRandom knows. A fast hash protects it as
-// well as a slow one.
+// IsGenerated reports whether a secret looks randomly generated: either it has cpctl's own format,
+// or [secrethash.IsRandom] accepts it. A fast hash protects such a secret as well as a slow one.
 func IsGenerated(secret string) bool {
 	raw, err := decodeBase64(base64.RawURLEncoding, strings.TrimPrefix(secret, SecretPrefix))
-	return strings.HasPrefix(secret, SecretPrefix) && err == nil && len(raw) == 32 || secrethash.IsRandom(secret)
+	ownFormat := strings.HasPrefix(secret, SecretPrefix) && err == nil && len(raw) == 32
+	return ownFormat || secrethash.IsRandom(secret)
 }

@@ -18,22 +18,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rsaBits is 2048. A signing key is used for months (90 days by default), and NIST SP
-// 800-57 accepts this size until 2030. Every relying party supports it, while 3072 bits
-// would triple the time of a signature and make each token 170 bytes longer. For more
-// strength there are ES256 and EdDSA.
+// rsaBits is the size of generated RSA keys. A signing key is used for months (90 days by default),
+// and NIST SP 800-57 accepts 2048 bits until 2030. Every relying party supports this size, whereas
+// 3072 bits would triple the signing time and add 170 bytes to each token. ES256 and EdDSA are the
+// stronger alternatives.
 const rsaBits = 2048
 
-// GenerateKey returns a new signing key: RSA 2048 for RS256, PS256 and their longer forms, the
-// curve of ES256, ES384 or ES512, Ed25519 for EdDSA.
+// GenerateKey generates a signing key for alg: RSA 2048 for the RS and PS algorithms, the matching
+// NIST curve for ES256, ES384 and ES512, and Ed25519 for EdDSA.
 //
-// kid is the RFC 7638 SHA-256 thumbprint in base64url. The public key is compact JSON
-// with the members kty, crv, x, y or n, e, then kid, use ("sig") and alg, in this
-// order. The private key is PKCS #8 DER, and the caller must seal it. An unknown alg is
-// an *store.Error of CodeInvalid.
+// kid is the RFC 7638 SHA-256 thumbprint in base64url. The public key is compact JSON with its
+// fields in this order: kty; crv, x, y or n, e; kid; use ("sig"); alg. The private key is PKCS #8
+// DER, and the caller must seal it. An unknown alg results in a [*store.Error] with CodeInvalid.
 //
-// Keys whose kid begins with "-" are thrown away, because it would be a flag on a
-// command line. That happens to one key in 64.
+// A key whose kid begins with "-" is discarded, because the kid would be parsed as a command-line
+// flag. This affects one key in 64.
 func GenerateKey(alg string) (kid string, publicJWK json.RawMessage, privatePKCS8 []byte, err error) {
 	var private crypto.Signer
 	for kid == "" || kid[0] == '-' {
@@ -71,7 +70,7 @@ func generateSigner(alg string) (crypto.Signer, error) {
 	}
 
 	return nil, store.Errorf(store.CodeInvalid, "unknown algorithm %q", alg).
-		WithHint("the algorithms are %s", strings.Join(store.KeyAlgs(), ", "))
+		WithHint("supported algorithms: %s", strings.Join(store.KeyAlgs(), ", "))
 }
 
 // encodePublic returns the kid and the public JWK of a key.

@@ -10,30 +10,33 @@ import (
 	"time"
 )
 
-// An authority is replaced in three steps. First members trust both, then the new one
-// signs and members renew their certificates, and then the old one is removed. A bundle
-// has the certificates of all trusted authorities in PEM, the oldest first. The second
-// step does not change it.
+// A CA is rotated in three steps:
+//
+//  1. Members start trusting both CAs.
+//  2. The new CA starts signing, and members renew their certificates.
+//  3. The old CA is removed.
+//
+// A bundle is the concatenated PEM certificates of all trusted CAs, oldest first. It changes in
+// steps 1 and 3.
 
-// Bundle joins the certificates of authorities. Empty ones are left out.
+// Bundle concatenates CA certificates into a bundle. Empty arguments are ignored.
 func Bundle(certsPEM ...[]byte) []byte { return bytes.Join(certsPEM, nil) }
 
-// Share reports whether two bundles have a common authority.
+// Share reports whether two bundles have a CA in common.
 func Share(a, b []byte) bool {
-	one, _ := parseBundle(a) // an invalid bundle has none
+	one, _ := parseBundle(a) // an invalid bundle is treated as empty
 	other, _ := parseBundle(b)
 	return slices.ContainsFunc(one, func(ca *x509.Certificate) bool { return slices.ContainsFunc(other, ca.Equal) })
 }
 
-// Trusts reports whether one of the authorities in a bundle has signed a
-// certificate.
+// Trusts reports whether a CA in bundle signed cert.
 func Trusts(bundle []byte, cert *x509.Certificate) bool {
-	cas, _ := parseBundle(bundle) // an invalid bundle has none
+	cas, _ := parseBundle(bundle) // an invalid bundle is treated as empty
 	return slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil })
 }
 
-// AuthorityID returns the id of an authority: the SHA-256 of its certificate as 64 hex
-// digits. It is empty if certPEM is not a certificate.
+// AuthorityID returns the ID of a CA, which is the SHA-256 of its certificate as 64 hex digits. It
+// returns "" if certPEM is not a certificate.
 func AuthorityID(certPEM []byte) string {
 	cert, err := parseCertPEM(certPEM)
 	if err != nil {
@@ -45,15 +48,14 @@ func AuthorityID(certPEM []byte) string {
 // BundleID returns the id of a bundle: the SHA-256 of its bytes as 64 hex digits.
 func BundleID(bundle []byte) string { return fmt.Sprintf("%x", sha256.Sum256(bundle)) }
 
-// ID returns the AuthorityID.
+// ID returns the [AuthorityID] of the CA.
 func (a *Authority) ID() string { return AuthorityID(a.CertPEM()) }
 
-// Introduce certifies the next authority of the same cluster, in PEM. A client that
-// only has the certificate of this authority can then verify certificates of the next
-// one.
+// Introduce cross-signs the cluster's next CA and returns the certificate in PEM. It lets a client
+// that trusts only this CA verify certificates issued by next.
 func (a *Authority) Introduce(next *Authority, now time.Time) ([]byte, error) {
 	if next.id != a.id {
-		return nil, fmt.Errorf("the authority of cluster %s introduces none of cluster %s", a.id, next.id)
+		return nil, fmt.Errorf("the CA of cluster %s cannot cross-sign a CA of cluster %s", a.id, next.id)
 	}
 
 	end := next.cert.NotAfter
@@ -73,13 +75,13 @@ func (a *Authority) Introduce(next *Authority, now time.Time) ([]byte, error) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, next.key.Public(), a.key)
 	if err != nil {
-		return nil, fmt.Errorf("introduce the next authority: %w", err)
+		return nil, fmt.Errorf("cross-sign the next CA: %w", err)
 	}
 	return certPEM(der), nil
 }
 
-// maxBundle is the maximum number of certificates in a bundle: the current authority,
-// and the next or the previous one.
+// maxBundle is the maximum number of certificates in a bundle: the current CA, plus the next or the
+// previous CA during a rotation.
 const maxBundle = 2
 
 // parseBundle parses a bundle. It accepts only the output of Bundle.
@@ -92,7 +94,7 @@ func parseBundle(b []byte) (cas []*x509.Certificate, err error) {
 
 		cas, b = append(cas, ca), rest
 		if len(cas) > maxBundle {
-			return nil, fmt.Errorf("it holds more than %d certificates", maxBundle)
+			return nil, fmt.Errorf("the CA bundle contains more than %d certificates", maxBundle)
 		}
 	}
 	return cas, nil

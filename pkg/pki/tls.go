@@ -10,27 +10,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 )
 
-// Credentials has the certificate of a member, its private key (PKCS #8), and the
-// certificates of the cluster's authorities, of which there are two during a roll-over.
-// All are PEM. CertPEM may have further certificates, which are sent to peers too (see
-// Introduce).
+// Credentials holds a node's or user's certificate, its private key (PKCS #8), and the cluster's CA
+// certificates, all in PEM. CAPEM has two certificates during a CA rotation. CertPEM may include
+// intermediates, which are also sent to peers; see [Authority.Introduce].
 type Credentials struct{ CertPEM, KeyPEM, CAPEM []byte }
 
 // ServerTLS returns the TLS configuration of a node.
 //
-// It allows only TLS 1.3 and the protocols in alpn. A client needs a certificate of
-// this cluster and generation that is not revoked; an operator's may be of an earlier
-// generation. All roles are accepted. The caller gets the identity with
-// IdentityOf(conn.ConnectionState().PeerCertificates[0]) and decides for each protocol
-// which roles may use it.
+// It allows only TLS 1.3 and the protocols in alpn. A client must present an unrevoked certificate
+// for this cluster and generation; a user's certificate may be from an earlier generation. All
+// roles are accepted, so the caller must pass the peer certificate to [IdentityOf] and decide which
+// roles may use each protocol.
 //
-// revoked must not be nil, and is called by many goroutines. Sessions are not resumed,
-// because a resumed one would skip that call. If a client is refused, the error is a
-// *tls.CertificateVerificationError (unknown authority, expired) or an *store.Error of
-// CodeDenied (everything else). The client gets an alert.
+// revoked must not be nil and must be safe for concurrent use. Session resumption is disabled,
+// because it would skip the revocation check. When a client is rejected, it receives a TLS alert,
+// and the handshake returns a [*tls.CertificateVerificationError] for an unknown CA or an expired
+// certificate, or a [*store.Error] with CodeDenied for anything else.
 func ServerTLS(c Credentials, clusterID string, generation uint64, revoked func(serial string) bool, alpn []string) (*tls.Config, error) {
 	if revoked == nil || len(alpn) == 0 {
-		return nil, errors.New("a server needs a list of revoked certificates and a protocol")
+		return nil, errors.New("server TLS configuration requires a revocation check and an ALPN protocol")
 	}
 
 	own, roots, id, err := c.parse()
@@ -40,10 +38,10 @@ func ServerTLS(c Credentials, clusterID string, generation uint64, revoked func(
 
 	expect := peerCheck{own: id, revoked: revoked, alpn: slices.Clone(alpn)}
 	if err := id.checkCluster(clusterID, generation); err != nil {
-		return nil, fmt.Errorf("own certificate: %w", err)
+		return nil, fmt.Errorf("local certificate: %w", err)
 	}
 	if id.Role != access.Node {
-		return nil, fmt.Errorf("own certificate: %s cannot serve, only a node can", id)
+		return nil, fmt.Errorf("local certificate: %s is not a node and cannot act as a server", id)
 	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -56,20 +54,19 @@ func ServerTLS(c Credentials, clusterID string, generation uint64, revoked func(
 	}, nil
 }
 
-// ClientTLS returns the TLS configuration with which a member connects to a node.
+// ClientTLS returns the TLS configuration with which a node or user connects to a node.
 //
-// It allows only TLS 1.3 and the protocol alpn. The server must be a node of this
-// cluster and generation that is not revoked; for an operator it may be of a later
-// generation. If wantNodeID is not "", it must have that id. Host names are not
-// checked. revoked may be nil for a caller without a list of revoked certificates, such
-// as the command line. The time is that of the configuration's Time, if the caller sets
-// it.
+// It allows only TLS 1.3 and the protocol alpn. The server must present an unrevoked node
+// certificate for this cluster and generation; users also accept later generations. If wantNodeID
+// is not empty, the server must have that ID. Host names are not checked. revoked may be nil if the
+// caller has no revocation list, as in the CLI. Expiry is checked against the returned
+// configuration's Time function, if the caller sets it.
 //
 // In TLS 1.3 the client's handshake ends before the server has checked its certificate,
-// so a refusal arrives with the first read.
+// so a rejection is reported by the first read.
 func ClientTLS(c Credentials, clusterID string, generation uint64, revoked func(string) bool, alpn string, wantNodeID string) (*tls.Config, error) {
 	if alpn == "" {
-		return nil, errors.New("a client needs a protocol")
+		return nil, errors.New("client TLS configuration requires an ALPN protocol")
 	}
 
 	own, roots, id, err := c.parse()
@@ -79,7 +76,7 @@ func ClientTLS(c Credentials, clusterID string, generation uint64, revoked func(
 
 	expect := peerCheck{own: id, revoked: revoked, alpn: []string{alpn}}
 	if err := id.checkCluster(clusterID, generation); err != nil {
-		return nil, fmt.Errorf("own certificate: %w", err)
+		return nil, fmt.Errorf("local certificate: %w", err)
 	}
 
 	cfg := &tls.Config{
@@ -93,14 +90,14 @@ func ClientTLS(c Credentials, clusterID string, generation uint64, revoked func(
 	}
 	cfg.VerifyConnection = func(cs tls.ConnectionState) error {
 		if len(cs.PeerCertificates) == 0 {
-			return denied("the peer showed no certificate")
+			return denied("the peer presented no certificate")
 		}
 
-		between := x509.NewCertPool() // the next authority, if the trusted one has certified it
+		intermediatePool := x509.NewCertPool() // may hold the next CA, cross-signed by the trusted CA
 		for _, c := range cs.PeerCertificates[1:] {
-			between.AddCert(c)
+			intermediatePool.AddCert(c)
 		}
-		options := x509.VerifyOptions{Roots: roots, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+		options := x509.VerifyOptions{Roots: roots, Intermediates: intermediatePool, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
 		if cfg.Time != nil {
 			options.CurrentTime = cfg.Time()
 		}
@@ -113,21 +110,21 @@ func ClientTLS(c Credentials, clusterID string, generation uint64, revoked func(
 	return cfg, nil
 }
 
-// parse parses the credentials.
+// parse returns the key pair, the pool of trusted CAs, and the certificate's identity.
 func (c Credentials) parse() (own tls.Certificate, roots *x509.CertPool, id Identity, err error) {
 	own, err = tls.X509KeyPair(c.CertPEM, c.KeyPEM)
 	if err != nil {
-		return own, nil, id, fmt.Errorf("own certificate: %w", err)
+		return own, nil, id, fmt.Errorf("local certificate: %w", err)
 	}
 
 	roots = x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(c.CAPEM) {
-		return own, nil, id, errors.New("no certificate of the cluster authority")
+		return own, nil, id, errors.New("no CA certificate found")
 	}
 
 	id, err = IdentityOf(own.Leaf)
 	if err != nil {
-		return own, nil, id, fmt.Errorf("own certificate: %w", err)
+		return own, nil, id, fmt.Errorf("local certificate: %w", err)
 	}
 	return own, roots, id, nil
 }
@@ -135,18 +132,17 @@ func (c Credentials) parse() (own tls.Certificate, roots *x509.CertPool, id Iden
 // peerCheck checks the identity of a peer whose certificate is already verified.
 type peerCheck struct {
 	own     Identity
-	revoked func(serial string) bool // nil if no certificate is revoked
+	revoked func(serial string) bool // nil disables the revocation check
 	alpn    []string
 }
 
-// verify checks any peer.
+// verify checks a peer of any role.
 func (p peerCheck) verify(cs tls.ConnectionState) error {
 	_, err := p.identify(cs)
 	return err
 }
 
-// verifyNode checks a peer that must be a node, and the node with the given id unless
-// that is "".
+// verifyNode checks that the peer is a node and, unless wantNodeID is empty, that it has that ID.
 func (p peerCheck) verifyNode(cs tls.ConnectionState, wantNodeID string) error {
 	id, err := p.identify(cs)
 	if err != nil {
@@ -156,7 +152,7 @@ func (p peerCheck) verifyNode(cs tls.ConnectionState, wantNodeID string) error {
 		return denied("%s is not a node", id)
 	}
 	if wantNodeID != "" && id.NodeID != wantNodeID {
-		return denied("reached node %s (%s) where node %s was expected", id.NodeID, id.Name, wantNodeID)
+		return denied("connected to node %s (%s), but expected node %s", id.NodeID, id.Name, wantNodeID)
 	}
 	return nil
 }
@@ -164,10 +160,10 @@ func (p peerCheck) verifyNode(cs tls.ConnectionState, wantNodeID string) error {
 // identify checks the peer and returns its identity.
 func (p peerCheck) identify(cs tls.ConnectionState) (Identity, error) {
 	if !slices.Contains(p.alpn, cs.NegotiatedProtocol) {
-		return Identity{}, denied("the peer speaks none of %q", p.alpn)
+		return Identity{}, denied("the peer supports none of the protocols %q", p.alpn)
 	}
 	if len(cs.PeerCertificates) == 0 {
-		return Identity{}, denied("the peer showed no certificate")
+		return Identity{}, denied("the peer presented no certificate")
 	}
 
 	id, err := IdentityOf(cs.PeerCertificates[0])
@@ -183,27 +179,27 @@ func (p peerCheck) identify(cs tls.ConnectionState) (Identity, error) {
 	return id, nil
 }
 
-// checkCluster compares cluster and generation with our own. The error for another
-// generation is an *OtherGeneration.
+// checkCluster compares the peer's cluster and generation with the local certificate's. A
+// generation mismatch is reported as an [*OtherGeneration].
 func (p peerCheck) checkCluster(id Identity) error {
 	if id.ClusterID != p.own.ClusterID {
-		return denied("%s is of cluster %s, not of %s", id, id.ClusterID, p.own.ClusterID)
+		return denied("%s belongs to cluster %s, not %s", id, id.ClusterID, p.own.ClusterID)
 	}
 
-	switch same := id.Generation == p.own.Generation && id.Recovery == p.own.Recovery; {
-	case same,
-		id.Role != access.Node && id.Generation < p.own.Generation,
-		p.own.Role != access.Node && id.Generation > p.own.Generation:
+	same := id.Generation == p.own.Generation && id.Recovery == p.own.Recovery
+	peerIsEarlierUser := id.Role != access.Node && id.Generation < p.own.Generation
+	selfIsEarlierUser := p.own.Role != access.Node && id.Generation > p.own.Generation
+	if same || peerIsEarlierUser || selfIsEarlierUser {
 		return nil
 	}
 
 	return &OtherGeneration{Own: p.own, Peer: id}
 }
 
-// checkCluster checks that our own certificate belongs to the cluster and generation.
+// checkCluster returns an error unless id belongs to the given cluster and generation.
 func (id Identity) checkCluster(clusterID string, generation uint64) error {
 	if id.ClusterID != clusterID || id.Generation != generation {
-		return denied("%s is of generation %d of cluster %s, not of %d of %s", id, id.Generation, id.ClusterID, generation, clusterID)
+		return denied("%s belongs to generation %d of cluster %s, not generation %d of cluster %s", id, id.Generation, id.ClusterID, generation, clusterID)
 	}
 	return nil
 }

@@ -13,27 +13,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Token allows one newcomer, a node or an operator, to get a certificate. The cluster
-// keeps a record of what the token is valid for.
+// Token is a single-use join or login token, which a node or user exchanges for a certificate. The
+// cluster stores the role and name that the token grants.
 type Token struct {
 	ID     string   // 16 lower-case hex digits; public
-	Secret [32]byte // the cluster only has its hash
-	CA     [32]byte // SHA-256 of the certificate of the cluster authority, DER
+	Secret [32]byte // the cluster stores only its hash
+	CA     [32]byte // SHA-256 of the DER-encoded CA certificate
 }
 
 const (
 	tokenPrefix   = "cpctl-token-1:"
 	labelTokenSum = "cpctl token checksum 1\x00"
 	tokenIDBytes  = 8
-	tokenSumBytes = 8 // checksum, which reveals a token that was cut or mistyped
+	tokenSumBytes = 8 // length of the checksum that detects a truncated or mistyped token
 
-	// MaxToken is the maximum length of an encoded token. It has 156 bytes and a
-	// newline.
+	// MaxToken is an upper bound for reading an encoded token, which is 156 bytes plus a newline.
 	MaxToken = 256
 )
 
-// NewToken returns a random token. The caller sends only its hash to the cluster and
-// gets CA with the answer.
+// NewToken returns a random token. The caller sends only its hash to the cluster and sets the CA
+// field from the response.
 func NewToken() (t Token, err error) {
 	var id [tokenIDBytes]byte
 	rand.Read(id[:]) // never fails
@@ -51,7 +50,7 @@ func Fingerprint(certPEM []byte) ([32]byte, error) {
 	return sha256.Sum256(cert.Raw), nil
 }
 
-// Hash returns what the cluster stores of the secret: 64 hex digits. A slow hash would
+// Hash returns the hash of the secret that the cluster stores, as 64 hex digits. A slow hash would
 // not protect 256 random bits any better.
 func (t Token) Hash() string { return TokenHash(t.Secret[:]) }
 
@@ -76,15 +75,15 @@ func tokenSum(body string) string {
 	return hex.EncodeToString(sum[:tokenSumBytes])
 }
 
-// ParseToken is the inverse of Encode. The final newline may be missing. The error is
-// an *store.Error of CodeInvalid if b is not a token, and of CodeDenied if it is a
-// damaged one. It never contains the input.
+// ParseToken is the inverse of [Token.Encode]. The final newline is optional. The error is a
+// [*store.Error] with CodeInvalid if b is not a token, or with CodeDenied if the token is damaged.
+// It never contains the input.
 func ParseToken(b []byte) (Token, error) {
 	line := string(bytes.TrimSuffix(b, []byte("\n")))
 	rest, ok := strings.CutPrefix(line, tokenPrefix)
 	if !ok {
-		return Token{}, store.Errorf(store.CodeInvalid, "not a token: it does not begin with %q", tokenPrefix).
-			WithHint("a token is made by: cpctl token create")
+		return Token{}, store.Errorf(store.CodeInvalid, "invalid token: must begin with %q", tokenPrefix).
+			WithHint("to create a token, run: cpctl token create")
 	}
 
 	parts := strings.Split(rest, ":")
@@ -96,7 +95,7 @@ func ParseToken(b []byte) (Token, error) {
 	ca, err2 := hex.DecodeString(parts[2])
 	t := Token{ID: parts[0]}
 	if err1 != nil || err2 != nil || copy(t.Secret[:], secret) != len(secret) || copy(t.CA[:], ca) != len(ca) ||
-		subtle.ConstantTimeCompare(t.Encode(), []byte(line+"\n")) != 1 { // the checksum, too
+		subtle.ConstantTimeCompare(t.Encode(), []byte(line+"\n")) != 1 { // re-encoding also verifies the checksum
 		return Token{}, damagedToken()
 	}
 	return t, nil
@@ -104,8 +103,8 @@ func ParseToken(b []byte) (Token, error) {
 
 // damagedToken returns the error for a token with a wrong checksum.
 func damagedToken() *store.Error {
-	return denied("the token is not as it was made: its checksum does not match").
-		WithHint("copy it again, whole and on one line, or make another: cpctl token create")
+	return denied("the token is incomplete or damaged: its checksum does not match").
+		WithHint("copy the whole token again as a single line, or create a new one: cpctl token create")
 }
 
 // TokenID reports whether s has the form of a token's id.
@@ -117,5 +116,5 @@ func TokenID(s string) bool {
 // Format prints only the id, for every verb.
 func (t Token) Format(f fmt.State, _ rune) { fmt.Fprintf(f, "[token %s]", t.ID) }
 
-// MarshalText returns only the id, so that the secret gets into no JSON and no log.
+// MarshalText returns only the ID, which keeps the secret out of JSON and logs.
 func (t Token) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%v", t), nil }

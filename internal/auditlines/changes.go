@@ -1,6 +1,6 @@
-// Package auditlines knows what the lines of an audit log say about objects. Changes
-// returns the lines for a command that changes many objects, and Filter finds lines by
-// object, tenant, actor, type and time.
+// Package auditlines relates audit log lines to objects. [Changes] generates the lines for a
+// command that changes many objects, and [Filter] selects lines by object, tenant, actor, type and
+// time.
 package auditlines
 
 import (
@@ -13,16 +13,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Source is the source of a line from Changes. Every node writes these lines when it
-// applies the command, so one node is enough to tell.
+// Source is the source field of the lines that [Changes] generates. Every node writes these lines
+// when it applies the command, so any one node's audit log has them all.
 const Source = "log"
 
-// maxNames is the length of the names in one line. A line has at most 64 KiB.
+// maxNames limits the bytes of object names in one line, which may be at most 64 KiB in total.
 const maxNames = 48 << 10
 
-// Changes returns the events for the documents that a command has changed, if its caller need not have named
-// them all. The object that the line of the call names is left out. An event has all objects of a tenant to
-// which the same has happened, or as many of them as fit into a line.
+// Changes returns audit events for the objects changed by a bulk command, such as an apply or a
+// tenant deletion. It omits the object that the request's own audit line names. Objects with the
+// same tenant and action share an event, up to the size limit of a line.
 func Changes(e *history.Effect) []audit.Event {
 	c := e.Command
 	if !slices.ContainsFunc(c.Mutations, changesMany) {
@@ -30,10 +30,10 @@ func Changes(e *history.Effect) []audit.Event {
 	}
 
 	type group struct {
-		action, all string // client.delete, client/acme/*
+		action, all string // such as client.delete and client/acme/*
 		tenantUID   string
 		names       []string
-		size        int // of the names, in bytes
+		size        int // total length of names in bytes
 	}
 	var groups []*group
 	newest := map[string]*group{} // by action and tenant
@@ -55,7 +55,7 @@ func Changes(e *history.Effect) []audit.Event {
 	}
 	for _, d := range e.Documents {
 		ref, err := store.ParsePath(d.Path)
-		if err != nil || ref.Kind == "jwks" { // that follows from the keyset
+		if err != nil || ref.Kind == "jwks" { // the JWKS is derived from the keyset
 			continue
 		}
 		if d.FormerTenantUID == "" {
@@ -63,7 +63,8 @@ func Changes(e *history.Effect) []audit.Event {
 			continue
 		}
 
-		// The tenant was replaced. An update would tell it that the former one had the same name.
+		// The tenant was replaced. Logging an update would reveal to the new tenant that its
+		// predecessor had an object with the same name.
 		if d.Old != nil {
 			add(ref, ".delete", d.FormerTenantUID)
 		}
@@ -86,7 +87,7 @@ func Changes(e *history.Effect) []audit.Event {
 	return events
 }
 
-// changesMany reports whether a mutation may change more objects than its caller has named.
+// changesMany reports whether a mutation may change objects that the request does not name.
 func changesMany(m mutation.Mutation) bool {
 	switch m.Kind {
 	case mutation.TenantDelete, mutation.SysChange, mutation.SysStageCommit:
@@ -97,18 +98,18 @@ func changesMany(m mutation.Mutation) bool {
 	return false
 }
 
-// verb returns the end of the type of a change.
-func verb(was, is bool) string {
+// verb returns the suffix of the event type for a change.
+func verb(existed, exists bool) string {
 	switch {
-	case !was:
+	case !existed:
 		return ".create"
-	case !is:
+	case !exists:
 		return ".delete"
 	}
 	return ".update"
 }
 
-// namesAfter stands between the operation and the names in a message.
+// namesAfter separates the operation from the object names in a message.
 const namesAfter = ": "
 
 // Operation returns the operation that caused a line from Changes, such as apply, and "" for

@@ -11,16 +11,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Filter says which lines are wanted. The zero value matches all of them.
+// Filter selects audit lines. The zero value matches every line.
 type Filter struct {
-	Tenant  string    `json:"tenant,omitempty"`  // about its objects, or by its people
-	Objects []string  `json:"objects,omitempty"` // about one of these, such as client/acme/web
-	By      string    `json:"by,omitempty"`      // actor, or its name alone
-	Types   []string  `json:"types,omitempty"`   // client.delete; client.* and client are all of a kind, delete is of all kinds
+	Tenant  string    `json:"tenant,omitempty"`  // matches the tenant's objects and the actions of its users
+	Objects []string  `json:"objects,omitempty"` // matches any of these objects, such as client/acme/web
+	By      string    `json:"by,omitempty"`      // an actor, in full or just the name
+	Types   []string  `json:"types,omitempty"`   // an event type (client.delete), a kind (client or client.*), or a verb (delete)
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// Match reports whether a line is wanted.
+// Match reports whether l matches the filter. A nil filter matches every line.
 func (f *Filter) Match(l *audit.Line) bool {
 	switch {
 	case f == nil:
@@ -37,8 +37,7 @@ func (f *Filter) Match(l *audit.Line) bool {
 	return len(f.Objects) == 0 || len(f.Names(l)) > 0
 }
 
-// MayMatch reports false for a line, as it is in the file, that certainly does not match. That is
-// known much faster than a line is decoded.
+// MayMatch is a fast check on an undecoded line. If it returns false, the line cannot match.
 func (f *Filter) MayMatch(line string) bool {
 	if f == nil {
 		return true
@@ -49,28 +48,28 @@ func (f *Filter) MayMatch(line string) bool {
 	return strings.Contains(line, f.Tenant) && strings.Contains(line, f.By) && (len(f.Objects) == 0 || slices.ContainsFunc(f.Objects, has))
 }
 
-// Names returns the names of the wanted objects that a line is about.
+// Names returns the names of the objects in l that the filter selects.
 func (f *Filter) Names(l *audit.Line) []string {
 	names := Names(l)
 	if f == nil || len(f.Objects) == 0 {
 		return names
 	}
 	return slices.DeleteFunc(names, func(name string) bool {
-		return !slices.ContainsFunc(f.Objects, func(object string) bool { return name == object || isFateOf(l, object) })
+		return !slices.ContainsFunc(f.Objects, func(object string) bool { return name == object || createsOrDeletesTenant(l, object) })
 	})
 }
 
-// isFateOf reports whether a line is about the creation or deletion of an object's tenant.
-func isFateOf(l *audit.Line, object string) bool {
+// createsOrDeletesTenant reports whether l records the creation or deletion of the object's tenant.
+func createsOrDeletesTenant(l *audit.Line, object string) bool {
 	return (l.Type == "tenant.create" || l.Type == "tenant.delete") && l.Target == "tenant/"+tenantOf(object)
 }
 
-// OfTenant reports whether a line is about an object of a tenant, or about what its people did.
+// OfTenant reports whether the target or the actor of l belongs to the tenant.
 func OfTenant(l *audit.Line, slug string) bool {
 	return tenantOf(l.Target) == slug || TenantOfActor(l.Actor) == slug
 }
 
-// tenantOf returns the tenant of an object, and "" for what belongs to none.
+// tenantOf returns the tenant slug in an object name, or "" if the object has no tenant.
 func tenantOf(name string) string {
 	part := strings.SplitN(name, "/", 3)
 	if len(part) < 2 || !slices.Contains([]string{"tenant", "client", "scope", "keyset", "key"}, part[0]) {
@@ -85,8 +84,8 @@ func TenantOfActor(actor string) string {
 	return tenant
 }
 
-// Owner returns the slug of the tenant that a line belongs to: the one to which its actor is bound,
-// or else the one that its target is in. It is empty if there is none.
+// Owner returns the slug of the tenant that a line belongs to: the actor's tenant if there is one,
+// otherwise the target's. It returns "" if neither has a tenant.
 func Owner(actor, target string) string {
 	slug := cmp.Or(TenantOfActor(actor), tenantOf(target))
 	if slug == store.GlobalOwner {
@@ -95,14 +94,14 @@ func Owner(actor, target string) string {
 	return slug
 }
 
-// isType reports whether a type is the wanted one, or has the wanted kind or verb.
-func isType(is, wanted string) bool {
-	wanted = strings.TrimSuffix(wanted, ".*")
-	return is == wanted || strings.HasPrefix(is, wanted+".") || strings.HasSuffix(is, "."+wanted)
+// isType reports whether eventType matches pattern, which is a full type, a kind or a verb.
+func isType(eventType, pattern string) bool {
+	pattern = strings.TrimSuffix(pattern, ".*")
+	return eventType == pattern || strings.HasPrefix(eventType, pattern+".") || strings.HasSuffix(eventType, "."+pattern)
 }
 
-// BelongsTo reports whether a line with the tenant's slug belongs to that tenant, and not to another
-// one that had the slug at the time. The baseline decides about lines without a uid.
+// BelongsTo reports whether a line that mentions t's slug belongs to t, and not to another tenant
+// that had the slug at the time. For lines without a tenant UID, it consults the baseline.
 func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool {
 	if l.TenantUID != "" {
 		return l.TenantUID == t.UID
@@ -110,22 +109,23 @@ func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool 
 	return !l.Time.Before(t.CreatedAt.Std()) && baseline.Inherits(t, l.Time)
 }
 
-// Restrict reduces a line to the part that a caller who is bound to a tenant may see. It reports
-// false for a line that is not for them.
+// Restrict removes from l the fields that a caller limited to the given tenant must not see. It
+// returns false if the caller must not see the line at all.
 func Restrict(l *audit.Line, tenant string) bool {
-	by := TenantOfActor(l.Actor)
-	if !OfTenant(l, tenant) || by != "" && by != tenant {
+	actorTenant := TenantOfActor(l.Actor)
+	byOtherTenant := actorTenant != "" && actorTenant != tenant
+	if !OfTenant(l, tenant) || byOtherTenant {
 		return false
 	}
 
-	// Numbers and hashes tell of the lines between.
+	// Sequence numbers and hashes would leak information about the hidden lines.
 	l.Seq, l.Prev, l.Hash = 0, "", ""
-	if by == tenant {
+	if actorTenant == tenant {
 		return true
 	}
 
-	// The tenant need not know the address and the certificate of an administrator. The reason of a
-	// refusal may name another tenant.
+	// Hide the address and certificate of cluster-wide actors. Also hide error messages, which may
+	// name another tenant.
 	l.Serial = ""
 	if l.Source != Source {
 		l.Source = ""

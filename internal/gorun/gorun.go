@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package gorun helps programs that people start with "go run", which handles signals badly.
+// Package gorun works around the signal handling of "go run" for programs started that way.
 package gorun
 
 import (
@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Command returns the words with which the user calls this program: "cpctl", "./cpctl" or "go run .".
-// In the last case this process has another name, so it reads the command line of its parent. It
-// also ends with the parent from then on, because "go run" passes on no signal.
+// Command returns the command that the user typed to start this program, such as "cpctl", "./cpctl"
+// or "go run .". It detects "go run" from the parent's command line. In that case it also arranges
+// for this process to get SIGTERM when the parent exits, because "go run" does not forward signals.
 func Command() (words []string, byGoRun bool) {
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", os.Getppid()))
 	words = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
@@ -30,21 +30,21 @@ func Command() (words []string, byGoRun bool) {
 	return words, true
 }
 
-// TakeTerminal has Ctrl-C reach this process alone, until the returned function is called. "go run"
-// ends with exit status 1 if it gets an interrupt, whatever the program does. Without a terminal
-// nothing happens.
+// TakeTerminal makes this process the terminal's foreground process group, so that Ctrl-C does not
+// reach "go run", which would exit with status 1 regardless of the program's status. The returned
+// function restores the previous group. Without a terminal, TakeTerminal does nothing.
 func TakeTerminal() (giveBack func()) {
 	group, err := unix.IoctlGetInt(0, unix.TIOCGPGRP)
 	if err != nil || group != unix.Getpgrp() {
 		return func() {}
 	}
 
-	// SIGTTOU would stop a process that is not in the foreground here. Ctrl-Z would stop this process,
-	// and the shell would not notice, since it waits for "go run".
+	// Ignore SIGTTOU, which stops a background process that changes the foreground group. Ignore
+	// Ctrl-Z too: the shell waits for "go run" and would not notice that this process had stopped.
 	signal.Ignore(unix.SIGTTOU, unix.SIGTSTP)
 	if err := unix.Setpgid(0, 0); err != nil {
 		return func() {}
 	}
-	unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, unix.Getpgrp()) // it has worked for the shell
+	unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, unix.Getpgrp()) // the shell made the same call, so no error is expected
 	return func() { unix.IoctlSetPointerInt(0, unix.TIOCSPGRP, group) }
 }

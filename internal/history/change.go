@@ -11,13 +11,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Point is a state that the cluster has had.
+// Point identifies a state of the cluster, past or present.
 type Point struct {
 	Revision uint64 `json:"revision"`
-	Digest   string `json:"digest"` // the first 16 digits of the digest of its documents; "" stands for any
+	Digest   string `json:"digest"` // first 16 hex digits of the digest of all documents; "" matches any
 }
 
-// State is a state of which a point can be taken.
+// State is the part of a cluster state that [PointOf] needs.
 type State interface {
 	Counters() store.Counters
 	DataSum() store.Digest
@@ -32,67 +32,67 @@ func PointOf(s State) Point {
 // String returns the point as a cursor: 4712-9f86d081884c7d65.
 func (p Point) String() string { return strconv.FormatUint(p.Revision, 10) + "-" + p.Digest }
 
-// ParsePoint reads a cursor.
+// ParsePoint parses a cursor in the format of [Point.String].
 func ParsePoint(s string) (Point, error) {
 	revision, digest, found := strings.Cut(s, "-")
 	n, err := strconv.ParseUint(revision, 10, 64)
 	if err != nil || !found || len(digest) != 16 || strings.Trim(digest, "0123456789abcdef") != "" {
-		return Point{}, fmt.Errorf("%q is no cursor: it has the form 4712-9f86d081884c7d65", s)
+		return Point{}, fmt.Errorf("invalid cursor %q: expected a value like 4712-9f86d081884c7d65", s)
 	}
 	return Point{Revision: n, Digest: digest}, nil
 }
 
-// is reports whether two points may be the same state.
+// is reports whether two points identify the same state. An empty digest matches any digest.
 func (p Point) is(other Point) bool {
 	return p.Revision == other.Revision && (p.Digest == other.Digest || p.Digest == "" || other.Digest == "")
 }
 
-// Change is what a command has done to one object. A command that has changed several objects has
-// as many changes, with the same point.
+// Change records the effect of a command on one object. A command that changes several objects
+// produces one Change for each, all with the same Point.
 type Change struct {
 	Point                // the state after the command
 	More      bool       `json:"more,omitempty"` // further changes of the command follow
-	Index     uint64     `json:"index"`          // of the log entry
+	Index     uint64     `json:"index"`          // Raft log index
 	Time      store.Time `json:"time"`
 	Actor     string     `json:"actor"`
 	RequestID string     `json:"request_id,omitempty"`
-	Operation string     `json:"operation"` // that was asked for, such as client.update or apply
+	Operation string     `json:"operation"` // the requested operation, such as client.update or apply
 
 	// TenantUID identifies the object's tenant after the command, or before it if the command deleted
-	// the tenant. Earlier versions recorded none; see [Baseline]. FormerTenantUID is set if a restore
-	// replaced the tenant, and Before then belongs to that one.
+	// the tenant. Earlier versions did not record it; see [Baseline]. FormerTenantUID is set if a
+	// restore replaced the tenant, and Before then belongs to the former tenant.
 	TenantUID       string `json:"tenant_uid,omitempty"`
 	FormerTenantUID string `json:"former_tenant_uid,omitempty"`
 
-	// Object is the name, such as client/acme/web, with the document before and after the command as
-	// output shows it: without hashes, private keys and sealed values. One that was created has none
-	// before, and one that was deleted has none after.
+	// Object is the object's name, such as client/acme/web. Before and After are its documents as
+	// shown to users, without hashes, private keys or encrypted values. Before is nil for a creation,
+	// and After is nil for a deletion.
 	Object string          `json:"object,omitempty"`
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 }
 
-// Ref returns the object.
+// Ref returns a reference to the changed object.
 func (c *Change) Ref() store.Ref {
-	ref, _ := store.ParseRef(c.Object) // it was made from one
+	ref, _ := store.ParseRef(c.Object) // Object is the output of Ref.String
 	return ref
 }
 
-// Difference returns how the fields of the object differ.
+// Difference returns the fields that differ between Before and After.
 func (c *Change) Difference() ([]store.FieldDifference, error) {
 	return store.Difference(c.Before, c.After)
 }
 
-// Effect is what a command has done to documents. The record keeps nothing of the command.
+// Effect describes the documents that a command changed. A [Record] does not retain Command.
 type Effect struct {
 	Command       *mutation.Command
 	Index         uint64
 	Before, After Point
 	Documents     []Document
-	Again         bool // the node applies its log once more, after a start
+	Again         bool // the node is replaying its log after a restart
 }
 
-// Document is a document before and after a command; nil: there was none.
+// Document holds a document before and after a command. Old or New is nil if it did not exist.
 type Document struct {
 	Path     string
 	Old, New *store.Doc
@@ -103,22 +103,22 @@ type Document struct {
 
 // nameOf returns the name of the document at a path.
 func nameOf(path string) string {
-	ref, _ := store.ParsePath(path) // the state has it
+	ref, _ := store.ParsePath(path) // paths in the state are valid
 	return ref.String()
 }
 
 // Changed reports whether the documents differ.
 func (d Document) Changed() bool {
-	return (d.Old == nil) != (d.New == nil) || d.Old != nil && d.Old.Sum != d.New.Sum
+	return (d.Old == nil) != (d.New == nil) || (d.Old != nil && d.Old.Sum != d.New.Sum)
 }
 
-// Members that begin the parts of a line.
+// JSON keys that introduce the two documents in a line.
 var (
-	beforeMember = []byte(`,"before":`)
-	afterMember  = []byte(`,"after":`)
+	beforeKey = []byte(`,"before":`)
+	afterKey  = []byte(`,"after":`)
 )
 
-// appendLine appends the line of a change. Its documents are given as the state has them.
+// appendLine appends the JSON line for c. old and now are the stored documents, which it redacts.
 func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
 	head, err := json.Marshal(c)
 	if err != nil {
@@ -126,13 +126,13 @@ func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
 	}
 	b = append(b, head[:len(head)-1]...)
 	for _, part := range []struct {
-		member []byte
-		doc    *store.Doc
-	}{{beforeMember, old}, {afterMember, now}} {
+		key []byte
+		doc *store.Doc
+	}{{beforeKey, old}, {afterKey, now}} {
 		if part.doc == nil {
 			continue
 		}
-		b, err = appendShown(append(b, part.member...), part.doc.Bytes)
+		b, err = appendShown(append(b, part.key...), part.doc.Bytes)
 		if err != nil {
 			return b, err
 		}
@@ -140,7 +140,7 @@ func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
 	return append(b, "}\n"...), nil
 }
 
-// readPoint reads the point at the beginning of a line, and whether further changes of its command follow.
+// readPoint parses only the start of a line: its point and its More flag.
 func readPoint(line []byte) (at Point, more, ok bool) {
 	rest, isLine := bytes.CutPrefix(line, []byte(`{"revision":`))
 	number, rest, hasDigest := bytes.Cut(rest, []byte(`,"digest":"`))
@@ -151,11 +151,11 @@ func readPoint(line []byte) (at Point, more, ok bool) {
 	return Point{Revision: revision, Digest: string(rest[:16])}, bytes.HasPrefix(rest[17:], []byte(`,"more":true,`)), true
 }
 
-// readHead reads a line without its documents, which are most of it.
+// readHead parses a line but skips its documents, which make up most of its size.
 func readHead(line []byte) (*Change, error) {
 	head := line
-	for _, member := range [][]byte{beforeMember, afterMember} { // text in the head has its quotes escaped
-		if at := bytes.Index(line, member); at >= 0 {
+	for _, key := range [][]byte{beforeKey, afterKey} { // cannot match inside a string, where quotes are escaped
+		if at := bytes.Index(line, key); at >= 0 {
 			head = append(line[:at:at], '}')
 			break
 		}

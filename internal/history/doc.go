@@ -1,18 +1,20 @@
-// Package history keeps what commands have changed in the documents of the state: who did it and
-// when, and each document before and after it, without secrets.
+// Package history records changes to documents: who made each change and when, and the document
+// before and after it, without secrets.
 //
-// Each node has a Record in history/ of its data directory. The state machine tells it the effect of
-// each command (Record.Add), which takes a moment: one goroutine writes the files. A record is no part
-// of the state, so it may lack changes. They were lost on a full disk, or the node has got a whole state
-// from another one. Nodes apply the same commands, so any other node has the same lines, and the record
-// gets them from there (Record.Hole and Record.Fill).
+// Each node keeps a [Record] in the history/ subdirectory of its data directory. The state machine
+// passes the effect of each command to [Record.Add], which only queues it for a background writer.
+// The history is not part of the replicated state and can have gaps, called holes, for example after
+// the disk was full or the node installed a Raft snapshot. All nodes apply the same commands and
+// write the same lines, so [Record.Fill] can fetch the missing ones from another node.
 //
-// A Point names a state by its revision and its digest. Each line has the point that its command has led
-// to, and each file the point at which it begins. So it is known whether a line belongs to the past of the
-// present state, even if a revision exists twice, as after "cpctl recover".
+// A [Point] identifies a state by its revision and digest. Each line has the point after its
+// command, and each file has the point at which it starts. A revision number can occur twice, as
+// after "cpctl recover", and the digest then shows whether a line is on the timeline that led to the
+// current state.
 //
-// Each change has the uid of its tenant, because a slug can pass to another tenant. [Page.Restrict] uses
-// it to hide the changes of that other tenant, and [Baseline] attributes changes from before uids were recorded.
+// Each change includes its tenant's UID, because a slug can be reused by another tenant.
+// [Page.Restrict] uses the UID to hide the other tenant's changes, and [Baseline] attributes changes
+// that were recorded without one.
 //
-// Begin with Change, then Record, then Page.
+// Start with [Change], then [Record], then [Page].
 package history

@@ -17,44 +17,45 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// file has the changes between two points, as lines of JSON that are compressed with S2. A finished
-// file has its points and the time of its newest change in its name:
+// file holds the changes between two points as S2-compressed JSON lines. The name of a finished
+// file consists of both points and the time of its newest change:
 //
 //	4400-3fa9c1d2e0b7a645_4712-9f86d081884c7d65_1766482211.jsonl.s2
 //
-// One that is being written has its first point alone, and ".new". A crash may leave it with a
-// command that is not whole, which does not count.
+// A file that is still being written is named after its first point, with the suffix ".new". After
+// a crash it may end in an incomplete command, which is ignored.
 type file struct {
 	path     string
 	from, to Point
-	last     time.Time // of the newest change, in whole seconds
-	size     int64     // bytes of whole blocks
-	marks    []mark    // of one that is being written
+	last     time.Time // time of the newest change, in whole seconds
+	size     int64     // bytes in complete S2 blocks
+	marks    []mark    // set only while the file is being written
 }
 
-// mark is a place in a file at which a command begins.
+// mark is a file offset at which a command starts, so that a reader can seek to it.
 type mark struct {
-	at     Point // the state before it
+	at     Point // the state before that command
 	offset int64
 }
 
 const (
 	finishedSuffix = ".jsonl.s2"
 	newSuffix      = ".new"
-	fillSuffix     = ".fill" // of a part that another node sends
+	fillSuffix     = ".fill" // a file that is being fetched from another node
 
-	// A line has up to two documents, and one that came with an archive has up to 4 MiB.
+	// maxLine allows for two documents per line. A document from an archive can be up to 4 MiB.
 	maxLine = 16 << 20
 )
 
-// isEmpty reports whether a file has no change. One without a path marks the state after a hole.
+// isEmpty reports whether f has no changes. An empty file without a path is a placeholder for the
+// state after a hole.
 func (f file) isEmpty() bool { return f.from == f.to }
 
 func (f *file) finishedName() string {
 	return fmt.Sprintf("%s_%s_%d%s", f.from, f.to, f.last.Unix(), finishedSuffix)
 }
 
-// parseName reads the name of a file. ok is false for names that are not of this package.
+// parseName parses the name of a history file. ok is false for any other name.
 func parseName(name string) (f file, ok bool) {
 	if first, isNew := strings.CutSuffix(name, newSuffix); isNew {
 		from, err := ParsePoint(first)
@@ -72,7 +73,8 @@ func parseName(name string) (f file, ok bool) {
 	return file{from: from, to: to, last: time.Unix(last, 0)}, errors.Join(err, errTo, errLast) == nil
 }
 
-// list returns the files of a directory, by their revisions. New ones are read to find their ends.
+// list returns the history files in dir, sorted by revision. It reads unfinished files to find
+// their last point.
 func list(dir string) ([]file, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,7 +104,7 @@ func list(dir string) ([]file, error) {
 	return files, nil
 }
 
-// Forget removes the files of a record that no process writes.
+// Forget deletes the history files in dir. No process may be writing to them.
 func Forget(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -116,9 +118,9 @@ func Forget(dir string) error {
 	return err
 }
 
-// findEnd finds the last whole command of a file that was not finished.
+// findEnd sets f.to and f.last from the last complete command in an unfinished file.
 func (f *file) findEnd() {
-	_ = f.read(0, func(line []byte) bool { // an error is the end: a crash may have torn the rest
+	_ = f.read(0, func(line []byte) bool { // stop at the first error: a crash may have torn the tail
 		c, err := readHead(line)
 		if err == nil && !c.More {
 			f.to = c.Point
@@ -128,7 +130,7 @@ func (f *file) findEnd() {
 	})
 }
 
-// read yields the lines from an offset that is 0 or that of a mark, until take returns false.
+// read calls take for each line until it returns false. offset must be 0 or the offset of a mark.
 func (f *file) read(offset int64, take func(line []byte) bool) error {
 	in, err := os.Open(f.path)
 	if err != nil {
@@ -150,7 +152,7 @@ func (f *file) read(offset int64, take func(line []byte) bool) error {
 	return lines.Err()
 }
 
-// markBefore returns a place before the command that has led to a revision, or the beginning.
+// markBefore returns the last mark before the given revision, or the start of the file.
 func (f *file) markBefore(revision uint64) mark {
 	i, _ := slices.BinarySearchFunc(f.marks, revision, func(m mark, r uint64) int { return cmp.Compare(m.at.Revision, r) })
 	if i == 0 {

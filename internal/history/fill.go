@@ -12,8 +12,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// holes returns what another node may be able to fill, the newest first, and nothing that would soon be removed. A record
-// that begins late has a hole at its beginning, unless the first part was removed.
+// holes returns the holes worth filling from another node, newest first. It skips holes whose
+// changes would soon be pruned again. A history that does not start at revision 0 has a hole at its
+// start, unless the oldest files were pruned.
 func (r *Record) holes() (all []Hole) {
 	files := r.list()
 	size := int64(0)
@@ -26,13 +27,14 @@ func (r *Record) holes() (all []Hole) {
 			all = append(all, Hole{files[i-1].to, f.from})
 		}
 	}
-	if len(files) == 0 || files[0].from.Revision == 0 || r.shortened.Load() {
+	if len(files) == 0 || files[0].from.Revision == 0 || r.pruned.Load() {
 		return all
 	}
 	return append(all, Hole{To: files[0].from})
 }
 
-// Fill gets the newest missing changes that another node has. It reports whether there may be more.
+// Fill fills the newest hole for which another node has changes. It reports whether it added any,
+// in which case another call may add more.
 func (r *Record) Fill(ctx context.Context, fetch Fetch) (filled bool, err error) {
 	for _, h := range r.holes() {
 		end, err := fetch(ctx, Query{After: Point{Revision: h.To.Revision - 1}, Last: h.To.Revision, Most: 1})
@@ -40,10 +42,10 @@ func (r *Record) Fill(ctx context.Context, fetch Fetch) (filled bool, err error)
 			return false, err
 		}
 		if len(end.Changes) == 0 || !end.Changes[0].Point.is(h.To) {
-			continue // that node lacks the end, or has another past
+			continue // the other node lacks the end of the hole, or is on a different timeline
 		}
 
-		p := &part{record: r}
+		p := &backfill{record: r}
 		err = p.get(ctx, h, fetch)
 		if err != nil {
 			return false, errors.Join(err, p.drop())
@@ -55,24 +57,24 @@ func (r *Record) Fill(ctx context.Context, fetch Fetch) (filled bool, err error)
 	return false, nil
 }
 
-// part is what another node sends for a hole: files that follow one another.
-type part struct {
+// backfill collects the consecutive files that are fetched from another node to fill a hole.
+type backfill struct {
 	record *Record
 	files  []file
-	size   int64   // of the files
-	writer *writer // nil: nothing has come since the last file
+	size   int64   // total size of files
+	writer *writer // nil until the first change of the next file arrives
 	from   Point   // where the next file begins
 }
 
-// get gets the part that leads to the end of a hole.
-func (p *part) get(ctx context.Context, h Hole, fetch Fetch) error {
+// get fetches the longest unbroken run of changes that ends at h.To.
+func (p *backfill) get(ctx context.Context, h Hole, fetch Fetch) error {
 	q := Query{After: h.From, Last: h.To.Revision}
 	for {
 		page, err := fetch(ctx, q)
 		if err != nil {
 			return err
 		}
-		if q.After == h.From || len(page.Holes) > 0 { // what came before a hole leads nowhere
+		if q.After == h.From || len(page.Holes) > 0 { // changes before a hole do not connect to h.To
 			if err := p.drop(); err != nil {
 				return err
 			}
@@ -91,15 +93,15 @@ func (p *part) get(ctx context.Context, h Hole, fetch Fetch) error {
 		if page.More {
 			continue
 		}
-		if !page.Next.is(h.To) { // that node lacks the end, or has another past
+		if !page.Next.is(h.To) { // the other node lacks the end of the hole, or is on a different timeline
 			return p.drop()
 		}
 		return p.end()
 	}
 }
 
-// add adds a change, and ends a file that is large.
-func (p *part) add(c *Change) error {
+// add appends a change, and closes the current file once it is full.
+func (p *backfill) add(c *Change) error {
 	o := p.record.opts
 	if p.writer == nil {
 		if spare, _ := o.Space(); !spare {
@@ -125,8 +127,8 @@ func (p *part) add(c *Change) error {
 	return err
 }
 
-// end ends the file that is being written.
-func (p *part) end() error {
+// end flushes and closes the file that is being written.
+func (p *backfill) end() error {
 	w := p.writer
 	if w == nil {
 		return nil
@@ -137,19 +139,19 @@ func (p *part) end() error {
 	p.size += w.size
 	p.from = w.to
 
-	// What would be removed at once is not kept: the other node may keep more.
+	// The other node may retain more history. Discard files that exceed the local limits.
 	r := p.record
 	for len(p.files) > 1 && (p.size > r.opts.Size || r.opts.Now().Sub(p.files[0].last) > r.opts.Keep) {
 		err = errors.Join(err, disk.Remove(r.opts.Disk, p.files[0].path))
 		p.size -= p.files[0].size
 		p.files = p.files[1:]
-		r.shortened.Store(true)
+		r.pruned.Store(true)
 	}
 	return err
 }
 
-// drop removes what was written.
-func (p *part) drop() error {
+// drop deletes all files fetched so far.
+func (p *backfill) drop() error {
 	err := p.end()
 	for _, f := range p.files {
 		err = errors.Join(err, disk.Remove(p.record.opts.Disk, f.path))
@@ -161,7 +163,7 @@ func (p *part) drop() error {
 // insert adds files that fill a hole.
 func (r *Record) insert(part []file) error {
 	from, to := part[0].from, part[len(part)-1].to
-	r.remove(func(f file) bool { // of another past
+	r.remove(func(f file) bool { // overlapping files are from a different timeline
 		return f.from.Revision < to.Revision && f.to.Revision >= from.Revision && !f.to.is(from)
 	})
 

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// Filter says which changes are wanted. The zero value matches all of them.
+// Filter selects changes. The zero value matches every change.
 type Filter struct {
 	Tenant  string    `json:"tenant,omitempty"`
 	Objects []string  `json:"objects,omitempty"` // such as client/acme/web
-	By      string    `json:"by,omitempty"`      // actor, or its name alone
+	By      string    `json:"by,omitempty"`      // see [IsBy]
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// Match reports whether a change is wanted.
+// Match reports whether c matches the filter.
 func (f *Filter) Match(c *Change) bool {
 	at := c.Time.Std()
 	switch {
@@ -33,12 +33,12 @@ func (f *Filter) Match(c *Change) bool {
 	return f.Until.IsZero() || !at.After(f.Until)
 }
 
-// lineFilter returns a function that reports false for a line that certainly does not match. That is
-// known much faster than a line is read.
+// lineFilter returns a fast check on undecoded lines. If the check returns false, the line cannot
+// match.
 func (f *Filter) lineFilter() func(line []byte) bool {
 	objects := make([][]byte, len(f.Objects))
 	for i, name := range f.Objects {
-		objects[i], _ = json.Marshal(name) // as it is in a line; a string has no error
+		objects[i], _ = json.Marshal(name) // encoded as in a line; cannot fail for a string
 	}
 	tenant := []byte("/" + f.Tenant)
 	return func(line []byte) bool {
@@ -47,13 +47,13 @@ func (f *Filter) lineFilter() func(line []byte) bool {
 	}
 }
 
-// IsBy reports whether an actor, such as operator/ana@acme, is meant: by all of it, or without its
-// role or its tenant.
+// IsBy reports whether who matches an actor such as operator/ana@acme. who may omit the role, the
+// tenant, or both.
 func IsBy(actor, who string) bool {
 	_, name, _ := strings.Cut(actor, "/")
-	for _, is := range []string{actor, name} {
-		person, _, _ := strings.Cut(is, "@")
-		if who == is || who == person {
+	for _, form := range []string{actor, name} {
+		withoutTenant, _, _ := strings.Cut(form, "@")
+		if who == form || who == withoutTenant {
 			return true
 		}
 	}

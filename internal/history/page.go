@@ -6,41 +6,43 @@ import (
 	"time"
 )
 
-// Query asks for changes, the oldest first.
+// Query requests a page of changes, oldest first.
 type Query struct {
-	// After is the state after which to begin; the zero value is the beginning of the record. Skip is
-	// how many changes of the next command have been read already.
+	// After is the point after which the page starts; the zero value is the start of the history.
+	// Skip is the number of changes of the next command that the caller has already read.
 	After Point `json:"after,omitzero"`
 	Skip  int   `json:"skip,omitempty"`
 
-	Last uint64 `json:"last,omitempty"` // revision of the last command; 0: there is no end
-	Most int    `json:"most,omitempty"` // number of changes; 0: as many as fit
+	Last uint64 `json:"last,omitempty"` // last revision to include; 0 means no limit
+	Most int    `json:"most,omitempty"` // maximum number of changes; 0 means as many as fit
 	Filter
 }
 
-// Page has some changes.
+// Page is the result of a [Query].
 type Page struct {
 	Changes []Change `json:"changes"`
-	From    Point    `json:"from"` // the state after which they begin without a hole
+	From    Point    `json:"from"` // the point after the last hole, from which Changes is contiguous
 
-	// Next and Skip are those of the query for the next page. More says that there is one by now.
+	// Next and Skip are the After and Skip of the query for the next page. More reports whether that
+	// page is already available.
 	Next Point `json:"next"`
 	Skip int   `json:"skip,omitempty"`
 	More bool  `json:"more,omitempty"`
 
-	// Holes are the revisions of commands between After and Next that are not on record here, or
-	// that are unknown because After is of another past than the present state.
+	// Holes lists the ranges between the query's After and Next that this node has not recorded. It
+	// also has an entry if After is not on the timeline of the current state.
 	Holes  []Hole `json:"holes,omitempty"`
-	Oldest uint64 `json:"oldest,omitempty"` // revision of the first command on record; 0: there is none
+	Oldest uint64 `json:"oldest,omitempty"` // oldest recorded revision, or 0
 }
 
-// Hole is a part of the past that is not on record.
+// Hole is a gap in the history.
 type Hole struct {
 	From Point `json:"from"`
 	To   Point `json:"to"`
 }
 
-// Source is a Record as a server uses it. The client has code in common with the server, and no Record on some systems.
+// Source is the part of [Record] that the server uses. It is an interface because the client shares
+// code with the server, and Record is not available on every platform.
 type Source interface {
 	Page(context.Context, Query) (*Page, error)
 	Reach(context.Context, Point)
@@ -52,23 +54,23 @@ type Source interface {
 type Fetch func(context.Context, Query) (*Page, error)
 
 const (
-	pageBytes  = 256 << 10   // of lines; well below the largest message, because JSON escapes their quotes
-	searchTime = time.Second // after which a page has what was found so far
+	pageBytes  = 256 << 10   // bytes of lines per page; well below the message limit, to allow for JSON escaping
+	searchTime = time.Second // after this long, a search returns the changes found so far
 )
 
-// reading makes a page from files.
-type reading struct {
+// pageReader builds a page from history files.
+type pageReader struct {
 	Query
 	*Page
-	mayMatch func(line []byte) bool
-	deadline time.Time
-	taken    bool // a line was read behind the place from which the query continues
-	size     int
-	end      uint64 // revision at which the file ends; what a crash has left behind it does not count
-	behind   Point  // the state before the next line
-	placed   bool   // behind is the point from which the page continues
-	position int    // changes of the next command that were read
-	done     bool   // the last wanted command is behind
+	mayMatch   func(line []byte) bool
+	deadline   time.Time
+	progressed bool // at least one line beyond the query's start was examined
+	size       int
+	end        uint64 // last revision of the current file; later lines are leftovers from a crash
+	previous   Point  // the state before the next line
+	placed     bool   // previous has been checked against Next for the current file
+	position   int    // number of changes read from the current command
+	done       bool   // the reader is past Query.Last
 }
 
 // PageIn returns the page for a query from the files in a directory that no node writes to.
@@ -82,7 +84,7 @@ func PageIn(ctx context.Context, dir string, q Query) (*Page, error) {
 
 // pageOf returns the page for a query. The files are in the order of their revisions.
 func pageOf(ctx context.Context, files []file, q Query) (*Page, error) {
-	r := &reading{Query: q, Page: &Page{Changes: []Change{}, From: q.After, Next: q.After, Skip: q.Skip}, mayMatch: q.lineFilter(), deadline: time.Now().Add(searchTime)}
+	r := &pageReader{Query: q, Page: &Page{Changes: []Change{}, From: q.After, Next: q.After, Skip: q.Skip}, mayMatch: q.lineFilter(), deadline: time.Now().Add(searchTime)}
 	if len(files) > 0 && !files[0].isEmpty() {
 		r.Oldest = files[0].from.Revision + 1
 	}
@@ -111,15 +113,15 @@ func pageOf(ctx context.Context, files []file, q Query) (*Page, error) {
 			if r.More || r.done || ctx.Err() != nil {
 				return r.Page, ctx.Err()
 			}
-			r.goTo(f.to) // the rest may be damaged, or the file was removed for its age
+			r.goTo(f.to) // reports a hole if the file is damaged or was pruned meanwhile
 		}
 	}
 	return r.Page, nil
 }
 
-// goTo continues at a point. If the reader has not reached it, there is a hole before it.
-func (r *reading) goTo(p Point) {
-	if r.Next.Digest == "" && p.Revision <= r.Next.Revision { // any past will do
+// goTo moves the reader to p, and records a hole if the reader is not already there.
+func (r *pageReader) goTo(p Point) {
+	if r.Next.Digest == "" && p.Revision <= r.Next.Revision { // without a digest, any timeline matches
 		r.Next = p
 	}
 	if !r.Next.is(p) {
@@ -131,28 +133,28 @@ func (r *reading) goTo(p Point) {
 	r.position = 0
 }
 
-// read reads the lines of a file behind Next.
-func (r *reading) read(ctx context.Context, f *file) {
+// read processes the lines of f that come after Next.
+func (r *pageReader) read(ctx context.Context, f *file) {
 	from := f.markBefore(r.Next.Revision)
-	r.behind = from.at
+	r.previous = from.at
 	r.placed = false
 	r.end = f.to.Revision
 	_ = f.read(from.offset, func(line []byte) bool { return ctx.Err() == nil && r.take(line) })
 }
 
-// take reads a line. It returns false if the page is full, or at the end of the query.
-func (r *reading) take(line []byte) bool {
+// take processes one line. It returns false if the page is full or the query is complete.
+func (r *pageReader) take(line []byte) bool {
 	at, more, ok := readPoint(line)
 	switch {
 	case !ok, at.Revision > r.end:
 		return false
 	case at.Revision <= r.Next.Revision:
 		if !more {
-			r.behind = at
+			r.previous = at
 		}
 		return true
 	case !r.placed:
-		r.goTo(r.behind)
+		r.goTo(r.previous)
 		r.placed = true
 	}
 
@@ -161,13 +163,14 @@ func (r *reading) take(line []byte) bool {
 		return false
 	}
 	if r.position >= r.Page.Skip {
-		isFull := r.size >= pageBytes || r.Most > 0 && len(r.Changes) == r.Most
-		if isFull || r.taken && time.Now().After(r.deadline) { // a page that is no further than the last one would be asked for again
+		isFull := r.size >= pageBytes || (r.Most > 0 && len(r.Changes) == r.Most)
+		// Time out only after making progress, or the caller would request the same page forever.
+		if isFull || (r.progressed && time.Now().After(r.deadline)) {
 			r.More = true
 			r.Page.Skip = r.position
 			return false
 		}
-		r.taken = true
+		r.progressed = true
 		r.add(line)
 	}
 	r.position++
@@ -179,8 +182,8 @@ func (r *reading) take(line []byte) bool {
 	return true
 }
 
-// add adds the change of a line if it is wanted.
-func (r *reading) add(line []byte) {
+// add appends the line's change to the page if it matches the filter.
+func (r *pageReader) add(line []byte) {
 	if !r.mayMatch(line) {
 		return
 	}

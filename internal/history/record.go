@@ -14,64 +14,64 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Options are the options of a record.
+// Options configures a [Record].
 type Options struct {
-	Dir  string        // created with the first change
-	Keep time.Duration // after which changes are removed
-	Size int64         // of all files in bytes, above which the oldest are removed
+	Dir  string        // created when the first change is written
+	Keep time.Duration // how long changes are retained
+	Size int64         // total size in bytes above which the oldest files are deleted
 
-	// Space reports whether the disk has room for more than the node's raft log, and its size in bytes (0 if
-	// unknown). If it is nil, there is always room.
+	// Space reports whether the disk has free space beyond the reserve for the Raft log, and the
+	// disk size in bytes (0 if unknown). If Space is nil, free space is not checked.
 	Space func() (spare bool, total uint64)
 
-	Disk disk.FS          // the real one if nil
-	Now  func() time.Time // time.Now if nil
-	Log  *slog.Logger     // no messages if nil
+	Disk disk.FS          // defaults to the operating system's file system
+	Now  func() time.Time // defaults to time.Now
+	Log  *slog.Logger     // defaults to discarding messages
 }
 
 const (
-	gatherTime   = 20 * time.Millisecond // for which changes wait for others, so that they are written together
-	maxQueued    = 1 << 16               // documents that wait while the disk is slow
-	closeTimeout = 5 * time.Second       // for a disk that does not answer
-	logInterval  = time.Minute           // between messages about lost changes
+	gatherTime   = 20 * time.Millisecond // how long the writer waits to batch changes
+	maxQueued    = 1 << 16               // maximum number of documents queued for a slow disk
+	closeTimeout = 5 * time.Second       // how long Close waits for the disk
+	logInterval  = time.Minute           // minimum delay between log messages about lost changes
 )
 
-// Record writes the history of a node. Its methods may be called at the same time.
+// Record stores a node's history. It is safe for concurrent use.
 type Record struct {
 	opts Options
 	lost atomic.Uint64
 
-	shortened atomic.Bool // the oldest changes were removed, and are not wanted from other nodes
+	pruned atomic.Bool // the oldest changes were pruned and must not be fetched again
 
 	mu      sync.Mutex // guards the fields below
 	queue   []*entry
-	queued  int           // documents in it
-	files   []file        // in the order of their revisions; the last one is being written
-	changed chan struct{} // closed when files have changed
+	queued  int           // number of documents in queue
+	files   []file        // sorted by revision; the last one is being written
+	changed chan struct{} // closed and replaced when files changes
 
-	moving sync.RWMutex // for reading while files are read, for writing while they are renamed or removed
+	moving sync.RWMutex // read-locked while reading files, write-locked while renaming or deleting them
 
 	wake, hurry chan struct{}
 	quit        chan struct{}
 	stopped     chan struct{}
 
-	// These are for the goroutine that writes.
-	writer   *writer   // of the last file; nil: that has no line yet
-	failed   time.Time // when the disk has last refused something
-	loggedAt time.Time // when the node's log has last said so
+	// Only the writer goroutine uses the following fields.
+	writer   *writer   // writes the last file; nil until that file has a line
+	failed   time.Time // time of the last disk error
+	loggedAt time.Time // when a disk error was last logged
 }
 
-// entry is a command whose changes have to be written.
+// entry is a queued command whose changes have not been written yet.
 type entry struct {
-	Change    // what all its changes have in common
+	Change    // the fields shared by all changes of the command
 	before    Point
-	again     bool // as Effect.Again
+	again     bool // see Effect.Again
 	documents []Document
-	written   chan struct{} // closed when this entry was dealt with; may be nil
+	written   chan struct{} // if not nil, closed once the entry is written or dropped
 }
 
-// New returns a record. It looks at its directory with the first change, or the first question: until then another
-// process may have the data directory.
+// New returns a Record. It does not touch the directory until the first call to [Record.Add] or
+// [Record.Reach], because another process may still own the data directory.
 func New(o Options) *Record {
 	o.Disk = disk.Or(o.Disk)
 	if o.Now == nil {
@@ -95,7 +95,7 @@ func New(o Options) *Record {
 	return r
 }
 
-// Add notes the effect of a command. It never waits. If too many wait for the disk, the effect is lost.
+// Add queues the effect of a command without blocking. If the queue is full, the effect is dropped.
 func (r *Record) Add(e *Effect) {
 	c := e.Command
 	r.add(&entry{
@@ -115,7 +115,7 @@ func (r *Record) Add(e *Effect) {
 
 func (r *Record) add(e *entry) {
 	r.mu.Lock()
-	full := len(e.documents) > 0 && r.queued > 0 && r.queued+len(e.documents) > maxQueued // Reach has none, and waits for its entry
+	full := len(e.documents) > 0 && r.queued > 0 && r.queued+len(e.documents) > maxQueued // never drop an entry from Reach, which waits for it
 	if !full {
 		r.queue = append(r.queue, e)
 		r.queued += len(e.documents)
@@ -128,7 +128,7 @@ func (r *Record) add(e *entry) {
 	notify(r.wake)
 }
 
-// notify sends to a channel with a buffer of one, unless it is full.
+// notify signals a channel of capacity 1 without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -136,8 +136,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Reach waits until everything up to a state of the node is written or lost. What led to that state and was
-// never told to the record is a hole from then on: the state came from another node.
+// Reach waits until all changes up to p have been written or dropped. Changes before p that were
+// never passed to Add, because they arrived in a Raft snapshot, become a hole.
 func (r *Record) Reach(ctx context.Context, p Point) {
 	e := &entry{Change: Change{Point: p}, before: p, written: make(chan struct{})}
 	r.add(e)
@@ -158,21 +158,21 @@ func (r *Record) Page(ctx context.Context, q Query) (*Page, error) {
 	return pageOf(ctx, r.list(), q)
 }
 
-// list returns the files as they are now.
+// list returns a copy of the current file list.
 func (r *Record) list() []file {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.files)
 }
 
-// Wait waits until there are changes after a revision, or the context ends.
+// Wait blocks until there are changes after the given revision, or ctx is done.
 func (r *Record) Wait(ctx context.Context, revision uint64) {
 	for {
 		r.mu.Lock()
 		changed := r.changed
-		there := len(r.files) > 0 && r.files[len(r.files)-1].to.Revision > revision
+		available := len(r.files) > 0 && r.files[len(r.files)-1].to.Revision > revision
 		r.mu.Unlock()
-		if there {
+		if available {
 			return
 		}
 		select {
@@ -187,7 +187,7 @@ func (r *Record) Wait(ctx context.Context, revision uint64) {
 func (r *Record) update(change func(files []file) []file) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.files = change(slices.Clone(r.files)) // readers may have the old one
+	r.files = change(slices.Clone(r.files)) // readers may still hold the old slice
 	close(r.changed)
 	r.changed = make(chan struct{})
 }
@@ -199,7 +199,7 @@ func (r *Record) run() {
 	case <-r.wake:
 		notify(r.wake)
 	case <-r.quit:
-		if !r.waits() {
+		if !r.hasQueued() {
 			return
 		}
 	}
@@ -227,7 +227,7 @@ func (r *Record) run() {
 	}
 }
 
-// Close writes what waits. It does not wait long for a disk that does not answer.
+// Close writes the queued changes and stops the writer. It gives up after closeTimeout.
 func (r *Record) Close() {
 	close(r.quit)
 	select {
@@ -236,14 +236,14 @@ func (r *Record) Close() {
 	}
 }
 
-// waits reports whether the queue has something.
-func (r *Record) waits() bool {
+// hasQueued reports whether any entries are waiting to be written.
+func (r *Record) hasQueued() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.queue) > 0
 }
 
-// take empties the queue.
+// take removes and returns all queued entries.
 func (r *Record) take() []*entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -6,9 +6,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// appendShown appends a document of the state as output shows it, in one line: what store.View and then
-// store.AppendCompact make of it. In the canonical form each member has a line, so that one pass over the lines does
-// for most documents. It takes a quarter of the time, and every node does this for every change.
+// appendShown appends a stored document as one line, with secrets removed. The result equals that of
+// store.View followed by store.AppendCompact. Canonical JSON has one field per line, so a single
+// pass over the lines suffices for most documents. This is four times as fast, which matters because
+// every node does it for every change.
 func appendShown(b, doc []byte) ([]byte, error) {
 	begin := len(b)
 	inSecrets := false
@@ -33,7 +34,7 @@ func appendShown(b, doc []byte) ([]byte, error) {
 				continue
 			}
 		}
-		if end > 0 && text[end-2] == '\\' { // the name has quotes
+		if end > 0 && text[end-2] == '\\' { // the field name contains an escaped quote
 			b = store.AppendCompact(b, text)
 			continue
 		}

@@ -18,10 +18,10 @@ type Baseline struct {
 	Tenants map[string]string `json:"tenants"` // uid by slug
 }
 
-// Inherits reports whether a record that was written at the given time, with the tenant's slug but
-// without a uid, can belong to t. That requires that t had the slug at the upgrade, or was created
-// after it and before the record: an earlier version may have run again in between. A tenant that
-// a restore brings back from before the upgrade inherits nothing. A nil baseline excludes no tenant.
+// Inherits reports whether a record with t's slug but no UID, written at the given time, can belong
+// to t. It can if t had the slug at the upgrade. It also can if t was created between the upgrade
+// and the record, because an earlier version may have run again during that time. A tenant that was
+// deleted before the upgrade and restored later inherits nothing. A nil Baseline returns true.
 func (b *Baseline) Inherits(t *store.Tenant, written time.Time) bool {
 	if b == nil {
 		return true
@@ -57,8 +57,9 @@ func (b *Baseline) Attribute(img *store.Image, changes []Change) {
 	}
 }
 
-// Restrict reduces a page to the changes of the tenant with the uid, and reports whether it has
-// withheld anything. If a restore has replaced the tenant, each side sees only its own document.
+// Restrict removes all changes that do not belong to the tenant with the given UID, and reports
+// whether it withheld anything. If a restore replaced one tenant with another, each of them sees
+// only its own side of the change.
 func (p *Page) Restrict(uid string) (withheld bool) {
 	kept := p.Changes[:0]
 	for _, c := range p.Changes {

@@ -14,19 +14,19 @@ import (
 )
 
 const (
-	retryTime    = time.Second // after which a disk that has refused something is tried again
-	fileParts    = 256         // a file has this part of the size of the record: a page reads it from its beginning
+	retryTime    = time.Second // delay before writing again after a disk error
+	fileParts    = 256         // each file is 1/256 of Options.Size; queries read files from the start, so they must be small
 	minFile      = 16 << 10    // bytes
-	totalPercent = 10          // of a disk that is too small for the size
+	totalPercent = 10          // maximum share of the disk, which caps Options.Size
 	fileTime     = 24 * time.Hour
 )
 
-var errNoRoom = errors.New("the rest of the disk is kept for the node's log")
+var errNoRoom = errors.New("the remaining disk space is reserved for the Raft log")
 
 // fileSize returns the size in bytes at which a file is finished.
 func (o Options) fileSize() int64 { return max(o.Size/fileParts, minFile) }
 
-// open finds the files that are there.
+// open loads the file list and cleans up after a crash.
 func (r *Record) open() {
 	files, err := list(r.opts.Dir)
 	if err != nil {
@@ -43,14 +43,14 @@ func (r *Record) open() {
 		if !strings.HasSuffix(f.path, newSuffix) {
 			continue
 		}
-		if err := f.finish(r.opts.Disk); err != nil { // a crash has left it
+		if err := f.finish(r.opts.Disk); err != nil { // left unfinished by a crash
 			r.fail(err, 0)
 		}
 	}
 	r.update(func([]file) []file { return slices.DeleteFunc(files, file.isEmpty) })
 }
 
-// end returns the state that the record has reached. ok is false if it has none.
+// end returns the newest point in the history. ok is false if the history is empty.
 func (r *Record) end() (end Point, ok bool) {
 	if r.writer != nil {
 		return r.writer.reached, true
@@ -62,7 +62,7 @@ func (r *Record) end() (end Point, ok bool) {
 	return files[len(files)-1].to, true
 }
 
-// write writes commands, and tells those who wait for them.
+// write writes the queued entries and wakes any callers of Reach that wait for them.
 func (r *Record) write(queue []*entry) {
 	defer func() {
 		for _, e := range queue {
@@ -72,25 +72,25 @@ func (r *Record) write(queue []*entry) {
 		}
 	}()
 	if r.opts.Now().Sub(r.failed).Abs() < retryTime {
-		r.lost.Add(uint64(commands(queue)))
+		r.lost.Add(uint64(countCommands(queue)))
 		return
 	}
 
 	for i, e := range queue {
-		if !r.follows(e) {
+		if !r.advanceTo(e) {
 			continue
 		}
 		if err := r.append(e); err != nil {
 			r.finish()
-			r.fail(err, commands(queue[i:]))
+			r.fail(err, countCommands(queue[i:]))
 			return
 		}
 	}
-	r.show()
+	r.flush()
 }
 
-// commands returns how many entries are commands. The others are of Reach.
-func commands(queue []*entry) (n int) {
+// countCommands returns the number of entries that are commands, excluding those queued by Reach.
+func countCommands(queue []*entry) (n int) {
 	for _, e := range queue {
 		if e.before != e.Point {
 			n++
@@ -99,31 +99,31 @@ func commands(queue []*entry) (n int) {
 	return n
 }
 
-// follows reports whether a command has to be written, and begins a hole before it if the record lacks what has
-// led to it.
-func (r *Record) follows(e *entry) bool {
+// advanceTo reports whether e needs to be written. If e does not continue from the end of the
+// history, advanceTo starts a new file after a hole and deletes the files of other timelines.
+func (r *Record) advanceTo(e *entry) bool {
 	end, ok := r.end()
 	switch {
 	case ok && e.before.is(end):
 		return e.before != e.Point
-	case ok && e.Revision <= end.Revision && (e.again || e.before == e.Point || r.knows(e.Point)):
-		return false // it is on record. Otherwise the node has taken over an older state, as after a repair
+	case ok && e.Revision <= end.Revision && (e.again || e.before == e.Point || r.contains(e.Point)):
+		return false // already recorded; otherwise the node installed an older state, as after a repair
 	}
 
-	r.show()
+	r.flush()
 	r.finish()
-	r.shortened.Store(false)
+	r.pruned.Store(false)
 	r.update(func(files []file) []file {
 		files = slices.DeleteFunc(files, file.isEmpty)
 		return append(files, file{from: e.before, to: e.before, last: r.opts.Now()})
 	})
-	r.removeOthers(e.before)
+	r.removeOtherTimelines(e.before)
 	return e.before != e.Point
 }
 
-// knows reports whether the record has come through a state.
-func (r *Record) knows(p Point) bool {
-	r.show()
+// contains reports whether p is on the recorded timeline.
+func (r *Record) contains(p Point) bool {
+	r.flush()
 	page, err := r.Page(context.Background(), Query{After: p, Most: 1})
 	return err != nil || len(page.Holes) == 0
 }
@@ -142,7 +142,7 @@ func (r *Record) append(e *entry) error {
 	}
 
 	documents := slices.DeleteFunc(e.documents, func(d Document) bool {
-		return !d.Changed() || strings.HasSuffix(d.Path, "/jwks.json") // which follows from the keyset
+		return !d.Changed() || strings.HasSuffix(d.Path, "/jwks.json") // derived from the keyset
 	})
 	if len(documents) == 0 { // such as a restore that changes nothing
 		documents = []Document{{}}
@@ -161,9 +161,9 @@ func (r *Record) append(e *entry) error {
 	return nil
 }
 
-// show lets readers see what was added, and begins another file if this one is large or old.
-func (r *Record) show() {
-	if r.writer == nil || r.writer.hidden == 0 {
+// flush makes the appended commands visible to readers, and rotates the file if it is large or old.
+func (r *Record) flush() {
+	if r.writer == nil || r.writer.unflushed == 0 {
 		return
 	}
 	if err := r.writer.flush(); err != nil {
@@ -185,7 +185,7 @@ func (r *Record) show() {
 	}
 }
 
-// finish closes the file that is being written. Commands that readers do not see yet are lost.
+// finish closes the file that is being written. Commands that were not flushed are lost.
 func (r *Record) finish() {
 	w := r.writer
 	r.writer = nil
@@ -195,7 +195,7 @@ func (r *Record) finish() {
 	if err := w.close(); err != nil {
 		r.fail(err, 0)
 	}
-	r.lost.Add(w.hidden)
+	r.lost.Add(w.unflushed)
 
 	r.moving.Lock()
 	defer r.moving.Unlock()
@@ -218,25 +218,25 @@ func (r *Record) finish() {
 	})
 }
 
-// fail notes that the disk has refused something, and how many commands are lost by that.
+// fail records a disk error and the number of commands that were lost because of it.
 func (r *Record) fail(err error, lost int) {
 	r.lost.Add(uint64(lost))
 	now := r.opts.Now()
 	r.failed = now
 	if r.loggedAt.IsZero() || now.Sub(r.loggedAt).Abs() >= logInterval {
 		r.loggedAt = now
-		r.opts.Log.Warn("the history cannot be written", "dir", r.opts.Dir, "error", err, "lost", r.lost.Load())
+		r.opts.Log.Warn("cannot write the history", "dir", r.opts.Dir, "error", err, "lost", r.lost.Load())
 	}
 }
 
-// remove removes files.
-func (r *Record) remove(which func(f file) bool) {
+// remove deletes the files for which match returns true.
+func (r *Record) remove(match func(f file) bool) {
 	r.moving.Lock()
 	defer r.moving.Unlock()
 	var gone []file
 	r.update(func(files []file) []file {
 		return slices.DeleteFunc(files, func(f file) bool {
-			if which(f) {
+			if match(f) {
 				gone = append(gone, f)
 				return true
 			}
@@ -248,29 +248,30 @@ func (r *Record) remove(which func(f file) bool) {
 			continue
 		}
 		if err := disk.Remove(r.opts.Disk, f.path); err != nil {
-			r.opts.Log.Warn("a file of the history is not removed", "path", f.path, "error", err)
+			r.opts.Log.Warn("cannot delete a history file", "path", f.path, "error", err)
 		}
 	}
 }
 
-// removeOthers removes the files of another past than the one that has led to a state.
-func (r *Record) removeOthers(p Point) {
+// removeOtherTimelines deletes the files that cannot be part of the history leading to p.
+func (r *Record) removeOtherTimelines(p Point) {
 	r.remove(func(f file) bool {
-		return !f.isEmpty() && (f.to.Revision > p.Revision || f.to.Revision == p.Revision && !f.to.is(p))
+		diverged := f.to.Revision == p.Revision && !f.to.is(p)
+		return !f.isEmpty() && (f.to.Revision > p.Revision || diverged)
 	})
 }
 
-// removeOld removes the oldest files if there is too much.
+// removeOld prunes the files that exceed the size or age limit.
 func (r *Record) removeOld() {
-	most := r.opts.Size
+	maxSize := r.opts.Size
 	if _, total := r.opts.Space(); total > 0 {
-		most = min(most, int64(total/100*totalPercent))
+		maxSize = min(maxSize, int64(total/100*totalPercent))
 	}
 	files := r.list()
 	if n := len(files) - 1; n >= 0 && !files[n].isEmpty() && r.opts.Now().Sub(files[n].last) > r.opts.Keep {
 		end := files[n].to
 		r.finish()
-		r.shortened.Store(true)
+		r.pruned.Store(true)
 		r.remove(func(file) bool { return true })
 		r.update(func([]file) []file { return []file{{from: end, to: end, last: r.opts.Now()}} })
 		return
@@ -278,9 +279,9 @@ func (r *Record) removeOld() {
 	size := int64(0)
 	for i, f := range slices.Backward(files) {
 		size += f.size
-		if i < len(files)-1 && (size > most || r.opts.Now().Sub(f.last) > r.opts.Keep) {
+		if i < len(files)-1 && (size > maxSize || r.opts.Now().Sub(f.last) > r.opts.Keep) {
 			oldest := f.to.Revision
-			r.shortened.Store(true)
+			r.pruned.Store(true)
 			r.remove(func(f file) bool { return f.to.Revision <= oldest })
 			return
 		}

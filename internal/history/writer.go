@@ -14,32 +14,33 @@ import (
 )
 
 const (
-	blockBytes = 256 << 10 // that are compressed together
-	markBytes  = 16 << 10  // between two marks
+	blockBytes = 256 << 10 // size of a compression block
+	markBytes  = 16 << 10  // minimum distance between marks
 )
 
-// writer writes one file. Its file is what readers may see: whole commands that are written.
+// writer writes one history file. The embedded file describes only the flushed commands, which are
+// all that readers may see.
 type writer struct {
 	file
 	disk   disk.FS
 	fd     int
-	offset int64 // of the next byte
+	offset int64 // file offset of the next write
 	out    *s2.Writer
 	begun  time.Time
 
-	text    []byte // lines for out
-	reached Point  // by the lines
-	hidden  uint64 // commands that readers do not see yet
-	newest  time.Time
+	text      []byte // lines not yet passed to out
+	reached   Point  // the point after the last complete command, flushed or not
+	unflushed uint64 // number of commands that are not flushed yet
+	newest    time.Time
 }
 
-// create begins a file with a suffix.
+// create creates a file that starts at from and has the given name suffix.
 func create(fs disk.FS, dir, suffix string, from Point, now time.Time) (*writer, error) {
 	if err := disk.MakeAll(fs, dir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, from.String()+suffix)
-	if err := disk.Remove(fs, path); err != nil { // of an attempt that has failed
+	if err := disk.Remove(fs, path); err != nil { // a failed attempt may have left the file
 		return nil, err
 	}
 	at, err := disk.Open(dir)
@@ -66,7 +67,7 @@ func (w *writer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// add adds a change, with its documents as the state has them.
+// add appends a change. old and now are the stored documents.
 func (w *writer) add(c *Change, old, now *store.Doc) (err error) {
 	w.text, err = appendLine(w.text, c, old, now)
 	if err != nil {
@@ -75,11 +76,11 @@ func (w *writer) add(c *Change, old, now *store.Doc) (err error) {
 	return w.added(c)
 }
 
-// added notes that the line of a change stands at the end of w.text.
+// added updates the writer after the line for c was appended to w.text.
 func (w *writer) added(c *Change) error {
 	if !c.More {
 		w.reached = c.Point
-		w.hidden++
+		w.unflushed++
 		w.newest = c.Time.Std().Truncate(time.Second)
 	}
 	if len(w.text) < blockBytes {
@@ -90,7 +91,7 @@ func (w *writer) added(c *Change) error {
 	return err
 }
 
-// flush shows readers all commands that were added.
+// flush writes the buffered lines and makes their commands visible to readers.
 func (w *writer) flush() error {
 	if w.reached == w.to {
 		return nil
@@ -103,7 +104,7 @@ func (w *writer) flush() error {
 		return err
 	}
 
-	w.hidden = 0
+	w.unflushed = 0
 	w.to = w.reached
 	w.last = w.newest
 	w.size = w.offset
@@ -113,14 +114,14 @@ func (w *writer) flush() error {
 	return nil
 }
 
-// close closes the file. What was not flushed is lost.
+// close syncs and closes the file. Lines that were not flushed are lost.
 func (w *writer) close() error {
 	err := w.disk.Datasync(w.fd)
 	unix.Close(w.fd)
 	return err
 }
 
-// finish gives a file its last name.
+// finish renames a file to its final name.
 func (f *file) finish(fs disk.FS) error {
 	path := filepath.Join(filepath.Dir(f.path), f.finishedName())
 	if err := disk.Move(fs, f.path, path); err != nil {

@@ -1,6 +1,6 @@
-// Package hosts finds the servers behind an address. A host name may have several
-// addresses, as that of a headless service does, and each of them is a server of its
-// own: net.Dial would ask the first that accepts a connection, and never another.
+// Package hosts expands a host name into the addresses of all its servers. A name can resolve to
+// several nodes, as with a headless Kubernetes service. [net.Dial] would always pick the first that
+// accepts a connection and never try the others.
 package hosts
 
 import (
@@ -10,12 +10,12 @@ import (
 	"slices"
 )
 
-// Lookup returns the addresses of a host name, in the order in which they are to be
-// tried. It is that of net.Resolver.LookupHost.
+// Lookup returns the addresses of a host in the order in which to try them. It has the signature of
+// [net.Resolver.LookupHost].
 type Lookup func(ctx context.Context, host string) ([]string, error)
 
-// Addresses returns HOST:PORT once for each address that HOST has, and as it is if HOST
-// is an address. A nil lookup asks the system. Text that is not HOST:PORT is an error.
+// Addresses resolves HOST:PORT and returns IP:PORT for each address of HOST. If HOST is already an
+// IP address, it returns address unchanged. A nil lookup uses the system resolver.
 func Addresses(ctx context.Context, lookup Lookup, address string) ([]string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

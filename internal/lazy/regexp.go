@@ -1,4 +1,4 @@
-// Package lazy makes what most runs of the program do not need when it is first used.
+// Package lazy defers the initialization of values that most commands never use.
 package lazy
 
 import (
@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// Regexp returns a function that compiles a pattern at its first call. Compiling all
-// patterns of the program would take a tenth of the time of a short command.
+// Regexp returns a function that compiles pattern on its first call. Compiling every pattern at
+// startup would account for a tenth of the run time of a short command.
 func Regexp(pattern string) func() *regexp.Regexp {
 	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
 }

@@ -1,7 +1,6 @@
-// Package limit bounds what others can take of a node: how often a caller may
-// call (Bucket, Buckets), how many connections they keep open (Conns), how much
-// memory their calls need at once (Memory), and how often a log says the same
-// (Once). The callers of the package decide how much is allowed.
+// Package limit caps the resources that callers can consume on a node: request rate ([Bucket],
+// [Buckets]), open connections ([Conns]), memory for concurrent requests ([Memory]), and repeated
+// log messages ([Once]). The packages that use it choose the limits.
 package limit
 
 import (
@@ -11,28 +10,28 @@ import (
 	"time"
 )
 
-// Rate is how much passes a Bucket.
+// Rate configures a [Bucket].
 type Rate struct {
-	PerSecond float64 // in the long run
-	AtOnce    float64 // after a pause
+	PerSecond float64 // sustained rate
+	AtOnce    float64 // burst size
 }
 
-// Bucket is a leaky bucket. Calls fill it, and it empties with time.
-// Unlike a golang.org/x/time/rate.Limiter it lets a cost pass that is larger
-// than Rate.AtOnce: the next one waits longer.
+// Bucket is a leaky bucket rate limiter: requests fill it, and it drains over time. Unlike
+// golang.org/x/time/rate.Limiter, it admits a cost larger than the burst size, and the next request
+// then has to wait longer.
 //
 // Rate must be set before the first use. A new bucket is empty.
 type Bucket struct {
 	Rate Rate
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards level, at and refused
 	level   float64
-	at      time.Time // when level was right
-	refused int       // since something was taken last
+	at      time.Time // when level was last updated
+	refused int       // requests rejected since the last successful Take
 }
 
-// Take puts a cost into the bucket, or reports that the bucket is full. With a
-// cost that is taken it returns how many were refused since the one before.
+// Take adds cost to the bucket unless it is full. On success it also returns the number of requests
+// that were rejected since the previous success.
 func (b *Bucket) Take(cost float64, now time.Time) (ok bool, refused int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -48,7 +47,7 @@ func (b *Bucket) Take(cost float64, now time.Time) (ok bool, refused int) {
 	return true, refused
 }
 
-// Full reports whether Take would refuse, which then counts as refused.
+// Full reports whether [Bucket.Take] would fail. If so, it counts a rejected request.
 func (b *Bucket) Full(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -60,16 +59,15 @@ func (b *Bucket) Full(now time.Time) bool {
 	return true
 }
 
-// Add puts a cost into the bucket also if it is full. It is for costs that are
-// known only when they have arisen.
+// Add adds cost to the bucket even if it is full. Use it for costs that are known only afterwards.
 func (b *Bucket) Add(cost float64, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.addLocked(cost, now)
 }
 
-// Wait puts a cost of one into the bucket, and returns when the bucket is no more
-// than full. The error is that of the context.
+// Wait adds a cost of 1 and blocks until the bucket has drained to its capacity. If ctx is done
+// first, it returns ctx.Err().
 func (b *Bucket) Wait(ctx context.Context) error {
 	b.mu.Lock()
 	b.addLocked(1, time.Now())
@@ -90,7 +88,7 @@ func (b *Bucket) Wait(ctx context.Context) error {
 	}
 }
 
-// Level returns how much is in the bucket.
+// Level returns the current fill level.
 func (b *Bucket) Level(now time.Time) float64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -115,56 +113,56 @@ func (b *Bucket) addLocked(cost float64, now time.Time) {
 	b.at = now
 }
 
-// Buckets is a Bucket for each caller, so that no caller can take the share of another.
+// Buckets keeps a separate [Bucket] for each caller, so that one caller cannot starve another.
 //
 // Rate and Most must be set before the first use.
 type Buckets struct {
-	Rate Rate // of each bucket
-	Most int  // buckets at once
+	Rate Rate // rate of each bucket
+	Most int  // maximum number of buckets
 
-	mu     sync.Mutex // guards what follows
-	of     map[string]*Bucket
-	shared *Bucket // by callers for whom there is no room in the map
+	mu       sync.Mutex // guards byCaller and shared
+	byCaller map[string]*Bucket
+	shared   *Bucket // used by all callers that do not fit into the map
 }
 
-// Take is Bucket.Take for a caller.
+// Take calls [Bucket.Take] on the caller's bucket.
 func (b *Buckets) Take(caller string, cost float64, now time.Time) (ok bool, refused int) {
 	return b.bucket(caller, now).Take(cost, now)
 }
 
-// Full is Bucket.Full for a caller. It is false for one who has taken nothing yet.
+// Full calls [Bucket.Full] on the caller's bucket. It returns false if the caller has none.
 func (b *Buckets) Full(caller string, now time.Time) bool {
 	b.mu.Lock()
-	one := b.of[caller]
+	bucket := b.byCaller[caller]
 	b.mu.Unlock()
 
-	return one != nil && one.Full(now)
+	return bucket != nil && bucket.Full(now)
 }
 
-// bucket returns that of a caller. Where there are too many, those that are empty
-// are forgotten.
+// bucket returns the caller's bucket, creating it if necessary. If the map is full, it first evicts
+// the empty buckets.
 func (b *Buckets) bucket(caller string, now time.Time) *Bucket {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	if one := b.of[caller]; one != nil {
-		return one
+	if bucket := b.byCaller[caller]; bucket != nil {
+		return bucket
 	}
 
-	if len(b.of) >= b.Most {
-		maps.DeleteFunc(b.of, func(_ string, one *Bucket) bool { return one.Level(now) == 0 })
+	if len(b.byCaller) >= b.Most {
+		maps.DeleteFunc(b.byCaller, func(_ string, bucket *Bucket) bool { return bucket.Level(now) == 0 })
 	}
-	if len(b.of) >= b.Most {
+	if len(b.byCaller) >= b.Most {
 		if b.shared == nil {
 			b.shared = &Bucket{Rate: b.Rate}
 		}
 		return b.shared
 	}
 
-	if b.of == nil {
-		b.of = map[string]*Bucket{}
+	if b.byCaller == nil {
+		b.byCaller = map[string]*Bucket{}
 	}
-	one := &Bucket{Rate: b.Rate}
-	b.of[caller] = one
-	return one
+	bucket := &Bucket{Rate: b.Rate}
+	b.byCaller[caller] = bucket
+	return bucket
 }

@@ -111,15 +111,15 @@ func TestTheNumberOfBucketsIsBounded(t *testing.T) {
 			t.Fatalf("caller %d is refused", n)
 		}
 	}
-	if len(b.of) != b.Most {
-		t.Errorf("%d buckets, want %d", len(b.of), b.Most)
+	if len(b.byCaller) != b.Most {
+		t.Errorf("%d buckets, want %d", len(b.byCaller), b.Most)
 	}
 	if b.shared.Level(start) != 2 {
 		t.Errorf("the callers without a bucket of their own have taken %v, want 2", b.shared.Level(start))
 	}
 
 	later := start.Add(time.Minute) // all are empty again
-	if ok, _ := b.Take("late", 1, later); !ok || len(b.of) != 1 {
-		t.Errorf("taken %v with %d buckets, want the empty ones forgotten", ok, len(b.of))
+	if ok, _ := b.Take("late", 1, later); !ok || len(b.byCaller) != 1 {
+		t.Errorf("taken %v with %d buckets, want the empty ones forgotten", ok, len(b.byCaller))
 	}
 }

@@ -6,59 +6,59 @@ import (
 	"sync"
 )
 
-// Conns bounds the open connections of each caller. Of one who has too many the
-// oldest is closed, never the newest: connections that are idle or dead cannot
-// keep their owner out.
+// Conns limits the number of open connections per caller. At the limit it closes the caller's
+// oldest connection instead of rejecting the new one, so that idle or dead connections cannot lock
+// a caller out.
 //
 // Most must be set before the first use.
 type Conns struct {
-	Most int // connections of one caller
+	Most int // maximum number of connections per caller
 
-	mu sync.Mutex            // guards of
-	of map[string]*list.List // caller -> of net.Conn, the oldest first
+	mu       sync.Mutex            // guards byCaller
+	byCaller map[string]*list.List // each caller's net.Conn values, oldest first
 }
 
-// Add counts a connection until remove is called, which may be done more than once.
+// Add tracks conn until remove is called. It is safe to call remove more than once.
 func (c *Conns) Add(caller string, conn net.Conn) (remove func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	all := c.of[caller]
-	if all == nil {
-		if c.of == nil {
-			c.of = map[string]*list.List{}
+	conns := c.byCaller[caller]
+	if conns == nil {
+		if c.byCaller == nil {
+			c.byCaller = map[string]*list.List{}
 		}
-		all = list.New()
-		c.of[caller] = all
+		conns = list.New()
+		c.byCaller[caller] = conns
 	}
 
-	if all.Len() >= c.Most {
-		oldest := all.Remove(all.Front()).(net.Conn)
-		go oldest.Close() // TLS says goodbye first, which may take its time
+	if conns.Len() >= c.Most {
+		oldest := conns.Remove(conns.Front()).(net.Conn)
+		go oldest.Close() // may block while TLS sends its close alert
 	}
 
-	place := all.PushBack(conn)
+	elem := conns.PushBack(conn)
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		all.Remove(place)
-		if all.Len() == 0 && c.of[caller] == all {
-			delete(c.of, caller)
+		conns.Remove(elem)
+		if conns.Len() == 0 && c.byCaller[caller] == conns {
+			delete(c.byCaller, caller)
 		}
 	}
 }
 
-// Each calls f for every connection of a caller, the oldest first. It holds the
-// lock of Conns: f must not wait, nor add or remove a connection.
+// Each calls f for each of the caller's connections, oldest first. It holds the lock, so f must not
+// block, or add or remove connections.
 func (c *Conns) Each(caller string, f func(net.Conn)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	all := c.of[caller]
-	if all == nil {
+	conns := c.byCaller[caller]
+	if conns == nil {
 		return
 	}
-	for place := all.Front(); place != nil; place = place.Next() {
-		f(place.Value.(net.Conn))
+	for elem := conns.Front(); elem != nil; elem = elem.Next() {
+		f(elem.Value.(net.Conn))
 	}
 }

@@ -53,8 +53,8 @@ func TestTheOldestConnectionOfACallerGivesWay(t *testing.T) {
 			f()
 		}
 	}
-	if len(c.of) != 0 {
-		t.Errorf("%d callers are still counted", len(c.of))
+	if len(c.byCaller) != 0 {
+		t.Errorf("%d callers are still counted", len(c.byCaller))
 	}
 }
 

@@ -8,33 +8,33 @@ import (
 )
 
 const (
-	onceFor  = time.Minute // after which a repetition counts as a first event again
-	onceMost = 4096        // half a megabyte
+	onceFor  = time.Minute // how long repeats of an event are suppressed
+	onceMost = 4096        // default for Once.Most; about 500 KB
 )
 
-// Once tells the first of many events that are alike from its repetitions, so that
-// a log has one line of them and not thousands. The zero value is ready for use.
+// Once suppresses repeats of an event, so that a log gets one line instead of thousands. The zero
+// value is ready to use.
 type Once struct {
-	Most int // events that are remembered; 0: 4096
+	Most int // maximum number of remembered events; 0 means 4096
 
 	mu   sync.Mutex // guards seen
 	seen map[digest]*event
 }
 
-// digest is the SHA-256 of a key: a caller may choose a key of a megabyte, and what
-// is remembered of it has to be small.
+// digest is the SHA-256 of a key. Keys are hashed because callers control them and could make them
+// very large.
 type digest [sha256.Size]byte
 
-// event is the last one of a key that was a first one.
+// event is the most recent occurrence of a key that was not suppressed.
 type event struct {
 	kind    string
 	at      time.Time
-	skipped int // repetitions since then
+	skipped int // repeats suppressed since then
 }
 
-// First reports whether an event is no repetition: there was none with its key for a
-// while, or the one before was of another kind. With a first event it returns how many
-// repetitions there were since the one before.
+// First reports whether an event should be logged: either no event with this key was logged in the
+// last minute, or the last one had a different kind. If so, it also returns the number of repeats
+// that were suppressed in between.
 func (o *Once) First(key, kind string) (first bool, skipped int) {
 	id := digest(sha256.Sum256([]byte(key)))
 	now := time.Now()
@@ -58,14 +58,14 @@ func (o *Once) First(key, kind string) (first bool, skipped int) {
 	return true, skipped
 }
 
-// Changed reports whether an error is another one than the last, or is still the same
-// after a while. It is for an error that comes again with each attempt.
+// Changed reports whether err differs from the previous error or was last reported over a minute
+// ago. It is intended for retry loops, where every attempt may fail in the same way.
 func (o *Once) Changed(err error) bool {
 	first, _ := o.First("", err.Error())
 	return first
 }
 
-// Seen reports whether there was an event with this key a while ago. It counts nothing.
+// Seen reports whether [Once.First] returned true for key in the last minute. It records nothing.
 func (o *Once) Seen(key string) bool {
 	id := digest(sha256.Sum256([]byte(key)))
 
@@ -75,7 +75,7 @@ func (o *Once) Seen(key string) bool {
 	return before != nil && time.Since(before.at) < onceFor
 }
 
-// Forget makes the next event with this key a first one.
+// Forget resets key, so that its next event is not suppressed.
 func (o *Once) Forget(key string) {
 	id := digest(sha256.Sum256([]byte(key)))
 

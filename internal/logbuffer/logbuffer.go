@@ -1,6 +1,6 @@
-// Package logbuffer keeps a process running when its output is not read: a terminal
-// that was stopped with Ctrl-S, a hung ssh session, a log driver that stalls. A
-// Writer takes lines at once, and one goroutine writes them to the stream.
+// Package logbuffer keeps a process from blocking when nothing reads its output, for example after
+// Ctrl-S in a terminal, in a hung SSH session, or with a stalled log driver. A [Writer] buffers
+// lines without blocking, and a background goroutine writes them to the stream.
 package logbuffer
 
 import (
@@ -11,41 +11,40 @@ import (
 	"time"
 )
 
-// DefaultSize is how many bytes a Writer holds: some five thousand log lines.
+// DefaultSize is the default buffer size in bytes, enough for about 5,000 log lines.
 const DefaultSize = 1 << 20
 
 const (
-	// pieceSize is how much is written with one call. Close waits for as long as
-	// pieces are read, so a slow reader has to be able to finish one in idleLimit.
+	// pieceSize is the size of each write to the stream. Close keeps waiting as long as writes
+	// complete, so a slow reader must be able to consume this much within idleLimit.
 	pieceSize = 4 << 10
 
-	idleLimit  = time.Second      // how long Close waits for a reader that reads nothing
-	closeLimit = 10 * time.Second // how long Close waits for one that reads slowly
+	idleLimit  = time.Second      // how long Close waits without any progress
+	closeLimit = 10 * time.Second // how long Close waits in total
 )
 
-// ErrUnread says that lines were left behind because they were not read.
-var ErrUnread = errors.New("the rest of the output was not read")
+// ErrUnread is returned by [Writer.Close] if it gives up before all lines are written.
+var ErrUnread = errors.New("timed out flushing output: the reader is blocked or too slow")
 
-// Writer is an io.Writer that never waits for its stream. Each Write is one or
-// more whole lines. Lines that do not fit into the buffer are dropped and counted.
+// Writer is an [io.Writer] that never blocks on the underlying stream. Each Write must consist of
+// complete lines. Lines that do not fit into the buffer are dropped and counted.
 type Writer struct {
 	out     io.Writer
 	size    int
 	dropped func(lines int) []byte
 	ended   chan struct{} // closed when the goroutine has written everything
 
-	mu       sync.Mutex // guards what follows
-	more     *sync.Cond // there is something to write, or the Writer was closed
+	mu       sync.Mutex // guards the buffer and the counters below
+	more     *sync.Cond // signaled when lines are added or the Writer is closed
 	waiting  []byte     // lines that are not written yet
-	missing  int        // lines before waiting that could not be written
-	overflow int        // lines behind waiting that did not fit
-	pieces   int        // written so far, or tried
+	missing  int        // lines lost before those in waiting, and not yet reported
+	overflow int        // lines dropped after those in waiting, because the buffer was full
+	pieces   int        // number of writes to out, including failed ones
 	closed   bool
 }
 
-// New returns a Writer that holds up to size bytes for out. dropped makes the
-// line that reports how many were dropped; it stands where they are missing. Nil
-// reports nothing.
+// New returns a Writer that buffers up to size bytes for out. If dropped is not nil, it formats a
+// notice with the number of dropped lines, which is written in their place.
 func New(out io.Writer, size int, dropped func(lines int) []byte) *Writer {
 	if dropped == nil {
 		dropped = func(int) []byte { return nil }
@@ -58,9 +57,8 @@ func New(out io.Writer, size int, dropped func(lines int) []byte) *Writer {
 	return w
 }
 
-// Write takes lines, or drops them if the buffer is full. It never fails. Once
-// lines were dropped, so are the next ones until the buffer is empty: there is one
-// gap, and the report stands in it.
+// Write buffers lines, or drops them if the buffer is full. It never fails. After a drop, it keeps
+// dropping until the buffer is empty, so that the output has a single gap with a single notice.
 func (w *Writer) Write(lines []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -75,8 +73,8 @@ func (w *Writer) Write(lines []byte) (int, error) {
 	return len(lines), nil
 }
 
-// Close waits until everything is written, for as long as the stream is read, and ends
-// the Writer. Later lines are dropped. It may be called several times.
+// Close flushes the buffer and stops the Writer. It returns [ErrUnread] if the stream stalls or is
+// too slow. Later writes are dropped. Close may be called more than once.
 func (w *Writer) Close() error {
 	w.mu.Lock()
 	w.closed = true
@@ -125,9 +123,9 @@ func (w *Writer) run() {
 	}
 }
 
-// next waits for something to write: up to pieceSize of the lines, or one that is
-// longer, and the number of lines that are missing before them. It is not ok when
-// the Writer is closed and empty.
+// next blocks until there is output. It returns the next lines, up to pieceSize unless a single line
+// is longer, and the number of lines lost before them. ok is false once the Writer is closed and
+// empty.
 func (w *Writer) next() (missing int, lines []byte, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,7 +146,7 @@ func (w *Writer) next() (missing int, lines []byte, ok bool) {
 	return w.missing, lines, true
 }
 
-// done notes what came of a write. The lines of one that failed are missing.
+// done records the result of a write. If the write failed, its lines count as lost.
 func (w *Writer) done(lines []byte, err error, reported bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -162,14 +160,14 @@ func (w *Writer) done(lines []byte, err error, reported bool) {
 	}
 }
 
-// firstLines is the beginning of b: whole lines that have at most that many bytes together,
-// or the first line if that is longer.
-func firstLines(b []byte, most int) []byte {
-	if len(b) <= most {
+// firstLines returns the longest prefix of b that consists of complete lines and fits in maxBytes,
+// or the first line if that alone is longer.
+func firstLines(b []byte, maxBytes int) []byte {
+	if len(b) <= maxBytes {
 		return b
 	}
 
-	end := bytes.LastIndexByte(b[:most], '\n') + 1
+	end := bytes.LastIndexByte(b[:maxBytes], '\n') + 1
 	if end == 0 {
 		end = bytes.IndexByte(b, '\n') + 1
 	}

@@ -10,22 +10,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// document is a document with its members in canonical form, so that equal values are
-// equal bytes.
+// document holds a document's top-level fields in canonical form, so that values can be compared as
+// bytes.
 type document struct {
 	kind    string
 	name    store.Ref
 	typed   any // such as *store.Client
-	members []member
-	unknown []member // that this build does not know, as they are
+	fields  []field
+	unknown []field // fields that this version does not know, kept verbatim
 }
 
-type member struct {
+type field struct {
 	name  string
 	value []byte
 }
 
-// read reads a document as `get` prints it.
+// read parses a document in the form that `get` prints.
 func read(doc []byte) (*document, error) {
 	var head struct {
 		Kind     string `json:"kind"`
@@ -34,7 +34,7 @@ func read(doc []byte) (*document, error) {
 		Name     string `json:"name"`
 	}
 	if err := json.Unmarshal(doc, &head); err != nil {
-		return nil, store.Errorf(store.CodeInvalid, "a document is not JSON: %v", err)
+		return nil, store.Errorf(store.CodeInvalid, "invalid JSON document: %v", err)
 	}
 
 	d := &document{kind: head.Kind, name: store.Ref{Kind: head.Kind, Tenant: head.Tenant, Name: head.ClientID + head.Name}}
@@ -46,48 +46,47 @@ func read(doc []byte) (*document, error) {
 	case "scope":
 		d.typed = new(store.Scope)
 	default:
-		return nil, store.Errorf(store.CodeInvalid, "a document of the kind %q has no manifest", d.kind)
+		return nil, store.Errorf(store.CodeInvalid, "cannot create a manifest for kind %q", d.kind)
 	}
 
 	dec := json.NewDecoder(bytes.NewReader(doc))
 	dec.DisallowUnknownFields()
 	if dec.Decode(d.typed) == nil {
-		d.members = membersOf(store.Encode(d.typed))
+		d.fields = splitFields(store.Encode(d.typed))
 		return d, nil
 	}
 
 	if err := json.Unmarshal(doc, d.typed); err != nil {
-		return nil, store.Errorf(store.CodeInvalid, "%s cannot be read: %v", d.name, err)
+		return nil, store.Errorf(store.CodeInvalid, "cannot parse %s: %v", d.name, err)
 	}
-	d.members = membersOf(store.Encode(d.typed))
+	d.fields = splitFields(store.Encode(d.typed))
 	return d, d.keepUnknown(doc)
 }
 
-// keepUnknown adds what a newer cluster has in a document: members that this build does
-// not know, also inside of policies.
+// keepUnknown preserves the fields from a newer cluster that this version does not know, including
+// those nested in policies.
 func (d *document) keepUnknown(doc []byte) error {
 	var all map[string]json.RawMessage
 	if err := json.Unmarshal(doc, &all); err != nil {
 		return err
 	}
 
-	for i, m := range d.members {
-		if slices.Contains(inFull, m.name) {
-			d.members[i].value = all[m.name]
+	for i, m := range d.fields {
+		if slices.Contains(alwaysKept, m.name) {
+			d.fields[i].value = all[m.name]
 		}
 		delete(all, m.name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		d.unknown = append(d.unknown, member{name, all[name]})
+		d.unknown = append(d.unknown, field{name, all[name]})
 	}
 	return nil
 }
 
-// hasValues reports whether a document has the members of another one, but for what the
-// server sets.
+// hasValues reports whether d has exactly the given fields and values, ignoring server-set fields.
 func (d *document) hasValues(other map[string][]byte) bool {
 	count := 0
-	for _, m := range d.members {
+	for _, m := range d.fields {
 		if slices.Contains(serverSet, m.name) {
 			continue
 		}
@@ -105,37 +104,37 @@ func (d *document) hasValues(other map[string][]byte) bool {
 	return count == 0 && len(d.unknown) == 0
 }
 
-// membersOf takes a document in canonical form apart. A line that begins with exactly two
-// spaces and a quote begins a member of the document itself: deeper ones have four
-// spaces, and strings hold no line break.
-func membersOf(canonical []byte) []member {
-	all := make([]member, 0, 40)
+// splitFields splits a canonical document into its top-level fields. These start on lines with
+// exactly two spaces and a quote: nested fields are indented further, and strings cannot contain a
+// raw newline.
+func splitFields(canonical []byte) []field {
+	all := make([]field, 0, 40)
 	body := bytes.TrimSuffix(bytes.TrimPrefix(canonical, []byte("{")), []byte("\n}\n"))
 	for {
 		body = bytes.TrimPrefix(body, []byte("\n  \""))
 		name, rest, _ := bytes.Cut(body, []byte(`": `))
 		end := bytes.Index(rest, []byte("\n  \""))
 		if end < 0 {
-			return append(all, member{string(name), rest})
+			return append(all, field{string(name), rest})
 		}
-		all = append(all, member{string(name), bytes.TrimSuffix(rest[:end], []byte(","))})
+		all = append(all, field{string(name), bytes.TrimSuffix(rest[:end], []byte(","))})
 		body = rest[end:]
 	}
 }
 
-// valuesOf returns the members of a document in canonical form by their names.
+// valuesOf returns the top-level fields of a canonical document by name.
 func valuesOf(canonical []byte) map[string][]byte {
 	all := map[string][]byte{}
-	for _, m := range membersOf(canonical) {
+	for _, m := range splitFields(canonical) {
 		all[m.name] = m.value
 	}
 	return all
 }
 
-// object puts members together to a JSON object, those that are kept.
-func object(members []member, kept map[string]bool) []byte {
+// object builds a JSON object from the fields named in kept.
+func object(fields []field, kept map[string]bool) []byte {
 	b := []byte("{")
-	for _, m := range members {
+	for _, m := range fields {
 		if !kept[m.name] {
 			continue
 		}
@@ -143,7 +142,7 @@ func object(members []member, kept map[string]bool) []byte {
 			b = append(b, ',')
 		}
 		b = append(b, "\n  "...)
-		name, _ := json.Marshal(m.name) // a string can be encoded
+		name, _ := json.Marshal(m.name) // cannot fail for a string
 		b = append(b, name...)
 		b = append(b, ": "...)
 		b = append(b, m.value...)
@@ -151,7 +150,7 @@ func object(members []member, kept map[string]bool) []byte {
 	return append(b, "\n}\n"...)
 }
 
-// create makes a new document of a manifest, as the leader does for `create`.
+// create builds a new document from a manifest, as the leader does for `create`.
 func create(kind string, name store.Ref, manifest []byte) (any, error) {
 	switch kind {
 	case "tenant":
@@ -162,8 +161,8 @@ func create(kind string, name store.Ref, manifest []byte) (any, error) {
 	return store.CompleteScope(nil, name.Tenant, name.Name, manifest)
 }
 
-// newDocuments returns the members of new documents by their kinds. Their names, and the
-// redirect URI that a client needs, are no defaults.
+// newDocuments returns the default field values for each kind. The names and the redirect URI below
+// are placeholders that only satisfy validation.
 var newDocuments = sync.OnceValue(func() map[string]map[string][]byte {
 	all := map[string]map[string][]byte{}
 	for kind, manifest := range map[string]string{
@@ -173,7 +172,7 @@ var newDocuments = sync.OnceValue(func() map[string]map[string][]byte {
 	} {
 		doc, err := create(kind, store.Ref{Tenant: "a", Name: "a"}, []byte(manifest))
 		if err != nil {
-			panic(err) // a test makes them
+			panic(err) // the input is constant and covered by tests
 		}
 		all[kind] = valuesOf(store.Encode(doc))
 	}

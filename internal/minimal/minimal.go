@@ -1,6 +1,6 @@
-// Package minimal makes the manifest of a document: the text that a person would write to get
-// it, without the fields that the server sets or `create` fills in. It does no I/O, and has
-// the rules of documents from package store. Begin with Of.
+// Package minimal converts a document to the manifest that a person would write for it, without
+// defaults and server-set fields. It gets the defaults from package store and does no I/O. Start
+// with [Of].
 package minimal
 
 import (
@@ -13,57 +13,56 @@ import (
 )
 
 var (
-	// serverSet are the members that a document has from the server.
+	// serverSet lists the fields that the server sets.
 	serverSet = []string{
 		"format_version", "uid", "secrets", "system",
 		"create_revision", "revision", "created_at", "updated_at", "updated_by",
 		"applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields",
 	}
 
-	// inFull are the members that every manifest has: the kind and the name, and the
-	// policies, on which others rely.
-	inFull = []string{
+	// alwaysKept lists the fields that every manifest includes: the kind, the name, and the policies,
+	// which other objects depend on.
+	alwaysKept = []string{
 		"kind", "tenant", "slug", "client_id", "name",
 		"token_policy", "oauth_policy", "key_policy", "quotas",
 	}
 
-	// derived are the members whose defaults follow from other members.
+	// derived lists the fields whose defaults depend on other fields.
 	derived = []string{"response_types", "scopes", "application_type"}
 )
 
-// Of returns the manifest of a tenant, a client or a scope as JSON, with its members in the
-// order of the document. The document is one as `get` prints it, which has no secrets.
-// What `create` makes of the manifest is the document again, but for what the server
-// sets. Members that this build does not know are kept.
+// Of returns the JSON manifest of a tenant, client or scope, with its fields in document order. doc
+// must be in the form that `get` prints, which has no secrets. Running `create` on the manifest
+// reproduces the document, except for server-set fields. Unknown fields are preserved.
 //
-// The manifest of a scope that every tenant has from the start also has what was changed
-// there.
+// For a built-in scope, the manifest also includes the fields that differ from the built-in
+// definition.
 func Of(doc []byte) ([]byte, error) {
 	d, err := read(doc)
 	if err != nil {
 		return nil, err
 	}
 
-	// 1. What differs from a new document.
+	// 1. Keep the fields that differ from their defaults.
 	fresh := newDocuments()[d.kind]
-	given := givenScope(d)
+	builtin := builtinScope(d)
 	kept := map[string]bool{}
-	for _, m := range d.members {
-		differs := !bytes.Equal(m.value, fresh[m.name]) || given != nil && !bytes.Equal(m.value, given[m.name])
-		kept[m.name] = slices.Contains(inFull, m.name) || differs && !slices.Contains(derived, m.name)
+	for _, m := range d.fields {
+		differs := !bytes.Equal(m.value, fresh[m.name]) || (builtin != nil && !bytes.Equal(m.value, builtin[m.name]))
+		kept[m.name] = slices.Contains(alwaysKept, m.name) || (differs && !slices.Contains(derived, m.name))
 	}
 	for _, name := range serverSet {
 		delete(kept, name)
 	}
-	kept["registered"] = true // without the mark, a copy of a self-registered client would be trusted
+	kept["registered"] = true // without this flag, a copy of a self-registered client would be trusted
 
-	// 2. What `create` would make something else of.
-	made, err := create(d.kind, d.name, object(d.members, kept))
+	// 2. Also keep the fields to which `create` would assign a different value.
+	result, err := create(d.kind, d.name, object(d.fields, kept))
 	if err != nil {
 		d.keepDerived(kept)
 	} else {
-		created := valuesOf(store.Encode(made))
-		for _, m := range d.members {
+		created := valuesOf(store.Encode(result))
+		for _, m := range d.fields {
 			if !slices.Contains(serverSet, m.name) && !bytes.Equal(m.value, created[m.name]) {
 				kept[m.name] = true
 			}
@@ -73,12 +72,12 @@ func Of(doc []byte) ([]byte, error) {
 	for _, m := range d.unknown {
 		kept[m.name] = true
 	}
-	return object(append(d.members, d.unknown...), kept), nil
+	return object(append(d.fields, d.unknown...), kept), nil
 }
 
-// keepDerived keeps the derived members without which `create` refuses a manifest, or makes
-// something else of it. A document that is older than a rule of today cannot be created
-// at all; it keeps all of them.
+// keepDerived keeps each derived field whose omission would make `create` fail or produce a
+// different document. A document that violates a newer validation rule cannot be created at all, so
+// all its derived fields are kept.
 func (d *document) keepDerived(kept map[string]bool) {
 	for _, name := range derived {
 		kept[name] = true
@@ -86,13 +85,13 @@ func (d *document) keepDerived(kept map[string]bool) {
 
 	for _, name := range derived {
 		kept[name] = false
-		made, err := create(d.kind, d.name, object(d.members, kept))
-		kept[name] = err != nil || !d.hasValues(valuesOf(store.Encode(made)))
+		result, err := create(d.kind, d.name, object(d.fields, kept))
+		kept[name] = err != nil || !d.hasValues(valuesOf(store.Encode(result)))
 	}
 }
 
-// IsGiven reports whether a document needs no manifest: a scope as every new tenant has it, or a client that
-// has registered itself, since its application changes it.
+// IsGiven reports whether a document needs no manifest. That is true of an unmodified built-in
+// scope, and of a self-registered client, which its own application manages.
 func IsGiven(doc []byte) bool {
 	if IsRegistered(doc) {
 		return true
@@ -106,11 +105,11 @@ func IsGiven(doc []byte) bool {
 		return false
 	}
 
-	given := givenScope(d)
-	return given != nil && d.hasValues(given)
+	builtin := builtinScope(d)
+	return builtin != nil && d.hasValues(builtin)
 }
 
-// IsRegistered reports whether a document or manifest is marked as that of a self-registered client.
+// IsRegistered reports whether a document or manifest is marked as a self-registered client.
 func IsRegistered(doc []byte) bool {
 	if !bytes.Contains(doc, []byte(`"registered"`)) {
 		return false // most documents
@@ -132,7 +131,7 @@ func LooksExported(kind string, fields []string) bool {
 	for _, name := range order {
 		present := len(fields) > 0 && fields[0] == name
 		switch {
-		case present && slices.Contains(serverSet, name), !present && slices.Contains(inFull, name):
+		case present && slices.Contains(serverSet, name), !present && slices.Contains(alwaysKept, name):
 			return false
 		case present:
 			fields = fields[1:]
@@ -141,34 +140,34 @@ func LooksExported(kind string, fields []string) bool {
 	return len(fields) == 0
 }
 
-// givenScope returns the members of a scope as every new tenant has it, nil if a document
-// is none of those.
-func givenScope(d *document) map[string][]byte {
+// builtinScope returns the initial fields of the built-in scope that d corresponds to, or nil if d
+// is not a built-in scope.
+func builtinScope(d *document) map[string][]byte {
 	scope, isScope := d.typed.(*store.Scope)
 	if !isScope || !scope.System {
 		return nil
 	}
 
-	for _, given := range store.SystemScopes(scope.Tenant) {
-		if given.Name == scope.Name {
-			return valuesOf(store.Encode(given))
+	for _, builtin := range store.SystemScopes(scope.Tenant) {
+		if builtin.Name == scope.Name {
+			return valuesOf(store.Encode(builtin))
 		}
 	}
 	return nil
 }
 
-// Makes reports whether `create` makes a document of a manifest, which may say more than
-// the one that Of returns.
+// Makes reports whether running `create` on manifest would produce doc. The manifest may be more
+// explicit than the result of [Of].
 func Makes(manifest, doc []byte) bool {
 	d, err := read(doc)
 	if err != nil {
 		return false
 	}
 
-	made, err := create(d.kind, d.name, manifest)
+	result, err := create(d.kind, d.name, manifest)
 	if err != nil {
 		return false
 	}
 
-	return d.hasValues(valuesOf(store.Encode(made)))
+	return d.hasValues(valuesOf(store.Encode(result)))
 }

@@ -72,19 +72,19 @@ func wantManifest(t *testing.T, ref store.Ref, doc []byte) {
 	if err != nil {
 		t.Fatalf("%s cannot be created: %v\n%s", ref, err, got)
 	}
-	if made := withoutServerSet(again); !maps.EqualFunc(made, want, bytes.Equal) {
+	if result := withoutServerSet(again); !maps.EqualFunc(result, want, bytes.Equal) {
 		t.Fatalf("%s becomes another document\nmanifest %s\ngot  %s\nwant %s", ref, got, store.Encode(again), doc)
 	}
 
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(got, &members); err != nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(got, &fields); err != nil {
 		t.Fatal(err)
 	}
-	for name := range members {
-		if slices.Contains(inFull, name) {
+	for name := range fields {
+		if slices.Contains(alwaysKept, name) {
 			continue
 		}
-		without := maps.Clone(members)
+		without := maps.Clone(fields)
 		delete(without, name)
 		text, err := json.Marshal(without)
 		if err != nil {
@@ -148,7 +148,7 @@ func TestCreateMakesEveryDocumentOfItsManifest(t *testing.T) {
 	if long.Run() {
 		attempts, wantValid = 1500, 200
 	}
-	for kind, members := range choices {
+	for kind, fields := range choices {
 		ref := store.Ref{Kind: kind, Tenant: "acme", Name: "x"}
 		valid := 0
 		for range attempts {
@@ -156,9 +156,9 @@ func TestCreateMakesEveryDocumentOfItsManifest(t *testing.T) {
 			if kind == "tenant" {
 				parts = append(parts, `"slug":"acme"`)
 			}
-			for _, name := range slices.Sorted(maps.Keys(members)) {
+			for _, name := range slices.Sorted(maps.Keys(fields)) {
 				if r.IntN(3) == 0 {
-					parts = append(parts, `"`+name+`":`+members[name][r.IntN(len(members[name]))])
+					parts = append(parts, `"`+name+`":`+fields[name][r.IntN(len(fields[name]))])
 				}
 			}
 			doc, err := shownDocument(t, ref, []byte("{"+strings.Join(parts, ",")+"}"))

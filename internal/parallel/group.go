@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// Group is a sync.WaitGroup whose Wait panics if one of its goroutines did. So the panic reaches
-// the caller who asked for the work, and ends a call instead of the program.
+// Group is like [sync.WaitGroup], but Wait re-raises a panic from any of its goroutines. The panic
+// thus reaches the request handler, where it fails one request instead of crashing the process.
 type Group struct {
 	working sync.WaitGroup
 	first   atomic.Pointer[panicked]

@@ -1,13 +1,13 @@
-// Package parallel does work for the parts of a list on all processors.
+// Package parallel spreads work on a list across all processors.
 package parallel
 
 import "runtime"
 
-// Parts calls work for consecutive parts of a list, each with the places from to to-1, and
-// returns when all are done. A list gets as many parts as there are processors, unless they
-// would have fewer items than least: starting a goroutine for those takes longer.
-func Parts(length, least int, work func(part, from, to int)) {
-	parts := Count(length, least)
+// Parts splits a list of the given length into consecutive ranges [from, to), calls work for each
+// range concurrently, and waits for all calls. It uses one range per processor, but fewer if a range
+// would have less than minItems items, because a goroutine would then cost more than it saves.
+func Parts(length, minItems int, work func(part, from, to int)) {
+	parts := Count(length, minItems)
 	var working Group
 	for i := range parts {
 		working.Go(func() { work(i, length*i/parts, length*(i+1)/parts) })
@@ -15,7 +15,7 @@ func Parts(length, least int, work func(part, from, to int)) {
 	working.Wait()
 }
 
-// Count returns how many parts a list gets.
-func Count(length, least int) int {
-	return max(1, min(runtime.GOMAXPROCS(0), length/least))
+// Count returns the number of ranges that [Parts] uses.
+func Count(length, minItems int) int {
+	return max(1, min(runtime.GOMAXPROCS(0), length/minItems))
 }

@@ -1,5 +1,5 @@
-// Package query answers reads from a state, with the documents as they are shown to
-// people. A node answers from its own state, and the command line from that of an archive.
+// Package query serves read requests from a state and returns documents in the form shown to users.
+// A node uses it on its own state, and the CLI on the state in an archive.
 package query
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RefOf returns the document that a request names.
+// RefOf validates a request and returns a reference to the requested document.
 func RefOf(a cluster.GetRequest) (store.Ref, error) {
 	ref := store.Ref{Kind: a.Kind, Tenant: a.Tenant, Name: a.Name}
 	switch a.Kind {
@@ -24,11 +24,11 @@ func RefOf(a cluster.GetRequest) (store.Ref, error) {
 		ref.Name = ""
 	case "client", "scope":
 	default:
-		return ref, store.Errorf(store.CodeInvalid, "unknown kind of document %q", a.Kind)
+		return ref, store.Errorf(store.CodeInvalid, "unknown object kind %q", a.Kind)
 	}
 
 	if _, err := store.ParsePath(ref.Path()); err != nil {
-		return ref, store.Errorf(store.CodeInvalid, "%q cannot be the name of a %s", a.Name, a.Kind)
+		return ref, store.Errorf(store.CodeInvalid, "invalid %s name %q", a.Kind, a.Name)
 	}
 	return ref, nil
 }
@@ -62,8 +62,8 @@ func Get(img *store.Image, ref store.Ref) (*cluster.GetAnswer, error) {
 	return r, err
 }
 
-// exportsOf returns the exports of the keys in a keyset. Exports are recorded by slug, so the others
-// may be those of another tenant that had it.
+// exportsOf returns the recorded exports of the keys in keyset. Exports are stored by slug, so it
+// filters out exports of other keys, which may belong to a previous tenant with that slug.
 func exportsOf(img *store.Image, slug string, keyset *store.Doc) ([]mutation.Exported, error) {
 	var all mutation.Exports
 	if !img.System(applier.ExportsPath(slug), &all) {

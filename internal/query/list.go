@@ -11,10 +11,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckList checks what a request for a list names.
+// CheckList validates the kind and tenant of a list request.
 func CheckList(a cluster.ListRequest) error {
 	if !slices.Contains([]string{"tenant", "client", "scope"}, a.Kind) {
-		return store.Errorf(store.CodeInvalid, "unknown kind of document %q", a.Kind)
+		return store.Errorf(store.CodeInvalid, "unknown object kind %q", a.Kind)
 	}
 	if a.Kind == "tenant" {
 		return nil
@@ -25,8 +25,8 @@ func CheckList(a cluster.ListRequest) error {
 	return nil
 }
 
-// List returns the documents of a kind, sorted by name: a page of about that many bytes,
-// or with 0 all of them. Continue is the name of the last one if there are more.
+// List returns the documents of a kind, sorted by name. It stops after about pageBytes bytes, unless
+// pageBytes is 0. If more documents remain, Continue is set to the last name examined.
 func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.ListAnswer, error) {
 	if a.Kind != "tenant" {
 		if err := checkTenantExists(img, a.Tenant); err != nil {
@@ -37,7 +37,9 @@ func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.List
 	r := &cluster.ListAnswer{Items: []json.RawMessage{}}
 	size := 0
 	for d, name := range documents(img, a) {
-		if a.Limit > 0 && len(r.Items) == a.Limit || pageBytes > 0 && size > pageBytes {
+		atLimit := a.Limit > 0 && len(r.Items) == a.Limit
+		pageFull := pageBytes > 0 && size > pageBytes
+		if atLimit || pageFull {
 			r.Continue = cmp.Or(r.Continue, a.Continue)
 			return r, nil
 		}

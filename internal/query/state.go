@@ -8,11 +8,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckState checks what a request for the state names.
+// CheckState validates the kinds and tenants of a state request.
 func CheckState(a cluster.StateRequest) error {
 	for _, kind := range a.Kinds {
 		if !slices.Contains([]string{"tenant", "scope", "client", "keyset"}, kind) {
-			return store.Errorf(store.CodeInvalid, "unknown kind of document %q", kind)
+			return store.Errorf(store.CodeInvalid, "unknown object kind %q", kind)
 		}
 	}
 	for _, slug := range a.Tenants {
@@ -57,7 +57,7 @@ func State(img *store.Image, a cluster.StateRequest) (iter.Seq2[cluster.StateIte
 	}, nil
 }
 
-// ofTenant yields the documents of a kind that a tenant has.
+// ofTenant yields references to a tenant's documents of the given kind.
 func ofTenant(img *store.Image, slug, kind string) iter.Seq[store.Ref] {
 	return func(yield func(store.Ref) bool) {
 		if kind == "tenant" || kind == "keyset" {

@@ -1,4 +1,3 @@
-// Package savefile replaces the files of the command line as a whole, on every system that
-// it runs on. A node has package disk for that. [CheckOutput] keeps commands from writing
-// over the files of a node.
+// Package savefile atomically replaces files that the CLI writes, on every supported platform.
+// Nodes use package disk instead. [CheckOutput] keeps commands from overwriting a node's files.
 package savefile

@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// nodeEntries are the files and directories that a node creates in its data directory. Other
-// names there are free, because in a container it may be the only writable volume.
+// nodeEntries are the files and directories that a node creates in its data directory. Other names
+// are allowed there, because in a container it may be the only writable volume.
 var nodeEntries = []string{
 	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json",
 	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json",
@@ -21,10 +21,10 @@ var nodeEntries = []string{
 // publishedEntries are created in the data directory too, or in the --files-dir.
 var publishedEntries = []string{"data", "data.changes", "restore.tmp"}
 
-// nodePrefixes begin the names of further entries, such as raft.before-2.
+// nodePrefixes are the prefixes of other reserved names, such as raft.before-2.
 var nodePrefixes = []string{"raft.before-", Unsaved}
 
-// maxLinks ends the resolution of a loop of symbolic links, through which nothing can be written.
+// maxLinks limits how many symbolic links are followed, which breaks loops.
 const maxLinks = 255
 
 // CheckOutput returns an *os.PathError if path is one of a node's own files or directories, or
@@ -34,7 +34,7 @@ const maxLinks = 255
 // A node is recognized by its files, so the rule also covers stopped nodes, and nodes other than
 // the one that the command talks to.
 func CheckOutput(path string) error {
-	if runtime.GOOS == "windows" { // no nodes, and other path syntax
+	if runtime.GOOS == "windows" { // nodes do not run on Windows, and its paths differ
 		return nil
 	}
 
@@ -49,14 +49,14 @@ func CheckOutput(path string) error {
 
 	links := maxLinks
 	if _, node := resolve(full, &links); node != "" {
-		return &os.PathError{Op: "write", Path: path, Err: fmt.Errorf("it belongs to the node in %s; choose another path", node)}
+		return &os.PathError{Op: "write", Path: path, Err: fmt.Errorf("the path is reserved for the node in %s; choose another path", node)}
 	}
 	return nil
 }
 
-// resolve follows an absolute path as the kernel would. It returns the real path, and the directory
-// of the node through whose entries the path leads, or "". Checking the real path alone would
-// miss entries that are links themselves, such as a raft directory on another disk.
+// resolve follows an absolute path as the kernel would and returns the real path. If the path passes
+// through an entry reserved by a node, it also returns that node's directory. Checking only the real
+// path would miss entries that are themselves links, such as a raft directory on another disk.
 func resolve(path string, links *int) (real, node string) {
 	real = "/"
 	for name := range strings.SplitSeq(path, "/") {
@@ -102,7 +102,7 @@ func isNodeEntry(dir, name string) bool {
 		return true
 	}
 
-	// Any one of these may be lost, or may be an unrelated file or a backup copy.
+	// Require two markers: any single one may be missing, or may be an unrelated file or a backup.
 	markers := 0
 	for _, marker := range []string{"node.json", "cluster.key", "raft"} {
 		if exists(marker) {

@@ -8,8 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Save replaces the file at path, and returns when the new one is on disk. It is readable by
-// its owner alone. After a power failure there is either the old file or the new one.
+// Save atomically replaces the file at path and syncs it to disk. Only the owner can read the new
+// file. After a power failure, path has either the old or the new content.
 // It rejects the files of a node; see [CheckOutput].
 func Save(path string, b []byte) error {
 	if err := CheckOutput(path); err != nil {
@@ -21,8 +21,8 @@ func Save(path string, b []byte) error {
 // Rename renames a file, replacing the one at newPath. Errors are of type [*os.LinkError].
 func Rename(oldPath, newPath string) error { return os.Rename(oldPath, newPath) }
 
-// SyncDir waits until the names in a directory are on disk.
+// SyncDir syncs a directory's entries to disk.
 func SyncDir(path string) error { return disk.SyncDir(disk.Real{}, path) }
 
-// Unsaved begins the names of files that Save is still writing.
+// Unsaved is the name prefix of the temporary files that [Save] writes.
 const Unsaved = disk.Unsaved

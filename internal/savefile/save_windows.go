@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// Unsaved begins the names of files that Save is still writing.
+// Unsaved is the name prefix of the temporary files that [Save] writes.
 const Unsaved = ".save-"
 
-// A file cannot be replaced while another process reads it, which takes a moment.
+// Windows cannot replace a file while another process is reading it, so Save retries the rename.
 const (
 	attempts = 100
 	pause    = 10 * time.Millisecond
 )
 
-// Save replaces the file at path, and returns when the new one is on disk. Who may read it
-// is up to its directory.
+// Save atomically replaces the file at path and syncs it to disk. The new file inherits its
+// permissions from the directory.
 func Save(path string, b []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), Unsaved+filepath.Base(path)+"-*")
 	if err != nil {
@@ -48,5 +48,5 @@ func Rename(oldPath, newPath string) (err error) {
 	return err
 }
 
-// SyncDir does nothing: names are on disk with their files.
+// SyncDir does nothing, because Windows syncs a directory entry together with its file.
 func SyncDir(string) error { return nil }

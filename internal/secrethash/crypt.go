@@ -8,16 +8,16 @@ import (
 	"strings"
 )
 
-// The limits of the crypt that Linux uses for passwords. 999,999,999 rounds are allowed
-// there; each million takes a second or so.
+// Parameters of SHA-crypt, the password hash used on Linux. The specification allows 999,999,999
+// rounds, but each million takes about a second.
 const (
-	cryptRounds    = 5_000 // if none are given
+	cryptRounds    = 5_000 // default
 	minCryptRounds = 1_000
 	maxCryptRounds = 1_000_000
 	maxCryptSalt   = 16
 )
 
-// cryptAlphabet is base64 of crypt: six bits each, the lowest first.
+// cryptAlphabet is the alphabet of crypt's base64 variant, which encodes the low six bits first.
 const cryptAlphabet = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 
 // parseCrypt reads $5$ (SHA-256) and $6$ (SHA-512) of crypt(3):
@@ -49,11 +49,11 @@ func parseCrypt(text string) (verifier, error) {
 	return func(secret []byte) bool { return equal([]byte(c.hash(secret)), []byte(part[1])) }, nil
 }
 
-// crypt is the algorithm of "Unix crypt using SHA-256 and SHA-512" by Ulrich Drepper, whose
-// steps have these numbers there.
+// crypt implements "Unix crypt using SHA-256 and SHA-512" by Ulrich Drepper. The step numbers in
+// the comments below refer to that specification.
 type crypt struct {
 	digest func() hash.Hash
-	order  []int // in which the bytes of the result are encoded
+	order  []int // order in which the digest's bytes are encoded
 	rounds int
 	salt   []byte
 }
@@ -65,10 +65,10 @@ func (c *crypt) hash(secret []byte) string {
 		return h.Sum(nil)
 	}
 
-	// 4 to 8: digest B.
+	// Steps 4 to 8: digest B.
 	b := sum(func(h hash.Hash) { h.Write(secret); h.Write(c.salt); h.Write(secret) })
 
-	// 1 to 3, and 9 to 12: digest A.
+	// Steps 1 to 3 and 9 to 12: digest A.
 	a := sum(func(h hash.Hash) {
 		h.Write(secret)
 		h.Write(c.salt)
@@ -82,7 +82,7 @@ func (c *crypt) hash(secret []byte) string {
 		}
 	})
 
-	// 13 to 20: the sequences P and S.
+	// Steps 13 to 20: the byte sequences P and S.
 	p := repeated(sum(func(h hash.Hash) {
 		for range secret {
 			h.Write(secret)
@@ -94,7 +94,7 @@ func (c *crypt) hash(secret []byte) string {
 		}
 	}), len(c.salt))
 
-	// 21: the rounds.
+	// Step 21: the rounds.
 	for i := range c.rounds {
 		a = sum(func(h hash.Hash) {
 			first, last := a, p
@@ -114,7 +114,7 @@ func (c *crypt) hash(secret []byte) string {
 	return encodeCrypt(a, c.order)
 }
 
-// repeated returns the first n bytes of a digest that is repeated.
+// repeated repeats digest to fill exactly n bytes.
 func repeated(digest []byte, n int) []byte {
 	out := make([]byte, 0, n)
 	for len(out) < n {
@@ -123,7 +123,7 @@ func repeated(digest []byte, n int) []byte {
 	return out
 }
 
-// encodeCrypt encodes bytes in an order, three at a time.
+// encodeCrypt encodes the bytes of digest in the given order, three at a time.
 func encodeCrypt(digest []byte, order []int) string {
 	var out strings.Builder
 	for i := 0; i < len(order); i += 3 {
@@ -140,8 +140,8 @@ func encodeCrypt(digest []byte, order []int) string {
 	return out.String()
 }
 
-// order256 and order512 say in which order the bytes of a digest are encoded. The places go
-// in turns through the three thirds of the digest.
+// order256 and order512 are the orders in which digest bytes are encoded. Each group of three takes
+// one byte from each third of the digest.
 var (
 	order256 = cryptOrder(30, 10, 21, []int{31, 30})
 	order512 = cryptOrder(63, 21, 22, []int{63})

@@ -1,8 +1,8 @@
-// Package secrethash checks client secrets against their hashes: those that this program
-// makes, and those that other servers have made and that came along with their clients.
+// Package secrethash verifies client secrets against hashes. It supports cpctl's own formats and
+// those of other servers from which clients are imported.
 //
-// The cost of each hash is bounded, because hashes come from files of others. A malicious
-// one could otherwise keep an authorization server busy.
+// Imported hashes are untrusted, so the cost of each format is capped. A malicious hash could
+// otherwise exhaust an authorization server's CPU or memory.
 package secrethash
 
 import (
@@ -12,12 +12,11 @@ import (
 	"strings"
 )
 
-// form is one way to hash secrets.
+// form is a hash format, recognized by its prefix.
 type form struct {
 	prefix string
 
-	// parse returns a function that reports whether a secret has the hash, or an error if the
-	// hash is not of the form or takes too long.
+	// parse returns a verifier for hash, or an error if hash is malformed or too expensive.
 	parse func(hash string) (verifier, error)
 }
 
@@ -36,8 +35,8 @@ var forms = []form{
 }
 
 var (
-	errForm = errors.New("is not written as its form is")
-	errCost = errors.New("takes too much time or memory to be checked")
+	errForm = errors.New("is malformed")
+	errCost = errors.New("would take too much time or memory to verify")
 )
 
 func parse(hash string) (verifier, error) {
@@ -46,17 +45,18 @@ func parse(hash string) (verifier, error) {
 			return f.parse(hash)
 		}
 	}
-	return nil, errors.New("is of an unknown form")
+	return nil, errors.New("has an unknown format")
 }
 
-// Check returns why a hash is good for nothing, nil if secrets can be checked against it.
+// Check returns an error if hash cannot be used to verify secrets. The message has no subject, so
+// that the caller can prefix it with one.
 func Check(hash string) error {
 	_, err := parse(hash)
 	return err
 }
 
-// Verify reports whether a secret has a hash. Its duration does not depend on where they
-// differ. It returns false for a hash that Check refuses.
+// Verify reports whether secret matches hash, using a constant-time comparison. It returns false
+// for a hash that [Check] rejects.
 func Verify(hash string, secret []byte) bool {
 	verify, err := parse(hash)
 	return err == nil && verify(secret)
@@ -65,7 +65,7 @@ func Verify(hash string, secret []byte) bool {
 // equal compares two digests in constant time.
 func equal(got, want []byte) bool { return subtle.ConstantTimeCompare(got, want) == 1 }
 
-// decodeStrictly decodes base64, and accepts only one encoding of the same bytes.
+// decodeStrictly decodes base64 and accepts only the canonical encoding.
 func decodeStrictly(encoding *base64.Encoding, s string) ([]byte, error) {
 	if strings.ContainsAny(s, "\r\n") { // package base64 would ignore them
 		return nil, errForm
@@ -73,8 +73,8 @@ func decodeStrictly(encoding *base64.Encoding, s string) ([]byte, error) {
 	return encoding.Strict().DecodeString(s)
 }
 
-// decodeAny decodes base64 as other programs write it: with or without padding, for URLs or
-// not, with "." in place of "+".
+// decodeAny decodes the base64 variants that other programs use: padded or unpadded, standard or
+// URL-safe, or with "." in place of "+".
 func decodeAny(s string) ([]byte, error) {
 	s = strings.NewReplacer(".", "+", "-", "+", "_", "/").Replace(strings.TrimRight(s, "="))
 	b, err := decodeStrictly(base64.RawStdEncoding, s)

@@ -27,7 +27,7 @@ func parseGenerated(hash string) (verifier, error) {
 	}, nil
 }
 
-// The limits of argon2id.
+// Upper limits for argon2id parameters.
 const (
 	argonMaxMemory = 256 * 1024 // KiB
 	argonMaxTime   = 16

@@ -8,26 +8,30 @@ import (
 	"unicode/utf8"
 )
 
-// IsRandom reports whether a secret has the form of those that products draw at random:
+// IsRandom reports whether a secret looks like one that an identity product generated randomly:
 //
-//   - 32 or more hexadecimal digits, also as a UUID: "openssl rand -hex", GitHub, older Keycloaks
-//   - 32 or more small letters, capitals and digits: Keycloak, Auth0, Okta, Entra ID, authentik
+//   - 32 or more hex digits, including UUIDs: "openssl rand -hex", GitHub, older Keycloak versions
+//   - 32 or more mixed-case letters and digits: Keycloak, Auth0, Okta, Entra ID, authentik
 //   - 40 or more digits and letters of one case: Cognito
 //
-// The weakest of them, a UUID, has 122 random bits. A digest protects such a secret as well as a
-// slow hash does: NIST SP 800-63B, 5.1.2.2, draws the line at 112 bits.
+// The weakest of these, a UUID, has 122 random bits. NIST SP 800-63B, section 5.1.2.2, requires a
+// slow hash only below 112 bits, so a plain digest is enough for such a secret.
 //
-// People can write as many letters and digits. So a secret is taken for theirs if it is like text:
-// if many of its letters follow each other as in words (also with 3 for e), if they are neighbours
-// on a keyboard or in the alphabet, if something is repeated, or if letters and digits take turns
-// more rarely or more regularly than by chance, or if it is text in base64 or hexadecimal digits. One
-// random secret of ten or so is like that, which costs a slow hash and no safety.
+// A person could also choose a secret of that length, so IsRandom returns false if:
+//
+//   - many adjacent letters are common pairs in words, even with substitutions such as 3 for e;
+//   - many adjacent characters are neighbors on a keyboard or in the alphabet;
+//   - a substring is repeated;
+//   - letters and digits alternate more rarely or more regularly than chance predicts; or
+//   - the secret is readable text encoded in base64 or hex.
+//
+// About one random secret in ten fails these tests. It then gets a slow hash, which is still safe.
 func IsRandom(secret string) bool {
 	if isEncodedText(secret) {
 		return false
 	}
 
-	// 1. Its alphabet. Some products add the symbols of base64, and a few more.
+	// 1. Check the alphabet. Some products also use base64 symbols and a few others.
 	var text []byte // letters and digits
 	for _, c := range []byte(secret) {
 		switch {
@@ -38,9 +42,9 @@ func IsRandom(secret string) bool {
 		}
 	}
 
-	// 2. How the letters and digits follow each other.
-	var kinds [digit + 1]int // how many of each
-	var changes, inWords, neighbours int
+	// 2. Collect statistics about adjacent characters.
+	var kinds [digit + 1]int // count per character class
+	var changes, inWords, neighbors int
 	for i, c := range text {
 		kinds[kindOf(c)]++
 		if i == 0 {
@@ -53,21 +57,21 @@ func IsRandom(secret string) bool {
 		if strings.IndexByte(followers[letterOf(before)], letterOf(c)) >= 0 {
 			inWords++
 		}
-		if areNeighbours(lower(before), lower(c)) {
-			neighbours++
+		if areNeighbors(lower(before), lower(c)) {
+			neighbors++
 		}
 	}
 	isHex := strings.Trim(string(text), "0123456789abcdef") == "" || strings.Trim(string(text), "0123456789ABCDEF") == ""
 
-	// 3. What that is for random ones. The bounds are for the share of all places, in percent.
-	length, least, most := 40, 30, 70
+	// 3. Compare with random strings. The bounds are the percentage of pairs that change class.
+	length, minChanges, maxChanges := 40, 30, 70
 	switch {
 	case isHex:
-		length, least, most = 32, 25, 80
-		inWords = 0 // there are hardly any
+		length, minChanges, maxChanges = 32, 25, 80
+		inWords = 0 // hex digits hardly ever form words
 	case kinds[small] > 0 && kinds[capital] > 0:
-		length, least, most = 32, 50, 85
-		if min(kinds[small], kinds[capital]) < len(text)/4 { // there are as many of both
+		length, minChanges, maxChanges = 32, 50, 85
+		if min(kinds[small], kinds[capital]) < len(text)/4 { // random strings use both cases about equally
 			return false
 		}
 	}
@@ -76,7 +80,7 @@ func IsRandom(secret string) bool {
 	}
 	places := len(text) - 1
 	changes = 100 * changes / places
-	return least <= changes && changes <= most && 100*inWords/places < 35 && 100*neighbours/places <= 45 && !repeats(secret)
+	return minChanges <= changes && changes <= maxChanges && 100*inWords/places < 35 && 100*neighbors/places <= 45 && !repeats(secret)
 }
 
 // isEncodedText reports whether a secret is readable text in base64 or hexadecimal digits.
@@ -95,7 +99,7 @@ func isReadable(text []byte) bool {
 	return utf8.ValidString(s) && strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) }) < 0
 }
 
-// The kinds of characters.
+// Character classes.
 const (
 	other = iota
 	small
@@ -123,7 +127,7 @@ func lower(c byte) byte {
 	return c
 }
 
-// letterOf returns the small letter that a letter or digit stands for: 3 is e.
+// letterOf returns the lowercase letter that c stands for, treating digits as look-alikes: 3 is e.
 func letterOf(c byte) byte {
 	if at := strings.IndexByte("013457", c); at >= 0 {
 		return "oieast"[at]
@@ -131,8 +135,8 @@ func letterOf(c byte) byte {
 	return lower(c)
 }
 
-// followers are the letters that often come behind another in English, French, German and Spanish:
-// three of four pairs in a word, and one of four in a random text.
+// followers maps each letter to the letters that commonly follow it in English, French, German and
+// Spanish. These pairs cover three quarters of the pairs in words, but one quarter in random text.
 var followers = [256]string{
 	'a': "bcdgilmnprstu", 'b': "aeilor", 'c': "aehiko", 'd': "aeio", 'e': "acdegilmnrstz",
 	'f': "aei", 'g': "aer", 'h': "aeio", 'i': "acdeglmnorst", 'k': "e",
@@ -141,16 +145,18 @@ var followers = [256]string{
 	'v': "ei",
 }
 
-// areNeighbours reports whether two small letters or digits follow each other in the alphabet, or
-// are next to each other on a keyboard.
-func areNeighbours(a, b byte) bool {
+// areNeighbors reports whether two lowercase letters or digits are adjacent in the alphabet or on a
+// keyboard.
+func areNeighbors(a, b byte) bool {
 	const keys, row = "1234567890qwertyuiopasdfghjkl;zxcvbnm,./", 10
 	near := func(a, b int) bool { return -1 <= a-b && a-b <= 1 }
 	i, j := strings.IndexByte(keys, a), strings.IndexByte(keys, b)
-	return near(int(a), int(b)) || i/row == j/row && near(i, j) || i%row == j%row && near(i/row, j/row)
+	inRow := i/row == j/row && near(i, j)
+	inColumn := i%row == j%row && near(i/row, j/row)
+	return near(int(a), int(b)) || inRow || inColumn
 }
 
-// repeats reports whether a text has the same four characters twice.
+// repeats reports whether any four-character substring occurs twice in text.
 func repeats(text string) bool {
 	for i := range max(len(text)-4, 0) {
 		if strings.Contains(text[i+1:], text[i:i+4]) {

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// maxBcryptCost takes a second or so.
+// maxBcryptCost is the highest accepted bcrypt cost, at which verification takes about a second.
 const maxBcryptCost = 14
 
-// parseBcrypt reads $2a$<cost>$<salt and hash>. Like all bcrypt, it looks at the first 72
-// bytes of a secret.
+// parseBcrypt parses $2a$<cost>$<salt and hash>. As usual with bcrypt, only the first 72 bytes of a
+// secret are significant.
 func parseBcrypt(text string) (verifier, error) {
 	cost, err := bcrypt.Cost([]byte(text))
 	if err != nil || len(text) != 60 {
@@ -31,7 +31,7 @@ func parseBcrypt(text string) (verifier, error) {
 	}, nil
 }
 
-// digests are the hash functions by the names that they have in hashes.
+// digests maps the algorithm names used in hash strings to their implementations.
 var digests = map[string]func() hash.Hash{
 	"sha1":   sha1.New,
 	"sha256": sha256.New,
@@ -43,8 +43,8 @@ const (
 	maxPBKDF2Bytes  = 64
 )
 
-// parsePBKDF2 reads $pbkdf2-<digest>$<rounds>$<salt>$<hash>. The rounds are a number, or
-// "i=<rounds>,l=<length>". Without a digest it is SHA-1.
+// parsePBKDF2 parses $pbkdf2-<digest>$<rounds>$<salt>$<hash>. The rounds field is a number or
+// "i=<rounds>,l=<length>". If "-<digest>" is omitted, the digest is SHA-1.
 func parsePBKDF2(text string) (verifier, error) {
 	part := strings.Split(text, "$")
 	if len(part) != 5 {
@@ -61,7 +61,8 @@ func parsePBKDF2(text string) (verifier, error) {
 		rounds = strings.TrimPrefix(first, "i=")
 	}
 	count, err := strconv.Atoi(rounds)
-	if digest == nil || !named && part[1] != "pbkdf2" || err != nil || count < 1 {
+	validScheme := named || part[1] == "pbkdf2"
+	if digest == nil || !validScheme || err != nil || count < 1 {
 		return nil, errForm
 	}
 	if count > maxPBKDF2Rounds {
@@ -79,9 +80,9 @@ func parsePBKDF2(text string) (verifier, error) {
 	}, nil
 }
 
-// digestPrefix begins the hash that is one digest of the secret, with a salt or without:
-// $digest-<name>$<before>$<behind>$<digest>, where the digest is of before, the secret and
-// behind. All three are base64url without padding.
+// digestPrefix marks a hash that is a single, optionally salted digest:
+// $digest-<name>$<prefix>$<suffix>$<digest>. The digest is computed over prefix, secret and suffix.
+// The last three fields are unpadded base64url.
 const digestPrefix = "$digest-"
 
 func parseDigest(text string) (verifier, error) {
@@ -91,23 +92,23 @@ func parseDigest(text string) (verifier, error) {
 	}
 
 	digest := digests[part[0]]
-	before, err1 := decodeStrictly(base64.RawURLEncoding, part[1])
-	behind, err2 := decodeStrictly(base64.RawURLEncoding, part[2])
+	prefix, err1 := decodeStrictly(base64.RawURLEncoding, part[1])
+	suffix, err2 := decodeStrictly(base64.RawURLEncoding, part[2])
 	want, err3 := decodeStrictly(base64.RawURLEncoding, part[3])
 	if err1 != nil || err2 != nil || err3 != nil || len(want) != digest().Size() {
 		return nil, errForm
 	}
 	return func(secret []byte) bool {
 		h := digest()
-		h.Write(before)
+		h.Write(prefix)
 		h.Write(secret)
-		h.Write(behind)
+		h.Write(suffix)
 		return equal(h.Sum(nil), want)
 	}, nil
 }
 
-// newDigest returns the hash for parseDigest.
-func newDigest(name string, before, behind, sum []byte) string {
+// newDigest formats a hash in the form that parseDigest accepts.
+func newDigest(name string, prefix, suffix, sum []byte) string {
 	encode := base64.RawURLEncoding.EncodeToString
-	return digestPrefix + name + "$" + encode(before) + "$" + encode(behind) + "$" + encode(sum)
+	return digestPrefix + name + "$" + encode(prefix) + "$" + encode(suffix) + "$" + encode(sum)
 }

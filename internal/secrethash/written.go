@@ -9,12 +9,11 @@ import (
 	"sync"
 )
 
-// springForm is how Spring Security writes a hash: {bcrypt}$2a$..., or {SHA-256}{salt}hex.
+// springForm matches Spring Security's hash syntax: {bcrypt}$2a$..., or {SHA-256}{salt}hex.
 var springForm = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^\{([A-Za-z0-9@_.-]+)\}(.+)$`) })
 
-// Read returns the hash that a text is, as other servers write it, in the form that Verify
-// takes. isHash is false for a text that is a secret itself. A hash that cannot be checked is
-// an error.
+// Read converts a hash exported by another server to the form that [Verify] accepts. isHash is
+// false if text is a plaintext secret. Read returns an error for a hash that cannot be verified.
 func Read(text string) (hash string, isHash bool, err error) {
 	if m := springForm().FindStringSubmatch(text); m != nil {
 		return readSpring(m[1], m[2])
@@ -22,14 +21,15 @@ func Read(text string) (hash string, isHash bool, err error) {
 	if strings.HasPrefix(text, "pbkdf2$") || strings.HasPrefix(text, "pbkdf2-") || strings.HasPrefix(text, "argon2id$") {
 		text = "$" + text
 	}
-	if strings.HasPrefix(text, "$") && strings.Count(text, "$") >= 3 || strings.HasPrefix(text, "sha256$") {
+	isModularCrypt := strings.HasPrefix(text, "$") && strings.Count(text, "$") >= 3
+	if isModularCrypt || strings.HasPrefix(text, "sha256$") {
 		return text, true, Check(text)
 	}
 	return "", false, nil
 }
 
-// ReadDigest returns the hash of a digest without salt, in base64 or hex, as IdentityServer
-// stores it. Nothing tells such a text from a secret, so the caller has to know.
+// ReadDigest converts an unsalted digest in base64 or hex, as IdentityServer stores it, to the form
+// that [Verify] accepts. Such a digest looks like a plaintext secret, so [Read] cannot detect it.
 func ReadDigest(text string) (hash string, err error) {
 	sum, err := hex.DecodeString(text)
 	if err != nil {
@@ -43,7 +43,7 @@ func ReadDigest(text string) (hash string, err error) {
 	return "", errForm
 }
 
-// readSpring reads what stands behind the name of an encoder.
+// readSpring converts a Spring Security hash. rest is the text after the {encoder} prefix.
 func readSpring(encoder, rest string) (hash string, isHash bool, err error) {
 	encoder, _, _ = strings.Cut(encoder, "@")
 	switch strings.ToLower(encoder) {
@@ -58,11 +58,11 @@ func readSpring(encoder, rest string) (hash string, isHash bool, err error) {
 		hash, err := readSpringDigest(rest)
 		return hash, true, err
 	}
-	return "", true, fmt.Errorf("is of an unknown form, {%s}", encoder)
+	return "", true, fmt.Errorf("has an unknown format: {%s}", encoder)
 }
 
-// readSpringPBKDF2 reads the hex of salt and hash. A salt of 8 bytes is that of releases
-// before 5.8, which used SHA-1.
+// readSpringPBKDF2 converts a hex-encoded salt and hash. An 8-byte salt indicates a Spring Security
+// version before 5.8, which used SHA-1.
 func readSpringPBKDF2(rest string) (string, error) {
 	const hashBytes = 32
 	b, err := hex.DecodeString(rest)
@@ -80,7 +80,8 @@ func readSpringPBKDF2(rest string) (string, error) {
 	return "", errForm
 }
 
-// readSpringDigest reads {salt}hex, the digest of the secret and {salt}, or hex alone.
+// readSpringDigest converts "hex" or "{salt}hex". In the salted form, the digest is computed over
+// the secret followed by the salt, including its braces.
 func readSpringDigest(rest string) (string, error) {
 	salt := ""
 	if end := strings.LastIndex(rest, "}"); strings.HasPrefix(rest, "{") && end > 0 {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// spanUnits are units of time as people and programs write them, without the s of a plural.
+// spanUnits maps singular unit names and abbreviations to a multiple of a short unit.
 var spanUnits = map[string]struct {
 	count int64
 	short string
@@ -15,8 +15,8 @@ var spanUnits = map[string]struct {
 	"d": {1, "d"}, "day": {1, "d"}, "w": {1, "w"}, "week": {1, "w"}, "month": {30, "d"}, "y": {365, "d"}, "year": {365, "d"},
 }
 
-// Span returns a length of time in short units: "2d" for "2 days", "1d12h" for "1 day and 12 hours", "8h" for the
-// "PT8H" of ISO 8601. It returns "" for what it does not understand.
+// Span converts a duration in words or ISO 8601 to short units: "2 days" becomes "2d", "1 day and
+// 12 hours" becomes "1d12h", and "PT8H" becomes "8h". It returns "" if it cannot parse s.
 func Span(s string) string {
 	rest := strings.TrimSpace(s)
 	if iso, found := strings.CutPrefix(rest, "P"); found {
@@ -33,7 +33,7 @@ func Span(s string) string {
 		word := strings.TrimLeft(rest[i:], " ")
 		j := strings.IndexFunc(word+" ", func(r rune) bool { return r < 'a' || r > 'z' })
 		name := word[:j]
-		if len(name) > 2 { // not ms
+		if len(name) > 2 { // strip a plural s, but not from "ms"
 			name = strings.TrimSuffix(name, "s")
 		}
 		unit, known := spanUnits[name]

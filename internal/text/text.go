@@ -1,6 +1,5 @@
-// Package text reads the text files that people save: in UTF-8 or UTF-16, with
-// or without a byte-order mark. It decodes whole files in memory and opens none.
-// Begin with Decode.
+// Package text decodes text files saved by editors: UTF-8 or UTF-16, with or without a byte-order
+// mark. It works on whole files in memory and does no I/O. Start with [Decode].
 package text
 
 import (
@@ -13,9 +12,9 @@ import (
 
 // Errors of Decode. They complete a sentence that begins with the file's name.
 var (
-	ErrNotUTF8 = errors.New("is no text in UTF-8")
-	ErrUTF32   = errors.New("is in UTF-32")
-	ErrCut     = errors.New("is in UTF-16 and ends in the middle of a character")
+	ErrNotUTF8 = errors.New("is not valid UTF-8")
+	ErrUTF32   = errors.New("is encoded in UTF-32")
+	ErrCut     = errors.New("is truncated in the middle of a UTF-16 character")
 )
 
 // Byte-order marks.
@@ -27,10 +26,9 @@ var (
 	markUTF32LE = []byte{0xFF, 0xFE, 0x00, 0x00}
 )
 
-// Decode returns the text of a file in UTF-8, without a byte-order mark. UTF-16
-// is recognized by its mark, or by the zero byte next to an ASCII character at the
-// start (YAML 1.2, section 5.2). Line breaks stay as they are. Bytes in UTF-8
-// without a mark are returned as they are, not copied.
+// Decode converts a file's content to UTF-8 without a byte-order mark. It detects UTF-16 by its
+// mark, or by a zero byte next to the first ASCII character (YAML 1.2, section 5.2). Line breaks
+// are preserved. UTF-8 input is not copied.
 func Decode(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, markUTF32BE), bytes.HasPrefix(b, markUTF32LE):
@@ -69,7 +67,7 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	return out, nil
 }
 
-// Lines returns a text with every line break, CRLF and CR alike, as one LF.
+// Lines replaces each CRLF or CR line break in b with LF.
 func Lines(b []byte) []byte {
 	if bytes.IndexByte(b, '\r') < 0 {
 		return b

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// client shows a client of a tenant to the library.
+// client adapts a cpctl client to [op.Client].
 type client struct {
 	doc    *reader.Client
 	tenant *reader.Tenant
@@ -31,10 +31,11 @@ func (c client) IsScopeAllowed(scope string) bool     { return slices.Contains(c
 func (c client) IDTokenUserinfoClaimsAssertion() bool { return false }
 func (c client) ClockSkew() time.Duration             { return 0 }
 
-func (c client) RestrictAdditionalIdTokenScopes() func([]string) []string     { return same }
-func (c client) RestrictAdditionalAccessTokenScopes() func([]string) []string { return same }
+func (c client) RestrictAdditionalIdTokenScopes() func([]string) []string     { return keepAllScopes }
+func (c client) RestrictAdditionalAccessTokenScopes() func([]string) []string { return keepAllScopes }
 
-// ApplicationType is Web for confidential clients alone: the library takes the word for that.
+// ApplicationType returns Web only for confidential clients, because the library treats every Web
+// client as confidential.
 func (c client) ApplicationType() op.ApplicationType {
 	switch {
 	case c.doc.ApplicationType == "native":
@@ -45,10 +46,11 @@ func (c client) ApplicationType() op.ApplicationType {
 	return op.ApplicationTypeWeb
 }
 
-// DevMode allows redirect URIs with http. cpctl takes them on the loopback interface only.
+// DevMode makes the library allow http redirect URIs. cpctl accepts those only for loopback hosts.
 func (c client) DevMode() bool { return true }
 
-// LoginURL is below the issuer. It gets no context, so the client knows its tenant.
+// LoginURL returns the URL of the login page under the tenant's issuer. The library passes no
+// context here, which is why client holds its tenant.
 func (c client) LoginURL(id string) string {
 	return c.tenant.Issuer + "/login?id=" + url.QueryEscape(id)
 }
@@ -67,7 +69,7 @@ func (c client) IDTokenLifetime() time.Duration {
 
 func (c client) isPublic() bool { return c.doc.TokenEndpointAuthMethod == "none" }
 
-// allowed returns those of the scopes that the client may have.
+// allowed returns the scopes that the client is allowed to request, without duplicates.
 func (c client) allowed(scopes []string) []string {
 	out := []string{}
 	for _, s := range scopes {
@@ -78,7 +80,7 @@ func (c client) allowed(scopes []string) []string {
 	return out
 }
 
-func same(scopes []string) []string { return scopes }
+func keepAllScopes(scopes []string) []string { return scopes }
 
 func convert[T ~string](in []string) []T {
 	out := make([]T, len(in))

@@ -14,10 +14,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// clientKeys has the public keys of clients that publish them at a jwks_uri.
+// clientKeys caches the public keys of clients that have a jwks_uri.
 type clientKeys struct {
 	mu   sync.Mutex
-	sets map[string]fetchedKeys // by address
+	sets map[string]fetchedKeys // by URL
 }
 
 type fetchedKeys struct {
@@ -25,19 +25,21 @@ type fetchedKeys struct {
 	at time.Time
 }
 
-// How long keys are kept, and how soon they are fetched again for a key that is not among them.
+// keysAge is how long fetched keys are cached. keysPause is the minimum delay before an unknown kid
+// triggers another fetch.
 const (
 	keysAge   = 15 * time.Minute
 	keysPause = 10 * time.Second
 )
 
-// keysClient follows no redirects, so that a client cannot send it to another host.
+// keysClient does not follow redirects, so that a client cannot point it at another host.
 var keysClient = &http.Client{
 	Timeout:       5 * time.Second,
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
-// find returns a key of a client, or nil. An assertion without kid is for clients with one key.
+// find returns the client's key with the given kid, or nil. An empty kid matches only if the client
+// has exactly one key.
 func (k *clientKeys) find(ctx context.Context, c *reader.Client, kid string) (*jose.JSONWebKey, error) {
 	if c.JWKSURI == "" {
 		var set jose.JSONWebKeySet
@@ -46,10 +48,10 @@ func (k *clientKeys) find(ctx context.Context, c *reader.Client, kid string) (*j
 	}
 
 	k.mu.Lock()
-	kept := k.sets[c.JWKSURI]
+	cached := k.sets[c.JWKSURI]
 	k.mu.Unlock()
-	key, age := keyIn(kept.JSONWebKeySet, kid), time.Since(kept.at)
-	if age < keysPause || key != nil && age < keysAge {
+	key, age := keyIn(cached.JSONWebKeySet, kid), time.Since(cached.at)
+	if age < keysPause || (key != nil && age < keysAge) {
 		return key, nil
 	}
 	set, err := fetchKeys(ctx, c.JWKSURI)
@@ -64,7 +66,8 @@ func (k *clientKeys) find(ctx context.Context, c *reader.Client, kid string) (*j
 
 func keyIn(set jose.JSONWebKeySet, kid string) *jose.JSONWebKey {
 	for i, key := range set.Keys {
-		if key.IsPublic() && (key.KeyID == kid || kid == "" && len(set.Keys) == 1) {
+		matches := key.KeyID == kid || (kid == "" && len(set.Keys) == 1)
+		if key.IsPublic() && matches {
 			return &set.Keys[i]
 		}
 	}

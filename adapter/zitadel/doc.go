@@ -1,11 +1,11 @@
-// Package zitadel makes an OpenID provider of the files that a cpctl node publishes, with the
-// library github.com/zitadel/oidc. One Provider serves all tenants, each at its issuer.
+// Package zitadel implements an OpenID provider on top of a cpctl node's published files, using
+// github.com/zitadel/oidc. One [Provider] serves all tenants, each at its own issuer URL.
 //
-// The adapter answers for clients, secrets, keys and scopes. What operators change counts from
-// the next request on, also while the node is stopped. The application has the users: it shows
-// the login page, and keeps what the adapter puts into a Store.
+// The adapter supplies clients, secrets, keys and scopes. Configuration changes take effect on the
+// next request, and the provider keeps working while the node is stopped. The application manages
+// the users, serves the login page, and provides a [Store] for codes and tokens.
 //
-// Begin with New, and then write the login page:
+// Create a provider with [New] and pass it a handler for the login page:
 //
 //	files, err := reader.Open("/var/lib/cpctl")
 //	...
@@ -18,15 +18,15 @@
 //		Pages:      http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 //			login, err := provider.Login(r)
 //			...
-//			login.Subject, login.AuthTime = user, time.Now() // once the user is known
+//			login.Subject, login.AuthTime = user, time.Now() // after authenticating the user
 //			provider.Grant(w, r, login)
 //		}),
 //	})
 //	http.ListenAndServe(address, provider)
 //
-// The program in the folder example is a complete one, with a consent page.
+// The example directory contains a complete program, including a consent page.
 //
-// These endpoints are below each issuer: /.well-known/openid-configuration, /keys, /authorize,
-// /oauth/token, /oauth/introspect, /userinfo, /revoke and /end_session. The grants are
-// authorization_code, refresh_token and client_credentials.
+// Each issuer has these endpoints: /.well-known/openid-configuration, /keys, /authorize,
+// /oauth/token, /oauth/introspect, /userinfo, /revoke and /end_session. The supported grant types
+// are authorization_code, refresh_token and client_credentials.
 package zitadel

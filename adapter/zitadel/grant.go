@@ -11,16 +11,16 @@ import (
 	"github.com/zitadel/oidc/v3/pkg/op"
 )
 
-// grant is what a client has asked for and a user has granted. The store has it for logins,
-// codes and tokens.
+// grant records the access that a client requested and a user granted. It is the value stored for
+// each login, code and token.
 type grant struct {
 	Client   string    `json:"client"`
-	UID      string    `json:"uid"` // of the client: another one under the same name inherits nothing
+	UID      string    `json:"uid"` // the client's UID, so that a recreated client cannot use old grants
 	Subject  string    `json:"subject,omitempty"`
 	AuthTime time.Time `json:"auth_time,omitzero"`
 	Scopes   []string  `json:"scopes"`
 
-	Request *authRequest `json:"request,omitempty"` // until there are tokens
+	Request *authRequest `json:"request,omitempty"` // cleared once tokens are issued
 	Secret  string       `json:"secret,omitempty"`  // hash of the newest refresh token
 	Until   time.Time    `json:"until"`
 }
@@ -38,17 +38,17 @@ type authRequest struct {
 	LoginHint string   `json:"login_hint,omitempty"`
 }
 
-// Kinds of what the store has.
+// Kinds of entries in the [Store].
 const (
 	kindLogin   = "login"
-	kindGranted = "granted" // between the last page and the code
+	kindGranted = "granted" // approved by the user, but no code has been issued yet
 	kindCode    = "code"
 	kindAccess  = "access"
 	kindRefresh = "refresh"
 )
 
-// storeKey returns where the store has something of the tenant. A tenant that is made again has
-// another uid, and inherits nothing.
+// storeKey returns the [Store] key of an entry. The key depends on the tenant's UID, so a tenant
+// that is deleted and recreated cannot see the old entries.
 func storeKey(ctx context.Context, kind, id string) string {
 	return kind + ":" + hash(callOf(ctx).tenant.UID+" "+id)
 }
@@ -77,12 +77,12 @@ func (p *Provider) take(ctx context.Context, kind, id string) (*grant, client, e
 	return p.load(ctx, kind, id, p.options.Store.Take)
 }
 
-// reading is Store.Get or Store.Take.
-type reading func(ctx context.Context, key string) ([]byte, error)
+// loadFunc is [Store.Get] or [Store.Take].
+type loadFunc func(ctx context.Context, key string) ([]byte, error)
 
-// load returns a grant and its client, if that may still be used, with the scopes that it may still
-// have. Otherwise the error is the library's for an invalid grant or client.
-func (p *Provider) load(ctx context.Context, kind, id string, from reading) (*grant, client, error) {
+// load returns a grant and its client. It removes scopes that the client is no longer allowed. If
+// the grant has expired or the client is unusable, it returns invalid_grant or invalid_client.
+func (p *Provider) load(ctx context.Context, kind, id string, from loadFunc) (*grant, client, error) {
 	text, err := from(ctx, storeKey(ctx, kind, id))
 	if err != nil {
 		return nil, client{}, unavailable(ctx, err)
@@ -102,11 +102,11 @@ func (p *Provider) load(ctx context.Context, kind, id string, from reading) (*gr
 	return g, c, nil
 }
 
-// tokenRequest shows a grant to the library, which makes tokens of it.
+// tokenRequest adapts a grant to [op.TokenRequest], from which the library creates tokens.
 type tokenRequest struct {
 	*grant
-	scopes   []string // of the access token
-	audience []string // of the access token, while that is made
+	scopes   []string // scopes of the access token
+	audience []string // audience of the access token; set only while that token is being created
 }
 
 func newTokenRequest(g *grant) *tokenRequest { return &tokenRequest{grant: g, scopes: g.Scopes} }
@@ -119,7 +119,7 @@ func (t *tokenRequest) GetClientID() string    { return t.Client }
 func (t *tokenRequest) GetScopes() []string    { return t.scopes }
 func (t *tokenRequest) GetSubject() string     { return t.Subject }
 
-// codeRequest is a tokenRequest by code.
+// codeRequest is a tokenRequest for the authorization code grant.
 type codeRequest struct {
 	*tokenRequest
 	id string
@@ -143,10 +143,10 @@ func (c codeRequest) GetCodeChallenge() *oidc.CodeChallenge {
 	return &oidc.CodeChallenge{Challenge: c.Request.CodeChallenge, Method: oidc.CodeChallengeMethodS256}
 }
 
-// refreshRequest is a tokenRequest by refresh token.
+// refreshRequest is a tokenRequest for the refresh token grant.
 type refreshRequest struct{ *tokenRequest }
 
 var _ op.RefreshTokenRequest = refreshRequest{}
 
-// SetCurrentScopes gives the access token fewer scopes. The refresh token keeps all.
+// SetCurrentScopes narrows the scopes of the access token. The refresh token keeps its scopes.
 func (r refreshRequest) SetCurrentScopes(scopes []string) { r.scopes = scopes }

@@ -15,27 +15,28 @@ import (
 // loginTime is how long a login may take.
 const loginTime = 15 * time.Minute
 
-// Login is a user who wants to log in at a client.
+// Login is an authorization request that is waiting for the user to log in.
 type Login struct {
-	ID     string // for the next page: /consent?id=ID. Only the browser of this user may know it.
+	ID     string // pass it to the next page, as in /consent?id=ID; only this user's browser may know it
 	Client *reader.Client
 	Tenant *reader.Tenant
 
-	Scopes    []string  // what the client asks for. Remove what the user refuses.
-	Subject   string    // who it is; empty until SignIn
-	AuthTime  time.Time // when the user has shown that
+	Scopes    []string  // the requested scopes; remove any that the user declines
+	Subject   string    // the user's ID; empty until SignIn
+	AuthTime  time.Time // when the user authenticated
 	Prompt    []string  // none, login, consent or select_account (OpenID Connect Core section 3.1.2.1)
-	MaxAge    *uint     // how many seconds ago the user may have logged in; nil for any time
-	LoginHint string    // the name that the user has given to the client
+	MaxAge    *uint     // maximum seconds since the user last authenticated; nil for no limit
+	LoginHint string    // the user name that the client suggests
 
 	grant *grant
 }
 
-// ErrNoLogin means that a page is too old: the user has to begin at the application again.
-var ErrNoLogin = errors.New("the login has ended")
+// ErrNoLogin means that a login has expired or finished. The user must start again from the
+// application.
+var ErrNoLogin = errors.New("the login has expired or finished")
 
-// Login returns the login of a page: its id is a parameter of the request. The error is ErrNoLogin
-// if there is none, and also after the client was disabled.
+// Login returns the login that the request's id parameter identifies. It returns [ErrNoLogin] if
+// there is no such login or the client has since been disabled.
 func (p *Provider) Login(r *http.Request) (*Login, error) {
 	id := r.FormValue("id")
 	g, c, err := p.get(r.Context(), kindLogin, id)
@@ -51,8 +52,8 @@ func (p *Provider) Login(r *http.Request) (*Login, error) {
 	}, nil
 }
 
-// SignIn remembers who the user is, for a consent page. It gives the login a new ID, since another
-// person may have begun it and know the old one.
+// SignIn records the authenticated user, for use by a later page such as a consent page. To prevent
+// session fixation it assigns a new l.ID, because someone else may have started the login.
 func (p *Provider) SignIn(r *http.Request, l *Login, subject string) error {
 	if _, _, err := p.take(r.Context(), kindLogin, l.ID); err != nil {
 		return ErrNoLogin
@@ -62,8 +63,8 @@ func (p *Provider) SignIn(r *http.Request, l *Login, subject string) error {
 	return p.put(r.Context(), kindLogin, l.ID, l.grant)
 }
 
-// Grant sends the browser back to the client, with a code for the scopes of the login. Subject and
-// AuthTime have to be set, by SignIn or by the application.
+// Grant redirects the browser to the client with an authorization code for l.Scopes. l.Subject and
+// l.AuthTime must be set, either by [Provider.SignIn] or by the application.
 func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 	p.finish(w, r, l, func(r *http.Request, req codeRequest) {
 		if !req.Done() {
@@ -78,8 +79,8 @@ func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 	})
 }
 
-// Deny sends the browser back to the client with an error: access_denied, or login_required if the
-// client wants no page to be shown (Prompt is none).
+// Deny redirects the browser to the client with the error access_denied, or login_required if the
+// client sent prompt=none.
 func (p *Provider) Deny(w http.ResponseWriter, r *http.Request, l *Login) {
 	p.finish(w, r, l, func(r *http.Request, req codeRequest) {
 		reason := oidc.ErrAccessDenied()
@@ -90,8 +91,8 @@ func (p *Provider) Deny(w http.ResponseWriter, r *http.Request, l *Login) {
 	})
 }
 
-// finish ends a login, which works once.
-func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, answer func(*http.Request, codeRequest)) {
+// finish consumes a login and calls respond. A login can be finished only once.
+func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, respond func(*http.Request, codeRequest)) {
 	g, c, err := p.take(r.Context(), kindLogin, l.ID)
 	if err != nil {
 		p.refuse(w, r, err)
@@ -99,20 +100,20 @@ func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, answ
 	}
 	g.Subject, g.AuthTime, g.Scopes = l.Subject, l.AuthTime, c.allowed(l.Scopes)
 	r = r.WithContext(op.ContextWithIssuer(r.Context(), c.tenant.Issuer))
-	answer(r, codeRequest{newTokenRequest(g), rand.Text()})
+	respond(r, codeRequest{newTokenRequest(g), rand.Text()})
 }
 
-// Consent returns the scopes that a page has to ask for: none if the application is the tenant's
-// own, or if no scope needs it. Those with "implicit" are granted without a question.
-func (p *Provider) Consent(r *http.Request, l *Login) (asked []*reader.Scope, err error) {
+// Consent returns the requested scopes that need the user's consent. It returns none for a
+// first-party client. Scopes whose consent setting is "implicit" are granted without asking.
+func (p *Provider) Consent(r *http.Request, l *Login) (required []*reader.Scope, err error) {
 	for _, name := range l.Scopes {
 		scope, err := p.files.Scope(l.Tenant.Slug, name)
 		if err != nil && !errors.Is(err, reader.ErrNotFound) {
 			return nil, unavailable(r.Context(), err)
 		}
 		if err == nil && scope.Consent == "required" && !l.Client.FirstParty {
-			asked = append(asked, scope)
+			required = append(required, scope)
 		}
 	}
-	return asked, nil
+	return required, nil
 }

@@ -18,50 +18,51 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// Options are what the application has. Only Logout and Refuse may be nil.
+// Options configures a [Provider]. All fields except Logout and Refuse are required.
 type Options struct {
-	// SecretKey encrypts codes and opaque access tokens: 32 random bytes, the same on all servers
-	// behind one address.
+	// SecretKey encrypts authorization codes and opaque access tokens. It must be 32 random bytes,
+	// and all replicas of the provider must use the same key.
 	SecretKey [32]byte
 
-	// Store keeps unfinished logins, codes and tokens.
+	// Store holds logins in progress, authorization codes and tokens.
 	Store Store
 
-	// KeyDir is where "cpctl key export --all --out-dir DIR --follow" keeps the keys to sign with.
+	// KeyDir is the directory to which "cpctl key export --all --out-dir DIR --follow" writes the
+	// signing keys.
 	KeyDir string
 
-	// Claims returns the claims of a user by their names. A client gets those that its scopes have
-	// in cpctl.
+	// Claims returns all claims of a user, by name. A client receives only the claims that its
+	// granted scopes list in cpctl.
 	Claims func(ctx context.Context, tenant, subject string) (map[string]any, error)
 
-	// Pages answers all requests that are not for the provider. URL.Path is the path below the
-	// issuer, so that redirects have to begin with Login.Tenant.Issuer. The provider sends browsers to
-	// /login, see Provider.Login, and to / after a logout without another address.
+	// Pages handles every request that is not for a protocol endpoint. URL.Path is relative to the
+	// issuer, so redirects must start with Login.Tenant.Issuer. The provider sends browsers to /login
+	// (see [Provider.Login]), and to / after a logout that has no redirect URI.
 	Pages http.Handler
 
-	// Logout ends the sessions of a user, who has logged out at a client.
+	// Logout is called when a user logs out of a client. It should end the user's sessions.
 	Logout func(ctx context.Context, tenant, subject string) error
 
-	// Refuse shows why a browser is not sent to the login page: the client is disabled, for example.
-	// It must not redirect. Without it the browser gets plain text.
+	// Refuse renders an error page when a login cannot proceed, for example because the client is
+	// disabled. It must not redirect. If Refuse is nil, the error is sent as plain text.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, reason string)
 }
 
-// Provider is an OpenID provider for all tenants of a node. It finds the tenant of a request by
-// its host and path, so a proxy in front has to keep the host.
+// Provider is an OpenID provider for all tenants of a node. It identifies the tenant by the
+// request's host and path, so a reverse proxy must preserve the Host header.
 type Provider struct {
 	options    Options
 	reader     *reader.Reader
 	files      *reader.Cache
 	op         *op.Provider
 	clientKeys clientKeys
-	checks     chan struct{} // as many secrets are checked at once, since some take 19 MiB and more
+	checks     chan struct{} // limits concurrent secret checks, each of which can need 19 MiB or more
 }
 
-// New returns a provider for the tenants in the files of a node.
+// New returns a provider for the tenants in a node's published files.
 func New(files *reader.Reader, o Options) (*Provider, error) {
 	if o.Store == nil || o.KeyDir == "" || o.Claims == nil || o.Pages == nil || o.SecretKey == [32]byte{} {
-		return nil, errors.New("an option is missing")
+		return nil, errors.New("options SecretKey, Store, KeyDir, Claims and Pages are required")
 	}
 	if o.Refuse == nil {
 		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) { http.Error(w, reason, status) }
@@ -81,15 +82,15 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 	algorithms := []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
 	var err error
 	p.op, err = op.NewProvider(config, storage{p}, issuer,
-		op.WithCORSOptions(nil), // its own allow every origin, with credentials; see allowOrigin
+		op.WithCORSOptions(nil), // the library's defaults allow any origin, with credentials; see allowOrigin
 		op.WithCrypto(crypto{op.NewAES256GCMCrypto(o.SecretKey, "")}),
-		op.WithAccessTokenVerifierOpts(op.WithSupportedAccessTokenSigningAlgorithms(algorithms...)), // by default some
+		op.WithAccessTokenVerifierOpts(op.WithSupportedAccessTokenSigningAlgorithms(algorithms...)), // the default is only a subset
 		op.WithIDTokenHintVerifierOpts(op.WithSupportedIDTokenHintSigningAlgorithms(algorithms...)))
 	return p, err
 }
 
-// crypto leaves the subject out of opaque access tokens, because the library cannot read those in
-// which it has a colon. The store knows the subject.
+// crypto omits the subject from opaque access tokens, because the library cannot parse a token whose
+// subject contains a colon. The subject is read from the store instead.
 type crypto struct{ op.Crypto }
 
 func (c crypto) Encrypt(s string) (string, error) {
@@ -99,13 +100,14 @@ func (c crypto) Encrypt(s string) (string, error) {
 	return c.Crypto.Encrypt(s)
 }
 
-// call is a request to a tenant, for code that the library calls with a context alone.
+// call holds per-request state. It travels in the context, because that is all the library passes
+// to the storage methods.
 type call struct {
 	tenant *reader.Tenant
 	w      http.ResponseWriter
 	origin string
-	basic  bool // the request has a secret in its header
-	failed bool // not the client's fault
+	basic  bool // the request uses HTTP Basic authentication
+	failed bool // a server-side error occurred
 }
 
 type callKey struct{}
@@ -139,31 +141,31 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "/oauth/token":
 		p.token(w, r)
 	case "/oauth/introspect", "/userinfo", "/revoke", "/end_session":
-		p.answer(w, r)
+		p.delegate(w, r)
 	default:
 		p.options.Pages.ServeHTTP(w, r)
 	}
 }
 
-// refuse answers a browser.
+// refuse renders the error page for err.
 func (p *Provider) refuse(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case errors.Is(err, reader.ErrNotFound):
-		p.options.Refuse(w, r, http.StatusNotFound, "There is nothing at this address.")
+		p.options.Refuse(w, r, http.StatusNotFound, "Page not found.")
 	case errors.Is(err, oidc.ErrInvalidClient()):
-		p.options.Refuse(w, r, http.StatusForbidden, "This application may not log you in. Please ask its operator.")
+		p.options.Refuse(w, r, http.StatusForbidden, "Login is not enabled for this application. Please contact its administrator.")
 	case errors.Is(err, oidc.ErrInvalidGrant()):
-		p.options.Refuse(w, r, http.StatusGone, "This page is too old. Please go back to the application and begin again.")
+		p.options.Refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
 	default:
-		slog.ErrorContext(r.Context(), "refused", "error", err)
-		p.options.Refuse(w, r, http.StatusServiceUnavailable, "Logging in does not work at the moment. Please try again later.")
+		slog.ErrorContext(r.Context(), "request failed", "error", err)
+		p.options.Refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
 	}
 }
 
-// answer lets the library answer, also the browser's question before a request of another origin.
-// That question does not name the client, so the answer to it is yes: what counts is whether the
-// browser hands over the answer to the request itself. See allowOrigin.
-func (p *Provider) answer(w http.ResponseWriter, r *http.Request) {
+// delegate passes a request to the library, but handles CORS preflight requests itself. A preflight
+// does not identify the client, so it is always allowed. The origin is checked on the actual
+// request; see allowOrigin.
+func (p *Provider) delegate(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
 		h := w.Header()
 		h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
@@ -174,18 +176,18 @@ func (p *Provider) answer(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")
-	p.op.ServeHTTP(&answer{ResponseWriter: w, call: callOf(r.Context())}, r)
+	p.op.ServeHTTP(&retryWriter{ResponseWriter: w, call: callOf(r.Context())}, r)
 }
 
-// answer tells a client to try again if the store or the files have failed. The library would say
-// "invalid_grant", and clients forget a refresh token then.
-type answer struct {
+// retryWriter replaces an error response with a 503 if the cause was a failure of the store or the
+// files. The library would return invalid_grant, which makes clients discard their refresh token.
+type retryWriter struct {
 	http.ResponseWriter
 	call     *call
 	replaced bool
 }
 
-func (a *answer) WriteHeader(status int) {
+func (a *retryWriter) WriteHeader(status int) {
 	if a.call.failed && status >= http.StatusBadRequest {
 		a.replaced = true
 		tryAgain(a.ResponseWriter)
@@ -194,7 +196,7 @@ func (a *answer) WriteHeader(status int) {
 	a.ResponseWriter.WriteHeader(status)
 }
 
-func (a *answer) Write(b []byte) (int, error) {
+func (a *retryWriter) Write(b []byte) (int, error) {
 	if a.replaced {
 		return len(b), nil
 	}
@@ -206,7 +208,7 @@ func tryAgain(w http.ResponseWriter) {
 	writeJSON(w, http.StatusServiceUnavailable, map[string]string{"error": "temporarily_unavailable"})
 }
 
-// allowOrigin has the browser hand over the answer if the client may be used from the page.
+// allowOrigin sets the CORS headers if the request's origin is one of the client's allowed origins.
 func (c *call) allowOrigin(doc *reader.Client) {
 	if c.w.Header().Get("Access-Control-Allow-Origin") == "" && c.origin != "" && slices.Contains(doc.AllowedCORSOrigins, c.origin) {
 		c.w.Header().Set("Access-Control-Allow-Origin", c.origin)
@@ -214,19 +216,19 @@ func (c *call) allowOrigin(doc *reader.Client) {
 	}
 }
 
-// token refuses requests while there is no key to sign with: for a moment after "cpctl key
-// revoke". So codes and refresh tokens stay good for the next attempt.
+// token serves the token endpoint. While no signing key is available, as just after "cpctl key
+// revoke", it returns 503 early, so that the code or refresh token is not consumed.
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	c := callOf(r.Context())
 	if doc, err := p.files.Client(c.tenant.Slug, r.PostFormValue("client_id")); err == nil {
-		c.allowOrigin(doc) // here, because the page has to read refusals, too
+		c.allowOrigin(doc) // set early, so that a browser app can also read error responses
 	}
 	if _, err := p.signingKey(r.Context()); err != nil && r.Method == http.MethodPost {
-		slog.WarnContext(r.Context(), "no tokens", "error", err)
+		slog.WarnContext(r.Context(), "cannot issue tokens without a signing key", "error", err)
 		tryAgain(w)
 		return
 	}
-	p.answer(w, r)
+	p.delegate(w, r)
 }
 
 func (p *Provider) signingKey(ctx context.Context) (*reader.SigningKey, error) {
@@ -234,12 +236,13 @@ func (p *Provider) signingKey(ctx context.Context) (*reader.SigningKey, error) {
 	return p.files.SigningKey(slug, filepath.Join(p.options.KeyDir, slug+".jwk"))
 }
 
-// authorize checks what must not lead to a redirect, and leaves the rest to the library.
+// authorize validates the client and the redirect URI, whose errors must not cause a redirect, and
+// then passes the request to the library.
 func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 	err := r.ParseForm()
 	id, uri := r.Form["client_id"], r.Form["redirect_uri"]
 	if err != nil || len(id) != 1 || len(uri) != 1 {
-		p.options.Refuse(w, r, http.StatusBadRequest, "The address is incomplete: the application has made a mistake.")
+		p.options.Refuse(w, r, http.StatusBadRequest, "The application sent an invalid login request.")
 		return
 	}
 	c, err := p.client(r.Context(), id[0])
@@ -248,18 +251,18 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !c.doc.AllowsRedirect(uri[0]) {
-		p.options.Refuse(w, r, http.StatusBadRequest, "The application gives a way back that is not registered: "+uri[0])
+		p.options.Refuse(w, r, http.StatusBadRequest, "The application's redirect URI is not registered: "+uri[0])
 		return
 	}
 
-	if r.Form.Get("scope") == "" { // the library refuses that
+	if r.Form.Get("scope") == "" { // the library rejects an empty scope
 		r.Form.Set("scope", strings.Join(p.defaultScopes(c), " "))
 	}
 	p.op.ServeHTTP(w, r)
 }
 
-// client returns a client that may be used now. The error is one of the library's, which shows the
-// text of others to clients.
+// client returns a client if it is currently usable. It returns only the library's own error type,
+// because the library would expose the text of any other error to the caller.
 func (p *Provider) client(ctx context.Context, id string) (client, error) {
 	doc, tenant, err := p.files.Usable(callOf(ctx).tenant.Slug, id)
 	switch {
@@ -271,7 +274,7 @@ func (p *Provider) client(ctx context.Context, id string) (client, error) {
 	return client{}, unavailable(ctx, err)
 }
 
-// defaultScopes returns what a request without scopes gets.
+// defaultScopes returns the scopes to use for a request that specifies none.
 func (p *Provider) defaultScopes(c client) []string {
 	if len(c.doc.DefaultScopes) > 0 {
 		return c.doc.DefaultScopes
@@ -282,15 +285,15 @@ func (p *Provider) defaultScopes(c client) []string {
 	})
 }
 
-// unavailable logs an error that clients need not know, and returns one for them.
+// unavailable logs an internal error and returns a generic server_error for the client.
 func unavailable(ctx context.Context, err error) *oidc.Error {
 	call := callOf(ctx)
 	call.failed = true
-	slog.ErrorContext(ctx, "unavailable", "tenant", call.tenant.Slug, "error", err)
+	slog.ErrorContext(ctx, "cannot access the store or the published files", "tenant", call.tenant.Slug, "error", err)
 	return oidc.ErrServerError()
 }
 
-// keys serves the key set as the node has made it.
+// keys serves the tenant's JWKS exactly as the node published it.
 func (p *Provider) keys(w http.ResponseWriter, r *http.Request) {
 	t := callOf(r.Context()).tenant
 	set, err := p.files.JWKS(t.Slug)
@@ -304,7 +307,7 @@ func (p *Provider) keys(w http.ResponseWriter, r *http.Request) {
 	w.Write(set)
 }
 
-// metadata says what the tenant has: the library's is the same for all.
+// metadata serves the tenant's discovery document. The library's would be the same for all tenants.
 func (p *Provider) metadata(w http.ResponseWriter, r *http.Request) {
 	t := callOf(r.Context()).tenant
 	scopes, err := p.reader.Scopes(t.Slug)

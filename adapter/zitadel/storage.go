@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// storage answers the library's questions.
+// storage implements the library's storage interfaces.
 type storage struct{ *Provider }
 
 var (
@@ -28,7 +28,7 @@ var (
 	_ op.CanTerminateSessionFromRequest = storage{}
 )
 
-// GetClientByClientID returns a client that may be used now.
+// GetClientByClientID returns a client if it is currently usable.
 func (s storage) GetClientByClientID(ctx context.Context, id string) (op.Client, error) {
 	c, err := s.client(ctx, id)
 	if err != nil {
@@ -38,7 +38,8 @@ func (s storage) GetClientByClientID(ctx context.Context, id string) (op.Client,
 	return c, nil
 }
 
-// AuthorizeClientIDSecret checks a secret, and that it came in the way that the client has to use.
+// AuthorizeClientIDSecret verifies a client secret, and that the request used the client's
+// registered authentication method.
 func (s storage) AuthorizeClientIDSecret(ctx context.Context, id, secret string) error {
 	c, err := s.client(ctx, id)
 	if err != nil {
@@ -84,7 +85,7 @@ func (s storage) GetKeyByIDAndClientID(ctx context.Context, kid, id string) (*jo
 	}
 	key, err := s.clientKeys.find(ctx, c.doc, kid)
 	if err != nil {
-		slog.WarnContext(ctx, "keys of a client", "tenant", c.tenant.Slug, "client", id, "error", err)
+		slog.WarnContext(ctx, "cannot load the client's public keys", "tenant", c.tenant.Slug, "client", id, "error", err)
 	}
 	if key == nil {
 		return nil, oidc.ErrInvalidClient()
@@ -92,13 +93,13 @@ func (s storage) GetKeyByIDAndClientID(ctx context.Context, kid, id string) (*jo
 	return key, nil
 }
 
-// ValidateJWTProfileScopes refuses assertions as grants. The library would take them from all
-// clients with a key, whatever their grant_types.
+// ValidateJWTProfileScopes rejects the JWT bearer grant. The library would otherwise accept it from
+// any client that has a key, regardless of the client's grant_types.
 func (s storage) ValidateJWTProfileScopes(context.Context, string, []string) ([]string, error) {
 	return nil, oidc.ErrUnsupportedGrantType()
 }
 
-// signingKey shows a key to the library.
+// signingKey adapts an exported key to [op.SigningKey].
 type signingKey struct{ *reader.SigningKey }
 
 func (k signingKey) ID() string { return k.KID }
@@ -129,7 +130,7 @@ func (s storage) SignatureAlgorithms(ctx context.Context) ([]jose.SignatureAlgor
 	return all, nil
 }
 
-// publicKey shows a key to the library.
+// publicKey adapts a JWK to [op.Key].
 type publicKey struct{ jose.JSONWebKey }
 
 func (k publicKey) ID() string  { return k.KeyID }
@@ -139,7 +140,7 @@ func (k publicKey) Algorithm() jose.SignatureAlgorithm {
 	return jose.SignatureAlgorithm(k.JSONWebKey.Algorithm)
 }
 
-// KeySet returns the keys of tokens that come back.
+// KeySet returns the public keys for verifying tokens that the tenant has issued.
 func (s storage) KeySet(ctx context.Context) ([]op.Key, error) {
 	text, err := s.files.JWKS(callOf(ctx).tenant.Slug)
 	if err != nil {
@@ -156,8 +157,8 @@ func (s storage) KeySet(ctx context.Context) ([]op.Key, error) {
 	return all, nil
 }
 
-// CreateAuthRequest makes the rules of cpctl count that the library does not know: the client's
-// scopes, and PKCE with S256 alone.
+// CreateAuthRequest starts a login. It enforces the cpctl settings that the library does not know
+// about: the client's allowed scopes, and PKCE, for which only S256 is accepted.
 func (s storage) CreateAuthRequest(ctx context.Context, r *oidc.AuthRequest, _ string) (op.AuthRequest, error) {
 	c, err := s.client(ctx, r.ClientID)
 	if err != nil {
@@ -166,7 +167,7 @@ func (s storage) CreateAuthRequest(ctx context.Context, r *oidc.AuthRequest, _ s
 	scopes := c.allowed(r.Scopes)
 	switch {
 	case len(scopes) == 0:
-		return nil, oidc.ErrInvalidScope().WithDescription("the client may have none of the scopes")
+		return nil, oidc.ErrInvalidScope().WithDescription("none of the requested scopes is allowed for this client")
 	case r.CodeChallenge == "" && (c.doc.RequirePKCE || c.isPublic()):
 		return nil, oidc.ErrInvalidRequest().WithDescription("code_challenge is missing")
 	case r.CodeChallenge != "" && r.CodeChallengeMethod != oidc.CodeChallengeMethodS256:
@@ -181,13 +182,13 @@ func (s storage) CreateAuthRequest(ctx context.Context, r *oidc.AuthRequest, _ s
 	return codeRequest{newTokenRequest(g), id}, s.put(ctx, kindLogin, id, g)
 }
 
-// AuthRequestByID is for the library's address that ends a login, which does not exist here: it would
-// give the code to everyone who knows the id. See Provider.Grant.
+// AuthRequestByID always fails. It backs the library's login callback endpoint, which is disabled
+// because it would give the code to anyone who knows the login ID. See [Provider.Grant].
 func (s storage) AuthRequestByID(context.Context, string) (op.AuthRequest, error) {
 	return nil, oidc.ErrInvalidRequest()
 }
 
-// codeTime is how long a code is good.
+// codeTime is the lifetime of an authorization code.
 const codeTime = time.Minute
 
 func (s storage) SaveAuthCode(ctx context.Context, id, code string) error {
@@ -199,8 +200,8 @@ func (s storage) SaveAuthCode(ctx context.Context, id, code string) error {
 	return s.put(ctx, kindCode, code, g)
 }
 
-// AuthRequestByCode leaves the code in the store until there is a token: a client may have to try again,
-// with its secret in another place.
+// AuthRequestByCode looks up a code without consuming it, because a client may retry the request
+// with a different authentication method. The code is consumed when a token is issued.
 func (s storage) AuthRequestByCode(ctx context.Context, code string) (op.AuthRequest, error) {
 	g, _, err := s.get(ctx, kindCode, code)
 	if err != nil {
@@ -209,7 +210,7 @@ func (s storage) AuthRequestByCode(ctx context.Context, code string) (op.AuthReq
 	return codeRequest{newTokenRequest(g), code}, nil
 }
 
-// DeleteAuthRequest has nothing to do: CreateAccessToken has taken the code.
+// DeleteAuthRequest does nothing, because CreateAccessToken has already consumed the code.
 func (s storage) DeleteAuthRequest(context.Context, string) error { return nil }
 
 func (s storage) CreateAccessToken(ctx context.Context, r op.TokenRequest) (id string, until time.Time, err error) {
@@ -232,17 +233,17 @@ func (s storage) CreateAccessToken(ctx context.Context, r op.TokenRequest) (id s
 	return id, until, s.put(ctx, kindAccess, id, g)
 }
 
-// GetPrivateClaimsFromRequest is called between the access token and the ID token. The audience of
-// the latter is the client alone: otherwise it would be good for the APIs, too.
+// GetPrivateClaimsFromRequest runs after the access token gets its audience and before the ID token
+// is created. It clears the audience so that APIs will not accept the ID token.
 func (s storage) GetPrivateClaimsFromRequest(_ context.Context, r op.TokenRequest, _ []string) (map[string]any, error) {
 	t := r.(interface{ self() *tokenRequest }).self()
 	t.audience = nil
 	return map[string]any{"scope": strings.Join(t.scopes, " ")}, nil
 }
 
-// CreateAccessAndRefreshTokens makes refresh tokens of two parts: the id of a grant, and a secret. That
-// is good once if the client cannot authenticate (RFC 9700 section 4.14); the next one ends when the
-// first one would have.
+// CreateAccessAndRefreshTokens issues refresh tokens that consist of a grant ID and a secret. For
+// public clients, each refresh token is single-use and is rotated (RFC 9700 section 4.14). A rotated
+// token keeps the expiry time of the original.
 func (s storage) CreateAccessAndRefreshTokens(ctx context.Context, r op.TokenRequest, old string) (
 	id, token string, until time.Time, err error,
 ) {
@@ -281,8 +282,8 @@ func (g *grant) isNewest(token string) bool {
 	return subtle.ConstantTimeCompare([]byte(hash(token)), []byte(g.Secret)) == 1
 }
 
-// TokenRequestByRefreshToken ends the grant if the token was used before: one of its two users has
-// stolen it.
+// TokenRequestByRefreshToken looks up a refresh token. If the token was already used, it revokes the
+// whole grant, because reuse indicates that the token was stolen.
 func (s storage) TokenRequestByRefreshToken(ctx context.Context, token string) (op.RefreshTokenRequest, error) {
 	family, _, _ := strings.Cut(token, ".")
 	g, _, err := s.get(ctx, kindRefresh, family)
@@ -296,13 +297,13 @@ func (s storage) TokenRequestByRefreshToken(ctx context.Context, token string) (
 	return refreshRequest{newTokenRequest(g)}, nil
 }
 
-// GetRefreshTokenInfo has nothing to say: RevokeToken knows refresh tokens.
+// GetRefreshTokenInfo always fails, because RevokeToken recognizes refresh tokens itself.
 func (s storage) GetRefreshTokenInfo(context.Context, string, string) (string, string, error) {
 	return "", "", op.ErrInvalidRefreshToken
 }
 
-// RevokeToken revokes a refresh token, or the access token with an id. Other tokens are no error
-// (RFC 7009 section 2.2).
+// RevokeToken revokes a refresh token or an access token ID that belongs to client id. An unknown
+// token is not an error (RFC 7009 section 2.2).
 func (s storage) RevokeToken(ctx context.Context, token, _, id string) *oidc.Error {
 	family, _, _ := strings.Cut(token, ".")
 	for kind, key := range map[string]string{kindRefresh: family, kindAccess: token} {
@@ -313,7 +314,7 @@ func (s storage) RevokeToken(ctx context.Context, token, _, id string) *oidc.Err
 	return nil
 }
 
-// TerminateSessionFromRequest returns where the browser goes after a logout.
+// TerminateSessionFromRequest calls [Options.Logout] and returns the URL to redirect to.
 func (s storage) TerminateSessionFromRequest(ctx context.Context, r *op.EndSessionRequest) (string, error) {
 	t := callOf(ctx).tenant
 	if s.options.Logout != nil && r.UserID != "" {
@@ -329,7 +330,7 @@ func (s storage) TerminateSessionFromRequest(ctx context.Context, r *op.EndSessi
 
 func (s storage) TerminateSession(context.Context, string, string) error { return nil }
 
-// claims returns what the scopes release about a user.
+// claims returns the user's claims that the given scopes allow.
 func (s storage) claims(ctx context.Context, subject string, scopes []string) (map[string]any, error) {
 	t := callOf(ctx).tenant
 	all, err := s.options.Claims(ctx, t.Slug, subject)
@@ -364,20 +365,21 @@ func (s storage) SetUserinfoFromToken(ctx context.Context, info *oidc.UserInfo, 
 	}
 	callOf(ctx).allowOrigin(c.doc)
 	if !slices.Contains(g.Scopes, oidc.ScopeOpenID) {
-		return oidc.ErrAccessDenied().WithDescription("the token has no scope openid")
+		return oidc.ErrAccessDenied().WithDescription("the token does not have the openid scope")
 	}
 	info.Subject = g.Subject
 	info.Claims, err = s.claims(ctx, g.Subject, g.Scopes)
 	return err
 }
 
-// SetIntrospectionFromToken answers the client of a token, and the APIs that it is for.
-func (s storage) SetIntrospectionFromToken(ctx context.Context, out *oidc.IntrospectionResponse, id, _, asks string) error {
+// SetIntrospectionFromToken describes a token to the client that it was issued to, or to an API in
+// its audience.
+func (s storage) SetIntrospectionFromToken(ctx context.Context, out *oidc.IntrospectionResponse, id, _, caller string) error {
 	g, c, err := s.get(ctx, kindAccess, id)
 	if err != nil {
 		return err
 	}
-	if asks != g.Client && !slices.Contains(c.doc.Audience, asks) {
+	if caller != g.Client && !slices.Contains(c.doc.Audience, caller) {
 		return oidc.ErrAccessDenied()
 	}
 	out.Issuer, out.ClientID, out.Subject, out.Scope = c.tenant.Issuer, g.Client, g.Subject, g.Scopes

@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Store keeps unfinished logins, codes and tokens: in a database, in Redis, or in memory. Servers
-// behind one address share it. Keys are hashes, from which no token can be made.
+// Store holds logins in progress, authorization codes and tokens, for example in a database or in
+// Redis. All replicas of a provider must share it. Keys are hashes, so they do not reveal tokens.
 type Store interface {
-	// Put keeps a value until a time.
+	// Put stores a value that expires at the given time.
 	Put(ctx context.Context, key string, value []byte, until time.Time) error
 	// Get returns a value, or nil if there is none.
 	Get(ctx context.Context, key string) ([]byte, error)
-	// Take returns a value and deletes it. Of several callers only one gets it: a code is good
-	// once.
+	// Take atomically returns and deletes a value. Only one of several concurrent callers may get it,
+	// because codes are single-use.
 	Take(ctx context.Context, key string) ([]byte, error)
 }
 
-// Memory is a Store for a single process. Everybody has to log in again when that ends.
+// Memory is an in-memory [Store] for a single process. After a restart, all users must log in again.
 type Memory struct {
 	mu     sync.Mutex
 	values map[string]memoryValue
-	sweep  int // the number of values at which the old ones are removed
+	sweep  int // map size at which expired values are next removed
 }
 
 type memoryValue struct {

@@ -16,12 +16,12 @@ import (
 func (s *server) jwks(w http.ResponseWriter, r *http.Request) {
 	tenant, err := s.files.Tenant(r.PathValue("tenant"))
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	set, err := s.files.JWKS(tenant.Slug)
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	w.Header().Set("Cache-Control", fmt.Sprintf("max-age=%.0f", tenant.KeyPolicy.JWKSMaxAge.Std().Seconds()))
@@ -29,7 +29,7 @@ func (s *server) jwks(w http.ResponseWriter, r *http.Request) {
 	w.Write(set)
 }
 
-// token is the client_credentials grant (RFC 6749 section 4.4) for clients that
+// token implements the client_credentials grant (RFC 6749 section 4.4) for clients that
 // authenticate with client_secret_basic.
 func (s *server) token(w http.ResponseWriter, r *http.Request) {
 	id, secret, _ := r.BasicAuth()
@@ -38,36 +38,36 @@ func (s *server) token(w http.ResponseWriter, r *http.Request) {
 	slug, now := r.PathValue("tenant"), time.Now()
 	client, tenant, err := s.files.Usable(slug, id)
 	if err != nil && !errors.Is(err, reader.ErrNotFound) && !errors.Is(err, reader.ErrDisabled) && !errors.Is(err, reader.ErrSuspended) {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
 	if err != nil || err1 != nil || err2 != nil || client.TokenEndpointAuthMethod != "client_secret_basic" || !client.CheckSecret([]byte(secret), now) {
 		w.Header().Set("WWW-Authenticate", `Basic realm="token"`)
-		answer(w, http.StatusUnauthorized, map[string]any{"error": "invalid_client"})
+		writeJSON(w, http.StatusUnauthorized, map[string]any{"error": "invalid_client"})
 		return
 	}
 	if r.PostFormValue("grant_type") != "client_credentials" || !slices.Contains(client.GrantTypes, "client_credentials") {
-		answer(w, http.StatusBadRequest, map[string]any{"error": "unauthorized_client"})
+		writeJSON(w, http.StatusBadRequest, map[string]any{"error": "unauthorized_client"})
 		return
 	}
 
 	key, err := s.files.SigningKey(slug, s.keys[slug])
 	if err != nil {
-		log.Printf("tenant %s gets no tokens: %v", slug, err)
-		answer(w, http.StatusServiceUnavailable, map[string]any{"error": "temporarily_unavailable"})
+		log.Printf("cannot issue tokens for tenant %s: %v", slug, err)
+		writeJSON(w, http.StatusServiceUnavailable, map[string]any{"error": "temporarily_unavailable"})
 		return
 	}
 	ttl, _, _ := client.Lifetimes(tenant)
 	jwt, err := sign(key, map[string]any{"iss": tenant.Issuer, "sub": client.ClientID, "client_id": client.ClientID,
 		"aud": client.Audience, "iat": now.Unix(), "exp": now.Add(ttl).Unix()})
 	if err != nil {
-		refuse(w, err)
+		writeError(w, err)
 		return
 	}
-	answer(w, http.StatusOK, map[string]any{"access_token": jwt, "token_type": "Bearer", "expires_in": int(ttl.Seconds())})
+	writeJSON(w, http.StatusOK, map[string]any{"access_token": jwt, "token_type": "Bearer", "expires_in": int(ttl.Seconds())})
 }
 
-func refuse(w http.ResponseWriter, err error) {
+func writeError(w http.ResponseWriter, err error) {
 	if errors.Is(err, reader.ErrNotFound) {
 		http.Error(w, "not found", http.StatusNotFound)
 		return
@@ -76,7 +76,7 @@ func refuse(w http.ResponseWriter, err error) {
 	http.Error(w, "unavailable", http.StatusServiceUnavailable)
 }
 
-func answer(w http.ResponseWriter, status int, body any) {
+func writeJSON(w http.ResponseWriter, status int, body any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)

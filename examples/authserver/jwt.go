@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// sign makes a JWT in the compact form of a JWS (RFC 7515).
+// sign returns a signed JWT in JWS compact serialization (RFC 7515).
 func sign(key *reader.SigningKey, claims map[string]any) (string, error) {
 	header, err := json.Marshal(map[string]string{"alg": key.Alg, "kid": key.KID, "typ": "at+jwt"})
 	if err != nil {
@@ -29,7 +29,7 @@ func sign(key *reader.SigningKey, claims map[string]any) (string, error) {
 	return text + "." + base64.RawURLEncoding.EncodeToString(signature), err
 }
 
-// signature is that of RFC 7518 section 3, or RFC 8037.
+// signature signs text as specified in RFC 7518 section 3, or in RFC 8037 for EdDSA.
 func signature(key *reader.SigningKey, text []byte) ([]byte, error) {
 	if key.Alg == "EdDSA" {
 		return key.Key.Sign(rand.Reader, text, crypto.Hash(0))

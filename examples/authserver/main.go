@@ -1,7 +1,6 @@
-// Authserver is the smallest authorization server on top of a node's files: it
-// serves the key sets of all tenants, and gives access tokens to clients that
-// authenticate with their secret. It shows how to use package reader, and is not
-// for use: tokens have no scope, requests are not limited, TLS is left to others.
+// Authserver is a minimal authorization server that reads a node's published files. It serves each
+// tenant's JWKS and issues access tokens to clients that authenticate with a secret. It demonstrates
+// package reader and is not for production: it has no scopes, no rate limiting and no TLS.
 //
 //	cpctl key export -t acme --out acme.jwk
 //	authserver -data-dir /var/lib/cpctl -key acme=acme.jwk
@@ -25,22 +24,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// server answers from the files alone. A change counts for it as soon as the command of the
-// operator has returned.
+// server uses only the published files. It sees a change as soon as the cpctl command that made the
+// change has returned.
 type server struct {
 	files *reader.Cache
-	keys  map[string]string // files of cpctl key export, by tenant
+	keys  map[string]string // paths of exported signing keys, by tenant slug
 }
 
 func main() {
 	log.SetFlags(0)
 	s := &server{keys: map[string]string{}}
 	dataDir := flag.String("data-dir", "/var/lib/cpctl", "data directory of the node")
-	listen := flag.String("listen", "127.0.0.1:8080", "address to serve at")
-	flag.Func("key", "SLUG=FILE from cpctl key export; may be given again", func(v string) error {
+	listen := flag.String("listen", "127.0.0.1:8080", "address to listen on")
+	flag.Func("key", "a tenant's signing key from cpctl key export, as SLUG=FILE (repeatable)", func(v string) error {
 		slug, file, ok := strings.Cut(v, "=")
 		if !ok {
-			return errors.New("want SLUG=FILE")
+			return errors.New("expected SLUG=FILE")
 		}
 		s.keys[slug] = file
 		return nil
@@ -58,7 +57,7 @@ func (s *server) run(ctx context.Context, dataDir, listen string) error {
 	if err != nil {
 		return err
 	}
-	if _, err := files.Changed(ctx, reader.Marker{}); err != nil { // the node has verified its files
+	if _, err := files.Changed(ctx, reader.Marker{}); err != nil { // wait until the node has verified its files
 		return err
 	}
 	s.files = reader.NewCache(files)

@@ -1,5 +1,6 @@
-// Package provider is an OAuth 2.0 server on ory/fosite that reads clients and keys from the files of a node.
-// Copy this file. provider_test.go shows your part: the requests, the login and the storage of tokens.
+// Package provider is an OAuth 2.0 server built on ory/fosite that reads clients and keys from a
+// node's published files. Copy this file into your project. provider_test.go shows the parts that you
+// supply: the HTTP handlers, the login, and token storage.
 package provider
 
 import (
@@ -20,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// Store keeps codes and tokens. Its clients are not used.
+// Store holds codes and tokens. Clients come from the published files, not from the Store.
 type Store interface {
 	fosite.Storage
 	oauth2.CoreStorage
@@ -28,7 +29,7 @@ type Store interface {
 	pkce.PKCERequestStorage
 }
 
-// Source is what all tenants share.
+// Source holds the dependencies that all tenants share.
 type Source struct {
 	Store
 	Files  *reader.Cache
@@ -36,17 +37,18 @@ type Source struct {
 	Secret []byte // 32 random bytes, for codes and refresh tokens
 }
 
-// Provider is the server of one tenant.
+// Provider is the OAuth 2.0 server for one tenant.
 type Provider struct{ fosite.OAuth2Provider }
 
-// Provider returns the server of a tenant, which Files.Issuer finds. It takes microseconds: call it for each request.
+// Provider returns the server for a tenant. Use Files.Issuer to find the tenant of a request.
+// Provider takes only microseconds, so call it for every request.
 func (s Source) Provider(tenant string) Provider {
 	t := &storage{Source: s, tenant: tenant}
 	t.DefaultSigner = &jwt.DefaultSigner{GetPrivateKey: t.signingKey}
 	config := &fosite.Config{
 		GlobalSecret:             s.Secret,
 		ClientSecretsHasher:      t,
-		ScopeStrategy:            fosite.ExactScopeStrategy, // by default scopes have wildcards
+		ScopeStrategy:            fosite.ExactScopeStrategy, // the default allows wildcards
 		AudienceMatchingStrategy: fosite.ExactAudienceMatchingStrategy,
 	}
 	tokens := &oauth2.DefaultJWTStrategy{Signer: t, HMACSHAStrategy: compose.NewOAuth2HMACStrategy(config), Config: config}
@@ -54,18 +56,18 @@ func (s Source) Provider(tenant string) Provider {
 		compose.OAuth2RefreshTokenGrantFactory, compose.OAuth2TokenIntrospectionFactory)}
 }
 
-// NewAuthorizeRequest also checks what fosite does not know of a client.
+// NewAuthorizeRequest extends fosite's validation with the client settings that only cpctl has.
 func (p Provider) NewAuthorizeRequest(ctx context.Context, r *http.Request) (fosite.AuthorizeRequester, error) {
 	request, err := p.OAuth2Provider.NewAuthorizeRequest(ctx, r)
 	if err != nil {
 		return request, err
 	}
 	c, form := request.GetClient().(*client), request.GetRequestForm()
-	if uri := form.Get("redirect_uri"); uri != "" && !c.doc.AllowsRedirect(uri) { // fosite lets all choose a port on the loopback
+	if uri := form.Get("redirect_uri"); uri != "" && !c.doc.AllowsRedirect(uri) { // fosite lets every client use any loopback port
 		return fosite.NewAuthorizeRequest(), fosite.ErrInvalidRequest.WithHint("This redirect_uri is not registered.")
 	}
 	if c.doc.RequirePKCE && form.Get("code_challenge") == "" {
-		return request, fosite.ErrInvalidRequest.WithHint("This client has to send a code_challenge.")
+		return request, fosite.ErrInvalidRequest.WithHint("This client must send a code_challenge.")
 	}
 	if len(request.GetRequestedScopes()) == 0 {
 		request.SetRequestedScopes(c.doc.DefaultScopes)
@@ -76,7 +78,8 @@ func (p Provider) NewAuthorizeRequest(ctx context.Context, r *http.Request) (fos
 	return request, nil
 }
 
-// NewAccessRequest refuses codes and refresh tokens of an earlier client with the same name, or of one in another tenant.
+// NewAccessRequest rejects codes and refresh tokens that were issued to a different client with the
+// same ID: a deleted client, or a client of another tenant.
 func (p Provider) NewAccessRequest(ctx context.Context, r *http.Request) (fosite.AccessRequester, error) {
 	request, err := p.OAuth2Provider.NewAccessRequest(ctx, r, new(Session))
 	if err != nil {
@@ -86,11 +89,11 @@ func (p Provider) NewAccessRequest(ctx context.Context, r *http.Request) (fosite
 	if session.ClientUID != request.GetClient().(*client).doc.UID {
 		return request, fosite.ErrInvalidGrant
 	}
-	session.JWTClaims.IssuedAt = time.Now() // by default that of the first token
+	session.JWTClaims.IssuedAt = time.Now() // fosite would reuse the issue time of the first token
 	return request, nil
 }
 
-// Session belongs to a code and the tokens that follow.
+// Session is the state shared by an authorization code and the tokens issued for it.
 type Session struct {
 	oauth2.JWTSession
 	ClientUID string
@@ -118,7 +121,7 @@ func (c *client) GetEffectiveLifespan(_ fosite.GrantType, token fosite.TokenType
 	return map[fosite.TokenType]time.Duration{fosite.AccessToken: access, fosite.IDToken: id, fosite.RefreshToken: refresh}[token]
 }
 
-// storage answers fosite's questions about the clients, secrets and keys of a tenant.
+// storage gives fosite access to a tenant's clients, secrets and keys.
 type storage struct {
 	Source
 	*jwt.DefaultSigner
@@ -139,11 +142,12 @@ func (s *storage) GetClient(_ context.Context, id string) (fosite.Client, error)
 	}}, nil
 }
 
-// Compare checks a secret. What fosite takes for the hash is the id of the client, which may have several secrets.
+// Compare verifies a client secret. A client can have several secrets, so GetClient gives fosite the
+// client ID in place of a hash, and fosite passes it back here.
 func (s *storage) Compare(_ context.Context, id, secret []byte) error {
 	doc, _, err := s.Files.Usable(s.tenant, string(id))
 	if err == nil && !doc.CheckSecret(secret, time.Now()) {
-		err = errors.New("another secret")
+		err = errors.New("invalid client secret")
 	}
 	return err
 }
@@ -156,7 +160,7 @@ func (s *storage) signingKey(context.Context) (any, error) {
 	return &jose.JSONWebKey{Key: key.Key, KeyID: key.KID, Algorithm: key.Alg}, nil
 }
 
-// Decode verifies a token with all keys of the tenant. fosite would take the one that signs now.
+// Decode verifies a token against all of the tenant's keys. fosite would use only the active key.
 func (s *storage) Decode(_ context.Context, token string) (*jwt.Token, error) {
 	return jwt.Parse(token, func(*jwt.Token) (any, error) {
 		var keys jose.JSONWebKeySet

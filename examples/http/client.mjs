@@ -9,7 +9,7 @@ const pem = file && readFileSync(file)
 const [, host, port] = address.match(/^(.*):(.*)$/)
 const node = host === 'unix'
   ? { socketPath: port }
-  // The authority of the cluster vouches for its nodes, whatever their addresses are.
+  // Nodes are authenticated by the cluster's CA, not by their host names.
   : { host, port, ca: pem, cert: pem, key: pem, checkServerIdentity: () => undefined }
 
 function ask (method, path, body, headers = {}) {

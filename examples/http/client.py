@@ -19,7 +19,7 @@ class Node(http.client.HTTPConnection):
             self.sock.connect(self.address.removeprefix("unix:"))
             return
         tls = ssl.create_default_context(cafile=self.pem)
-        tls.check_hostname = False  # the authority of the cluster vouches for its nodes, whatever their addresses are
+        tls.check_hostname = False  # nodes are authenticated by the cluster's CA, not by their host names
         tls.load_cert_chain(self.pem)
         host, port = self.address.rsplit(":", 1)
         self.sock = tls.wrap_socket(socket.create_connection((host, int(port))))

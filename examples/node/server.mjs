@@ -1,6 +1,6 @@
-// The smallest authorization server in Node.js on top of a node's files: it serves the key
-// sets of all tenants, and gives access tokens to clients that authenticate with their secret.
-// It shows how to use reader.mjs, and is not for use: requests are not limited, TLS is left to others.
+// A minimal authorization server in Node.js that reads a node's published files. It serves each
+// tenant's JWKS and issues access tokens to clients that authenticate with a secret.
+// It demonstrates reader.mjs and is not for production: it has no rate limiting and no TLS.
 //
 //   cpctl key export --all --out-dir keys --follow &
 //   node server.mjs /var/lib/cpctl keys
@@ -19,7 +19,7 @@ async function jwks(slug) {
   return [200, set, { 'Cache-Control': `max-age=${seconds(tenant.key_policy.jwks_max_age)}` }]
 }
 
-// token is the client_credentials grant (RFC 6749 section 4.4).
+// token implements the client_credentials grant (RFC 6749 section 4.4).
 async function token(slug, request) {
   const [id, secret] = credentials(request.headers.authorization)
   const form = new URLSearchParams(await body(request))
@@ -42,26 +42,26 @@ async function token(slug, request) {
   return [200, { access_token: jwt, token_type: 'Bearer', expires_in: ttl, scope }]
 }
 
-// signingKey returns the exported key of a tenant, if it may sign: the one before it may for as
-// long as others keep the key set, so that there are tokens until the next one is exported.
+// signingKey returns the tenant's exported key, or throws if that key must not sign. A retiring key
+// may still sign for jwks_max_age, so tokens can be issued until the new key has been exported.
 function signingKey(tenant, keyset) {
   const file = `${keyDir}/${tenant.slug}.jwk`
   let jwk
   try {
     jwk = JSON.parse(readFileSync(file))
-  } catch { // the reason could contain a part of the key
-    throw new Error(`${file} is not there, or no key`)
+  } catch { // omit the parse error, which could contain key material
+    throw new Error(`${file} is missing or is not a valid key`)
   }
   const { state, retiring_at } = [...keyset?.keys ?? [], ...keyset?.more ?? []].find(key => key.kid === jwk.kid) ?? {}
   const until = Date.parse(retiring_at) + 1000 * seconds(tenant.key_policy.jwks_max_age)
-  if (state === 'active' || state === 'retiring' && Date.now() < until) return jwk
-  throw new Error(`the exported key of ${tenant.slug} may not sign`)
+  if (state === 'active' || (state === 'retiring' && Date.now() < until)) return jwk
+  throw new Error(`the exported key of tenant ${tenant.slug} is not valid for signing`)
 }
 
 function signed(jwk, claims) {
   const encode = part => Buffer.from(JSON.stringify(part)).toString('base64url')
   const text = `${encode({ alg: jwk.alg, kid: jwk.kid, typ: 'at+jwt' })}.${encode(claims)}`
-  const key = { key: createPrivateKey({ key: jwk, format: 'jwk' }), dsaEncoding: 'ieee-p1363' } // not DER, of ES256
+  const key = { key: createPrivateKey({ key: jwk, format: 'jwk' }), dsaEncoding: 'ieee-p1363' } // JWS needs raw ECDSA signatures, not DER
   if (jwk.alg.startsWith('PS')) {
     Object.assign(key, { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST })
   }
@@ -69,7 +69,7 @@ function signed(jwk, claims) {
   return `${text}.${sign(hash, Buffer.from(text), key).toString('base64url')}`
 }
 
-// credentials are those of RFC 6749 section 2.3.1: encoded as in a form, and then in base64.
+// credentials parses a Basic header. The ID and secret are form-encoded (RFC 6749 section 2.3.1).
 function credentials(header = '') {
   const [, id, secret] = /^([^:]*):?(.*)$/s.exec(Buffer.from(header.replace(/^basic /i, ''), 'base64'))
   return [id, secret].map(part => unescape(part.replaceAll('+', ' ')))
@@ -85,11 +85,11 @@ async function body(request) {
 }
 
 const server = createServer(async (request, response) => {
-  const [, slug, what] = /^\/t\/([^/?]+)\/(jwks\.json|token)$/.exec(request.url) ?? []
-  const answer = { 'GET jwks.json': jwks, 'POST token': token }[`${request.method} ${what}`]
+  const [, slug, endpoint] = /^\/t\/([^/?]+)\/(jwks\.json|token)$/.exec(request.url) ?? []
+  const handler = { 'GET jwks.json': jwks, 'POST token': token }[`${request.method} ${endpoint}`]
   let [status, content, headers] = [404, { error: 'not_found' }]
   try {
-    if (answer) [status, content, headers] = await answer(slug, request)
+    if (handler) [status, content, headers] = await handler(slug, request)
   } catch (err) {
     console.error(err.message)
     ;[status, content] = [503, { error: 'temporarily_unavailable' }]

@@ -17,7 +17,8 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// shop is an application in which people log in at either tenant. It knows nothing of cpctl.
+// shop is a relying party that lets users log in with either tenant. It uses only standard OpenID
+// Connect and nothing specific to cpctl.
 type shop struct {
 	*http.ServeMux
 	address string
@@ -27,18 +28,18 @@ type shop struct {
 	sessions map[string]*session // by cookie
 }
 
-// seller is a tenant, for which the shop has a client.
+// seller is a tenant in which the shop is registered as a client.
 type seller struct {
 	Slug, Name     string
 	issuer, secret string
 }
 
-// session is that of a browser.
+// session is the state of one browser session.
 type session struct {
 	Seller          *seller
-	state, verifier string // of a login that has begun
+	state, verifier string // set while a login is in progress
 
-	Name, Key, Alg string // after the login
+	Name, Key, Alg string // set after the login
 	idToken        string
 }
 
@@ -60,7 +61,7 @@ func newShop(address string) *shop {
 
 const cookieName = "shop"
 
-// session returns that of the browser, or an empty one.
+// session returns the request's session, or an empty session if there is none.
 func (s *shop) session(r *http.Request) *session {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +71,7 @@ func (s *shop) session(r *http.Request) *session {
 	return &session{}
 }
 
-// begin gives the browser a new session in place of the one that it has, if any.
+// begin sets a new session cookie, replacing any existing session.
 func (s *shop) begin(w http.ResponseWriter, r *http.Request, next *session) {
 	id := rand.Text()
 	s.mu.Lock()
@@ -83,14 +84,14 @@ func (s *shop) begin(w http.ResponseWriter, r *http.Request, next *session) {
 }
 
 func (s *shop) home(w http.ResponseWriter, r *http.Request) {
-	if now := s.session(r); now.Name != "" {
-		show(w, http.StatusOK, "account", now)
+	if current := s.session(r); current.Name != "" {
+		show(w, http.StatusOK, "account", current)
 		return
 	}
 	show(w, http.StatusOK, "home", s.tenants)
 }
 
-// client finds the provider of a seller and says how the shop uses it.
+// client discovers a seller's OpenID provider and returns the shop's OAuth configuration for it.
 func (s *shop) client(r *http.Request, t *seller) (*oauth2.Config, *oidc.Provider, error) {
 	p, err := oidc.NewProvider(r.Context(), t.issuer)
 	if err != nil {
@@ -120,18 +121,18 @@ func (s *shop) login(w http.ResponseWriter, r *http.Request) {
 	http.NotFound(w, r)
 }
 
-// callback is where the provider sends the browser after the login.
+// callback handles the redirect from the provider after the login.
 func (s *shop) callback(w http.ResponseWriter, r *http.Request) {
-	begun := s.session(r)
-	if begun.state == "" || r.FormValue("state") != begun.state || r.FormValue("iss") != begun.Seller.issuer {
-		s.fail(w, errors.New("this login did not begin here"))
+	pending := s.session(r)
+	if pending.state == "" || r.FormValue("state") != pending.state || r.FormValue("iss") != pending.Seller.issuer {
+		s.fail(w, errors.New("this login was not started in this browser session"))
 		return
 	}
 	if reason := r.FormValue("error"); reason != "" {
-		s.fail(w, errors.New("the provider says "+reason))
+		s.fail(w, errors.New("the provider returned an error: "+reason))
 		return
 	}
-	next, err := s.redeem(r, begun)
+	next, err := s.redeem(r, pending)
 	if err != nil {
 		s.fail(w, err)
 		return
@@ -140,17 +141,17 @@ func (s *shop) callback(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// redeem exchanges the code for an ID token, and verifies that with the keys of the tenant.
-func (s *shop) redeem(r *http.Request, begun *session) (*session, error) {
-	client, provider, err := s.client(r, begun.Seller)
+// redeem exchanges the authorization code for tokens and verifies the ID token with the tenant's keys.
+func (s *shop) redeem(r *http.Request, pending *session) (*session, error) {
+	client, provider, err := s.client(r, pending.Seller)
 	if err != nil {
 		return nil, err
 	}
-	token, err := client.Exchange(r.Context(), r.FormValue("code"), oauth2.VerifierOption(begun.verifier))
+	token, err := client.Exchange(r.Context(), r.FormValue("code"), oauth2.VerifierOption(pending.verifier))
 	if err != nil {
 		return nil, err
 	}
-	next := &session{Seller: begun.Seller}
+	next := &session{Seller: pending.Seller}
 	next.idToken, _ = token.Extra("id_token").(string)
 	verifier := provider.VerifierContext(r.Context(), &oidc.Config{ClientID: client.ClientID})
 	if _, err := verifier.Verify(r.Context(), next.idToken); err != nil {
@@ -169,7 +170,7 @@ func (s *shop) redeem(r *http.Request, begun *session) (*session, error) {
 	return next, nil
 }
 
-// signedWith reads the header of a verified token.
+// signedWith returns the key ID and algorithm from the header of a verified token.
 func signedWith(token string) (kid, alg string) {
 	head, _, _ := strings.Cut(token, ".")
 	text, _ := base64.RawURLEncoding.DecodeString(head)

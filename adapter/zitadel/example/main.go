@@ -1,12 +1,12 @@
 //go:build linux
 
-// Example runs everything from a cpctl node to an application in which people log in: two tenants,
-// an OpenID provider, and a shop. All of it is in a temporary directory and on the loopback
-// interface, and ends with Ctrl-C.
+// Example runs a complete login setup: a cpctl node, two tenants, an OpenID provider, and a shop
+// that users log in to. It uses a temporary directory, listens only on the loopback interface, and
+// stops on Ctrl-C.
 //
 //	go -C adapter/zitadel run ./example
 //
-// Begin reading in pages.go, which has the login page of the provider. In app.go is the shop.
+// Start reading at pages.go, which contains the provider's login page. The shop is in app.go.
 package main
 
 import (
@@ -37,7 +37,7 @@ func main() {
 	if _, byGoRun := gorun.Command(); byGoRun {
 		giveBack = gorun.TakeTerminal()
 	}
-	slog.SetLogLoggerLevel(slog.LevelError) // the library reports each refused request
+	slog.SetLogLoggerLevel(slog.LevelError) // the library logs every rejected request
 	err := run(ctx, os.Stdout)
 	giveBack()
 	if err != nil {
@@ -46,9 +46,9 @@ func main() {
 	}
 }
 
-// run shows all of it until the context ends.
+// run starts the node, the provider and the shop, and serves until ctx is done.
 func run(ctx context.Context, out io.Writer) (err error) {
-	fmt.Fprintln(out, "Starting a node, two tenants, their provider and a shop.")
+	fmt.Fprintln(out, "Starting a node with two tenants, an OpenID provider and a shop.")
 	n, err := node.Start()
 	if err != nil {
 		return err
@@ -94,30 +94,30 @@ Open the shop and log in:
 
   %s
 
-Then disable it, in a second terminal, and log in again:
+Then disable the shop's client in a second terminal, and try to log in again:
 
   export PATH=%s:$PATH CPCTL_SERVER=%s CPCTL_TENANT=acme
   cpctl client update shop --enabled=false
 
-Ctrl-C ends everything and removes its files.
+Press Ctrl-C to stop the example and remove its files.
 `, shop, n.Dir, n.Server())
 
 	select {
 	case err := <-ended:
 		return err
 	case <-ctx.Done():
-		fmt.Fprintln(out, "\nThe node is stopped and its files removed.")
+		fmt.Fprintln(out, "\nStopped the node and removed its files.")
 		return nil
 	}
 }
 
-// createTenant creates a tenant with the client shop, and returns the secret of that.
+// createTenant creates a tenant with a client named shop, and returns the client's secret.
 func createTenant(n *node.Node, slug, name, provider, shop string) (secret string, err error) {
 	file := filepath.Join(n.Dir, slug+".secret")
 	for _, args := range [][]string{
 		{"tenant", "create", slug, "--display-name", name, "--issuer", provider + "/" + slug},
 		{"scope", "create", "orders:read", "-t", slug, "--display-name", "Your orders",
-			"--description", "What you have bought, and when."},
+			"--description", "Your order history."},
 		{"client", "create", "shop", "-t", slug, "--name", name + " Shop", "--confidential", "--secret-out", file,
 			"--redirect-uri", shop + "/callback", "--set", `post_logout_redirect_uris=["` + shop + `/"]`,
 			"--set", "logo_uri=" + shop + "/logo.svg",
@@ -135,7 +135,7 @@ func createTenant(n *node.Node, slug, name, provider, shop string) (secret strin
 	return string(text[:len(text)-1]), nil
 }
 
-// newProvider returns the provider of all tenants, with its pages.
+// newProvider returns the OpenID provider for all tenants, including its login pages.
 func newProvider(ctx context.Context, n *node.Node) (http.Handler, error) {
 	files, err := n.Files(ctx)
 	if err != nil {

@@ -18,25 +18,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// pages are the login page and the consent page of the provider.
+// pages serves the provider's login and consent pages.
 type pages struct{ provider *zitadel.Provider }
 
-// claims returns the claims of a user: the name with which the user has logged in.
+// claims returns a user's claims. In this example, the only one is the name entered at login.
 func claims(_ context.Context, _, subject string) (map[string]any, error) {
 	return map[string]any{"name": subject, "preferred_username": subject}, nil
 }
 
 func (p *pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path != "/login" && r.URL.Path != "/consent" {
-		refuse(w, r, http.StatusNotFound, "There is nothing at this address.")
+		refuse(w, r, http.StatusNotFound, "Page not found.")
 		return
 	}
 	login, err := p.provider.Login(r)
 	switch {
 	case errors.Is(err, zitadel.ErrNoLogin):
-		refuse(w, r, http.StatusGone, "This page is too old. Please go back to the application and log in again.")
+		refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
 	case err != nil:
-		refuse(w, r, http.StatusServiceUnavailable, "Logging in does not work at the moment. Please try again later.")
+		refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
 	case r.URL.Path == "/login":
 		p.login(w, r, login)
 	default:
@@ -44,11 +44,11 @@ func (p *pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// login asks who the user is. A real page would ask for a password as well.
+// login asks for the user's name. A real login page would also check a password.
 func (p *pages) login(w http.ResponseWriter, r *http.Request, login *zitadel.Login) {
 	name := strings.TrimSpace(r.PostFormValue("name"))
 	if slices.Contains(login.Prompt, "none") {
-		p.provider.Deny(w, r, login) // there are no sessions here, so each request needs a login
+		p.provider.Deny(w, r, login) // this example has no sessions, so a silent login always fails
 		return
 	}
 	if r.Method != http.MethodPost || name == "" || len(name) > 100 {
@@ -56,20 +56,20 @@ func (p *pages) login(w http.ResponseWriter, r *http.Request, login *zitadel.Log
 		return
 	}
 	if err := p.provider.SignIn(r, login, name); err != nil {
-		refuse(w, r, http.StatusGone, "This page is too old. Please go back to the application and log in again.")
+		refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
 		return
 	}
 	http.Redirect(w, r, login.Tenant.Issuer+"/consent?id="+url.QueryEscape(login.ID), http.StatusSeeOther)
 }
 
-// consent asks whether the client may have its scopes.
+// consent asks the user to approve the scopes that the client requested.
 func (p *pages) consent(w http.ResponseWriter, r *http.Request, login *zitadel.Login) {
 	asked, err := p.provider.Consent(r, login)
 	switch {
 	case login.Subject == "":
 		refuse(w, r, http.StatusForbidden, "Please log in first.")
 	case err != nil:
-		refuse(w, r, http.StatusServiceUnavailable, "Logging in does not work at the moment. Please try again later.")
+		refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
 	case r.PostFormValue("answer") == "no":
 		p.provider.Deny(w, r, login)
 	case r.PostFormValue("answer") == "yes" || len(asked) == 0:
@@ -82,7 +82,7 @@ func (p *pages) consent(w http.ResponseWriter, r *http.Request, login *zitadel.L
 	}
 }
 
-// refuse shows why a login is impossible.
+// refuse renders an error page that explains why the user cannot log in.
 func refuse(w http.ResponseWriter, _ *http.Request, status int, reason string) {
 	show(w, status, "refused", reason)
 }
@@ -99,8 +99,8 @@ var (
 	styleHash = sha256.Sum256([]byte(style))
 )
 
-// show writes a page. It may load nothing but its own style and the logo of a client, and no other page
-// may put it into a frame.
+// show renders a page. Its Content Security Policy allows only the inline style and images such as
+// the client's logo, and forbids framing.
 func show(w http.ResponseWriter, status int, name string, data any) {
 	h := w.Header()
 	h.Set("Content-Type", "text/html; charset=utf-8")
@@ -109,5 +109,5 @@ func show(w http.ResponseWriter, status int, name string, data any) {
 	h.Set("Cache-Control", "no-store")
 	h.Set("Referrer-Policy", "no-referrer")
 	w.WriteHeader(status)
-	templates.ExecuteTemplate(w, name, data) // the browser may have gone
+	templates.ExecuteTemplate(w, name, data) // ignore errors: the browser may have disconnected
 }

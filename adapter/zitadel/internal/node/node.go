@@ -1,7 +1,7 @@
 //go:build linux
 
-// Package node runs a cpctl node in a temporary directory, for the example and the tests. The
-// processes are the program itself, called by another name: begin in Main.
+// Package node runs a cpctl node in a temporary directory, for the example and the tests. It starts
+// cpctl processes by re-executing the current program under the name "cpctl"; see [Main].
 package node
 
 import (
@@ -21,16 +21,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// Main is cpctl if the program was called by that name. Otherwise it returns.
+// Main runs cpctl and exits if the program was invoked as "cpctl". Otherwise it returns.
 func Main() {
 	if filepath.Base(os.Args[0]) == "cpctl" {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
 }
 
-// Node is a node of its own, with everything that it has in one directory.
+// Node is a single-node cluster that keeps all its files in one directory.
 type Node struct {
-	Dir string    // has a program "cpctl", too
+	Dir string    // also contains a "cpctl" executable
 	all []process // the first is the node
 }
 
@@ -44,11 +44,12 @@ func (p process) kill() {
 	<-p.ended
 }
 
-// tempMax is the longest temporary directory, in bytes, in which the path of the socket has at most the 107
-// bytes that Linux takes.
+// tempMax is the maximum length of the temporary directory's path. It keeps the socket path within
+// Linux's limit of 107 bytes.
 const tempMax = 70
 
-// Start founds a cluster of one node, which listens on the loopback interface only. It may get more flags.
+// Start creates a single-node cluster that listens only on the loopback interface. The flags are
+// passed to "cpctl node".
 func Start(flags ...string) (_ *Node, err error) {
 	n := &Node{}
 	temp := os.TempDir()
@@ -76,19 +77,19 @@ func Start(flags ...string) (_ *Node, err error) {
 
 func (n *Node) dataDir() string { return filepath.Join(n.Dir, "n") }
 
-// Server is where commands reach the node: the value of CPCTL_SERVER.
+// Server returns the node's address, in the form used by CPCTL_SERVER.
 func (n *Node) Server() string { return "unix:" + filepath.Join(n.dataDir(), "cpctl.sock") }
 
-// Files returns what the node publishes.
+// Files returns a reader for the node's published files.
 func (n *Node) Files(ctx context.Context) (*reader.Reader, error) {
 	files, err := reader.Open(n.dataDir())
 	if err == nil {
-		_, err = files.Changed(ctx, reader.Marker{}) // the node has verified its files
+		_, err = files.Changed(ctx, reader.Marker{}) // wait until the node has verified its files
 	}
 	return files, err
 }
 
-// KeyDir has the keys of all tenants, after ExportKeys.
+// KeyDir returns the directory to which [Node.ExportKeys] writes the signing keys.
 func (n *Node) KeyDir() string { return filepath.Join(n.Dir, "keys") }
 
 // ExportKeys exports the active keys.
@@ -108,25 +109,25 @@ func (n *Node) FollowKeys() error {
 // Cpctl runs a command and returns its output.
 func (n *Node) Cpctl(args ...string) (string, error) {
 	c := n.command(args...)
-	var said bytes.Buffer
-	c.Stderr = &said
+	var stderr bytes.Buffer
+	c.Stderr = &stderr
 	out, err := c.Output()
 	if err != nil {
-		err = fmt.Errorf("cpctl %s: %w\n%s", strings.Join(args, " "), err, said.Bytes())
+		err = fmt.Errorf("cpctl %s: %w\n%s", strings.Join(args, " "), err, stderr.Bytes())
 	}
 	return strings.TrimSpace(string(out)), err
 }
 
-// Log returns what the node has said.
+// Log returns the node's log output.
 func (n *Node) Log() (string, error) {
 	b, err := os.ReadFile(filepath.Join(n.Dir, "node.log"))
 	return string(b), err
 }
 
-// Stop ends the node. Its files stay.
+// Stop kills the node but keeps its files.
 func (n *Node) Stop() { n.all[0].kill() }
 
-// Remove ends all processes and removes the directory.
+// Remove kills all processes and removes the directory.
 func (n *Node) Remove() error {
 	for _, p := range n.all {
 		p.kill()
@@ -134,7 +135,8 @@ func (n *Node) Remove() error {
 	return os.RemoveAll(n.Dir)
 }
 
-// start starts a command that stays, and waits for a line that begins with ready.
+// start starts a long-running command. Unless ready is empty, it waits for the first line of output
+// and checks that it begins with ready.
 func (n *Node) start(ready string, args ...string) error {
 	c := n.command(args...)
 	log, err := os.OpenFile(filepath.Join(n.Dir, args[0]+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
@@ -153,25 +155,25 @@ func (n *Node) start(ready string, args ...string) error {
 	p := process{c, make(chan struct{})}
 	n.all = append(n.all, p)
 	go func() {
-		c.Process.Wait() // killed, or its log says why
+		c.Process.Wait() // the process was killed, or it logged why it exited
 		close(p.ended)
 	}()
 	if ready == "" {
 		return nil
 	}
 	if line, _ := bufio.NewReader(out).ReadString('\n'); !strings.HasPrefix(line, ready) {
-		said, _ := os.ReadFile(log.Name())
-		return fmt.Errorf("cpctl %s did not start:\n%s", strings.Join(args, " "), said)
+		stderr, _ := os.ReadFile(log.Name())
+		return fmt.Errorf("cpctl %s did not start:\n%s", strings.Join(args, " "), stderr)
 	}
 	return nil
 }
 
-// command returns a command of this program with none of the user's settings.
+// command returns a cpctl command that ignores the user's CPCTL_ variables and config file.
 func (n *Node) command(args ...string) *exec.Cmd {
 	c := exec.Command(filepath.Join(n.Dir, "cpctl"), args...)
 	c.Dir = n.Dir
 	c.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "CPCTL_") })
 	c.Env = append(c.Env, "CPCTL_SERVER="+n.Server(), "CPCTL_CONFIG="+filepath.Join(n.Dir, "config.yaml"), "CPCTL_TIMEOUT=2m")
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // Ctrl-C is for this process alone
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // keep Ctrl-C from reaching the child
 	return c
 }

@@ -1,12 +1,12 @@
-# The packages of Debian, Ubuntu, Fedora and others. packaging/release makes them.
+# nfpm configuration for the deb and rpm packages that packaging/release builds.
 name: cpctl
 arch: ${ARCH}
 version: ${VERSION}
 maintainer: The cpctl project <cpctl@users.noreply.github.com>
 description: |
-  Configuration of a multi-tenant identity platform
+  Control plane for a multi-tenant identity platform
   A cluster of cpctl nodes replicates tenants, OAuth clients, scopes and signing keys.
-  Every node keeps them as plain files that an authorization server reads.
+  Every node publishes them as plain files for an authorization server to read.
 license: MPL-2.0
 section: net
 priority: optional

@@ -8,7 +8,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
-        with: {go-version: 1.26.x, check-latest: true} # the newest patch, which go.mod does not name
+        with: {go-version: 1.26.x, check-latest: true} # use the latest patch release, which go.mod does not specify
       - run: packaging/release "$GITHUB_REF_NAME" dist
       - run: gh release create "$GITHUB_REF_NAME" --notes-file dist/CHANGES.md $(find dist -maxdepth 1 -type f)
         env: {GH_TOKEN: "${{ github.token }}"}

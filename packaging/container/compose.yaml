@@ -1,5 +1,5 @@
-# Three nodes on one machine. The second and the third join through the socket of the first,
-# for which they need no token:
+# A three-node cluster on one machine. n2 and n3 join through the Unix socket of n1, so they need
+# no join token.
 #
 #   docker compose up --wait
 #   docker compose exec n1 /cpctl cluster health --wait

@@ -1,11 +1,12 @@
-# A cluster of one node, which docs/operations.md takes to three. Set the image and the storage.
+# A single-node cluster. docs/operations.md explains how to scale it to three nodes.
+# Set the image and the storage size before you apply this file.
 apiVersion: v1
 kind: Service
 metadata:
   name: cpctl
 spec:
-  clusterIP: None # each node has a name of its own: cpctl-0.cpctl
-  publishNotReadyAddresses: true # nodes have to find each other before they are ready
+  clusterIP: None # gives each node its own DNS name, such as cpctl-0.cpctl
+  publishNotReadyAddresses: true # nodes must reach each other before they can become ready
   selector: {app: cpctl}
   ports:
     - {name: node, port: 7700}
@@ -16,7 +17,7 @@ kind: PodDisruptionBudget
 metadata:
   name: cpctl
 spec:
-  maxUnavailable: 1 # of three voters
+  maxUnavailable: 1 # keeps a quorum of three voters
   selector: {matchLabels: {app: cpctl}}
 ---
 apiVersion: apps/v1
@@ -26,7 +27,7 @@ metadata:
 spec:
   serviceName: cpctl
   replicas: 1
-  podManagementPolicy: Parallel # no pod is ready without a majority, so none may wait for another
+  podManagementPolicy: Parallel # pods become ready only with a quorum, so they must start together
   selector: {matchLabels: {app: cpctl}}
   template:
     metadata:

@@ -18,8 +18,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: The cluster has no leader, so nothing can be changed.
-              description: "Look at: cpctl cluster status. Bring voters back; if a majority is lost for good, see docs/cluster.md."
+              summary: The cluster has no leader and cannot accept writes.
+              description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/recovery.md."
       - {eval_time: 5m, alertname: CpctlNoFailureTolerance, exp_alerts: []}
       - eval_time: 3m
         alertname: CpctlMemberDegraded
@@ -27,25 +27,25 @@ tests:
           - exp_labels: {severity: warning, member: n3, reason: disk_full}
             exp_annotations:
               summary: "Node n3 is degraded: disk_full."
-              description: "Look at its log, and at: cpctl cluster status"
+              description: "Check the node's log and run: cpctl cluster status"
       - {eval_time: 14m, alertname: CpctlBackupFails, exp_alerts: []}
       - eval_time: 16m
         alertname: CpctlBackupFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
-              summary: "n1 cannot make a backup, or copy it."
-              description: Its log says why. It tries again by itself.
+              summary: "n1 cannot create or copy its backup."
+              description: Check the node's log for the cause. The node retries automatically.
       - {eval_time: 4m, alertname: CpctlKeyExecFails, exp_alerts: []}
       - eval_time: 6m
         alertname: CpctlKeyExecFails
         exp_alerts:
           - exp_labels: {severity: critical, member: n2}
             exp_annotations:
-              summary: A process at n2 may sign with an old key.
-              description: "The command of cpctl key export --follow --exec fails there; its output says why. It is tried again."
+              summary: A process on n2 may be signing with an outdated key.
+              description: "The --exec command of cpctl key export --follow is failing on this node. Check its output for the cause. It is retried automatically."
 
-  # A cluster with a leader that refuses changes, clocks that are off, and what nobody has done in time.
+  # A cluster with a leader that rejects writes, skewed clocks, and overdue renewals and rotations.
   - interval: 1m
     input_series:
       - {series: 'cpctl_up{instance="n1"}', values: "1x1500"}
@@ -66,8 +66,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: The cluster has a leader, and refuses all changes.
-              description: "The reason stands in: cpctl cluster health"
+              summary: The cluster has a leader but rejects all writes.
+              description: "To see the reason, run: cpctl cluster health"
       - {eval_time: 20m, alertname: CpctlChangesRefused, exp_alerts: []}
       - {eval_time: 6m, alertname: CpctlNoLeader, exp_alerts: []}
       - {eval_time: 6m, alertname: CpctlMemberDegraded, exp_alerts: []}
@@ -76,61 +76,61 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, member: n1}
             exp_annotations:
-              summary: The time of the cluster is ahead of its clocks.
-              description: "A wrong clock has left it there. When all clocks are right: cpctl cluster check --repair"
+              summary: The cluster's time is ahead of the nodes' clocks.
+              description: "An incorrect clock moved the cluster's time forward. Once all clocks are correct, run: cpctl cluster check --repair"
       - eval_time: 6m
         alertname: CpctlMemberLost
         exp_alerts:
           - exp_labels: {severity: warning, member: n9}
             exp_annotations:
-              summary: Node n9 does not answer.
-              description: "Start it again, or remove it: cpctl cluster remove n9"
+              summary: Node n9 is unreachable.
+              description: "Restart the node, or remove it: cpctl cluster remove n9"
       - eval_time: 6m
         alertname: CpctlFilesBehind
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
-              summary: The files of n1 do not follow the state.
-              description: "Authorization servers there read old data. Look at: cpctl cluster health"
+              summary: The published files of n1 are out of date.
+              description: "Authorization servers that use this node are reading stale data. Run: cpctl cluster health"
       - eval_time: 12m
         alertname: CpctlClockOff
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
               summary: The clock of n1 is off by 1m 30s.
-              description: "Have the machine synchronize it, with chrony or systemd-timesyncd."
+              description: "Synchronize the machine's clock with chrony or systemd-timesyncd."
       - eval_time: 15m
         alertname: CpctlAuditLinesLost
         exp_alerts:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
-              summary: n1 has lost lines of its audit log.
-              description: "Look at its log, and whether the disk is full."
+              summary: n1 has dropped audit log lines.
+              description: "Check the node's log and its free disk space."
       - {eval_time: 59m, alertname: CpctlKeysDue, exp_alerts: []}
       - eval_time: 2h
         alertname: CpctlKeysDue
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: "Tenants whose signing keys have to be rotated: 2"
-              description: "cpctl lint names them. With key_policy.auto_rotate the cluster does it, and the leader's log says why not."
+              summary: "Tenants with signing keys due for rotation: 2"
+              description: "Run cpctl lint to list the tenants. If key_policy.auto_rotate is enabled, check the leader's log to see why rotation failed."
       - eval_time: 2h
         alertname: CpctlCertificateEnds
         exp_alerts:
           - exp_labels: {severity: warning, role: operator, name: ci}
             exp_annotations:
-              summary: The certificate of operator/ci ends in 2d 0h 0m 0s and was not renewed.
-              description: "A node: its log says why. A person or a CI job: log in again with a new token, see cpctl token create --help. If nobody needs it: cpctl cert revoke"
+              summary: The certificate of operator/ci expires in 2d 0h 0m 0s and has not been renewed.
+              description: "For a node, check its log. For a user or CI job, log in again with a new token; see cpctl token create --help. If the certificate is unused, run: cpctl cert revoke"
       - {eval_time: 23h, alertname: CpctlNoBackup, exp_alerts: []}
       - eval_time: 24h30m
         alertname: CpctlNoBackup
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: No node makes backups.
-              description: "Start one with --backup-dir, see docs/backup.md. Remove this rule if something else calls cpctl snapshot save."
+              summary: No node has automatic backups enabled.
+              description: "Start a node with --backup-dir; see docs/backup.md. Remove this rule if an external job runs cpctl snapshot save."
 
-  # A cluster that makes a backup every three hours, until it does not.
+  # A cluster whose three-hourly backups have stopped.
   - interval: 5m
     input_series:
       - {series: 'cpctl_up{instance="n1"}', values: "1x130"}
@@ -146,11 +146,11 @@ tests:
           - exp_labels: {severity: warning, instance: n1}
             exp_annotations:
               summary: n1 has missed three backups.
-              description: Its log says why.
+              description: Check the node's log for the cause.
       - eval_time: 10h
         alertname: CpctlNoFailureTolerance
         exp_alerts:
           - exp_labels: {severity: warning}
             exp_annotations:
-              summary: The next voter that fails stops all changes.
-              description: "Look at: cpctl cluster status"
+              summary: The cluster will lose its quorum if one more voter fails.
+              description: "To see which voters are down, run: cpctl cluster status"

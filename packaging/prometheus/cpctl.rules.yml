@@ -1,4 +1,4 @@
-# Alerts for a cpctl cluster whose nodes run with --http. Each says what to do first.
+# Alerts for a cpctl cluster whose nodes run with --http. Each description gives the first step to take.
 groups:
   - name: cpctl
     rules:
@@ -7,102 +7,102 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: The cluster has no leader, so nothing can be changed.
-          description: "Look at: cpctl cluster status. Bring voters back; if a majority is lost for good, see docs/cluster.md."
+          summary: The cluster has no leader and cannot accept writes.
+          description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/recovery.md."
       - alert: CpctlChangesRefused
         expr: max(cpctl_ready) == 0 and max(cpctl_has_leader) == 1
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The cluster has a leader, and refuses all changes.
-          description: "The reason stands in: cpctl cluster health"
+          summary: The cluster has a leader but rejects all writes.
+          description: "To see the reason, run: cpctl cluster health"
       - alert: CpctlNoFailureTolerance
         expr: max(cpctl_failure_tolerance) < 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The next voter that fails stops all changes.
-          description: "Look at: cpctl cluster status"
+          summary: The cluster will lose its quorum if one more voter fails.
+          description: "To see which voters are down, run: cpctl cluster status"
       - alert: CpctlMemberLost
         expr: max by (member) (cpctl_member_state{state="lost"}) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.member }} does not answer."
-          description: "Start it again, or remove it: cpctl cluster remove {{ $labels.member }}"
+          summary: "Node {{ $labels.member }} is unreachable."
+          description: "Restart the node, or remove it: cpctl cluster remove {{ $labels.member }}"
       - alert: CpctlMemberDegraded
         expr: max by (member, reason) (cpctl_member_state{state="degraded",reason!~"clock_skew|time_ahead"}) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Node {{ $labels.member }} is degraded: {{ $labels.reason }}."
-          description: "Look at its log, and at: cpctl cluster status"
+          description: "Check the node's log and run: cpctl cluster status"
       - alert: CpctlClockOff
         expr: abs(cpctl_clock_skew_seconds) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The clock of {{ $labels.instance }} is off by {{ humanizeDuration $value }}."
-          description: "Have the machine synchronize it, with chrony or systemd-timesyncd."
+          description: "Synchronize the machine's clock with chrony or systemd-timesyncd."
       - alert: CpctlTimeAhead
         expr: max by (member) (cpctl_member_state{reason="time_ahead"}) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The time of the cluster is ahead of its clocks.
-          description: "A wrong clock has left it there. When all clocks are right: cpctl cluster check --repair"
+          summary: The cluster's time is ahead of the nodes' clocks.
+          description: "An incorrect clock moved the cluster's time forward. Once all clocks are correct, run: cpctl cluster check --repair"
       - alert: CpctlCertificateEnds
         expr: max by (role, name) (cpctl_certificate_ending_timestamp_seconds) - time() > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.role }}/{{ $labels.name }} ends in {{ humanizeDuration $value }} and was not renewed."
-          description: "A node: its log says why. A person or a CI job: log in again with a new token, see cpctl token create --help. If nobody needs it: cpctl cert revoke"
+          summary: "The certificate of {{ $labels.role }}/{{ $labels.name }} expires in {{ humanizeDuration $value }} and has not been renewed."
+          description: "For a node, check its log. For a user or CI job, log in again with a new token; see cpctl token create --help. If the certificate is unused, run: cpctl cert revoke"
       - alert: CpctlKeysDue
         expr: max(cpctl_keys_due) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Tenants whose signing keys have to be rotated: {{ $value }}"
-          description: "cpctl lint names them. With key_policy.auto_rotate the cluster does it, and the leader's log says why not."
+          summary: "Tenants with signing keys due for rotation: {{ $value }}"
+          description: "Run cpctl lint to list the tenants. If key_policy.auto_rotate is enabled, check the leader's log to see why rotation failed."
       - alert: CpctlAuditLinesLost
         expr: increase(cpctl_audit_lines_lost_total[1h]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has lost lines of its audit log."
-          description: "Look at its log, and whether the disk is full."
+          summary: "{{ $labels.instance }} has dropped audit log lines."
+          description: "Check the node's log and its free disk space."
       - alert: CpctlFilesBehind
         expr: cpctl_applied_index - cpctl_published_index > 0
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The files of {{ $labels.instance }} do not follow the state."
-          description: "Authorization servers there read old data. Look at: cpctl cluster health"
+          summary: "The published files of {{ $labels.instance }} are out of date."
+          description: "Authorization servers that use this node are reading stale data. Run: cpctl cluster health"
       - alert: CpctlBackupFails
         expr: cpctl_backup_failing == 1
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} cannot make a backup, or copy it."
-          description: Its log says why. It tries again by itself.
+          summary: "{{ $labels.instance }} cannot create or copy its backup."
+          description: Check the node's log for the cause. The node retries automatically.
       - alert: CpctlKeyExecFails
         expr: max by (member) (cpctl_member_state{reason="key_exec"}) == 1
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "A process at {{ $labels.member }} may sign with an old key."
-          description: "The command of cpctl key export --follow --exec fails there; its output says why. It is tried again."
+          summary: "A process on {{ $labels.member }} may be signing with an outdated key."
+          description: "The --exec command of cpctl key export --follow is failing on this node. Check its output for the cause. It is retried automatically."
       - alert: CpctlBackupOld
         expr: time() - cpctl_backup_last_success_timestamp_seconds > 3 * cpctl_backup_interval_seconds
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has missed three backups."
-          description: Its log says why.
+          description: Check the node's log for the cause.
       - alert: CpctlNoBackup
         expr: count(cpctl_up) unless count(cpctl_backup_last_success_timestamp_seconds)
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: No node makes backups.
-          description: "Start one with --backup-dir, see docs/backup.md. Remove this rule if something else calls cpctl snapshot save."
+          summary: No node has automatic backups enabled.
+          description: "Start a node with --backup-dir; see docs/backup.md. Remove this rule if an external job runs cpctl snapshot save."

@@ -35,8 +35,8 @@ func (s *Server) writeArchive(w io.Writer, img *store.Image) (snapshot.Manifest,
 	return snapshot.ManifestOf(img, s.node.ClusterID()), snapshot.Write(w, img, s.node.ClusterID())
 }
 
-// authenticateArchive checks the origin of an archive that the caller has read. The response
-// never contains the correct HMAC, so it is of no use for forging one.
+// authenticateArchive verifies the origin of an archive that the caller has read. The response never
+// contains the correct HMAC, so it cannot be used to forge one.
 func (s *Server) authenticateArchive(ctx context.Context, by Caller, proof snapshot.Proof) (*cluster.Origin, error) {
 	// Catch up first: the key may just have been retired.
 	if _, _, err := s.image(ctx, by.Actor, cluster.ReadOptions{}); err != nil {
@@ -89,15 +89,15 @@ func (s *Server) archives(ctx context.Context, _ Caller, req cluster.ArchivesReq
 	return all, nil
 }
 
-// archivesHere lists the archives of this node. If some of its directories cannot be read, it
-// returns the archives in the others.
+// archivesHere lists this node's archives. If some directories are unreadable, it returns the
+// archives from the rest.
 func (s *Server) archivesHere(ctx context.Context, _ Caller, req cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
 	node, ok := s.node.(archiveNode)
 	if !ok {
 		return &cluster.ArchiveList{}, nil
 	}
 
-	read := contained(s, func(context.Context) ([]cluster.Archive, error) { return node.Archives(req) })
+	read := withRecovery(s, func(context.Context) ([]cluster.Archive, error) { return node.Archives(req) })
 	done := make(chan *cluster.ArchiveList, 1)
 	go func() { // reading a directory cannot be canceled
 		items, err := read(ctx)

@@ -15,17 +15,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Limits of the calls about audit logs.
+// Limits on reading audit logs.
 const (
-	auditPage         = 256 << 10        // bytes of lines; well below MaxFrame, because JSON escapes their quotes
-	auditSearchTime   = time.Second      // after which an answer has what was found so far
-	auditTimeout      = 5 * time.Second  // for the answer of another member
-	maxAuditWait      = 30 * time.Second // for new lines
+	auditPage         = 256 << 10        // bytes per page; well below MaxFrame, because JSON escaping expands the lines
+	auditSearchTime   = time.Second      // a search returns partial results after this time
+	auditTimeout      = 5 * time.Second  // time for another member to respond
+	maxAuditWait      = 30 * time.Second // longest wait for new lines
 	auditCheckTimeout = 2 * time.Minute  // enough to verify half a gigabyte on a slow disk
 )
 
-// audit returns lines of a member's audit log. With WaitMS it waits that long for new
-// lines.
+// audit returns a page of a member's audit log. If there are no new lines, it waits up to a.WaitMS.
 func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	within := auditTimeout + waitTime(a.WaitMS)
 	r, silent, err := callMember(ctx, s, cmp.Or(a.Holder, a.Node), within, (*Server).auditHere, "Peer.Audit", by, by.Tenant, a)
@@ -44,7 +43,7 @@ func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (
 	return r, err
 }
 
-// auditCheck verifies the chain of hashes in a member's audit log.
+// auditCheck verifies the hash chain of a member's audit log.
 func (s *Server) auditCheck(ctx context.Context, by Caller, args cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
 	r, silent, err := callMember(ctx, s, cmp.Or(args.Holder, args.Node), auditCheckTimeout, (*Server).auditCheckHere, "Peer.AuditCheck", by, "", args)
 	if silent != "" {
@@ -53,9 +52,10 @@ func (s *Server) auditCheck(ctx context.Context, by Caller, args cluster.AuditCh
 	return r, err
 }
 
-// callMember calls a method on the member with an id, which may be this node, for a caller who may
-// read the audit log of a tenant, or all of it ("" for tenant). If that member does not answer,
-// silent has the reason, and there is no error: the logs of the other members are still useful.
+// callMember calls an audit method on the member with the given ID, which may be this node. The
+// caller must be allowed to read the audit log of tenant, or the whole log if tenant is "". If the
+// member fails to respond, callMember returns the reason in silent instead of an error, because the
+// logs of the other members are still useful.
 func callMember[A, R any](ctx context.Context, s *Server, id string, within time.Duration,
 	here Handler[A, R], method string, by Caller, tenant string, args A) (r R, silent string, err error) {
 	if id == "" || id == s.node.ID() {
@@ -83,7 +83,7 @@ func callMember[A, R any](ctx context.Context, s *Server, id string, within time
 		return r, "", nil
 	}
 
-	return r, "", store.Errorf(store.CodeNotFound, "there is no member with the id %q", id).WithHint("see: cpctl cluster members -o json")
+	return r, "", store.Errorf(store.CodeNotFound, "member with id %q not found", id).WithHint("see: cpctl cluster members -o json")
 }
 
 // waitTime returns how long to wait for new lines.
@@ -91,8 +91,8 @@ func waitTime(ms int64) time.Duration {
 	return min(time.Duration(max(ms, 0))*time.Millisecond, maxAuditWait)
 }
 
-// auditHere returns the wanted lines of this node's log, or of its copy of a former member's. A caller
-// who is bound to a tenant gets only those of that tenant.
+// auditHere returns the matching lines from this node's audit log, or from its copy of a former
+// member's log. A caller who is bound to a tenant gets only that tenant's lines.
 func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	if err := s.checkAuditAccess(ctx, by.Actor, by.Tenant); err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	if a.End {
 		copies, err := s.heldCopies()
 		if err != nil {
-			s.log.Warn("the audit logs of former members cannot be listed", "error", err)
+			s.log.Warn("cannot list the audit logs of former members", "error", err)
 		}
 		end := &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: s.record.End()}, Copies: copies}
 		if a.Removals {
@@ -125,13 +125,13 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	if err != nil {
 		return nil, err
 	}
-	if tenant != nil && tenant.CreatedAt.Std().After(a.Since) { // no earlier line can be the tenant's
+	if tenant != nil && tenant.CreatedAt.Std().After(a.Since) { // earlier lines cannot belong to this tenant
 		a.Since = tenant.CreatedAt.Std()
 	}
 
 	wait, cancel := context.WithTimeout(ctx, waitTime(a.WaitMS))
 	defer cancel()
-	searched := time.Now().Add(auditSearchTime)
+	searchDeadline := time.Now().Add(auditSearchTime)
 	found := &cluster.AuditAnswer{Page: audit.Page{Lines: []string{}, Next: a.Behind}}
 	for size := 0; ; {
 		p, err := read(found.Next, a.Since, auditPage-size)
@@ -142,7 +142,7 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		found.Next, found.More = p.Next, p.More
 		found.Damaged += p.Damaged
 		for _, line := range p.Lines {
-			line, ok := s.shownLine(line, a.Find, tenant)
+			line, ok := s.filterLine(line, a.Find, tenant)
 			if ok {
 				found.Lines = append(found.Lines, line)
 				size += len(line)
@@ -150,7 +150,8 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		}
 
 		switch {
-		case p.More && size < auditPage && ctx.Err() == nil && time.Now().Before(searched):
+		case p.More && size < auditPage && ctx.Err() == nil && time.Now().Before(searchDeadline):
+			// Read the next page.
 		case len(found.Lines) > 0 || p.More || wait.Err() != nil:
 			return found, nil
 		default:
@@ -159,14 +160,14 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	}
 }
 
-// shownLine returns a line as a reader sees it, and false if it is not wanted or not for the
-// reader. tenant is the one to which the reader is bound, nil for an admin.
-func (s *Server) shownLine(line string, wanted *auditlines.Filter, tenant *store.Tenant) (shown string, ok bool) {
+// filterLine returns a line redacted for the caller. ok is false if the line does not match the
+// filter or the caller may not see it. tenant is the caller's tenant, or nil for an admin.
+func (s *Server) filterLine(line string, wanted *auditlines.Filter, tenant *store.Tenant) (shown string, ok bool) {
 	if wanted == nil && tenant == nil {
 		return line, true
 	}
 
-	if !wanted.MayMatch(line) || tenant != nil && !strings.Contains(line, tenant.Slug) {
+	if !wanted.MayMatch(line) || (tenant != nil && !strings.Contains(line, tenant.Slug)) {
 		return "", false
 	}
 	var l audit.Line
@@ -203,14 +204,14 @@ func (s *Server) auditCheckHere(ctx context.Context, by Caller, args cluster.Aud
 	return &cluster.AuditCheckAnswer{Report: *r}, nil
 }
 
-// checkAuditAccess checks the right of the caller to read the lines of a tenant, or all of them
-// (""), and that this node has an audit log.
+// checkAuditAccess checks that this node has an audit log and that the caller may read the lines of
+// tenant, or all lines if tenant is "".
 func (s *Server) checkAuditAccess(ctx context.Context, by access.Actor, tenant string) error {
 	if err := s.authorizeIn(ctx, by, access.Auditing, tenant); err != nil {
 		return err
 	}
 	if !s.hasAuditLog() {
-		return store.Errorf(store.CodeUnavailable, "node %q keeps no audit log", s.node.Name())
+		return store.Errorf(store.CodeUnavailable, "node %q has no audit log", s.node.Name())
 	}
 	return nil
 }

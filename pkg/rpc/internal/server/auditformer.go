@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// heldCopies lists the logs of other members that this node has. A copy that is still being
+// heldCopies lists this node's copies of other members' audit logs. A copy that is still being
 // followed is up to date, so it is reported as complete.
 func (s *Server) heldCopies() ([]audit.Copy, error) {
 	copies, ok := s.record.Recorder.(copyStore)
@@ -21,7 +21,7 @@ func (s *Server) heldCopies() ([]audit.Copy, error) {
 		return nil, nil
 	}
 
-	followed := s.followed.ids() // first, because following ends after the copy is marked
+	followed := s.followed.ids() // read first, because following stops only after the copy is marked complete
 	held, err := copies.Copies()
 	for i := range held {
 		held[i].Complete = held[i].Complete || (followed[held[i].ID] && !held[i].Damaged)
@@ -29,9 +29,9 @@ func (s *Server) heldCopies() ([]audit.Copy, error) {
 	return held, err
 }
 
-// formerMembers lists the nodes that were removed, each with the member that has the best copy of
-// its audit log. own are the copies that this node has. Unless askAll is set, the other members are
-// asked only if necessary, because one that is down delays the response.
+// formerMembers lists the removed nodes, each with the member that has the best copy of its audit
+// log. own lists this node's copies. Unless askAll is set, the other members are queried only if
+// this node lacks a copy, because a member that is down delays the response.
 func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy, askAll bool) []cluster.FormerMember {
 	members := s.node.Members()
 	removed := s.removedNodes(members)
@@ -98,8 +98,8 @@ func isBetterCopy(c, than audit.Copy) bool {
 	return c.Last > than.Last
 }
 
-// removedNodes lists the nodes that are no longer members, by their last certificates, the newest
-// first. The state keeps the last certificate of every node forever.
+// removedNodes returns the last certificate of each former member, newest first. The state keeps the
+// last certificate of every node forever.
 func (s *Server) removedNodes(members []cluster.Member) []mutation.Certificate {
 	img := s.node.Image()
 	newest := map[string]mutation.Certificate{}

@@ -16,11 +16,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A member's audit log is handed over before the member is removed, because nobody talks to it
-// afterwards. The node that receives the removal request tells every other member to pull the log,
-// and the copies that the member holds of earlier members' logs. They use Peer.Audit, which every
-// version answers. Each of them then follows the log until the removal takes effect, and only then
-// marks its copy complete: the removal may still be rejected.
+// A member's audit log is copied before the member is removed, because it is unreachable afterward.
+// The node that receives the removal request asks every other member to pull the log, along with the
+// departing member's copies of former members' logs. They use Peer.Audit, which every version
+// supports. Because the removal may still be rejected, each member keeps following the log and marks
+// its copy complete only when the removal takes effect.
 //
 // A failed handover never blocks a removal, which may be needed because the member is compromised.
 
@@ -34,7 +34,8 @@ const (
 	// followInterval is the longest delay between checks for the removal.
 	followInterval = 100 * time.Millisecond
 
-	// maxCopyAge is how long before the removal a copy must have been up to date to count as complete.
+	// maxCopyAge is the longest time since the last successful pull for which a copy still counts as
+	// complete when the member is removed.
 	maxCopyAge = 10 * time.Second
 
 	// copyBatch is the number of bytes that are collected before they are written to a copy.
@@ -58,12 +59,12 @@ type copyStore interface {
 func (s *Server) copyStore() (copyStore, error) {
 	copies, ok := s.record.Recorder.(copyStore)
 	if !ok {
-		return nil, store.Errorf(store.CodeUnavailable, "node %q keeps no copies of audit logs", s.node.Name())
+		return nil, store.Errorf(store.CodeUnavailable, "node %q does not store copies of audit logs", s.node.Name())
 	}
 	return copies, nil
 }
 
-// member returns the current member with a name or an id.
+// member looks up a current member by name or ID.
 func (s *Server) member(nameOrID string) (cluster.Member, bool) {
 	members := s.node.Members()
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == nameOrID || m.Name == nameOrID })
@@ -73,9 +74,9 @@ func (s *Server) member(nameOrID string) (cluster.Member, bool) {
 	return members[i], true
 }
 
-// handOverAuditLog makes the other members copy the log of one that is about to be removed. It
-// returns the reason if none of them has succeeded, and otherwise "". It uses at most half of the
-// caller's time, which leaves the rest for the removal.
+// handOverAuditLog asks the other members to copy the audit log of a member that is about to be
+// removed. It returns "" if at least one succeeds, and otherwise the reason for the failure. It uses
+// at most half of the time until the deadline, leaving the rest for the removal.
 func (s *Server) handOverAuditLog(ctx context.Context, by Caller, nameOrID string) (failure string) {
 	source, isMember := s.member(nameOrID)
 	_, hasLeader := s.node.Leader()
@@ -134,7 +135,7 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 	}
 	source, ok := s.member(args.Node)
 	if !ok || source.ID == s.node.ID() {
-		return none, store.Errorf(store.CodeNotFound, "there is no other member with the id %q", args.Node)
+		return none, store.Errorf(store.CodeNotFound, "no other member has the id %q", args.Node)
 	}
 
 	h := &handover{server: s, copies: copies, source: source, by: by.Actor}
@@ -147,7 +148,7 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 		return none, err
 	}
 
-	// The member's own log comes first, because other members have the older ones too.
+	// Copy the member's own log first, because the older logs also exist on other members.
 	cursor, err := h.resume(ctx, copyOf(existing, source.ID))
 	if err == nil {
 		cursor, err = h.pull(ctx, source.Name, cluster.AuditRequest{Node: source.ID, Behind: cursor})
@@ -161,7 +162,7 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 
 	for _, theirs := range end.Copies {
 		if err := h.inherit(ctx, theirs, copyOf(existing, theirs.ID)); err != nil {
-			s.log.Warn("the audit log of a former member was not copied", "member", theirs.Name, "from", source.Name, "error", err)
+			s.log.Warn("cannot copy the audit log of a former member", "member", theirs.Name, "from", source.Name, "error", err)
 		}
 	}
 	return none, nil
@@ -194,8 +195,8 @@ func (h *handover) fetch(ctx context.Context, timeout time.Duration, args cluste
 	return page, err
 }
 
-// resume returns the position after a copy that an earlier attempt has left. If that copy is damaged
-// or the source's log no longer continues it, it deletes the copy and returns the beginning.
+// resume returns the cursor at which to continue a partial copy from an earlier attempt. If the copy
+// is damaged or no longer matches the source's log, resume deletes it and returns the zero cursor.
 func (h *handover) resume(ctx context.Context, existing audit.Copy) (audit.Cursor, error) {
 	if existing.Damaged {
 		return audit.Cursor{}, h.copies.DeleteCopy(existing.ID)
@@ -237,7 +238,7 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 
 		if len(batch) > 0 {
 			if err := h.copies.AppendCopy(args.Node, name, batch); err != nil {
-				return stored, fmt.Errorf("node %q cannot store it: %w", h.server.node.Name(), err)
+				return stored, fmt.Errorf("node %q cannot store the copy: %w", h.server.node.Name(), err)
 			}
 		}
 		stored, batch, size = page.Next, nil, 0
@@ -247,7 +248,8 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 	}
 }
 
-// inherit copies the source's copy of a former member's log, unless this node's own is as good.
+// inherit pulls the source's copy of a former member's log, unless this node's copy is at least as
+// complete.
 func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
 	_, isMember := h.server.member(theirs.ID)
 	if isMember || ours.Complete || ours.Last > theirs.Last || (ours.Damaged && theirs.Damaged) {
@@ -274,7 +276,7 @@ func (h *handover) follow(cursor audit.Cursor) {
 	for {
 		// Check before pulling, so that the last pull begins after the removal.
 		stopping := s.ctx.Err() != nil
-		members := s.node.Members() // empty if raft cannot tell
+		members := s.node.Members() // empty if the Raft configuration is unavailable
 		removed := len(members) > 0 && !slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
 		ctx, cancel := context.WithTimeout(s.ctx, followTime)
 		next, err := h.pull(ctx, h.source.Name, cluster.AuditRequest{Node: id, Behind: cursor, WaitMS: followInterval.Milliseconds()})
@@ -286,7 +288,7 @@ func (h *handover) follow(cursor audit.Cursor) {
 
 		if removed && time.Since(upToDate) < maxCopyAge {
 			if err := h.complete(id); err != nil {
-				s.log.Warn("the copy of an audit log was not marked complete", "member", h.source.Name, "error", err)
+				s.log.Warn("cannot mark the copy of an audit log as complete", "member", h.source.Name, "error", err)
 			}
 		}
 		if s.followed.finish(id, removed || stopping) {
@@ -319,7 +321,8 @@ type followedLogs struct {
 	deadlines map[string]time.Time // by node id
 }
 
-// extend restarts the wait for a member's removal. It reports whether the caller has to start following.
+// extend restarts the wait for a member's removal. It reports whether the caller has to start
+// following.
 func (f *followedLogs) extend(id string) (start bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -342,7 +345,7 @@ func (f *followedLogs) finish(id string, done bool) bool {
 	return true
 }
 
-// ids returns the members whose logs are followed now.
+// ids returns the IDs of the members whose logs are being followed.
 func (f *followedLogs) ids() map[string]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 // The replicated state does not record when a node was removed, so each member looks for the
 // removal in the audit logs that it has.
 
-// removedIDPrefix precedes the node id in the message of member.remove and member.leave. Lines of
-// automatic removals and of earlier versions have only the name.
+// removedIDPrefix precedes the node ID in the message of member.remove and member.leave events.
+// Events from automatic removals and from earlier versions have only the node's name.
 const removedIDPrefix = "node id "
 
 // removalSearches remembers the progress of the searches, so that each reads a line only once.
@@ -30,8 +30,8 @@ type removalSearch struct {
 	cursors map[string]audit.Cursor // by the id of the node that wrote the log
 }
 
-// removalTimes returns when former members were removed, by node id. It skips those of which this
-// node has a complete copy. It stops after auditSearchTime, and the next call continues from there.
+// removalTimes returns the removal times of former members by node ID. It skips members whose log
+// this node has a complete copy of. It stops after auditSearchTime, and the next call resumes there.
 func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy) map[string]time.Time {
 	deadline := time.Now().Add(auditSearchTime)
 	s.removals.mu.Lock()
@@ -112,11 +112,11 @@ func (s *Server) recordSelfRemoval(by Caller, args cluster.RemoveRequest, answer
 	if !by.Forwarded || by.Conn.NodeID != answer.Removed.ID || !s.hasAuditLog() {
 		return
 	}
-	e := ofRemove(&args)
+	e := removeEvent(&args)
 	if args.Left {
-		e = ofLeave(&cluster.LeaveRequest{RequestID: args.RequestID})
+		e = leaveEvent(&cluster.LeaveRequest{RequestID: args.RequestID})
 	}
 	e.Actor, e.Serial, e.Source = by.String(), by.Serial, by.Source
-	conclude(&e, answer, nil)
+	setOutcome(&e, answer, nil)
 	s.record.Record(e)
 }

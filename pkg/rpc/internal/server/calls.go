@@ -9,18 +9,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// Calls is the table of calls by their names on the wire. Each row has
+// Calls maps method names on the wire to their implementations. Each row has
 //
-//   - the name. Operators call the service Cluster, and only other nodes can call Peer,
-//   - who may make the call, as the table of rights in package access has it,
+//   - the method name; operators call the service Cluster, and only other nodes can call Peer,
+//   - the required permission, as defined in package access,
 //   - the handler,
-//   - what the audit log says of it. A call that only reads has no such function.
+//   - a function that builds the audit event, unless the call is read-only.
 //
-// A leader row is answered by the leader alone. It has two names: the node that is asked forwards Cluster.Transfer to
-// the leader as Peer.Transfer. In a leaderAfter row, the node that is asked has a handler too, which calls onLeader.
+// A leader row is handled only by the leader and defines two methods: the receiving node forwards
+// Cluster.Transfer to the leader as Peer.Transfer. A leaderAfter row also has a handler for the
+// receiving node, which calls onLeader.
 var Calls = table(
 	map[string]Call{
-		"Cluster.Ping":    signal[struct{}](func(*wire.Caller, struct{}) {}), // as a sign of life
+		"Cluster.Ping":    signal[struct{}](func(*wire.Caller, struct{}) {}), // liveness check
 		"Peer.Ping":       signal[struct{}](func(*wire.Caller, struct{}) {}),
 		wire.CancelMethod: signal[uint64](func(by *wire.Caller, seq uint64) { by.Cancel(seq) }),
 	},
@@ -30,53 +31,53 @@ var Calls = table(
 	reads("Cluster.List", handlerChecks, (*Server).list),
 	reads("Cluster.CheckSecret", handlerChecks, (*Server).checkSecret),
 	reads("Cluster.Request", handlerChecks, (*Server).request),
-	leaderAfter("Write", handlerChecks, (*Server).write, (*Server).writeHere, ofWrite),
+	leaderAfter("Write", handlerChecks, (*Server).write, (*Server).writeHere, writeEvent),
 
 	// Keys.
-	leaderAfter("Export", handlerChecks, (*Server).export, (*Server).exportHere, ofExport),
+	leaderAfter("Export", handlerChecks, (*Server).export, (*Server).exportHere, exportEvent),
 	reads("Cluster.CheckKeys", handlerChecks, (*Server).checkKeys),
 	reads("Peer.KeySet", anyNode, (*Server).keySet),
-	leader("Rekey", handlerChecks, ofNode(Node.Rekey), ofRekey),
-	changes("Peer.ClusterKey", anyNode, (*Server).clusterKey, ofClusterKey),
+	leader("Rekey", handlerChecks, nodeHandler(Node.Rekey), rekeyEvent),
+	changes("Peer.ClusterKey", anyNode, (*Server).clusterKey, clusterKeyEvent),
 
-	// The condition of the cluster.
+	// Cluster health.
 	reads("Cluster.Health", mayInTenant(access.Health), (*Server).health),
 	reads("Cluster.Status", mayNow(access.Status), (*Server).status),
 	reads("Cluster.Roster", mayNow(access.Status), (*Server).roster),
 	reads("Peer.Progress", anyNode, (*Server).progressHere),
 	reads("Peer.Ready", anyNode, (*Server).readyHere),
 	reads("Peer.ReadIndex", anyNode, (*Server).readIndexHere),
-	changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, ofCheck),
+	changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, checkEvent),
 	reads("Peer.Check", anyNode, (*Server).checkHere), // its repairs are recorded as those of Cluster.Check
 	reads("Peer.Digest", anyNode, (*Server).digest),
 
 	// Members.
-	leaderAfter("Enrol", handlerChecks, (*Server).enrol, ofNode(Node.Enrol), ofEnrol),
-	leader("Admit", may(access.Members), (*Server).admitHere, ofAdmit),
-	changes("Peer.Join", anyNode, (*Server).join, ofAdmit),
-	leader("Promote", handlerChecks, (*Server).promoteHere, ofPromote),
-	leader("Transfer", may(access.Members), ofNode(Node.Transfer), ofTransfer),
-	leaderAfter("Remove", handlerChecks, (*Server).remove, (*Server).removeHere, ofRemove),
-	changes("Cluster.Leave", may(access.Members), (*Server).leave, ofLeave),
-	leaderAfter("SetAutoremove", handlerChecks, (*Server).setAutoremove, (*Server).setAutoremoveHere, ofAutoremove),
+	leaderAfter("Enrol", handlerChecks, (*Server).enrol, nodeHandler(Node.Enrol), enrolEvent),
+	leader("Admit", may(access.Members), (*Server).admitHere, admitEvent),
+	changes("Peer.Join", anyNode, (*Server).join, admitEvent),
+	leader("Promote", handlerChecks, (*Server).promoteHere, promoteEvent),
+	leader("Transfer", may(access.Members), nodeHandler(Node.Transfer), transferEvent),
+	leaderAfter("Remove", handlerChecks, (*Server).remove, (*Server).removeHere, removeEvent),
+	changes("Cluster.Leave", may(access.Members), (*Server).leave, leaveEvent),
+	leaderAfter("SetAutoremove", handlerChecks, (*Server).setAutoremove, (*Server).setAutoremoveHere, autoremoveEvent),
 
-	// The policy of the cluster.
-	leaderAfter("Policy", handlerChecks, (*Server).policy, (*Server).policyHere, ofPolicy),
+	// Cluster policy.
+	leaderAfter("Policy", handlerChecks, (*Server).policy, (*Server).policyHere, policyEvent),
 
 	// Tokens and certificates.
 	reads("Cluster.ListTokens", may(access.Tokens), (*Server).listTokens),
-	leaderAfter("CreateToken", handlerChecks, (*Server).createToken, ofNode(Node.CreateToken), ofCreateToken),
-	leaderAfter("RevokeToken", handlerChecks, (*Server).revokeToken, (*Server).revokeTokenHere, ofRevokeToken),
+	leaderAfter("CreateToken", handlerChecks, (*Server).createToken, nodeHandler(Node.CreateToken), createTokenEvent),
+	leaderAfter("RevokeToken", handlerChecks, (*Server).revokeToken, (*Server).revokeTokenHere, revokeTokenEvent),
 	reads("Cluster.Certs", may(access.Certs), (*Server).certs),
-	leader("Renew", handlerChecks, (*Server).renewHere, ofRenew),
-	leader("Revoke", handlerChecks, (*Server).revokeHere, ofRevoke),
-	leader("Rotate", handlerChecks, ofNode(Node.Rotate), ofRotate),
+	leader("Renew", handlerChecks, (*Server).renewHere, renewEvent),
+	leader("Revoke", handlerChecks, (*Server).revokeHere, revokeEvent),
+	leader("Rotate", handlerChecks, nodeHandler(Node.Rotate), rotateEvent),
 
-	// The history of documents.
+	// Change history.
 	reads("Cluster.History", handlerChecks, (*Server).history),
 	reads("Peer.History", anyNode, (*Server).historyHere),
 
-	// Archives. Their content travels in streams.
+	// Archives. Their content is sent over streams.
 	reads("Cluster.AuthenticateArchive", mayInTenant(access.Read), (*Server).authenticateArchive),
 	reads("Cluster.Archives", mayNow(access.Status), (*Server).archives),
 	reads("Peer.Archives", anyNode, (*Server).archivesHere),
@@ -89,7 +90,7 @@ var Calls = table(
 	reads("Peer.CopyAudit", handlerChecks, (*Server).copyAuditLog), // recorded as audit.handover once the member is removed
 )
 
-// The services, which are the first part of a name.
+// Service names, which prefix the method names.
 const (
 	operators = "Cluster"
 	nodes     = "Peer"
@@ -98,30 +99,31 @@ const (
 // OnlyReads reports whether a call changes nothing and reveals no secret.
 func OnlyReads(name string) bool { return Calls[name] != nil && Calls[name].OnlyReads() }
 
-// right returns an error unless an actor may make a call.
+// right authorizes an actor for a call. It returns an error if the actor lacks permission.
 type right func(ctx context.Context, s *Server, by access.Actor) error
 
 var (
-	handlerChecks right // the right depends on the arguments, or the leader checks it
-	anyNode       right // each node may, for itself and for the actors of the calls that it forwards
+	handlerChecks right // the handler or the leader checks the permission, which may depend on the arguments
+	anyNode       right // any node may make the call, for itself or on behalf of an actor
 )
 
-// may demands a right in the whole cluster.
+// may requires a cluster-wide permission.
 func may(do access.Action) right {
 	return func(_ context.Context, _ *Server, by access.Actor) error { return access.Check(by, do, "") }
 }
 
-// mayInTenant demands a right in the tenant to which the actor is bound, if any.
+// mayInTenant requires a permission in the actor's tenant, or cluster-wide if the actor has none.
 func mayInTenant(do access.Action) right {
 	return func(_ context.Context, _ *Server, by access.Actor) error { return access.Check(by, do, by.Tenant) }
 }
 
-// mayNow is may for what this node answers without the leader. See authorize.
+// mayNow is like may, for calls that this node handles without the leader. It also checks that the
+// certificate has not been revoked; see [Server.authorize].
 func mayNow(do access.Action) right {
 	return func(ctx context.Context, s *Server, by access.Actor) error { return s.authorize(ctx, by, do) }
 }
 
-// table puts rows together.
+// table merges rows into one map.
 func table(rows ...map[string]Call) map[string]Call {
 	all := map[string]Call{}
 	for _, r := range rows {
@@ -145,13 +147,13 @@ func leader[A, R any](name string, may right, handle Handler[A, R], record func(
 	return leaderAfter(name, may, forward, handle, record)
 }
 
-func leaderAfter[A, R, L any](name string, may right, asked Handler[A, R], leads Handler[A, L],
+func leaderAfter[A, R, L any](name string, may right, receiverHandler Handler[A, R], leaderHandler Handler[A, L],
 	record func(*A) audit.Event) map[string]Call {
-	return table(changes(operators+"."+name, may, asked, record), changes(nodes+"."+name, anyNode, leads, record))
+	return table(changes(operators+"."+name, may, receiverHandler, record), changes(nodes+"."+name, anyNode, leaderHandler, record))
 }
 
-// ofNode makes a handler of a method of the node.
-func ofNode[A, R any](do func(Node, context.Context, A, access.Actor) (R, error)) Handler[A, R] {
+// nodeHandler adapts a method of [Node] to a [Handler].
+func nodeHandler[A, R any](do func(Node, context.Context, A, access.Actor) (R, error)) Handler[A, R] {
 	return func(s *Server, ctx context.Context, by Caller, args A) (R, error) {
 		return do(s.node, ctx, args, by.Actor)
 	}

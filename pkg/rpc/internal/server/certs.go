@@ -22,7 +22,7 @@ func (s *Server) certs(ctx context.Context, by Caller, args cluster.ReadOptions)
 	return &cluster.CertList{ReadInfo: info, Items: CertsOf(img, store.TimeOf(time.Now()))}, nil
 }
 
-// CertsOf returns all certificates in the state, sorted by owner.
+// CertsOf returns all certificates in the state, sorted by role, name and issue time.
 func CertsOf(img *store.Image, now store.Time) []cluster.CertInfo {
 	all := []mutation.Certificate{}
 	newest := map[string]mutation.Certificate{}
@@ -33,7 +33,7 @@ func CertsOf(img *store.Image, now store.Time) []cluster.CertInfo {
 			continue
 		}
 		all = append(all, c)
-		if is, ok := newest[c.LineOf()]; !ok || applier.Newer(c, is) {
+		if other, ok := newest[c.LineOf()]; !ok || applier.Newer(c, other) {
 			newest[c.LineOf()] = c
 		}
 	}
@@ -88,16 +88,16 @@ func (s *Server) revokeHere(ctx context.Context, by Caller, args cluster.RevokeR
 	return &cluster.RevokeAnswer{Certificate: certInfo(c, c.Serial, trustedAuthorities(s.node.Image()), store.TimeOf(time.Now())), Index: index}, nil
 }
 
-// renewHere signs the next certificate for the caller's identity. Other nodes also call it for themselves.
+// renewHere issues a new certificate for the caller, which may be an operator or a node.
 func (s *Server) renewHere(ctx context.Context, by Caller, args cluster.RenewRequest) (*cluster.Enrolment, error) {
 	return s.node.Renew(ctx, args.CSR, by.Actor)
 }
 
-// AskRenewal gets the next certificate of this node from the leader.
+// AskRenewal asks the leader to renew this node's certificate.
 func (s *Server) AskRenewal(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error) {
 	e, err := callPeer[cluster.RenewRequest, *cluster.Enrolment](ctx, s.peers, leader, "Peer.Renew", nil, cluster.RenewRequest{CSR: csr})
 	if err == nil && e == nil {
-		err = store.Errorf(store.CodeInternal, "node %s answered without a certificate", leader.ID)
+		err = store.Errorf(store.CodeInternal, "the response from node %s contains no certificate", leader.ID)
 	}
 	return e, err
 }

@@ -15,15 +15,14 @@ import (
 // their digests can be compared.
 const settleTimeout = 2 * time.Second
 
-// check makes all members check themselves at the same time, and compares their
-// digests.
+// check runs the self-check on all members concurrently and compares their state digests.
 func (s *Server) check(ctx context.Context, _ Caller, args cluster.CheckRequest) (*cluster.CheckReport, error) {
 	members := s.node.Members()
 	out := &cluster.CheckReport{FormatVersion: store.FormatVersion, Kind: "check_report", ClusterID: s.node.ClusterID(),
 		Repair: args.Repair, Nodes: make([]cluster.NodeCheck, len(members))}
-	var asked parallel.Group
+	var calls parallel.Group
 	for i, m := range members {
-		asked.Go(func() {
+		calls.Go(func() {
 			c, err := askMember(ctx, s, m, "Peer.Check", (*Server).checkHere, args)
 			n := cluster.NodeCheck{Name: m.Name, ID: m.ID, Voter: m.Voter, Faults: []cluster.Fault{}}
 			if err != nil {
@@ -41,7 +40,7 @@ func (s *Server) check(ctx context.Context, _ Caller, args cluster.CheckRequest)
 		})
 	}
 
-	asked.Wait()
+	calls.Wait()
 	Compare(ctx, s, members, out.Nodes)
 	return out, nil
 }
@@ -57,27 +56,27 @@ func askMember[A, R any](ctx context.Context, s *Server, m cluster.Member, metho
 	}
 	r, err := callPeer[A, *R](ctx, s.peers, m, method, nil, args)
 	if err == nil && r == nil {
-		err = errors.New("it said nothing")
+		err = errors.New("empty response")
 	}
 	return r, err
 }
 
-// Compare asks all members for their digests at the same index, and adds a fault to
-// each whose digest differs from that of the majority of voters.
+// Compare requests every member's state digest at the same index, and adds a fault to each member
+// whose digest differs from that of the majority of voters.
 func Compare(ctx context.Context, s *Server, members []cluster.Member, nodes []cluster.NodeCheck) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	index := s.node.Progress().Applied
-	for _, n := range nodes { // it may be behind
+	for _, n := range nodes { // this node may be behind
 		index = max(index, n.Index)
 	}
 	digests := make([]string, len(members))
-	var asked parallel.Group
+	var calls parallel.Group
 	for i, m := range members {
 		if nodes[i].StateDigest == "" {
-			continue // it did not answer
+			continue // the member did not respond
 		}
-		asked.Go(func() {
+		calls.Go(func() {
 			var err error
 			if m.ID == s.node.ID() {
 				digests[i], err = s.node.DigestAt(ctx, index, "")
@@ -85,11 +84,11 @@ func Compare(ctx context.Context, s *Server, members []cluster.Member, nodes []c
 				digests[i], err = s.DigestAt(ctx, m, index, "")
 			}
 			if err != nil {
-				s.log.Debug("a member does not say what its state was", "name", m.Name, "index", index, "error", err)
+				s.log.Debug("cannot get a member's state digest", "name", m.Name, "index", index, "error", err)
 			}
 		})
 	}
 
-	asked.Wait()
+	calls.Wait()
 	weigh.Digests(index, members, nodes, digests)
 }

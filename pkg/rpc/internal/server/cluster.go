@@ -13,12 +13,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// publishTimeout is how long an answer waits until the files of this node show a
-// change. After that the answer says that they do not show it yet.
+// publishTimeout is how long a response waits for this node to publish a change. After that, the
+// response reports the change as not yet published.
 const publishTimeout = 5 * time.Second
 
-// onLeader carries out the leader's part of a call on this node. If that returns an error of CodeUnavailable, nothing
-// was proposed, and onLeader calls the method of the leader instead. A call is forwarded only once.
+// onLeader runs the leader's part of a call. It first tries the local handler. If that returns
+// CodeUnavailable, nothing was proposed, and onLeader calls method on the leader instead. A call is
+// forwarded at most once.
 func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method string, here Handler[A, R], args A) (R, error) {
 	v, err := here(s, ctx, by, args)
 	if !errors.Is(err, store.ErrUnavailable) {
@@ -36,29 +37,30 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method string
 	ctx, end := forward.WhileLeading(ctx, m, s.node.Leader)
 	defer end()
 	v, err = callPeer[A, R](ctx, s.peers, m, method, &by.Actor, args)
-	if said, heard := s.node.LastHeard(m.ID); heard && err != nil {
-		err = forward.MentionOldLeader(err, said)
+	if report, ok := s.node.LastHeard(m.ID); ok && err != nil {
+		err = forward.MentionOldLeader(err, report)
 	}
 	return v, err
 }
 
-// noLeaderError returns the error if this node knows no leader.
+// noLeaderError returns the error for a node that has no known leader.
 func (s *Server) noLeaderError() *store.Error {
-	name, since, disks := s.node.Name(), s.node.SinceContact(), s.disksInTheWay()
+	name, since, disks := s.node.Name(), s.node.SinceContact(), s.describeFullDisks()
 	if since < 0 {
-		return store.Errorf(store.CodeUnavailable, "node %q %s, and has not heard of one since it started%s", name, errtext.NoLeader, disks)
+		return store.Errorf(store.CodeUnavailable, "node %q %s and has had no contact with one since it started%s", name, errtext.NoLeader, disks)
 	}
-	return store.Errorf(store.CodeUnavailable, "node %q %s; it last heard of one %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
+	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with one was %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
 }
 
-// recentReport is how old the last report of a member may be that disksInTheWay relies on. Without
-// a leader, members ask each other every few seconds.
+// recentReport is the maximum age of the progress reports that describeFullDisks uses. Without a
+// leader, members poll each other every few seconds.
 const recentReport = 10 * time.Second
 
-// disksInTheWay names the full disks if a majority of the voters answers, but is one only with
-// those that have too little disk space. Otherwise it returns "".
-func (s *Server) disksInTheWay() string {
-	voters, well := 0, 0
+// describeFullDisks returns a message suffix that names the voters with full disks, if a majority
+// of the voters is reachable but too few of them have disk space to elect a leader. Otherwise it
+// returns "".
+func (s *Server) describeFullDisks() string {
+	voters, healthy := 0, 0
 	var full []string
 	for _, m := range s.node.Members() {
 		if !m.Voter {
@@ -72,19 +74,19 @@ func (s *Server) disksInTheWay() string {
 		case p.Short:
 			full = append(full, fmt.Sprintf("%s (%.1f MiB free at %s)", m.Name, float64(p.LogFree)/(1<<20), p.LogDir))
 		default:
-			well++
+			healthy++
 		}
 	}
 
 	majority := voters/2 + 1
-	if well >= majority || well+len(full) < majority {
+	if healthy >= majority || healthy+len(full) < majority {
 		return ""
 	}
 	return "; " + errtext.TooLittleSpace + " on " + strings.Join(full, " and ")
 }
 
-// write makes a change. It answers after the files of this node show the change, or
-// says that they do not.
+// write submits a change and waits for this node to publish it. The response reports whether the
+// change was published in time.
 func (s *Server) write(ctx context.Context, by Caller, args mutation.Request) (*mutation.Answer, error) {
 	a, err := onLeader(ctx, s, by, "Peer.Write", (*Server).writeHere, args)
 	if err != nil {
@@ -92,8 +94,8 @@ func (s *Server) write(ctx context.Context, by Caller, args mutation.Request) (*
 	}
 
 	a.Published = !a.DryRun && s.published(ctx, a.Index)
-	if !a.Published && !a.DryRun && s.node.Stopping() { // the files of another node show the change
-		return nil, store.Errorf(store.CodeUnknown, "the change was made at index %d, and node %s stops before it shows it", a.Index, s.node.Name())
+	if !a.Published && !a.DryRun && s.node.Stopping() { // make the client retry on a node that can publish it
+		return nil, store.Errorf(store.CodeUnknown, "the change was committed at index %d, but node %s is stopping and has not published it", a.Index, s.node.Name())
 	}
 	return a, nil
 }
@@ -105,12 +107,11 @@ func (s *Server) writeHere(ctx context.Context, by Caller, args mutation.Request
 	return s.node.Write(ctx, &args, by.Actor)
 }
 
-// published waits until the files of this node show an index, but not longer than is
-// useful.
+// published waits up to publishTimeout for this node to publish an index, and reports whether it did.
 func (s *Server) published(ctx context.Context, index uint64) bool {
 	wait := publishTimeout
 	if at, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(at)*3/4) // the answer itself has to arrive in time
+		wait = min(wait, time.Until(at)*3/4) // leave time for the response
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

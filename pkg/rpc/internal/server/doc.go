@@ -1,16 +1,15 @@
-// Package server answers the calls to a node: those of operators at its unix socket, of
-// operators and other nodes over TLS, and of newcomers who only have a token. It uses
-// the node through the interface Node and knows nothing about raft.
+// Package server handles the calls to a node: from local operators on the Unix socket, from
+// operators and other nodes over TLS, and from newcomers, which are callers that have a join or
+// login token but no certificate yet. It uses the node only through the [Node] interface and does
+// not depend on Raft.
 //
-// Begin with calls.go: it has the table of calls, with who may make each and what the audit log says of it. A call goes
-// through these steps, in which the package can also be read:
+// Start with the table in calls.go, which lists each call with its permission and audit event. A
+// call passes through these files, which is also a good order to read them in:
 //
 //  1. server.go accepts the connection and authenticates the caller.
-//  2. serve.go finds the call in the table, and makes it within the time of its caller.
-//  3. record.go records the call in the audit log, before and after.
-//  4. The handler asks the node, or the leader if that is another node: see onLeader in
-//     cluster.go.
+//  2. serve.go looks up the call and runs it with the caller's timeout.
+//  3. record.go writes to the audit log before and after the call.
+//  4. The handler calls the node, or forwards the call to the leader; see onLeader in cluster.go.
 //
-// The handlers are in a file for each subject: documents in read.go, members in
-// members.go, and so on.
+// Handlers are grouped by subject: documents in read.go, members in members.go, and so on.
 package server

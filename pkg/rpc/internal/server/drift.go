@@ -15,14 +15,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// answeredUnsound are the methods that a node answers even if its state differs from
-// that of the majority: they show its condition, repair it, or remove the node.
-var answeredUnsound = []string{"Cluster.Ping", "Cluster.Status", "Cluster.Health", "Cluster.Check", "Cluster.Leave", "Cluster.Audit", "Cluster.AuditCheck"}
+// servedWhileDiverged lists the methods that a node serves even if its state has diverged from the
+// majority's. They are needed to diagnose, repair or remove the node.
+var servedWhileDiverged = []string{"Cluster.Ping", "Cluster.Status", "Cluster.Health", "Cluster.Check", "Cluster.Leave", "Cluster.Audit", "Cluster.AuditCheck"}
 
-// checkSound returns an error if this node must not answer a method because its state
-// is wrong. The caller then uses another node, and knows that nothing was done.
-func (s *Server) checkSound(method string) error {
-	if !strings.HasPrefix(method, "Cluster.") || slices.Contains(answeredUnsound, method) {
+// checkNotDiverged returns an error if this node must not serve a method because its state has
+// diverged. The error tells the client that nothing was done and that it should try another node.
+func (s *Server) checkNotDiverged(method string) error {
+	if !strings.HasPrefix(method, "Cluster.") || slices.Contains(servedWhileDiverged, method) {
 		return nil
 	}
 	if why := s.node.Sound(); why != nil {
@@ -41,12 +41,12 @@ func (s *Server) DigestAt(ctx context.Context, m cluster.Member, index uint64, o
 	return callPeer[cluster.DigestRequest, string](ctx, s.peers, m, "Peer.Digest", nil, cluster.DigestRequest{Index: index, Own: own})
 }
 
-// sendState sends the state of this node to another node whose state is wrong: first a
-// reply with the manifest, then the archive.
+// sendState sends this node's state to a node whose state has diverged: first a reply with the
+// archive's [snapshot.Manifest], then the archive.
 func (s *Server) sendState(ctx context.Context, conn io.ReadWriter, by access.Actor, req wire.StreamRequest, e *audit.Event) error {
 	img, err := recordCall(ctx, s, e, func(ctx context.Context) (*store.Image, error) {
 		if by.Role != access.Node {
-			return nil, store.Errorf(store.CodeDenied, "whole states are for nodes; an archive is made with: cpctl snapshot save")
+			return nil, store.Errorf(store.CodeDenied, "only nodes may fetch the full state; to save an archive, run: cpctl snapshot save")
 		}
 		if err := s.node.WaitApplied(ctx, req.Behind); err != nil {
 			return nil, err
@@ -69,30 +69,30 @@ func (s *Server) sendState(ctx context.Context, conn io.ReadWriter, by access.Ac
 	return w.Finish(conn)
 }
 
-// FetchState gets the state of another member, at the index behind or a later one.
+// FetchState fetches another member's state at index behind or later, and passes it to take.
 func (s *Server) FetchState(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error {
 	raw, err := s.node.Dial(ctx, m, wire.ProtocolStream)
 	if err != nil {
-		return store.Errorf(store.CodeUnavailable, "it does not answer at %s: %v", m.Address, err)
+		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: %v", m.Address, err)
 	}
 	defer raw.Close()
 	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	defer stop()
 	conn := wire.DeadlineConn{Conn: raw}
 	if err := wire.WriteJSON(conn, wire.StreamRequest{Op: "state", Behind: behind}); err != nil {
-		return store.Errorf(store.CodeUnavailable, "the connection broke: %v", err)
+		return store.Errorf(store.CodeUnavailable, "connection lost: %v", err)
 	}
 
 	var head wire.StreamReply
 	if err := wire.ReadStreamReply(ctx, raw, &head); err != nil {
-		return store.Errorf(store.CodeUnavailable, "the connection broke: %v", err)
+		return store.Errorf(store.CodeUnavailable, "connection lost: %v", err)
 	}
 
 	switch {
 	case head.Err != nil:
 		return head.Err
 	case head.Manifest == nil:
-		return errors.New("it said nothing of its state")
+		return errors.New("the response contains no state")
 	}
 
 	return take(*head.Manifest, wire.NewChunkReader(conn, nil))

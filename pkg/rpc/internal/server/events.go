@@ -11,10 +11,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// This file has what the audit log says of calls, and outcome.go what it says of their outcomes. An event without a
-// type is not recorded.
+// The functions in this file build the audit event for a request, and outcome.go adds the result. An
+// event with an empty Type is not recorded.
 
-func ofWrite(r *mutation.Request) audit.Event {
+func writeEvent(r *mutation.Request) audit.Event {
 	kind, _, _ := strings.Cut(string(r.Op), ".")
 	target := kind + "/" + r.Tenant + "/" + r.Name
 	switch {
@@ -27,40 +27,41 @@ func ofWrite(r *mutation.Request) audit.Event {
 	}
 
 	e := audit.Event{Type: string(r.Op), Target: target, RequestID: r.ID}
-	if r.Op == mutation.OpKeyRotate { // in an emergency
+	if r.Op == mutation.OpKeyRotate { // an emergency rotation has a reason
 		e.Message = r.Reason
 	}
 	return e
 }
 
-func ofExport(a *cluster.ExportRequest) audit.Event {
+func exportEvent(a *cluster.ExportRequest) audit.Event {
 	if a.KID == "" {
 		return audit.Event{Type: "key.export", Target: "keyset/" + a.Tenant}
 	}
 	return audit.Event{Type: "key.export", Target: "key/" + a.Tenant + "/" + a.KID}
 }
 
-func ofCheck(a *cluster.CheckRequest) audit.Event {
+func checkEvent(a *cluster.CheckRequest) audit.Event {
 	if !a.Repair {
 		return audit.Event{}
 	}
 	return audit.Event{Type: "check.repair", Target: "cluster"}
 }
 
-func ofRemove(a *cluster.RemoveRequest) audit.Event {
+func removeEvent(a *cluster.RemoveRequest) audit.Event {
 	return audit.Event{Type: "member.remove", Target: "node/" + a.Name, RequestID: a.RequestID}
 }
 
-func ofPromote(a *cluster.MemberRef) audit.Event {
+func promoteEvent(a *cluster.MemberRef) audit.Event {
 	return audit.Event{Type: "member.promote", Target: "node/" + a.Name}
 }
 
-// ofLeave returns the event of a node that is told to leave. Its name is in the answer.
-func ofLeave(a *cluster.LeaveRequest) audit.Event {
+// leaveEvent returns the event for a leave request. setOutcome fills in the node's name from the
+// response.
+func leaveEvent(a *cluster.LeaveRequest) audit.Event {
 	return audit.Event{Type: "member.leave", Target: "cluster", RequestID: a.RequestID}
 }
 
-func ofAutoremove(a *cluster.AutoremoveRequest) audit.Event {
+func autoremoveEvent(a *cluster.AutoremoveRequest) audit.Event {
 	switch {
 	case a.Set == nil:
 		return audit.Event{}
@@ -71,34 +72,34 @@ func ofAutoremove(a *cluster.AutoremoveRequest) audit.Event {
 		Message: fmt.Sprintf("after %s, while %d voters answer", a.Set.After, a.Set.MinVoters)}
 }
 
-func ofEnrol(a *cluster.EnrolRequest) audit.Event {
+func enrolEvent(a *cluster.EnrolRequest) audit.Event {
 	return audit.Event{Type: "member.enrol", Target: "node/" + a.Name}
 }
 
-func ofAdmit(a *cluster.AdmitRequest) audit.Event {
+func admitEvent(a *cluster.AdmitRequest) audit.Event {
 	if a.Moved {
 		return audit.Event{Type: "member.move", Target: "node/" + a.NodeID, Message: "to " + a.Address}
 	}
 	return audit.Event{Type: "member.admit", Target: "node/" + a.NodeID}
 }
 
-func ofCreateToken(a *cluster.TokenRequest) audit.Event {
+func createTokenEvent(a *cluster.TokenRequest) audit.Event {
 	holder := access.Actor{Role: access.Role(a.Role), Name: a.Name, Tenant: a.Tenant}
 	return audit.Event{Type: "token.create", Target: "token/" + a.ID, Message: "for " + holder.String()}
 }
 
-func ofRevokeToken(a *cluster.TokenRef) audit.Event {
+func revokeTokenEvent(a *cluster.TokenRef) audit.Event {
 	return audit.Event{Type: "token.revoke", Target: "token/" + a.ID}
 }
 
-// ofRenew leaves the target to the answer, which has the name.
-func ofRenew(*cluster.RenewRequest) audit.Event { return audit.Event{Type: "cert.renew"} }
+// renewEvent returns an event without a target. setOutcome fills it in from the new certificate.
+func renewEvent(*cluster.RenewRequest) audit.Event { return audit.Event{Type: "cert.renew"} }
 
-func ofRevoke(a *cluster.RevokeRequest) audit.Event {
+func revokeEvent(a *cluster.RevokeRequest) audit.Event {
 	return audit.Event{Type: "cert.revoke", Target: "cert/" + a.Serial}
 }
 
-func ofRotate(a *cluster.RotateRequest) audit.Event {
+func rotateEvent(a *cluster.RotateRequest) audit.Event {
 	switch {
 	case a.Look:
 		return audit.Event{}
@@ -108,28 +109,28 @@ func ofRotate(a *cluster.RotateRequest) audit.Event {
 	return audit.Event{Type: "authority.rotate", Target: "cluster"}
 }
 
-func ofRekey(a *cluster.RekeyRequest) audit.Event {
+func rekeyEvent(a *cluster.RekeyRequest) audit.Event {
 	return audit.Event{Type: "rekey", Target: "cluster", RequestID: a.Roll}
 }
 
-// ofClusterKey returns the event of a node that fetches a cluster key from this one.
-func ofClusterKey(a *cluster.ClusterKeyRequest) audit.Event {
+// clusterKeyEvent returns the event for another node's request for a cluster key.
+func clusterKeyEvent(a *cluster.ClusterKeyRequest) audit.Event {
 	return audit.Event{Type: "clusterkey.give", Target: "clusterkey/" + a.KeyID}
 }
 
-// ofNewcomer returns the event of a newcomer with a token: a node that enrols, or an
-// operator who logs in.
-func ofNewcomer(a *cluster.EnrolRequest) audit.Event {
+// newcomerEvent returns the event for the use of a join token by a node or a login token by an
+// operator.
+func newcomerEvent(a *cluster.EnrolRequest) audit.Event {
 	switch {
 	case a.NodeID == "":
-		return audit.Event{Type: "login"} // the record of the token has the name
+		return audit.Event{Type: "login"} // the name comes from the token, not from the request
 	case a.Name == "":
 		return audit.Event{Type: "member.enrol"}
 	}
 	return audit.Event{Type: "member.enrol", Target: "node/" + a.Name}
 }
 
-func ofTransfer(a *cluster.TransferRequest) audit.Event {
+func transferEvent(a *cluster.TransferRequest) audit.Event {
 	e := audit.Event{Type: "leadership.transfer", Target: "cluster"}
 	if a.Name != "" {
 		e.Target = "node/" + a.Name
@@ -137,17 +138,17 @@ func ofTransfer(a *cluster.TransferRequest) audit.Event {
 	return e
 }
 
-// streamEvents has the streams that are recorded, by their name on the wire.
+// streamEvents maps the names of audited streams to the functions that build their events.
 var streamEvents = map[string]func(*wire.StreamRequest) audit.Event{
 	"snapshot": func(*wire.StreamRequest) audit.Event { return audit.Event{Type: "snapshot.save", Target: "cluster"} },
 	"state":    func(*wire.StreamRequest) audit.Event { return audit.Event{Type: "state.give", Target: "cluster"} },
 
-	wire.StreamRestore:            ofRestore,
-	wire.StreamRestoreWithoutKeys: ofRestore,
-	wire.StreamApply:              ofApply,
+	wire.StreamRestore:            restoreEvent,
+	wire.StreamRestoreWithoutKeys: restoreEvent,
+	wire.StreamApply:              applyEvent,
 }
 
-func ofRestore(r *wire.StreamRequest) audit.Event {
+func restoreEvent(r *wire.StreamRequest) audit.Event {
 	var options []string
 	if r.Op == wire.StreamRestoreWithoutKeys {
 		options = append(options, "without keys")
@@ -158,7 +159,7 @@ func ofRestore(r *wire.StreamRequest) audit.Event {
 	return audit.Event{Type: "restore", Target: "cluster", RequestID: r.Restore.RequestID, Message: strings.Join(options, ", ")}
 }
 
-func ofApply(r *wire.StreamRequest) audit.Event {
+func applyEvent(r *wire.StreamRequest) audit.Event {
 	a := r.Apply
 	switch {
 	case a == nil, a.DryRun:

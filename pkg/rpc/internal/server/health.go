@@ -6,10 +6,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// health reports whether a write through this node would succeed now. That needs a
-// leader that accepts it, a state of this node that is up to date, and a working audit
-// log if it is required. Files that cannot be written do not prevent a write, and are
-// reported separately.
+// health reports whether a write through this node would currently succeed. That requires a leader
+// that accepts writes, an up-to-date state on this node, and a working audit log if one is required.
+// A failure to publish files does not prevent writes and is reported separately.
 func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.HealthAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -25,14 +24,14 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 
 	h.Ready, h.Index = true, index
 	if s.node.Progress().Degraded {
-		if err := s.node.WaitPublished(ctx, index); err != nil { // it answers at once
+		if err := s.node.WaitPublished(ctx, index); err != nil { // does not block while the node is degraded
 			h.Files = err.Error()
 		}
 	}
 	return h, nil
 }
 
-// ready returns the index that a write would follow now.
+// ready returns the leader's read index, or an error if a write would currently fail.
 func (s *Server) ready(ctx context.Context, by Caller) (uint64, error) {
 	if s.hasAuditLog() {
 		if err := s.record.Recordable(); err != nil {
@@ -46,7 +45,7 @@ func (s *Server) ready(ctx context.Context, by Caller) (uint64, error) {
 	return index, s.node.WaitApplied(ctx, index)
 }
 
-// readyHere reports whether this node would accept a write now, as the leader.
+// readyHere is the leader's part of ready.
 func (s *Server) readyHere(ctx context.Context, by Caller, _ struct{}) (uint64, error) {
 	return s.node.Ready(ctx, by.Actor)
 }

@@ -11,17 +11,18 @@ import (
 )
 
 const (
-	maxWatchers     = 64               // calls that wait for changes at the same time
-	maxHistoryWait  = 30 * time.Second // for a change
-	historyPatience = 2 * time.Second  // for a disk that is slow to take the newest changes
-	historyInterval = 10 * time.Second // between attempts to get missing changes from other nodes
+	maxWatchers         = 64               // concurrent calls that wait for changes
+	maxHistoryWait      = 30 * time.Second // longest wait for a change
+	historyWriteTimeout = 2 * time.Second  // longest wait for the newest changes to be written to disk
+	historyInterval     = 10 * time.Second // delay between attempts to fetch missing changes from other nodes
 )
 
-// KeepHistory has the server answer with the changes of a record, and complete the record with those of other nodes. It
-// must be called before Serve.
+// KeepHistory sets the change history that the server serves. The server fills gaps in it from other
+// nodes. KeepHistory must be called before Serve.
 func (s *Server) KeepHistory(r history.Source) { s.changes = r }
 
-// history returns changes that the caller may read. One who waits for them gets them once the files of this node show them.
+// history returns the changes that the caller may read. A watcher (a.WaitMS > 0) receives changes
+// only after this node has published them.
 func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
 	if a.Tenant == "" {
 		a.Tenant = by.Tenant
@@ -30,15 +31,15 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		return nil, err
 	}
 	if s.changes == nil {
-		return nil, store.Errorf(store.CodeUnavailable, "node %q keeps no history (--history-keep 0)", s.node.Name())
+		return nil, store.Errorf(store.CodeUnavailable, "history is disabled on node %q (--history-keep 0)", s.node.Name())
 	}
 	if a.WaitMS > 0 {
 		select {
 		case s.watchers <- struct{}{}:
 			defer func() { <-s.watchers }()
 		default:
-			return nil, store.Errorf(store.CodeUnavailable, "node %q has %d watchers, and takes no more", s.node.Name(), maxWatchers).
-				WithHint("ask another member with --server")
+			return nil, store.Errorf(store.CodeUnavailable, "node %q has reached its limit of %d watchers", s.node.Name(), maxWatchers).
+				WithHint("try another member with --server")
 		}
 	}
 
@@ -61,11 +62,12 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		}
 		s.baseline().Attribute(img, answer.Changes)
 		if tenant != nil && answer.Restrict(tenant.UID) && a.WaitMS > 0 {
-			// The watcher's cursor leads through another tenant with the same slug, so it must start over.
+			// The changes since the cursor include an earlier tenant with this slug, so the watcher
+			// must resync.
 			answer = gapPage(a.After, history.PointOf(img))
 		}
 		if n := len(answer.Changes); n > 0 && a.WaitMS > 0 && !s.published(ctx, answer.Changes[n-1].Index) {
-			return nil, store.Errorf(store.CodeUnavailable, "the files of node %q do not show revision %d yet", s.node.Name(), answer.Next.Revision)
+			return nil, store.Errorf(store.CodeUnavailable, "node %q has not published revision %d yet", s.node.Name(), answer.Next.Revision)
 		}
 		if len(answer.Changes) > 0 || len(answer.Holes) > 0 || answer.More || a.Last > 0 || wait.Err() != nil {
 			info.Index, info.Revision, info.Cursor = img.Index, img.Revision(), history.PointOf(img).String()
@@ -76,7 +78,7 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 	}
 }
 
-// mayReadHistory checks that a caller may read the documents whose changes are wanted.
+// mayReadHistory checks that the caller may read the documents that q selects.
 func mayReadHistory(by access.Actor, q history.Query) error {
 	if len(q.Objects) == 0 || q.Tenant != "" {
 		return access.Check(by, access.Read, q.Tenant)
@@ -93,21 +95,21 @@ func mayReadHistory(by access.Actor, q history.Query) error {
 	return nil
 }
 
-// historyAt returns the changes up to a state of this node.
+// historyAt returns a page of changes after waiting briefly for the history to catch up with img.
 func (s *Server) historyAt(ctx context.Context, img *store.Image, q history.Query) (*history.Page, error) {
 	now := history.PointOf(img)
-	if q.After.Revision > now.Revision { // that state was left behind
+	if q.After.Revision > now.Revision { // the cursor is from a state that the cluster has abandoned
 		return gapPage(q.After, now), nil
 	}
 
-	written, cancel := context.WithTimeout(ctx, historyPatience)
+	written, cancel := context.WithTimeout(ctx, historyWriteTimeout)
 	s.changes.Reach(written, now)
 	cancel()
 	page, err := s.changes.Page(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	if !page.More && q.Last == 0 && page.Next.Revision < now.Revision { // they could not be written
+	if !page.More && q.Last == 0 && page.Next.Revision < now.Revision { // the newest changes were not written in time
 		page.Holes = append(page.Holes, history.Hole{From: page.Next, To: now})
 		page.Next = now
 	}
@@ -119,10 +121,10 @@ func gapPage(from, to history.Point) *history.Page {
 	return &history.Page{Changes: []history.Change{}, From: to, Next: to, Holes: []history.Hole{{From: from, To: to}}}
 }
 
-// historyHere returns what this node has on record, for the record of another one.
+// historyHere returns a page of this node's history to another node that is filling a gap.
 func (s *Server) historyHere(ctx context.Context, _ Caller, q history.Query) (*history.Page, error) {
 	if s.changes == nil {
-		return nil, store.Errorf(store.CodeUnavailable, "node %q keeps no history", s.node.Name())
+		return nil, store.Errorf(store.CodeUnavailable, "history is disabled on node %q", s.node.Name())
 	}
 	page, err := s.changes.Page(ctx, q)
 	if err == nil {
@@ -131,8 +133,9 @@ func (s *Server) historyHere(ctx context.Context, _ Caller, q history.Query) (*h
 	return page, err
 }
 
-// completeHistory gets from other nodes what this one has not written, until the server is closed.
-func (s *Server) completeHistory() {
+// fillHistoryGaps periodically fills gaps in this node's history from other nodes. It returns when
+// the server is closed.
+func (s *Server) fillHistoryGaps() {
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -147,8 +150,8 @@ func (s *Server) completeHistory() {
 			ask := func(ctx context.Context, q history.Query) (*history.Page, error) {
 				page, err := callPeer[history.Query, *history.Page](ctx, s.peers, m, "Peer.History", nil, q)
 				if err == nil {
-					// A node of an earlier version sends no uids. It is not upgraded yet, so the
-					// changes belong to the tenants that have the slugs now.
+					// Earlier versions send no tenant UIDs. Changes from a node that has not been
+					// upgraded are attributed to the tenants that currently have the slugs.
 					var none *history.Baseline
 					none.Attribute(s.node.Image(), page.Changes)
 				}
@@ -158,7 +161,7 @@ func (s *Server) completeHistory() {
 				var err error
 				filled, err = s.changes.Fill(s.ctx, ask)
 				if err != nil {
-					s.log.Debug("the history is not completed", "from", m.ID, "error", err)
+					s.log.Debug("cannot fetch missing history", "from", m.ID, "error", err)
 				}
 			}
 		}

@@ -23,8 +23,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// HTTPCalls are the calls that a request of HTTP can make, in the name of the caller on its connection. They are those of
-// the table of calls. Like the commands they are repeated while there is no leader.
+// HTTPCalls is the subset of [Calls] that the HTTP API makes on behalf of a connection's caller. As
+// with the command line, the calls are retried while there is no leader.
 type HTTPCalls = interface {
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
@@ -34,28 +34,29 @@ type HTTPCalls = interface {
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
 }
 
-// HandleHTTP sets what answers HTTP: a handler for the calls of one connection, or one that refuses each request with an
-// error. It must be called before Serve. Without it no HTTP is served.
+// HandleHTTP enables the HTTP API. The function must return a handler that uses calls or, if refusal
+// is not nil, a handler that rejects every request with that error. HandleHTTP must be called before
+// Serve.
 func (s *Server) HandleHTTP(handler func(calls HTTPCalls, refusal error) http.Handler) {
 	s.http = handler
 }
 
-// serveHTTP serves a caller until the connection ends.
+// serveHTTP serves HTTP requests from an authenticated caller until the connection is closed.
 func (s *Server) serveHTTP(conn net.Conn, caller *wire.Caller) {
 	if s.http == nil {
 		return
 	}
-	taken, _ := caller.Quota.(*quota.Quota)
+	callerQuota, _ := caller.Quota.(*quota.Quota)
 	handler := s.http(httpCalls{s, Caller{Actor: caller.By, Conn: caller}}, nil)
 	s.serveRequests(conn, true, func(w http.ResponseWriter, r *http.Request) {
-		if taken != nil {
-			size, err := taken.Take(r.Context(), quota.HTTP, int(bodySize(r)))
+		if callerQuota != nil {
+			size, err := callerQuota.Take(r.Context(), quota.HTTP, int(bodySize(r)))
 			if err != nil {
-				return // the caller is gone
+				return // the caller has disconnected
 			}
-			give := sync.OnceFunc(func() { taken.Give(size) })
-			defer give()
-			w = countingWriter{w, taken, give}
+			release := sync.OnceFunc(func() { callerQuota.Give(size) })
+			defer release()
+			w = countingWriter{w, callerQuota, release}
 		}
 
 		err := readBody(w, r)
@@ -68,14 +69,14 @@ func (s *Server) serveHTTP(conn net.Conn, caller *wire.Caller) {
 	})
 }
 
-// answerHTTP has a handler answer a request. The error is that of a panic.
+// answerHTTP runs handler and converts a panic to an error.
 func (s *Server) answerHTTP(handler http.Handler, w http.ResponseWriter, r *http.Request) (err error) {
-	defer s.endPanic(&err)
+	defer s.recoverPanic(&err)
 	handler.ServeHTTP(w, r)
 	return nil
 }
 
-// refuseHTTP answers the first request of a refused connection with the reason.
+// refuseHTTP responds to the first request on a rejected connection with the reason.
 func (s *Server) refuseHTTP(conn net.Conn, why error) {
 	if s.http == nil {
 		return
@@ -84,8 +85,8 @@ func (s *Server) refuseHTTP(conn net.Conn, why error) {
 	s.serveRequests(conn, false, s.http(nil, why).ServeHTTP)
 }
 
-// serveRequests answers the requests of a connection, or only the first one.
-func (s *Server) serveRequests(conn net.Conn, several bool, handle http.HandlerFunc) {
+// serveRequests serves HTTP on a connection. Without keepAlive it serves only the first request.
+func (s *Server) serveRequests(conn net.Conn, keepAlive bool, handle http.HandlerFunc) {
 	closed := make(chan struct{})
 	server := &http.Server{
 		Handler:           handle,
@@ -100,8 +101,8 @@ func (s *Server) serveRequests(conn net.Conn, several bool, handle http.HandlerF
 			}
 		},
 	}
-	server.SetKeepAlivesEnabled(several)
-	server.Serve(&onlyConn{conn: wire.DeadlineConn{Conn: conn}}) // returns when it has accepted the one connection
+	server.SetKeepAlivesEnabled(keepAlive)
+	server.Serve(&onlyConn{conn: wire.DeadlineConn{Conn: conn}}) // returns right after accepting conn
 	<-closed
 }
 
@@ -120,7 +121,7 @@ func (l *onlyConn) Accept() (net.Conn, error) {
 func (l *onlyConn) Close() error   { return nil }
 func (l *onlyConn) Addr() net.Addr { return &net.UnixAddr{Net: "unix"} }
 
-// bodySize returns how many bytes the body of a request may have.
+// bodySize returns an upper bound on the size of the request body.
 func bodySize(r *http.Request) int64 {
 	if r.ContentLength < 0 { // not known
 		return wire.MaxFrame
@@ -128,8 +129,8 @@ func bodySize(r *http.Request) int64 {
 	return min(r.ContentLength, wire.MaxFrame)
 }
 
-// readBody reads the body of a request into memory. What follows may then take as long as it needs, and notices when the
-// caller is gone.
+// readBody buffers the request body and then clears the read deadline. The handler can then run for
+// any length of time, and net/http still detects when the caller disconnects.
 func readBody(w http.ResponseWriter, r *http.Request) error {
 	conn := http.NewResponseController(w)
 	if err := conn.SetReadDeadline(time.Now().Add(httpBody)); err != nil {
@@ -140,17 +141,17 @@ func readBody(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err != nil {
-		return store.Errorf(store.CodeInvalid, "the body of the request did not arrive: %v", err)
+		return store.Errorf(store.CodeInvalid, "cannot read the request body: %v", err)
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
 	return conn.SetReadDeadline(time.Time{})
 }
 
-// countingWriter counts the bytes of an answer.
+// countingWriter charges the size of a response to the caller's quota.
 type countingWriter struct {
 	http.ResponseWriter
-	quota *quota.Quota
-	give  func() // returns the memory of the request
+	quota   *quota.Quota
+	release func() // releases the memory reserved for the request
 }
 
 func (w countingWriter) Write(b []byte) (int, error) {
@@ -158,13 +159,14 @@ func (w countingWriter) Write(b []byte) (int, error) {
 	return w.ResponseWriter.Write(b)
 }
 
-// FlushError is for http.ResponseController. An answer that is flushed has no end and takes little memory.
+// FlushError supports [http.ResponseController]. It also releases the request's memory, because a
+// flushed response is a long-lived stream that needs little.
 func (w countingWriter) FlushError() error {
-	w.give()
+	w.release()
 	return http.NewResponseController(w.ResponseWriter).Flush()
 }
 
-// Unwrap is for http.ResponseController.
+// Unwrap supports [http.ResponseController].
 func (w countingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 // httpCalls implements HTTPCalls for a caller.
@@ -174,21 +176,21 @@ type httpCalls struct {
 }
 
 func (c httpCalls) Get(ctx context.Context, a cluster.GetRequest) (*cluster.GetAnswer, error) {
-	return insist(ctx, func() (*cluster.GetAnswer, error) {
+	return retryWithoutLeader(ctx, func() (*cluster.GetAnswer, error) {
 		return Do[cluster.GetRequest, *cluster.GetAnswer](ctx, c.s, c.by, "Cluster.Get", a)
 	})
 }
 
 func (c httpCalls) List(ctx context.Context, a cluster.ListRequest) (*cluster.ListAnswer, error) {
-	return insist(ctx, func() (*cluster.ListAnswer, error) {
+	return retryWithoutLeader(ctx, func() (*cluster.ListAnswer, error) {
 		return Do[cluster.ListRequest, *cluster.ListAnswer](ctx, c.s, c.by, "Cluster.List", a)
 	})
 }
 
-// State returns the documents of several tenants at one moment, which are made while they are read.
+// State returns a lazy iterator over the documents of several tenants, all at the same revision.
 func (c httpCalls) State(ctx context.Context, a cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error) {
 	var info cluster.ReadInfo
-	documents, err := insist(ctx, func() (all iter.Seq2[cluster.StateItem, error], err error) {
+	documents, err := retryWithoutLeader(ctx, func() (all iter.Seq2[cluster.StateItem, error], err error) {
 		all, info, err = c.s.documents(ctx, c.by.Actor, &a)
 		return all, err
 	})
@@ -196,7 +198,7 @@ func (c httpCalls) State(ctx context.Context, a cluster.StateRequest) (iter.Seq2
 }
 
 func (c httpCalls) History(ctx context.Context, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
-	return insist(ctx, func() (*cluster.HistoryAnswer, error) {
+	return retryWithoutLeader(ctx, func() (*cluster.HistoryAnswer, error) {
 		return Do[cluster.HistoryRequest, *cluster.HistoryAnswer](ctx, c.s, c.by, "Cluster.History", a)
 	})
 }
@@ -205,17 +207,17 @@ func (c httpCalls) CheckSecret(ctx context.Context, a cluster.SecretRequest) (*c
 	return Do[cluster.SecretRequest, *cluster.SecretAnswer](ctx, c.s, c.by, "Cluster.CheckSecret", a)
 }
 
-// Apply applies manifests under the id of the request, at most once.
+// Apply applies manifests at most once per request ID.
 func (c httpCalls) Apply(ctx context.Context, wanted []plan.Wanted, a cluster.ApplyRequest) (*cluster.Applied, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCall)
 	defer cancel()
-	made, known := wire.RequestTime(a.RequestID)
+	createdAt, known := wire.RequestTime(a.RequestID)
 	if !known {
-		made = time.Now()
+		createdAt = time.Now()
 	}
 	a.NoTime = !known
-	return insist(ctx, func() (*cluster.Applied, error) {
-		a.AgeUS = max(time.Since(made).Microseconds(), 0)
+	return retryWithoutLeader(ctx, func() (*cluster.Applied, error) {
+		a.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		applied, err := c.apply(ctx, wanted, a)
 		a.Again = a.Again || errors.Is(err, store.ErrUnknown)
 		return applied, err
@@ -224,7 +226,7 @@ func (c httpCalls) Apply(ctx context.Context, wanted []plan.Wanted, a cluster.Ap
 
 func (c httpCalls) apply(ctx context.Context, wanted []plan.Wanted, a cluster.ApplyRequest) (*cluster.Applied, error) {
 	req := wire.StreamRequest{Op: wire.StreamApply, Apply: &a}
-	applied, err := recordCall(ctx, c.s, newEvent(c.s, ofApply, c.by, &req), func(ctx context.Context) (*cluster.Applied, error) {
+	applied, err := recordCall(ctx, c.s, newEvent(c.s, applyEvent, c.by, &req), func(ctx context.Context) (*cluster.Applied, error) {
 		return c.s.applyManifests(ctx, wanted, req, c.by.Actor, false)
 	})
 	if err == nil && !a.DryRun && applied.Changes() {
@@ -233,13 +235,14 @@ func (c httpCalls) apply(ctx context.Context, wanted []plan.Wanted, a cluster.Ap
 	return applied, err
 }
 
-// insist repeats a call while there is no leader, or its answer was lost.
-func insist[R any](ctx context.Context, call func() (R, error)) (R, error) {
-	end := time.Now().Add(httpPatience)
+// retryWithoutLeader retries a call for up to httpRetryTimeout while there is no leader or the
+// outcome is unknown.
+func retryWithoutLeader[R any](ctx context.Context, call func() (R, error)) (R, error) {
+	end := time.Now().Add(httpRetryTimeout)
 	for {
 		v, err := call()
-		again := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
-		if !again || errors.As(err, new(*wire.Goodbye)) || time.Now().After(end) { // after a goodbye only another node can help
+		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
+		if !retryable || errors.As(err, new(*wire.Goodbye)) || time.Now().After(end) { // after a Goodbye, retrying on this node cannot help
 			return v, err
 		}
 		select {
@@ -250,12 +253,13 @@ func insist[R any](ctx context.Context, call func() (R, error)) (R, error) {
 	}
 }
 
-// Public returns what answers everybody over HTTP. proxies are believed whom they ask for.
+// Public returns the handler for discovery, JWKS and client registration. It trusts X-Forwarded-For
+// and X-Forwarded-Host only from the given proxies.
 func (s *Server) Public(proxies []netip.Prefix) http.Handler {
 	return public.New(public.Options{Node: s.node, Now: s.now, Write: s.writeAs, Proxies: proxies})
 }
 
-// writeAs makes a change for an actor who came over HTTP.
+// writeAs submits a change on behalf of a caller of the public endpoints.
 func (s *Server) writeAs(ctx context.Context, by access.Actor, req mutation.Request) (*mutation.Answer, error) {
 	return Do[mutation.Request, *mutation.Answer](ctx, s, Caller{Actor: by}, "Cluster.Write", req)
 }

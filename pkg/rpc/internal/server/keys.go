@@ -10,13 +10,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// export returns the private part of a signing key after the export is recorded in the
-// log. The leader only records it. The node that was asked opens the key from its own
-// state, so that no private key is sent between nodes.
+// export returns the private part of a signing key once the export is committed to the Raft log. The
+// leader only records the export. This node decrypts the key from its own state, so that private
+// keys are never sent between nodes.
 func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest) (*cluster.ExportAnswer, error) {
 	if by.Source != access.Unix {
-		return nil, store.Errorf(store.CodeDenied, "private keys do not travel: a node gives them out at its socket only").
-			WithHint("run it on the machine of a node, as root or as the node's user")
+		return nil, store.Errorf(store.CodeDenied, "private keys can be exported only through a node's Unix socket").
+			WithHint("run the command on a node's machine, as root or as the node's user")
 	}
 
 	r, err := onLeader(ctx, s, by, "Peer.Export", (*Server).exportHere, a)
@@ -32,11 +32,11 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 		return nil, err
 	}
 
-	s.log.Warn("gave out a private key", "tenant", a.Tenant, "kid", r.KID, "actor", by.String(), "index", r.Index)
+	s.log.Warn("exported a private key", "tenant", a.Tenant, "kid", r.KID, "actor", by.String(), "index", r.Index)
 	return &cluster.ExportAnswer{Tenant: a.Tenant, KID: r.KID, Index: r.Index, Key: key}, nil
 }
 
-// exportHere records an export by this node, or by the one that forwards the call.
+// exportHere records that this node, or the node that forwarded the call, exports a key.
 func (s *Server) exportHere(ctx context.Context, by Caller, a cluster.ExportRequest) (r cluster.ExportRecord, err error) {
 	node := s.node.Name()
 	if by.Conn.By.Role == access.Node {
@@ -51,15 +51,15 @@ type KeyPublisher interface {
 	// SampleTokens signs a token with each key of a tenant that can sign.
 	SampleTokens(tenant string) ([]cluster.SampleToken, error)
 
-	// PublishedKeySet returns the public set of a tenant as the node publishes it.
+	// PublishedKeySet returns a tenant's JWKS as the node publishes it.
 	PublishedKeySet(tenant string) (*cluster.KeySet, error)
 }
 
-// keyCheckPatience is how long a node may take to publish the newest keys.
-const keyCheckPatience = 3 * time.Second
+// keyCheckTimeout is how long a node may take to publish the newest keys.
+const keyCheckTimeout = 3 * time.Second
 
-// checkKeys acts as a relying party: it gets the public set of a tenant at every node, and
-// verifies with it what each key has signed.
+// checkKeys acts as a relying party: it fetches a tenant's JWKS from every member and uses it to
+// verify a sample token from each signing key.
 func (s *Server) checkKeys(ctx context.Context, by Caller, args cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {
 	tenant := args.Tenant
 	if err := access.Check(by.Actor, access.Read, tenant); err != nil {
@@ -82,20 +82,21 @@ func (s *Server) checkKeys(ctx context.Context, by Caller, args cluster.KeyCheck
 
 		members := s.node.Members()
 		out.Nodes = make([]cluster.NodeKeyCheck, len(members))
-		var asked parallel.Group
+		var calls parallel.Group
 		for i, m := range members {
-			asked.Go(func() { out.Nodes[i] = s.checkKeysAt(ctx, m, tenant, out.Keys) })
+			calls.Go(func() { out.Nodes[i] = s.checkKeysAt(ctx, m, tenant, out.Keys) })
 		}
-		asked.Wait()
+		calls.Wait()
 
-		// A key that was removed since is rightly refused.
+		// Start over if the keyset changed during the check: a removed key would be reported as an
+		// error.
 		if path := store.KeysetPath(tenant); before.Get(path) == s.node.Image().Get(path) || ctx.Err() != nil {
 			return out, nil
 		}
 	}
 }
 
-// keySet returns the public set of a tenant as this node publishes it.
+// keySet returns a tenant's JWKS as this node publishes it.
 func (s *Server) keySet(_ context.Context, _ Caller, args cluster.KeyCheckRequest) (*cluster.KeySet, error) {
 	node, ok := s.node.(KeyPublisher)
 	if !ok {
@@ -104,11 +105,11 @@ func (s *Server) keySet(_ context.Context, _ Caller, args cluster.KeyCheckReques
 	return node.PublishedKeySet(args.Tenant)
 }
 
-// checkKeysAt verifies the tokens with what one member publishes. A member that has not
-// published the newest keys yet is asked again for a while.
+// checkKeysAt verifies the tokens against one member's JWKS. It retries for up to keyCheckTimeout,
+// because the member may not have published the newest keys yet.
 func (s *Server) checkKeysAt(ctx context.Context, m cluster.Member, tenant string, tokens []cluster.SampleToken) cluster.NodeKeyCheck {
 	n := cluster.NodeKeyCheck{Name: m.Name, Refused: []string{}}
-	for end := time.Now().Add(keyCheckPatience); ; {
+	for end := time.Now().Add(keyCheckTimeout); ; {
 		set, err := askMember(ctx, s, m, "Peer.KeySet", (*Server).keySet, cluster.KeyCheckRequest{Tenant: tenant})
 		if err != nil {
 			n.Reason = err.Error()
@@ -132,7 +133,7 @@ func (s *Server) checkKeysAt(ctx context.Context, m cluster.Member, tenant strin
 func (s *Server) clusterKey(_ context.Context, by Caller, args cluster.ClusterKeyRequest) (*cluster.ClusterKeyAnswer, error) {
 	node := by.Conn.By
 	if node.Role != access.Node {
-		return nil, store.Errorf(store.CodeDenied, "cluster keys are for nodes")
+		return nil, store.Errorf(store.CodeDenied, "only nodes may fetch cluster keys")
 	}
 
 	key, err := s.node.ClusterKey(args.KeyID)
@@ -140,7 +141,7 @@ func (s *Server) clusterKey(_ context.Context, by Caller, args cluster.ClusterKe
 		return nil, err
 	}
 
-	s.log.Info("gave a cluster key to a node", "key", args.KeyID, "node", node.Name)
+	s.log.Info("sent a cluster key to a node", "key", args.KeyID, "node", node.Name)
 	return &cluster.ClusterKeyAnswer{Key: key}, nil
 }
 

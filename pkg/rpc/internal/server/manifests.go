@@ -14,22 +14,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// manifestNode is a node that applies manifests. Only the leader does it.
+// manifestNode is a node that can apply manifests while it is the leader.
 type manifestNode interface {
 	Apply(ctx context.Context, req *cluster.ApplyRequest, wanted []plan.Wanted, by access.Actor) (*cluster.Applied, error)
 }
 
-// receiveManifests applies the manifests that the stream carries, or passes them on to the
-// leader. Before its reply it sends what changes.
-func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, req wire.StreamRequest, by access.Actor, between bool, e *audit.Event) error {
-	if err := wire.WriteChunk(conn, nil); err != nil { // ready: this server knows the request
+// receiveManifests reads manifests from a stream and applies them or forwards them to the leader. It
+// sends the list of changes and then the reply.
+func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, req wire.StreamRequest, by access.Actor, fromNode bool, e *audit.Event) error {
+	if err := wire.WriteChunk(conn, nil); err != nil { // tells the client that this server supports the stream
 		return err
 	}
 
-	// 1. The manifests.
-	ctx, left := context.WithCancel(ctx)
-	defer left()
-	body := wire.NewChunkReader(conn, func() { go waitForClose(conn.Conn, left) })
+	// 1. Read the manifests.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	body := wire.NewChunkReader(conn, func() { go waitForClose(conn.Conn, cancel) })
 	wanted, err := wire.ReadLines[plan.Wanted](body)
 	var refused *store.Error
 	if err != nil && !errors.As(err, &refused) {
@@ -39,10 +39,10 @@ func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, r
 		return err
 	}
 
-	// 2. The change. The caller reads what it is while it is carried out.
-	lists := make(chan []plan.Object, 2) // as planned, and as it came to be if that is another one
+	// 2. Apply them, and meanwhile send the planned changes to the caller.
+	lists := make(chan []plan.Object, 2) // the planned changes, then the actual ones if they differ
 	sent := make(chan error, 1)
-	send := contained(s, func(context.Context) (struct{}, error) { return struct{}{}, wire.WriteObjects(conn, lists) })
+	send := withRecovery(s, func(context.Context) (struct{}, error) { return struct{}{}, wire.WriteObjects(conn, lists) })
 	go func() {
 		_, err := send(ctx)
 		sent <- err
@@ -60,16 +60,18 @@ func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, r
 		if refused != nil {
 			return nil, refused
 		}
-		return s.applyManifests(ctx, wanted, req, by, between)
+		return s.applyManifests(ctx, wanted, req, by, fromNode)
 	})
 
-	// 3. The answer.
+	// 3. Send the reply.
 	var reply wire.StreamReply
 	if err != nil {
 		reply = wire.StreamRefusal(err)
 	} else {
 		reply.Applied = applied
-		if objects := applied.Objects; len(objects) != len(planned) || len(objects) > 0 && &objects[0] != &planned[0] {
+		objects := applied.Objects
+		sameAsPlanned := len(objects) == len(planned) && (len(objects) == 0 || &objects[0] == &planned[0])
+		if !sameAsPlanned {
 			lists <- objects
 		}
 	}
@@ -77,25 +79,25 @@ func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, r
 	if err := <-sent; err != nil {
 		return err
 	}
-	if reply.Applied != nil && !between && !applied.DryRun && applied.Changes() { // the caller reads the objects in the meantime
+	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() { // the caller reads the objects in the meantime
 		applied.Published = s.published(ctx, applied.Index)
 	}
 	return wire.WriteJSON(conn, reply)
 }
 
-// applyManifests applies manifests, or passes them on to the leader. between says that another node
-// has passed them on already.
+// applyManifests applies manifests or forwards them to the leader. If fromNode is true, another node
+// has already forwarded them, and they are not forwarded again.
 func (s *Server) applyManifests(ctx context.Context, wanted []plan.Wanted, req wire.StreamRequest, by access.Actor,
-	between bool) (*cluster.Applied, error) {
+	fromNode bool) (*cluster.Applied, error) {
 	if req.Apply == nil {
-		return nil, store.Errorf(store.CodeInvalid, "the request says nothing of what to apply")
+		return nil, store.Errorf(store.CodeInvalid, "invalid request: the apply arguments are missing")
 	}
-	if !between {
-		if err := s.checkSound("Cluster.Write"); err != nil {
+	if !fromNode {
+		if err := s.checkNotDiverged("Cluster.Write"); err != nil {
 			return nil, err
 		}
 	}
-	if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !between {
+	if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !fromNode {
 		return forward.Manifests(ctx, s.dialStream(leader), wanted, req, by)
 	}
 

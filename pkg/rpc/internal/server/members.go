@@ -13,15 +13,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// enrol signs the certificate of a new node and returns it with the cluster key. Only
-// callers at the socket may do this. Over the network even an admin needs a token.
+// enrol issues the certificate for a new node and returns it with the cluster key. It is available
+// only on the Unix socket. Over the network, even an admin needs a join token.
 func (s *Server) enrol(ctx context.Context, by Caller, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	if by.Source != access.Unix {
-		return nil, store.Errorf(store.CodeDenied, "%s is not at the socket of a node: over the network a new node needs a token", by).
-			WithHint("make one: cpctl token create --role node --name NAME --out FILE")
+		return nil, store.Errorf(store.CodeDenied, "%s is not using a node's Unix socket: adding a node over the network requires a join token", by).
+			WithHint("create one: cpctl token create --role node --name NAME --out FILE")
 	}
-	args.Token, args.Secret = "", nil // those are shown elsewhere
-	return onLeader(ctx, s, by, "Peer.Enrol", ofNode(Node.Enrol), args)
+	args.Token, args.Secret = "", nil // tokens are accepted only over ProtocolEnrol
+	return onLeader(ctx, s, by, "Peer.Enrol", nodeHandler(Node.Enrol), args)
 }
 
 // admitHere makes an enrolled node a member, or changes the address of a member.
@@ -33,7 +33,7 @@ func (s *Server) admitHere(ctx context.Context, _ Caller, args cluster.AdmitRequ
 // node forwards the call.
 func (s *Server) join(ctx context.Context, by Caller, args cluster.AdmitRequest) (struct{}, error) {
 	if args.NodeID != by.Conn.NodeID {
-		return struct{}{}, store.Errorf(store.CodeDenied, "%s asks for the membership of another node, %s", by.Conn.By, args.NodeID)
+		return struct{}{}, store.Errorf(store.CodeDenied, "%s may not join on behalf of another node (%s)", by.Conn.By, args.NodeID)
 	}
 	return onLeader(ctx, s, by, "Peer.Admit", (*Server).admitHere, args)
 }
@@ -51,15 +51,15 @@ func (s *Server) remove(ctx context.Context, by Caller, args cluster.RemoveReque
 
 func (s *Server) removeMember(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
 	r, err := onLeader(ctx, s, by, "Peer.Remove", (*Server).removeHere, args)
-	var bye *wire.Goodbye
-	if !errors.As(err, &bye) || !bye.Removed {
+	var goodbye *wire.Goodbye
+	if !errors.As(err, &goodbye) || !goodbye.Removed {
 		return r, err
 	}
-	if args.Name == s.node.Name() || args.Name == s.node.ID() { // this node was removed before the answer arrived
+	if args.Name == s.node.Name() || args.Name == s.node.ID() { // this node was removed before the response arrived
 		return &cluster.RemoveAnswer{Removed: cluster.MemberName{Name: s.node.Name(), ID: s.node.ID()}}, nil
 	}
-	return nil, store.Errorf(store.CodeDenied, "nothing was changed: the node that was asked, %q, is no member any more: %s", s.node.Name(), bye.Err.Message).
-		WithHint("ask another one with --server; see: cpctl cluster members")
+	return nil, store.Errorf(store.CodeDenied, "nothing was changed: node %q, which received the request, is no longer a member: %s", s.node.Name(), goodbye.Err.Message).
+		WithHint("try another node with --server; see: cpctl cluster members")
 }
 
 func (s *Server) removeHere(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
@@ -87,23 +87,24 @@ func (s *Server) roster(ctx context.Context, _ Caller, _ struct{}) (*cluster.Ros
 		return nil, err
 	}
 
-	decided := lastDecided(s.node.Image()) // read it before the members, so that it includes nothing that the caller has not seen
+	// Read this before the members, so that it covers no decision that is newer than the list.
+	decided := lastDecided(s.node.Image())
 	members, index := s.node.Roster()
 	return &cluster.Roster{Index: index, Decided: decided, Members: members}, nil
 }
 
-// lastDecided returns the time of the newest decision to remove a member that is not
-// carried out yet.
+// lastDecided returns the time of the most recent decision to remove a member, among the removals
+// that are still pending.
 func lastDecided(img *store.Image) (at store.Time) {
-	var gone mutation.LeavingNodes
-	img.System(applier.LeavingPath, &gone)
-	for _, l := range gone.Nodes {
+	var leaving mutation.LeavingNodes
+	img.System(applier.LeavingPath, &leaving)
+	for _, l := range leaving.Nodes {
 		at = max(at, l.At)
 	}
 	return at
 }
 
-// promoteHere gives a member a vote.
+// promoteHere turns a non-voter into a voter.
 func (s *Server) promoteHere(ctx context.Context, by Caller, args cluster.MemberRef) (*cluster.PromoteAnswer, error) {
 	p, err := s.node.Promote(ctx, args.Name, by.Actor)
 	if err != nil {
@@ -112,7 +113,8 @@ func (s *Server) promoteHere(ctx context.Context, by Caller, args cluster.Member
 	return &cluster.PromoteAnswer{Promoted: memberName(p.Member), Votes: cluster.Votes{Voters: p.Voters, CanLose: p.CanLose}, Changed: p.Changed}, nil
 }
 
-// setAutoremove sets when lost members are removed, or returns the current setting.
+// setAutoremove configures the automatic removal of lost members, or returns the current setting if
+// args.Set is nil.
 func (s *Server) setAutoremove(ctx context.Context, by Caller, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
 	if args.Set != nil {
 		return onLeader(ctx, s, by, "Peer.SetAutoremove", (*Server).setAutoremoveHere, args)
@@ -134,7 +136,7 @@ func (s *Server) setAutoremove(ctx context.Context, by Caller, args cluster.Auto
 
 func (s *Server) setAutoremoveHere(ctx context.Context, by Caller, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
 	if args.Set == nil {
-		return nil, store.Errorf(store.CodeInvalid, "nothing to set")
+		return nil, store.Errorf(store.CodeInvalid, "invalid request: the autoremove setting is missing")
 	}
 	index, err := s.node.SetAutoremove(ctx, mutation.Autoremove(*args.Set), (*mutation.Autoremove)(args.Seen), by.Actor)
 	if err != nil {
@@ -143,12 +145,11 @@ func (s *Server) setAutoremoveHere(ctx context.Context, by Caller, args cluster.
 	return &cluster.AutoremoveAnswer{Autoremove: *args.Set, Index: index}, nil
 }
 
-// leaveAnswerTimeout is how long a leaving node waits until its caller has the answer
-// and closes the connection.
+// leaveAnswerTimeout is how long a leaving node waits for the caller to read the response and close
+// the connection.
 const leaveAnswerTimeout = 5 * time.Second
 
-// leaveRetryInterval is the time between attempts to find a leader that removes this
-// node.
+// leaveRetryInterval is the delay between attempts to have a leader remove this node.
 const leaveRetryInterval = 50 * time.Millisecond
 
 // leave removes this node from the cluster and stops it.
@@ -172,12 +173,12 @@ func (s *Server) leave(ctx context.Context, by Caller, args cluster.LeaveRequest
 	return r, nil
 }
 
-// leaveCluster makes the leader remove this node. It tries again until it finds one,
-// because a node that leads has to hand over leadership first.
+// leaveCluster asks the leader to remove this node. It retries until ctx is done, because this node
+// may be the leader and must then transfer leadership first.
 func (s *Server) leaveCluster(ctx context.Context, by Caller, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
 	ask := cluster.RemoveRequest{Name: s.node.ID(), RequestID: args.RequestID, AgeUS: args.AgeUS, NoTime: args.NoTime, Left: true}
 	began := time.Now()
-	var unknown error // of an attempt whose outcome is unknown
+	var unknown error // the error of the last attempt with an unknown outcome
 	missing := handoverWithoutLeader
 	for {
 		if missing == handoverWithoutLeader {
@@ -205,7 +206,7 @@ func (s *Server) leaveCluster(ctx context.Context, by Caller, args cluster.Leave
 	}
 }
 
-// AskMove makes another member tell the leader the new address of this node.
+// AskMove asks another member to report this node's new address to the leader.
 func (s *Server) AskMove(ctx context.Context, m cluster.Member, args cluster.AdmitRequest) error {
 	_, err := callPeer[cluster.AdmitRequest, struct{}](ctx, s.peers, m, "Peer.Join", nil, args)
 	return err

@@ -14,16 +14,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Limits for callers without a certificate. Whatever they do, they can only use a few
-// connections with 8 KiB each, for a few seconds.
+// Limits on callers without a certificate. Such callers can hold only a few connections, each with
+// at most 8 KiB and for a few seconds.
 const (
 	enrolConnections = 128             // in total
-	EnrolWaiting     = 64              // connections without a request; the oldest is closed for a new one, so that silent callers keep no other out
-	EnrolSpeak       = 5 * time.Second // from the handshake to the end of the request
-	EnrolAtOnce      = 4               // requests at the same time; each costs the leader a signature and a log entry
+	EnrolWaiting     = 64              // connections that have sent no request; the oldest is evicted, so idle callers cannot block others
+	EnrolSpeak       = 5 * time.Second // time to send the request after the handshake
+	EnrolAtOnce      = 4               // concurrent requests; each costs the leader a signature and a log entry
 )
 
-// newcomers counts the connections of callers with a token.
+// newcomers limits callers that authenticate with a join or login token.
 type newcomers struct {
 	slots   chan struct{}
 	waiting limit.Conns // connections that have not sent a request
@@ -33,17 +33,17 @@ func newNewcomers() *newcomers {
 	return &newcomers{slots: make(chan struct{}, EnrolAtOnce), waiting: limit.Conns{Most: EnrolWaiting}}
 }
 
-// serveNewcomer answers the one request of a newcomer.
+// serveNewcomer serves the single enrollment request on a connection.
 func (s *Server) serveNewcomer(conn net.Conn) {
-	heard := s.newcomers.waiting.Add("", conn)
+	stopWaiting := s.newcomers.waiting.Add("", conn)
 	var req wire.EnrolRequest
 	err := conn.SetDeadline(time.Now().Add(EnrolSpeak))
 	if err == nil {
 		err = wire.ReadJSON(conn, wire.MaxEnrolRequest, &req)
 	}
-	heard()
+	stopWaiting()
 	if err != nil {
-		s.log.Debug("a newcomer that asks for nothing we know", "from", conn.RemoteAddr().String(), "error", err)
+		s.log.Debug("invalid join or login request", "from", conn.RemoteAddr().String(), "error", err)
 		return
 	}
 
@@ -62,12 +62,12 @@ func (s *Server) serveNewcomer(conn net.Conn) {
 		return
 	}
 	if err := wire.WriteJSON(conn, reply); err != nil {
-		s.log.Warn("the answer to a newcomer was lost; it gets it by asking again", "token", req.Args.Token, "error", err)
+		s.log.Warn("cannot send the response to a join or login request; the caller can retry", "token", req.Args.Token, "error", err)
 	}
 }
 
-// EnrolNewcomer makes the leader sign a certificate for a token. Requests beyond
-// EnrolAtOnce wait.
+// EnrolNewcomer asks the leader to issue a certificate in exchange for a token. It blocks while
+// [EnrolAtOnce] other requests are in progress.
 func EnrolNewcomer(ctx context.Context, s *Server, args cluster.EnrolRequest, source string) (e *cluster.Enrolment, err error) {
 	if !pki.TokenID(args.Token) { // do not log arbitrary text
 		args.Token = "-"
@@ -81,23 +81,23 @@ func EnrolNewcomer(ctx context.Context, s *Server, args cluster.EnrolRequest, so
 	case s.newcomers.slots <- struct{}{}:
 		defer func() { <-s.newcomers.slots }()
 	case <-ctx.Done():
-		return nil, store.Errorf(store.CodeUnavailable, "too many newcomers at once")
+		return nil, store.Errorf(store.CodeUnavailable, "too many concurrent join or login requests")
 	}
 
-	return s.recordEnrolment(ctx, args.Token, newEvent(s, ofNewcomer, Caller{Actor: by}, &args), func(ctx context.Context) (*cluster.Enrolment, error) {
-		return onLeader(ctx, s, Caller{Actor: by}, "Peer.Enrol", ofNode(Node.Enrol), args)
+	return s.recordEnrolment(ctx, args.Token, newEvent(s, newcomerEvent, Caller{Actor: by}, &args), func(ctx context.Context) (*cluster.Enrolment, error) {
+		return onLeader(ctx, s, Caller{Actor: by}, "Peer.Enrol", nodeHandler(Node.Enrol), args)
 	})
 }
 
-// logEnrolment logs an attempt to use a token and its result. args must not have the
-// secret. Its other fields may have any content if the token was refused.
+// logEnrolment logs an attempt to use a token. args must not contain the token's secret. If the
+// token was rejected, the other fields of args are untrusted.
 func (s *Server) logEnrolment(by access.Actor, args cluster.EnrolRequest, err error) {
 	switch {
 	case err == nil:
-		s.log.Info("a newcomer got its certificate", "by", by.String(), "from", by.Source, "node", args.NodeID)
+		s.log.Info("issued a certificate for a join or login token", "by", by.String(), "from", by.Source, "node", args.NodeID)
 	case errors.Is(err, store.ErrUnavailable), errors.Is(err, store.ErrUnknown):
-		s.log.Debug("a newcomer has to ask again", "by", by.String(), "from", by.Source, "error", err)
+		s.log.Debug("join or login request failed temporarily", "by", by.String(), "from", by.Source, "error", err)
 	default:
-		s.log.Warn("refused a newcomer", "by", by.String(), "from", by.Source, "error", err)
+		s.log.Warn("rejected a join or login request", "by", by.String(), "from", by.Source, "error", err)
 	}
 }

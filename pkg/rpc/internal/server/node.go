@@ -12,30 +12,30 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Node is the interface of the raft node for the server. Methods that only the leader
-// can carry out return an error of CodeUnavailable on other nodes, and change nothing.
+// Node is the server's view of the Raft node. On a node that is not the leader, the methods marked
+// "leader only" return CodeUnavailable and change nothing.
 type Node interface {
 	Name() string
 	ID() string
 	ClusterID() string
 
 	Image() *store.Image
-	Readable() error                                                                  // returns an error if stale reads must not be answered
+	Readable() error                                                                  // returns an error if stale reads must not be served
 	ReadIndex(ctx context.Context) (uint64, error)                                    // leader only
 	WaitApplied(ctx context.Context, index uint64) error                              // waits until this node has applied the index
-	WaitPublished(ctx context.Context, index uint64) error                            // waits until this node's files show the index
+	WaitPublished(ctx context.Context, index uint64) error                            // waits until this node has published the index
 	Stopping() bool                                                                   // reports whether the node has stopped applying entries
-	SinceContact() time.Duration                                                      // time since it last heard of a leader; negative if never
+	SinceContact() time.Duration                                                      // time since the last contact with a leader; negative if never
 	Write(context.Context, *mutation.Request, access.Actor) (*mutation.Answer, error) // leader only
 
 	Progress() cluster.Progress
 	Check(ctx context.Context, repair bool) *cluster.SelfCheck
-	Sound() *store.Error                                                       // the error if this node's state must not be used for answers, nil if it is right
-	DigestAt(ctx context.Context, index uint64, theirs string) (string, error) // of this node's state at the index; theirs is the digest of the calling node
-	Ready(ctx context.Context, by access.Actor) (uint64, error)                // leader only: the read index if a change would be accepted now
-	LastHeard(nodeID string) (cluster.Progress, bool)                          // the last state that another member has reported
+	Sound() *store.Error                                                       // returns an error if this node's state has diverged and must not be served
+	DigestAt(ctx context.Context, index uint64, theirs string) (string, error) // this node's state digest at index; theirs is the calling node's digest
+	Ready(ctx context.Context, by access.Actor) (uint64, error)                // leader only: returns the read index if a write would be accepted
+	LastHeard(nodeID string) (cluster.Progress, bool)                          // another member's most recent progress report
 	Members() []cluster.Member
-	Roster() (members []cluster.Member, index uint64) // with the index of the entry that last changed them
+	Roster() (members []cluster.Member, index uint64) // index is that of the last membership change
 	Leader() (cluster.Member, bool)
 	NameOf(nodeID string) string
 
@@ -49,7 +49,7 @@ type Node interface {
 	Remove(ctx context.Context, args cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error)                              // leader only
 	Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error)                                          // leader only
 	SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (index uint64, err error) // leader only
-	Departing() (done func())                                                                                                       // must be called before this node is told to leave, and done after the caller has its answer
+	Departing() (done func())                                                                                                       // call before this node requests its own removal; call done once the caller has the response
 	Depart(by string)                                                                                                               // stops the node after it has left
 	Transfer(ctx context.Context, args cluster.TransferRequest, by access.Actor) (*cluster.Transferred, error)                      // leader only
 	Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest, by access.Actor) (*cluster.Restored, error)        // leader only
@@ -61,8 +61,8 @@ type Node interface {
 	Revoke(ctx context.Context, serial string, by access.Actor) (revoked mutation.Certificate, index uint64, err error) // leader only
 	Rotate(ctx context.Context, args cluster.RotateRequest, by access.Actor) (*cluster.Authorities, error)              // leader only
 
-	Good(by access.Actor) error                                      // the error if the caller's certificate is invalid, as far as this node knows
-	Farewell(serial, nodeID string) (why *store.Error, removed bool) // why the holder of a certificate is not served, nil if it is
+	Good(by access.Actor) error                                      // returns an error if the caller's certificate is invalid according to this node's state
+	Farewell(serial, nodeID string) (why *store.Error, removed bool) // returns the reason to reject a certificate, or nil to accept it
 	Dial(ctx context.Context, m cluster.Member, protocol string) (net.Conn, error)
 	Listener(protocol string) net.Listener
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// conclude adds the outcome of a call to its event.
-func conclude(e *audit.Event, reply any, err error) {
+// setOutcome adds the outcome of a call to its event.
+func setOutcome(e *audit.Event, reply any, err error) {
 	e.Result = audit.OK
 	if err != nil {
 		refused := wire.ErrorOf(err)
@@ -83,7 +83,7 @@ func conclude(e *audit.Event, reply any, err error) {
 	}
 }
 
-// resultOf returns the result of a request that was not refused.
+// resultOf returns the audit result of a successful request.
 func resultOf(replayed, dryRun, changed bool) string {
 	switch {
 	case replayed:
@@ -96,9 +96,8 @@ func resultOf(replayed, dryRun, changed bool) string {
 	return audit.OK
 }
 
-// messageOf returns the text of an error for the audit log. Errors of the codes invalid
-// and internal may quote the caller's document, so only the paths of their fields are
-// used.
+// messageOf returns the text of an error for the audit log. CodeInvalid and CodeInternal errors may
+// quote the caller's document, so only their field paths are logged.
 func messageOf(e *store.Error) string {
 	switch e.Code {
 	case store.CodeInvalid, store.CodeInternal:
@@ -112,8 +111,8 @@ func messageOf(e *store.Error) string {
 	return e.Message
 }
 
-// stageOf returns how far a request has come that the caller will repeat, or "" if its
-// outcome is final.
+// stageOf returns the stage reached by a request that the caller will retry, or "" if the outcome
+// is final.
 func stageOf(e *audit.Event, reply any) string {
 	if r, ok := reply.(*cluster.Rekeyed); ok && e.Result == audit.OK && !r.Done {
 		return r.Phase

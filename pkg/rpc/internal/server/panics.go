@@ -7,22 +7,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// endPanic ends a call that panics with an error, and logs the stack. It must be deferred. The log is
-// applied, and raft runs, on goroutines of their own: a panic there ends the node.
-func (s *Server) endPanic(err *error) {
+// recoverPanic recovers from a panic in a call, logs the stack and sets *err. It must be deferred.
+// Raft and the state machine run on other goroutines, where a panic still crashes the node.
+func (s *Server) recoverPanic(err *error) {
 	cause := recover()
 	if cause == nil {
 		return
 	}
-	s.log.Error("a call has failed; this is a fault of cpctl", "panic", cause, "stack", string(debug.Stack()))
-	*err = store.Errorf(store.CodeInternal, "node %q could not finish this call, which is a fault of cpctl; a change may have been made", s.node.Name()).
-		WithHint("look at the object before you try again; the log of the node has the details")
+	s.log.Error("panic while handling a call; this is a bug in cpctl", "panic", cause, "stack", string(debug.Stack()))
+	*err = store.Errorf(store.CodeInternal, "node %q could not finish the request because of a bug in cpctl; a change may have been made", s.node.Name()).
+		WithHint("check the object before you retry; see the node's log for details")
 }
 
-// contained returns work that ends with an error where it panics.
-func contained[R any](s *Server, work func(context.Context) (R, error)) func(context.Context) (R, error) {
+// withRecovery wraps work so that it returns an error instead of panicking.
+func withRecovery[R any](s *Server, work func(context.Context) (R, error)) func(context.Context) (R, error) {
 	return func(ctx context.Context) (v R, err error) {
-		defer s.endPanic(&err)
+		defer s.recoverPanic(&err)
 		return work(ctx)
 	}
 }

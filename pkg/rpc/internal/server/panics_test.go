@@ -30,7 +30,7 @@ func TestAPanicOfTheCodecEndsItsCall(t *testing.T) {
 	conn, client := net.Pipe()
 	defer client.Close()
 	gone, leave := context.WithCancel(t.Context())
-	codec := wire.NewServerCodec(conn, &wire.Caller{Gone: gone, Leave: leave, EndPanic: s.endPanic})
+	codec := wire.NewServerCodec(conn, &wire.Caller{Gone: gone, Leave: leave, EndPanic: s.recoverPanic})
 
 	codec.Body = []byte("{}")
 	if err := codec.ReadRequestBody(new(broken)); !errors.Is(err, store.ErrInternal) {

@@ -15,14 +15,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// peerKey identifies a connection to a member. Calls about the state of a member have
-// their own connection, which can be closed without breaking other calls.
+// peerKey identifies a connection to a member. Progress probes use a separate connection, which can
+// be closed after a timeout without breaking other calls.
 type peerKey struct {
 	id, address string
 	probe       bool
 }
 
-// peers has the open connections to other nodes.
+// peers is a pool of connections to other nodes.
 type peers struct {
 	node Node
 
@@ -45,14 +45,14 @@ func (p *peers) get(ctx context.Context, m cluster.Member, to peerKey) (*wire.Co
 
 	conn, err := p.node.Dial(ctx, m, wire.ProtocolRPC)
 	if err != nil {
-		return nil, newPeerError(ctx, store.CodeUnavailable, p.describe(m)+" does not answer", err)
+		return nil, newPeerError(ctx, store.CodeUnavailable, p.describe(m)+" is unreachable", err)
 	}
 
-	var made *wire.Conn
+	var created *wire.Conn
 	ready := make(chan struct{})
-	made = wire.NewConn(conn, func() { <-ready; p.drop(to, made) }, nil)
+	created = wire.NewConn(conn, func() { <-ready; p.drop(to, created) }, nil)
 	close(ready)
-	c = made
+	c = created
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if other := p.clients[to]; other != nil || p.closed {
@@ -101,10 +101,10 @@ func callPeer[A, R any](ctx context.Context, p *peers, m cluster.Member, method 
 	v, err := wire.Do[A, R](ctx, c, method, from, args)
 	if errors.Is(err, wire.ErrBroken) {
 		deposed := context.Cause(ctx) == forward.ErrDeposed
-		if !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) || to.probe || deposed {
-			p.drop(to, c) // the peer is gone or does not answer
+		if !wire.TimeIsOver(err) || to.probe || deposed {
+			p.drop(to, c) // the peer is down or unresponsive
 		}
-		return zero, newPeerError(ctx, store.CodeUnknown, p.describe(m)+" was asked, but its answer did not come", err)
+		return zero, newPeerError(ctx, store.CodeUnknown, p.describe(m)+" did not respond to the request", err)
 	}
 
 	return v, err
@@ -138,7 +138,7 @@ func newPeerError(ctx context.Context, code store.Code, summary string, cause er
 	return e
 }
 
-// silenceReason shortens an error of callPeer for a list of members.
+// silenceReason shortens an error from callPeer for display in a list of members.
 func silenceReason(err error) string {
 	var failed *peerError
 	if errors.As(err, &failed) {
@@ -159,9 +159,9 @@ func failureReason(ctx context.Context, err error) (reason string, silent bool) 
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return "its certificate has ended, or a clock is wrong", false
+		return "its certificate has expired, or a clock is wrong", false
 	case wire.TimeIsOver(err):
-		return "the time is over", true
+		return "timed out", true
 	case errors.Is(err, wire.ErrSilent):
 		return wire.ErrSilent.Error(), true
 	}

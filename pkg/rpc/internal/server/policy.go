@@ -34,7 +34,7 @@ func (s *Server) policyHere(ctx context.Context, by Caller, args cluster.PolicyR
 	return node.Policy(ctx, args, by.Actor)
 }
 
-func ofPolicy(a *cluster.PolicyRequest) audit.Event {
+func policyEvent(a *cluster.PolicyRequest) audit.Event {
 	if a.Set == nil {
 		return audit.Event{}
 	}

@@ -21,8 +21,8 @@ func (s *Server) readIndexHere(ctx context.Context, _ Caller, _ struct{}) (uint6
 	return s.node.ReadIndex(ctx)
 }
 
-// image returns the state from which a read with these options may be answered. For a
-// linearizable read it also checks the caller's certificate against that state.
+// image returns a state that satisfies the read options. For a linearizable read it also validates
+// the caller's certificate against that state.
 func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptions) (*store.Image, cluster.ReadInfo, error) {
 	info := cluster.ReadInfo{Node: s.node.Name()}
 	stale := o.Stale || o.MinIndex > 0
@@ -45,8 +45,8 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 		}
 	}
 
-	// The certificate is checked after img was taken. Otherwise the caller's tenant could be replaced
-	// in between. A stale state may not know the certificate yet, but it knows what it has revoked.
+	// Check the certificate after taking img, or the caller's tenant could be replaced in between. A
+	// stale state may not contain the certificate yet, so a stale read checks only for revocation.
 	img := s.node.Image()
 	if !stale {
 		if err := s.node.Good(by); err != nil {
@@ -62,7 +62,7 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 	return img, info, nil
 }
 
-// get returns one document as View shows it.
+// get returns one document in its display form (see View).
 func (s *Server) get(ctx context.Context, by Caller, args cluster.GetRequest) (*cluster.GetAnswer, error) {
 	ref, err := query.RefOf(args)
 	if err != nil {
@@ -95,7 +95,7 @@ func (s *Server) list(ctx context.Context, by Caller, a cluster.ListRequest) (*c
 		return nil, err
 	}
 	if a.Kind == "tenant" {
-		a.Tenant = "" // the list needs the right to read all tenants
+		a.Tenant = "" // listing tenants requires permission to read all of them
 		if err := mayListTenants(by.Actor); err != nil {
 			return nil, err
 		}
@@ -116,11 +116,11 @@ func (s *Server) list(ctx context.Context, by Caller, a cluster.ListRequest) (*c
 	return r, nil
 }
 
-// mayListTenants returns a more helpful error for callers who are bound to a tenant. It
-// refuses no caller whom the table of rights allows.
+// mayListTenants returns a more helpful error than [access.Check] for a caller who is bound to a
+// tenant. It never rejects a caller that access.Check allows.
 func mayListTenants(by access.Actor) error {
 	if by.Tenant == "" || access.Check(by, access.Read, by.Tenant) != nil || access.Check(by, access.Read, "") == nil {
-		return nil // the table of rights has the error
+		return nil // access.Check decides
 	}
 	return store.Errorf(store.CodeDenied, "%s may not list all tenants: it is bound to tenant %q", by, by.Tenant).
 		WithHint("see: cpctl tenant get %s", by.Tenant)

@@ -17,8 +17,8 @@ import (
 
 // Recorder writes the audit log of this node. *audit.Log implements it.
 type Recorder interface {
-	// Ask records a requested change before it is made, if the log is required. If it
-	// returns an error, the change must not be made.
+	// Ask records a requested change in advance if the audit log is required. If Ask returns an
+	// error, the change must not be made.
 	Ask(context.Context, audit.Event) error
 	Record(audit.Event)
 	Required() bool  // reports whether Ask does anything
@@ -32,13 +32,13 @@ type Recorder interface {
 	Verify() (*audit.Report, error)
 }
 
-// auditRecord has the audit log and limits for repeated lines. All calls are recorded
-// by recordCall.
+// auditRecord combines the audit log with the limits on repeated lines. All calls are recorded
+// through recordCall.
 type auditRecord struct {
 	Recorder
 	pending   limit.Once    // requests without a final outcome, by actor, event and request id
-	refusals  limit.Once    // refused connections and reads, by actor
-	newcomers limit.Bucket  // refused newcomers
+	refusals  limit.Once    // rejected connections and reads, by actor
+	newcomers limit.Bucket  // rejected join and login requests
 	denials   limit.Buckets // denied calls, by actor
 }
 
@@ -49,8 +49,8 @@ func (s *Server) RecordWith(r Recorder) { s.record.Recorder = r }
 // hasAuditLog reports whether there is an audit log.
 func (s *Server) hasAuditLog() bool { return s.record.Recorder != nil }
 
-// newEvent returns the event of a call with these arguments. It is nil if the call only reads, or if another node has
-// forwarded and recorded it.
+// newEvent returns the audit event for a call. It returns nil if the call is read-only or was
+// forwarded, in which case the forwarding node records it.
 func newEvent[A any](s *Server, describe func(*A) audit.Event, by Caller, args *A) *audit.Event {
 	if describe == nil || by.Forwarded || !s.hasAuditLog() {
 		return nil
@@ -72,22 +72,22 @@ func newEvent[A any](s *Server, describe func(*A) audit.Event, by Caller, args *
 	return &e
 }
 
-// recordCall records a request before its work, if that is required, and the outcome
-// after it, before the caller gets the answer.
+// recordCall runs work and records its outcome before the caller gets the response. If the audit
+// log is required, it also records the request before running work.
 func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func(context.Context) (R, error)) (R, error) {
-	work = contained(s, work)
+	work = withRecovery(s, work)
 	if e == nil {
 		return work(ctx)
 	}
 
-	// A client repeats a request that is unavailable or takes long. The log gets one line
-	// for the request, one for each stage that it reaches, and one for its outcome.
+	// Clients retry requests that fail temporarily or take several steps. Write only one line for the
+	// request, one for each stage that it reaches, and one for its outcome.
 	r := &s.record
 	key := e.Actor + " " + e.Type + " " + e.Target + " " + e.RequestID
 	if e.Source != access.Unix && r.denials.Full(e.Actor, time.Now()) {
 		var zero R
-		return zero, store.Errorf(store.CodeUnavailable, "%s asked too often for what it may not do: nothing of it is looked at for a moment", e.Actor).
-			WithHint("what each role may do: cpctl help roles")
+		return zero, store.Errorf(store.CodeUnavailable, "too many denied requests from %s: try again shortly", e.Actor).
+			WithHint("see the permissions of each role: cpctl help roles")
 	}
 	if !r.pending.Seen(key) {
 		if err := r.Ask(ctx, *e); err != nil {
@@ -96,7 +96,7 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 		}
 	}
 	v, err := work(ctx)
-	conclude(e, v, err)
+	setOutcome(e, v, err)
 	s.concludeTenantUID(ctx, e)
 	if stage := stageOf(e, v); stage == "" {
 		r.pending.Forget(key)
@@ -112,7 +112,7 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 			return v, err
 		}
 		if dropped > 0 {
-			e.Message = fmt.Sprintf("%d more of its calls before; %s", dropped, e.Message)
+			e.Message = fmt.Sprintf("%d earlier denied calls omitted; %s", dropped, e.Message)
 		}
 	}
 
@@ -120,11 +120,11 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 	return v, err
 }
 
-// recordEnrolment is recordCall for a newcomer, who has only shown the id of a token.
-// Anybody can invent such ids. So there is no line before the token is known to exist,
-// and the number of lines about refused newcomers is limited.
+// recordEnrolment is like recordCall for a caller that has presented only a token ID. Anyone can
+// make up an ID, so the request is recorded in advance only if the token exists, and the lines for
+// rejected requests are rate limited.
 func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Event, work func(context.Context) (*cluster.Enrolment, error)) (*cluster.Enrolment, error) {
-	work = contained(s, work)
+	work = withRecovery(s, work)
 	if e == nil {
 		return work(ctx)
 	}
@@ -139,14 +139,14 @@ func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Eve
 	}
 
 	v, err := work(ctx)
-	conclude(e, v, err)
+	setOutcome(e, v, err)
 	if err != nil {
 		ok, dropped := s.record.newcomers.Take(1, time.Now())
 		if !ok {
 			return v, err
 		}
 		if dropped > 0 {
-			e.Message = fmt.Sprintf("%d more refused newcomers before; %s", dropped, e.Message)
+			e.Message = fmt.Sprintf("%d earlier rejected join or login requests omitted; %s", dropped, e.Message)
 		}
 	}
 
@@ -171,33 +171,32 @@ func (s *Server) recordUnreadable(by access.Actor, method string) {
 	}
 }
 
-// Refused records a refused connection of a caller with a certificate of this cluster.
+// Refused records a rejected connection from a caller whose certificate this cluster issued.
 func (s *Server) Refused(by access.Actor, protocol string, err error) {
 	s.recordRefusal(by, "connect", protocol, err)
 }
 
-// recordRefusal records a refused connection or read. It does not write a line for
-// each, because the caller can repeat them at no cost, and would fill the disk or push
-// other lines out of the log.
-func (s *Server) recordRefusal(by access.Actor, what, target string, err error) {
+// recordRefusal records a rejected connection or read. It suppresses repeated lines, because a caller
+// could otherwise fill the disk or push other lines out of the log at no cost.
+func (s *Server) recordRefusal(by access.Actor, eventType, target string, err error) {
 	if !s.hasAuditLog() {
 		return
 	}
 
-	first, skipped := s.record.refusals.First(by.String()+" "+by.Serial+" "+what+" "+target, "")
+	first, skipped := s.record.refusals.First(by.String()+" "+by.Serial+" "+eventType+" "+target, "")
 	if !first {
 		return
 	}
 
 	refused := wire.ErrorOf(err)
-	if refused.Code == store.CodeInternal { // an error of the TLS handshake, which has no content of documents
+	if refused.Code == store.CodeInternal { // a TLS handshake error, which quotes no document and is safe to log
 		refused = store.Errorf(store.CodeDenied, "%v", err)
 	}
-	e := audit.Event{Actor: by.String(), Serial: by.Serial, Source: by.Source, Type: what, Target: target,
+	e := audit.Event{Actor: by.String(), Serial: by.Serial, Source: by.Source, Type: eventType, Target: target,
 		Result: string(refused.Code), Message: messageOf(refused)}
 	e.TenantUID = s.eventTenantUID(&e)
 	if skipped > 0 {
-		e.Message = fmt.Sprintf("%d more since the last line of this kind; %s", skipped, e.Message)
+		e.Message = fmt.Sprintf("%d similar events omitted since the last line; %s", skipped, e.Message)
 	}
 	s.record.Record(e)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// refuseConn answers the first request of a refused connection with the reason, and
-// closes the connection. It does not decode the request.
+// refuseConn responds to the first request on a rejected connection with the reason. It does not
+// decode the arguments of a call.
 func (s *Server) refuseConn(conn net.Conn, protocol string, why error) {
 	select {
 	case s.refusalSlots <- struct{}{}:
@@ -23,7 +23,7 @@ func (s *Server) refuseConn(conn net.Conn, protocol string, why error) {
 		return // too many at once: close without a reason
 	}
 
-	s.log.Debug("turned a connection away", "from", conn.RemoteAddr().String(), "reason", why)
+	s.log.Debug("rejected a connection", "from", conn.RemoteAddr().String(), "reason", why)
 	if protocol == wire.ProtocolHTTP {
 		s.refuseHTTP(conn, why)
 		return
@@ -39,8 +39,7 @@ func (s *Server) refuseConn(conn net.Conn, protocol string, why error) {
 	if err := refuse(conn, why); err != nil {
 		return
 	}
-	// Read the rest of the request: closing a connection with unread bytes would lose the
-	// answer.
+	// Drain the request. Closing a connection with unread data resets it, and the response is lost.
 	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		if err := half.CloseWrite(); err != nil {
 			return
@@ -49,7 +48,7 @@ func (s *Server) refuseConn(conn net.Conn, protocol string, why error) {
 	io.CopyN(io.Discard, conn, wire.MaxFrame)
 }
 
-// refuseCall answers a call with an error. It reads only the number of the call.
+// refuseCall responds to a call with an error. It reads only the frame's length and sequence number.
 func refuseCall(conn net.Conn, why error) error {
 	var head [12]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
@@ -60,9 +59,8 @@ func refuseCall(conn net.Conn, why error) error {
 	return wire.NewCodec(conn, nil).WriteFrame(binary.BigEndian.Uint64(head[4:]), "", reply)
 }
 
-// refuseStream answers a stream with an error, at the place where the client expects
-// the reply: after an empty archive for a snapshot, and after the client's archive for
-// a restore.
+// refuseStream responds to a stream with an error, at the point where the client expects the reply:
+// after an empty archive for a download, and after the client's archive for a restore.
 func refuseStream(conn net.Conn, why error) error {
 	var req wire.StreamRequest
 	if err := wire.ReadJSON(conn, wire.MaxHead, &req); err != nil {
@@ -79,15 +77,15 @@ func refuseStream(conn net.Conn, why error) error {
 	return wire.WriteJSON(conn, wire.StreamReply{Err: wire.ErrorOf(why)})
 }
 
-// refuseUser tells another user at the socket why the connection is refused. Root of
-// another user namespace, such as a container's, has a different uid here.
+// refuseUser rejects a socket connection from an unauthorized user and sends the reason. Root in
+// another user namespace, such as a container's, appears here with a nonzero UID.
 func (s *Server) refuseUser(conn net.Conn, uid uint32) {
 	conn, protocol, err := wire.ReadPreamble(conn)
 	if err != nil {
 		return
 	}
 
-	why := store.Errorf(store.CodeDenied, "the socket of node %q is for root and user %d, and you are user %d there", s.node.Name(), os.Geteuid(), uid).
-		WithHint("run it as the user of the node, or log in over the network: cpctl login --help\nroot of a container or another user namespace is not root here")
+	why := store.Errorf(store.CodeDenied, "the socket of node %q accepts only root and user %d, but the node sees you as user %d", s.node.Name(), os.Geteuid(), uid).
+		WithHint("run the command as the node's user, or log in over the network: cpctl login --help\nroot in a container or another user namespace does not count as root")
 	s.refuseConn(conn, protocol, why)
 }

@@ -30,33 +30,32 @@ func (s *Server) request(ctx context.Context, by Caller, args cluster.RequestQue
 	case r != nil:
 		err = fillRequest(st, r, by.Actor)
 	default:
-		err = forgottenError(img, args.ID)
+		err = expiredRequestError(img, args.ID)
 	}
 
 	return st, err
 }
 
-// forgottenError returns an error if the request is older than the recorded ones. It
-// returns nil if the id does not tell its age.
-func forgottenError(img *store.Image, id string) error {
-	born, ok := wire.RequestTime(id)
+// expiredRequestError returns an error if the request is so old that its record would have expired. It
+// returns nil if the ID contains no timestamp.
+func expiredRequestError(img *store.Image, id string) error {
+	createdAt, ok := wire.RequestTime(id)
 	counters := img.Counters()
 	horizon := max(counters.Horizon, counters.Time-store.RequestMemory-1)
-	if made := store.TimeOf(born); ok && made <= horizon {
-		return store.Errorf(store.CodeRequestReused, "request %s was made at %s, and those made until %s are forgotten: it is unknown whether it was done", id, made, horizon).
-			WithHint("look at the object; to make the change now, send it under a new request id")
+	if created := store.TimeOf(createdAt); ok && created <= horizon {
+		return store.Errorf(store.CodeRequestReused, "the outcome of request %s is unknown: it was created at %s, and the records of requests up to %s have expired", id, created, horizon).
+			WithHint("check the object; to make the change now, use a new request id")
 	}
 	return nil
 }
 
-// fillRequest adds the recorded outcome. The caller must have the right to read the
-// changed objects. The record of a refused request has no objects, so it needs the
-// right to read everything.
+// fillRequest copies a recorded outcome into s. The caller must be allowed to read the changed
+// objects. The record of a rejected request names no objects, so it requires permission to read all.
 func fillRequest(s *cluster.RequestState, r *store.Record, by access.Actor) error {
 	for _, name := range r.Names {
 		ref, err := store.ParseRef(name)
 		if err != nil {
-			ref.Tenant = "" // nothing of a tenant's
+			ref.Tenant = "" // not a tenant's object, so require cluster-wide permission
 		}
 		if err := access.Check(by, access.Read, ref.Tenant); err != nil {
 			return err

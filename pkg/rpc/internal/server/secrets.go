@@ -9,8 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkSecret reports whether a client may authenticate with a secret now. This node answers by itself, with or without a
-// leader, like an authorization server that reads its files.
+// checkSecret reports whether a secret is currently valid for an OAuth client. Like an authorization
+// server that reads the published files, it uses local state and needs no leader.
 func (s *Server) checkSecret(ctx context.Context, by Caller, a cluster.SecretRequest) (*cluster.SecretAnswer, error) {
 	ref, err := query.RefOf(cluster.GetRequest{Kind: "client", Tenant: a.Tenant, Name: a.ClientID})
 	if err != nil {
@@ -44,13 +44,13 @@ func (s *Server) checkSecret(ctx context.Context, by Caller, a cluster.SecretReq
 		return nil, err
 	}
 	if found == nil {
-		s.recordRefusal(by.Actor, "secret.check", ref.String(), store.Errorf(store.CodeDenied, "this secret is not good"))
+		s.recordRefusal(by.Actor, "secret.check", ref.String(), store.Errorf(store.CodeDenied, "invalid client secret"))
 		return &cluster.SecretAnswer{}, nil
 	}
 	return &cluster.SecretAnswer{Good: true, ID: found.ID, State: found.State, ExpiresAt: found.ExpiresAt}, nil
 }
 
-// usableSecrets returns the secrets with which a client may authenticate at a time.
+// usableSecrets returns the client's secrets that are valid at the given time.
 func usableSecrets(t *store.Tenant, c *store.Client, now store.Time) []store.Secret {
 	var usable []store.Secret
 	for _, one := range c.Secrets {

@@ -15,24 +15,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxCall is the maximum duration of a call, whatever the caller asks for.
+// maxCall caps the duration of a call, regardless of the timeout that the caller requests.
 const maxCall = 10 * time.Minute
 
-// Caller makes a call.
+// Caller identifies who is making a call.
 type Caller struct {
-	access.Actor              // whose rights count
-	Forwarded    bool         // by another node, which has authenticated the actor and records the call
+	access.Actor              // the identity whose permissions apply
+	Forwarded    bool         // another node has authenticated the actor, forwarded the call, and will record it
 	Conn         *wire.Caller // the other end of the connection: the actor, or the node that forwards the call
 }
 
-// Handler carries out a call.
+// A Handler implements a call with arguments A and result R.
 type Handler[A, R any] func(s *Server, ctx context.Context, by Caller, args A) (R, error)
 
-// Call is a row of the table of calls.
+// Call is an entry in [Calls].
 type Call interface {
 	// Messages returns an empty *wire.Call and *wire.Reply of the right types.
 	Messages() (call, reply any)
-	// Serve carries out a call that has arrived, and fills in the reply.
+	// Serve executes a decoded call and fills in the reply.
 	Serve(s *Server, call, reply any)
 	// OnlyReads reports whether the call changes nothing and reveals no secret.
 	OnlyReads() bool
@@ -49,11 +49,11 @@ type row[A, R any] struct {
 func (c *row[A, R]) Messages() (call, reply any) { return new(wire.Call[A]), new(wire.Reply[R]) }
 func (c *row[A, R]) OnlyReads() bool             { return c.record == nil }
 
-// Serve makes the call within the time of the caller.
+// Serve executes the call with the caller's timeout.
 func (c *row[A, R]) Serve(s *Server, arrived, answer any) {
 	call, reply := arrived.(*wire.Call[A]), answer.(*wire.Reply[R])
-	// The work ends when the caller is gone, so that it cannot overtake the caller's next
-	// attempt with the same request id.
+	// Cancel the work when the caller disconnects, so that it cannot race with the caller's retry of
+	// the same request ID.
 	limit := maxCall
 	if call.TimeoutMS > 0 {
 		limit = min(limit, time.Duration(call.TimeoutMS)*time.Millisecond)
@@ -71,13 +71,13 @@ func (c *row[A, R]) Serve(s *Server, arrived, answer any) {
 	reply.Value = v
 }
 
-// Do makes a call by its name, for a caller whom another way in has authenticated. It panics if A and R are not the types of
-// the call.
+// Do executes the named call for a caller that was authenticated elsewhere, such as over HTTP. It
+// panics if A and R are not the call's argument and result types.
 func Do[A, R any](ctx context.Context, s *Server, by Caller, name string, args A) (R, error) {
 	return Calls[name].(*row[A, R]).do(ctx, s, by, args)
 }
 
-// do checks the caller's right, carries out the call, and records it.
+// do authorizes the caller, executes the call, and records it in the audit log.
 func (c *row[A, R]) do(ctx context.Context, s *Server, by Caller, args A) (v R, err error) {
 	if s.observe != nil {
 		defer func(began time.Time) {
@@ -88,13 +88,13 @@ func (c *row[A, R]) do(ctx context.Context, s *Server, by Caller, args A) (v R, 
 			s.observe(c.name, code, time.Since(began))
 		}(time.Now())
 	}
-	if err := ctx.Err(); err != nil { // do not begin work for a caller that is gone
+	if err := ctx.Err(); err != nil { // the caller has already given up
 		return v, err
 	}
 
 	e := newEvent(s, c.record, by, &args)
 	v, err = recordCall(ctx, s, e, func(ctx context.Context) (v R, err error) {
-		if err := s.checkSound(c.name); err != nil {
+		if err := s.checkNotDiverged(c.name); err != nil {
 			return v, err
 		}
 		if c.may != nil {
@@ -110,7 +110,7 @@ func (c *row[A, R]) do(ctx context.Context, s *Server, by Caller, args A) (v R, 
 	return v, err
 }
 
-// signal is a call whose answer is empty, without even a stamp.
+// signal is a call with an empty response that has no stamp.
 type signal[A any] func(by *wire.Caller, args A)
 
 func (signal[A]) Messages() (call, reply any) { return new(wire.Call[A]), new(wire.Reply[struct{}]) }
@@ -121,8 +121,8 @@ func (do signal[A]) Serve(_ *Server, arrived, _ any) {
 	do(call.Caller(), call.Args)
 }
 
-// serveCalls answers the calls of a connection to a service, each on a goroutine of its own. The protocol and the
-// errors are those of net/rpc.
+// serveCalls serves the calls to a service on one connection, each in its own goroutine. It is
+// compatible with net/rpc, including the error messages.
 func (s *Server) serveCalls(codec rpc.ServerCodec, service string) {
 	defer codec.Close()
 	var running sync.WaitGroup
@@ -152,7 +152,7 @@ func (s *Server) serveCalls(codec rpc.ServerCodec, service string) {
 	}
 }
 
-// find returns a call of a service by its name on the wire.
+// find looks up a call by its full method name, which must belong to service.
 func find(service, name string) (Call, error) {
 	if !strings.HasPrefix(name, service+".") {
 		return nil, errors.New("rpc: can't find service " + name)
@@ -164,10 +164,10 @@ func find(service, name string) (Call, error) {
 	return c, nil
 }
 
-// stateAnswer is an answer that has the index of the state from which it was made.
+// stateAnswer is a response that knows the index of the state it was read from.
 type stateAnswer interface{ ShownAt() uint64 }
 
-// stamp returns the stamp for an answer.
+// stamp returns the stamp for a response.
 func (s *Server) stamp(answer any) wire.Stamp {
 	st := wire.Stamp{Node: s.node.Name(), Index: s.node.Image().Index, AgeMS: s.age()}
 	if of, ok := answer.(stateAnswer); ok {
@@ -176,8 +176,7 @@ func (s *Server) stamp(answer any) wire.Stamp {
 	return st
 }
 
-// age returns the time since this node last heard of a leader in milliseconds, or -1 if
-// it never has.
+// age returns the milliseconds since this node's last contact with a leader, or -1 if it has had none.
 func (s *Server) age() int64 {
 	d := s.node.SinceContact()
 	if d < 0 {
@@ -186,18 +185,17 @@ func (s *Server) age() int64 {
 	return d.Milliseconds()
 }
 
-// authorize checks the rights of a caller for something that this node answers by
-// itself, with or without a leader. A node that was just started may not know yet that
-// a certificate is revoked. So it first waits until its state is up to date, if there
-// is a leader.
+// authorize checks a permission for a call that this node serves locally, with or without a leader.
+// A node that has just started may not know yet that the caller's certificate was revoked, so
+// authorize first catches up with the leader, if there is one.
 func (s *Server) authorize(ctx context.Context, by access.Actor, do access.Action) error {
 	return s.authorizeIn(ctx, by, do, "")
 }
 
-// authorizeIn is authorize for something that concerns only one tenant.
+// authorizeIn is like authorize for a permission within one tenant.
 func (s *Server) authorizeIn(ctx context.Context, by access.Actor, do access.Action, tenant string) error {
 	if by.Serial != "" {
-		if why := s.node.Sound(); why != nil { // the wrong state may lack the revocation
+		if why := s.node.Sound(); why != nil { // a diverged state may lack the revocation
 			return &wire.Goodbye{Err: why, Unsound: true}
 		}
 

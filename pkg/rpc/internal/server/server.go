@@ -25,7 +25,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// Server answers operators on the unix socket and other nodes on the port.
+// Server serves a node's Unix socket and TLS port.
 type Server struct {
 	node  Node
 	log   *slog.Logger
@@ -39,20 +39,20 @@ type Server struct {
 
 	secrets *secretcheck.Checks
 
-	changes  history.Source // nil: this node keeps none
-	watchers chan struct{}  // has a place for each call that waits for changes
+	changes  history.Source // nil if history is disabled
+	watchers chan struct{}  // semaphore for calls that wait for changes
 
 	observe func(method, code string, took time.Duration)     // may be nil
 	http    func(calls HTTPCalls, refusal error) http.Handler // see HandleHTTP; may be nil
 
 	lastBackup    atomic.Pointer[func() time.Time]
-	keyExecFailed atomic.Pointer[time.Time] // when a process that exports keys has last said so
+	keyExecFailed atomic.Pointer[time.Time] // when a key exporter last reported that its command failed
 
-	ctx    context.Context // ends with Close; all calls depend on it
+	ctx    context.Context // canceled by Close; the parent context of all calls
 	cancel context.CancelFunc
 
 	callers      *quota.Callers
-	refusalSlots chan struct{} // limits the refused connections that get the reason at the same time
+	refusalSlots chan struct{} // semaphore for sending the reason to rejected connections
 
 	mu      sync.Mutex
 	conns   map[net.Conn]bool
@@ -79,13 +79,14 @@ func New(node Node, log *slog.Logger) (*Server, error) {
 	return s, nil
 }
 
-// ObserveWith has a function called after each call, with the name of the method, the code of
-// the error or "ok", and how long it took. It must be called before Serve.
+// ObserveWith registers a function that is called after each call with the method name, the error
+// code or "ok", and the duration. ObserveWith must be called before Serve.
 func (s *Server) ObserveWith(observe func(method, code string, took time.Duration)) {
 	s.observe = observe
 }
 
-// ShowBackups has the status say when the last backup of this node was made, zero if none was.
+// ShowBackups registers a function that returns the time of this node's last backup, or the zero
+// time if there is none. The time appears in the cluster status.
 func (s *Server) ShowBackups(last func() time.Time) { s.lastBackup.Store(&last) }
 
 // Serve listens on a new socket at path and on the node's port. It returns when both
@@ -112,7 +113,7 @@ func (s *Server) Serve(path string) error {
 		s.accept(s.node.Listener(wire.ProtocolHTTP), 0, func(conn net.Conn) { s.servePeer(conn, wire.ProtocolHTTP) })
 	}
 	if s.changes != nil {
-		s.running.Go(s.completeHistory)
+		s.running.Go(s.fillHistoryGaps)
 	}
 	return nil
 }
@@ -132,8 +133,7 @@ func (s *Server) Close() error {
 	return err
 }
 
-// accept serves the connections of a listener, at most maxConns at the same time. 0
-// means no limit here.
+// accept starts serving a listener with at most maxConns concurrent connections. Zero means no limit.
 func (s *Server) accept(l net.Listener, maxConns int, serve func(net.Conn)) {
 	s.running.Add(1)
 	var open chan struct{}
@@ -148,7 +148,7 @@ func (s *Server) accept(l net.Listener, maxConns int, serve func(net.Conn)) {
 				if errors.Is(err, net.ErrClosed) {
 					return
 				}
-				s.log.Warn("accept", "address", l.Addr().String(), "error", err)
+				s.log.Warn("cannot accept a connection", "address", l.Addr().String(), "error", err)
 				time.Sleep(50 * time.Millisecond) // probably out of file descriptors; avoid a busy loop
 				continue
 			}
@@ -175,7 +175,7 @@ func (s *Server) accept(l net.Listener, maxConns int, serve func(net.Conn)) {
 				defer s.running.Done()
 				defer leave()
 				defer s.untrackConn(conn)
-				defer s.endPanic(new(error)) // outside of a call: the connection ends
+				defer s.recoverPanic(new(error)) // a panic outside a call closes only this connection
 				serve(conn)
 			}()
 		}
@@ -202,37 +202,38 @@ func (s *Server) untrackConn(conn net.Conn) {
 	delete(s.conns, conn)
 }
 
-// serveLocal serves an operator on this machine. Root and the node's own user are
-// administrators. Other users are refused, whatever the mode of the socket is.
+// serveLocal serves a connection to the Unix socket. Root and the node's own user are admins. All
+// other users are rejected, regardless of the socket's file mode.
 func (s *Server) serveLocal(conn net.Conn) {
 	uid, err := wire.PeerUID(conn)
-	if err != nil || uid != 0 && uid != uint32(os.Geteuid()) {
-		s.log.Warn("refused a connection to the socket", "uid", uid, "error", err)
+	if err != nil || (uid != 0 && uid != uint32(os.Geteuid())) {
+		s.log.Warn("rejected a connection to the socket", "uid", uid, "error", err)
 		s.refuseUser(conn, uid)
 		return
 	}
 
 	caller := &wire.Caller{By: access.Local(strconv.FormatUint(uint64(uid), 10))}
 
-	// Limit the connections of each user, and tell refused ones the reason.
-	_, leave, full := s.callers.Add(caller.By, "", conn)
+	// Read the preamble even if the user is over the connection limit, to send the reason in the right
+	// protocol.
+	_, leave, limitErr := s.callers.Add(caller.By, "", conn)
 	conn, protocol, err := wire.ReadPreamble(conn)
 	switch {
-	case full != nil:
+	case limitErr != nil:
 		if err == nil {
-			s.refuseConn(conn, protocol, full)
+			s.refuseConn(conn, protocol, limitErr)
 		}
 		return
 	case err != nil:
 		leave()
-		s.log.Debug("a connection to the socket that says nothing we know", "error", err)
+		s.log.Debug("cannot read the protocol of a socket connection", "error", err)
 		return
 	}
 	defer leave()
 	s.serve(conn, protocol, caller, operators)
 }
 
-// serve serves an authenticated caller with the calls of a service.
+// serve serves an authenticated connection. RPC callers can use only the given service.
 func (s *Server) serve(conn net.Conn, protocol string, caller *wire.Caller, service string) {
 	if protocol == wire.ProtocolStream {
 		s.serveStream(conn, caller.By)
@@ -245,12 +246,12 @@ func (s *Server) serve(conn net.Conn, protocol string, caller *wire.Caller, serv
 		return
 	}
 	caller.Unreadable = func(method string) { s.recordUnreadable(caller.By, method) }
-	caller.EndPanic = s.endPanic
+	caller.EndPanic = s.recoverPanic
 	s.serveCalls(wire.NewServerCodec(conn, caller), service)
 }
 
-// peerCaller returns the identity of a caller at the port: another node or an operator.
-// The error is a *Goodbye if the caller should be told the reason.
+// peerCaller identifies the node or operator on a TLS connection. The error is a [*wire.Goodbye] if
+// the reason should be sent to the caller.
 func (s *Server) peerCaller(conn net.Conn) (*wire.Caller, error) {
 	t, ok := conn.(*tls.Conn)
 	if !ok || len(t.ConnectionState().PeerCertificates) == 0 {
@@ -262,26 +263,26 @@ func (s *Server) peerCaller(conn net.Conn) (*wire.Caller, error) {
 		return nil, err
 	}
 	if why, removed := s.node.Farewell(id.Serial, id.NodeID); why != nil {
-		bye := &wire.Goodbye{Err: why, Removed: removed}
-		s.Refused(id.Actor(conn.RemoteAddr().String()), t.ConnectionState().NegotiatedProtocol, bye)
-		return nil, bye
+		goodbye := &wire.Goodbye{Err: why, Removed: removed}
+		s.Refused(id.Actor(conn.RemoteAddr().String()), t.ConnectionState().NegotiatedProtocol, goodbye)
+		return nil, goodbye
 	}
 	return &wire.Caller{By: id.Actor(conn.RemoteAddr().String()), NodeID: id.NodeID}, nil
 }
 
-// servePeer serves another node or an operator at the port.
+// servePeer serves a TLS connection from another node or an operator.
 func (s *Server) servePeer(conn net.Conn, protocol string) {
 	caller, err := s.peerCaller(conn)
 	if err != nil {
-		s.log.Warn("refused a connection", "from", conn.RemoteAddr().String(), "error", err)
-		var bye *wire.Goodbye
-		if errors.As(err, &bye) {
-			s.refuseConn(conn, protocol, bye)
+		s.log.Warn("rejected a connection", "from", conn.RemoteAddr().String(), "error", err)
+		var goodbye *wire.Goodbye
+		if errors.As(err, &goodbye) {
+			s.refuseConn(conn, protocol, goodbye)
 		}
 		return
 	}
 
-	taken, leave, err := s.callers.Add(caller.By, protocol, conn)
+	callerQuota, leave, err := s.callers.Add(caller.By, protocol, conn)
 	if err != nil {
 		s.refuseConn(conn, protocol, err)
 		return
@@ -291,13 +292,13 @@ func (s *Server) servePeer(conn net.Conn, protocol string) {
 	if caller.By.Role == access.Node {
 		service = nodes
 	}
-	if taken != nil {
-		caller.Quota = taken
+	if callerQuota != nil {
+		caller.Quota = callerQuota
 	}
 	s.serve(conn, protocol, caller, service)
 }
 
-// Probe returns the state of another member.
+// Probe requests a progress report from another member.
 func (s *Server) Probe(ctx context.Context, m cluster.Member) (cluster.Progress, error) {
 	return callPeer[struct{}, cluster.Progress](ctx, s.peers, m, progressMethod, nil, struct{}{})
 }

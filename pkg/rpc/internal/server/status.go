@@ -13,14 +13,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// probeTimeout is the time for a member to report its state.
+// probeTimeout is how long to wait for a member's progress report.
 const probeTimeout = time.Second
 
 // status returns the state of every member, as far as this node can find out. It needs
 // no leader.
 func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.Status, error) {
 	st, now := s.memberStatus(ctx), store.TimeOf(time.Now())
-	addMissing(st, CertsOf(s.node.Image(), now), by.Actor, now)
+	addWarnings(st, CertsOf(s.node.Image(), now), by.Actor, now)
 	return st, nil
 }
 
@@ -31,40 +31,42 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 		Term: self.Term, CommitIndex: self.Commit, Level: level(s.node.Image().Counters().Level), Counts: s.node.Image().Counts(), Nodes: make([]cluster.NodeStatus, len(members))}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	said, silent := make([]*cluster.Progress, len(members)), make([]string, len(members))
-	var asked parallel.Group
+	reports, silent := make([]*cluster.Progress, len(members)), make([]string, len(members))
+	var calls parallel.Group
 	for i, m := range members {
 		if m.ID == s.node.ID() {
-			said[i] = &self
+			reports[i] = &self
 			continue
 		}
-		asked.Go(func() {
+		calls.Go(func() {
 			p, err := s.Probe(ctx, m)
 			if err != nil {
 				silent[i] = silenceReason(err)
 				return
 			}
-			said[i] = &p
+			reports[i] = &p
 		})
 	}
 
-	asked.Wait()
+	calls.Wait()
 	voters, alive := 0, 0
 	for i, m := range members {
-		p := said[i]
+		p := reports[i]
 		if m.Voter {
 			voters++
-			if p != nil && !s.lagging(m) && !p.Short { // such a member does not store changes in time, or not at all
+			if p != nil && !s.lagging(m) && !p.Short { // a voter that lags or has a full disk cannot help to commit
 				alive++
 			}
 		}
 		if p != nil {
-			out.Term, out.CommitIndex = max(out.Term, p.Term), max(out.CommitIndex, p.Commit, p.Applied) // every applied entry is committed, even if the member has not learned so since its start
+			// Applied entries are committed, even if a restarted member has not learned the commit
+			// index yet.
+			out.Term, out.CommitIndex = max(out.Term, p.Term), max(out.CommitIndex, p.Commit, p.Applied)
 		}
 	}
 
 	for i, m := range members {
-		out.Nodes[i] = s.nodeStatus(m, said[i], out)
+		out.Nodes[i] = s.nodeStatus(m, reports[i], out)
 		out.Nodes[i].Silent = silent[i]
 	}
 	var roll mutation.Rollover
@@ -74,15 +76,16 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	return out
 }
 
-// addMissing adds what should be there and is not: backups, and the renewals of certificates.
-func addMissing(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, now store.Time) {
-	// 1. A new cluster has time for backups, and a lost member may be the one that makes them.
+// addWarnings adds warnings about missing backups and overdue certificate renewals to st.
+func addWarnings(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, now store.Time) {
+	// 1. Warn about backups, unless the cluster is less than a day old or a member is lost. The lost
+	// member may be the one that makes the backups.
 	old := slices.ContainsFunc(certs, func(c cluster.CertInfo) bool { return now.Std().Sub(c.Issued.Std()) > 24*time.Hour })
 	st.NoBackup = old && !slices.ContainsFunc(st.Nodes, func(n cluster.NodeStatus) bool {
 		return n.LastBackup != 0 || n.Reason == "backup" || n.State == "lost"
 	})
 
-	// 2. A certificate is renewed when a third of its time is left. Half of that is over.
+	// 2. Renewal is due when a third of a certificate's lifetime is left. Warn when a sixth is left.
 	if access.Check(by, access.Certs, "") != nil {
 		return
 	}
@@ -93,15 +96,15 @@ func addMissing(st *cluster.Status, certs []cluster.CertInfo, by access.Actor, n
 	}
 }
 
-// keyExecShown is how long the status shows a failed command for new keys. The process that runs
-// it says so more often.
-const keyExecShown = time.Minute
+// keyExecWarningTTL is how long the status shows that a key exporter's command failed. While the
+// failure persists, the exporter reports it more often than this.
+const keyExecWarningTTL = time.Minute
 
 func (s *Server) progressHere(context.Context, Caller, struct{}) (cluster.Progress, error) {
 	return s.progress(), nil
 }
 
-// progress returns the state of this node with that of its audit log and its side tasks.
+// progress returns this node's progress report, including its audit log and background tasks.
 func (s *Server) progress() cluster.Progress {
 	p := s.node.Progress()
 	if s.hasAuditLog() {
@@ -113,21 +116,21 @@ func (s *Server) progress() cluster.Progress {
 			p.LastBackup = store.TimeOf(at)
 		}
 	}
-	if failed := s.keyExecFailed.Load(); failed != nil && time.Since(*failed) < keyExecShown && p.Reason == "" {
+	if failed := s.keyExecFailed.Load(); failed != nil && time.Since(*failed) < keyExecWarningTTL && p.Reason == "" {
 		p.Reason = "key_exec"
 	}
 	return p
 }
 
-// nodeStatus returns the status of a member; p is what it has reported, or nil.
+// nodeStatus returns the status of a member. p is its progress report, or nil if it did not respond.
 func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.Status) cluster.NodeStatus {
 	n := cluster.NodeStatus{Name: m.Name, ID: m.ID, Address: m.Address, Role: "follower", State: "lost", LastContactMS: -1}
 	if !m.Voter {
 		n.Role = "non-voter"
 	}
-	var gone mutation.LeavingNodes
-	if s.node.Image().System(applier.LeavingPath, &gone) && gone.Of(m.ID) != nil {
-		l := gone.Of(m.ID)
+	var leaving mutation.LeavingNodes
+	if s.node.Image().System(applier.LeavingPath, &leaving) && leaving.Of(m.ID) != nil {
+		l := leaving.Of(m.ID)
 		n.Reason, n.Leaving = "leaving", &cluster.Leaving{Why: l.Why, Since: l.At}
 	}
 	if p == nil { // use its last report
@@ -144,25 +147,25 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 		n.State, n.Reason = "degraded", "drift"
 	case p.Degraded:
 		n.State, n.Reason = "degraded", p.Reason
-	case p.Short: // its files are fine, but its log soon takes no more entries
+	case p.Short: // it still publishes files, but will soon reject log entries
 		n.State, n.Reason = "degraded", "disk_full"
-	case p.KeyLess: // it cannot open sealed values, nor lead
+	case p.KeyLess: // it can neither decrypt secrets nor become the leader
 		n.State, n.Reason = "degraded", "cluster_key"
 	case p.Standing != "":
 		n.State, n.Reason = "degraded", p.Standing
 	case p.Unrecorded != "":
 		n.State, n.Reason = "degraded", "audit_log"
-	case p.Reason == "snapshot": // its log grows
+	case p.Reason == "snapshot": // Raft snapshots fail, so its log keeps growing
 		n.State, n.Reason = "degraded", p.Reason
 	case s.lagging(m):
 		n.State, n.Reason = "degraded", "lagging"
-	case p.SkewMS != 0 && p.Leads: // while it leads, nothing expires
+	case p.SkewMS != 0 && p.Leads: // nothing expires while the leader's clock is skewed
 		n.State, n.Reason = "degraded", "clock_skew"
 	case p.AheadMS != 0 && p.Leads: // see docs/cluster.md#clocks
 		n.State, n.Reason = "degraded", "time_ahead"
 	case p.SkewMS != 0: // does not affect a follower
 		n.Reason = "clock_skew"
-	case n.Reason == "": // a side task, which the cluster does not need
+	case n.Reason == "": // a failed background task does not degrade the member
 		n.Reason = p.Reason
 	}
 
@@ -184,16 +187,16 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 	return n
 }
 
-// level is a level of rules, where 0 stands for the first.
+// level returns the feature level l, treating 0 as the first level.
 func level(l uint32) uint32 { return max(l, mutation.FoundingLevel) }
 
-// lagging reports whether a member stays behind the others.
+// lagging reports whether a member is persistently behind the others.
 func (s *Server) lagging(m cluster.Member) bool {
 	last, known := s.node.LastHeard(m.ID)
 	return known && last.Lagging
 }
 
-// autoremove returns when lost members are removed, or nil if they are not.
+// autoremove returns the setting for removing lost members automatically, or nil if there is none.
 func autoremove(img *store.Image) *cluster.Autoremove {
 	var a mutation.Autoremove
 	if !img.System(applier.AutoremovePath, &a) {
@@ -202,8 +205,8 @@ func autoremove(img *store.Image) *cluster.Autoremove {
 	return (*cluster.Autoremove)(&a)
 }
 
-// entriesBehind returns how many entries a node still has to apply. A node may have
-// applied newer entries than the others had reported.
+// entriesBehind returns how many committed entries a node has yet to apply. The reports are not
+// simultaneous, so applied may exceed the commit index.
 func entriesBehind(all *cluster.Status, applied uint64) uint64 {
 	return max(all.CommitIndex, applied) - applied
 }

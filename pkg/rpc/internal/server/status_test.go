@@ -48,7 +48,7 @@ func TestTheStatusSaysWhatIsMissing(t *testing.T) {
 		{"what only administrators see", []cluster.NodeStatus{saves}, cert(-80, cluster.CertGood), access.Reader, false, 0},
 	} {
 		st := &cluster.Status{Nodes: c.nodes}
-		addMissing(st, c.certs, access.Actor{Role: c.role}, at(0))
+		addWarnings(st, c.certs, access.Actor{Role: c.role}, at(0))
 		if st.NoBackup != c.noBackup || len(st.Ending) != c.ending {
 			t.Errorf("%s: no backup %t, %d certificates end; want %t and %d", c.fact, st.NoBackup, len(st.Ending), c.noBackup, c.ending)
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// serveStream serves one stream. If another node has forwarded it, the request names
-// the actor that node has authenticated.
+// serveStream serves one stream. A forwarded stream names the actor that the forwarding node
+// authenticated.
 func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 	conn := wire.DeadlineConn{Conn: raw}
 	var req wire.StreamRequest
@@ -29,12 +29,12 @@ func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 		err = wire.ReadJSON(raw, wire.MaxHead, &req)
 	}
 	if err != nil {
-		s.log.Debug("a stream that asks for nothing we know", "error", err)
+		s.log.Debug("invalid stream request", "error", err)
 		return
 	}
 
-	by, between := caller, caller.Role == access.Node
-	if between && req.From != nil {
+	by, fromNode := caller, caller.Role == access.Node
+	if fromNode && req.From != nil {
 		by = *req.From
 	}
 	limit := wire.MaxStream
@@ -43,8 +43,8 @@ func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	e := newEvent(s, streamEvents[req.Op], Caller{Actor: by, Forwarded: between && req.From != nil}, &req)
-	// Close the connection at the end of the time, even if chunks still arrive slowly.
+	e := newEvent(s, streamEvents[req.Op], Caller{Actor: by, Forwarded: fromNode && req.From != nil}, &req)
+	// Close the connection after the timeout, even if chunks keep trickling in.
 	end := time.AfterFunc(limit+wire.StreamStall, func() { raw.Close() })
 	defer end.Stop()
 	switch req.Op {
@@ -53,29 +53,29 @@ func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 	case "state":
 		err = s.sendState(ctx, conn, caller, req, e)
 	case wire.StreamRestore:
-		err = s.receiveRestore(ctx, conn, req, by, between, e)
+		err = s.receiveRestore(ctx, conn, req, by, fromNode, e)
 	case wire.StreamRestoreWithoutKeys:
 		req.Restore.WithoutKeys = true
 		err = wire.WriteChunk(conn, nil)
 		if err == nil { // tells the client that this server supports the stream
-			err = s.receiveRestore(ctx, conn, req, by, between, e)
+			err = s.receiveRestore(ctx, conn, req, by, fromNode, e)
 		}
 	case wire.StreamApply:
-		err = s.receiveManifests(ctx, conn, req, by, between, e)
+		err = s.receiveManifests(ctx, conn, req, by, fromNode, e)
 	case wire.StreamDocuments:
 		err = s.sendDocuments(ctx, conn, by, req)
 	default:
 		err = wire.WriteJSON(conn, wire.StreamReply{Err: store.Errorf(store.CodeInvalid, "%s %q", errtext.UnknownStream, req.Op)})
 	}
 	if err != nil {
-		s.log.Debug("a stream broke", "op", req.Op, "error", err)
+		s.log.Debug("stream failed", "op", req.Op, "error", err)
 	}
 }
 
-// sendSnapshot streams the current state as an archive, while changes continue.
+// sendSnapshot streams the current state as an archive, without blocking writes.
 func (s *Server) sendSnapshot(ctx context.Context, conn io.ReadWriter, by access.Actor, e *audit.Event) error {
 	img, err := recordCall(ctx, s, e, func(ctx context.Context) (*store.Image, error) {
-		if err := s.checkSound("Cluster.Snapshot"); err != nil {
+		if err := s.checkNotDiverged("Cluster.Snapshot"); err != nil {
 			return nil, err
 		}
 		if err := access.Check(by, access.Save, ""); err != nil {
@@ -102,23 +102,23 @@ func (s *Server) sendSnapshot(ctx context.Context, conn io.ReadWriter, by access
 	return wire.WriteJSON(conn, wire.StreamReply{Manifest: &m})
 }
 
-// receiveRestore restores the archive of the stream, or forwards it to the leader. It
-// reads the rest of a refused archive, so that the reply reaches the client.
-func (s *Server) receiveRestore(ctx context.Context, conn wire.DeadlineConn, req wire.StreamRequest, by access.Actor, between bool, e *audit.Event) error {
-	ctx, left := context.WithCancel(ctx)
-	defer left()
-	archive := wire.NewChunkReader(conn, func() { go waitForClose(conn.Conn, left) })
+// receiveRestore restores the streamed archive or forwards it to the leader. It drains a rejected
+// archive, so that the reply reaches the client.
+func (s *Server) receiveRestore(ctx context.Context, conn wire.DeadlineConn, req wire.StreamRequest, by access.Actor, fromNode bool, e *audit.Event) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	archive := wire.NewChunkReader(conn, func() { go waitForClose(conn.Conn, cancel) })
 	var reply wire.StreamReply
 	restored, err := recordCall(ctx, s, e, func(ctx context.Context) (*cluster.RestoreAnswer, error) {
-		if !between {
-			if err := s.checkSound("Cluster.Restore"); err != nil {
+		if !fromNode {
+			if err := s.checkNotDiverged("Cluster.Restore"); err != nil {
 				return nil, err
 			}
 		}
 		if err := s.authorize(ctx, by, access.Restore); err != nil { // before the archive is forwarded
 			return nil, err
 		}
-		if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !between {
+		if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !fromNode {
 			return forward.Archive(ctx, s.dialStream(leader), archive, req, by)
 		}
 
@@ -135,19 +135,19 @@ func (s *Server) receiveRestore(ctx context.Context, conn wire.DeadlineConn, req
 	if _, err := io.CopyN(io.Discard, archive, maxDrain); err != nil && !errors.Is(err, io.EOF) && reply.Err == nil {
 		return err
 	}
-	if reply.Restored != nil && !between && !req.Restore.DryRun {
+	if reply.Restored != nil && !fromNode && !req.Restore.DryRun {
 		reply.Restored.Published = s.published(ctx, reply.Restored.Index)
 	}
 	return wire.WriteJSON(conn, reply)
 }
 
-// waitForClose calls left when the client has closed the connection. The restore is
-// then abandoned, like a write whose caller is gone.
-func waitForClose(conn net.Conn, left func()) {
+// waitForClose calls cancel when the client closes the connection. This abandons the restore or
+// apply, just as a disconnect abandons a write.
+func waitForClose(conn net.Conn, cancel func()) {
 	if conn.SetReadDeadline(time.Time{}) == nil {
 		conn.Read(make([]byte, 1))
 	}
-	left()
+	cancel()
 }
 
 // dialStream returns a function that opens a stream to another member.
@@ -155,9 +155,9 @@ func (s *Server) dialStream(m cluster.Member) forward.Dial {
 	return func(ctx context.Context) (net.Conn, error) { return s.node.Dial(ctx, m, wire.ProtocolStream) }
 }
 
-// sendDocuments streams the documents of several tenants at one moment.
+// sendDocuments streams the documents of several tenants, all at the same revision.
 func (s *Server) sendDocuments(ctx context.Context, conn io.ReadWriter, by access.Actor, req wire.StreamRequest) error {
-	if err := wire.WriteChunk(conn, nil); err != nil { // ready: this server knows the request
+	if err := wire.WriteChunk(conn, nil); err != nil { // tells the client that this server supports the stream
 		return err
 	}
 
@@ -180,9 +180,9 @@ func (s *Server) sendDocuments(ctx context.Context, conn io.ReadWriter, by acces
 func (s *Server) documents(ctx context.Context, by access.Actor, a *cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error) {
 	var none cluster.ReadInfo
 	if a == nil {
-		return nil, none, store.Errorf(store.CodeInvalid, "the request says nothing of what to read")
+		return nil, none, store.Errorf(store.CodeInvalid, "invalid request: the read arguments are missing")
 	}
-	if err := s.checkSound("Cluster.List"); err != nil {
+	if err := s.checkNotDiverged("Cluster.List"); err != nil {
 		return nil, none, err
 	}
 	if err := query.CheckState(*a); err != nil {

@@ -18,7 +18,7 @@ import (
 // This file decides which tenant a record belongs to. The slug is not enough, because a deletion or
 // a restore can pass it to another tenant.
 
-// baselineNode is a node that knows who owns the records that earlier versions wrote.
+// baselineNode is a node that can attribute records written by earlier versions to tenants.
 type baselineNode interface {
 	TenantBaseline() *history.Baseline
 }
@@ -31,15 +31,15 @@ func (s *Server) baseline() *history.Baseline {
 	return nil
 }
 
-// boundTenant returns the tenant to which a caller is bound in img, or nil for a caller without a
-// binding. If img lacks the tenant, the result has no uid, and so matches no record that has one.
+// boundTenant returns the caller's tenant in img, or nil if the caller is not bound to a tenant. If
+// img lacks the tenant, the result has an empty UID and matches no record that has a UID.
 func (s *Server) boundTenant(img *store.Image, by access.Actor) (*store.Tenant, error) {
 	if by.Tenant == "" {
 		return nil, nil
 	}
 
 	// Replacing a tenant revokes its certificates. The node's state is at least as new as img, so a
-	// certificate that is still valid is not that of an earlier tenant.
+	// certificate that is still valid cannot belong to an earlier tenant with this slug.
 	if why, _ := s.node.Farewell(by.Serial, ""); why != nil {
 		return nil, why
 	}
@@ -118,7 +118,7 @@ func (s *Server) hadSlug(ctx context.Context, img *store.Image, slug string, rev
 		var then struct {
 			UID string `json:"uid"`
 		}
-		return next == nil || json.Unmarshal(next.Before, &then) == nil && then.UID == img.TenantUID(slug)
+		return next == nil || (json.Unmarshal(next.Before, &then) == nil && then.UID == img.TenantUID(slug))
 	}
 
 	// Without the history, any later restore may have replaced the tenant.
@@ -155,7 +155,7 @@ func restoredAfter(img *store.Image, revision uint64) bool {
 			continue
 		}
 		var r store.Record
-		if json.Unmarshal(line, &r) != nil || r.Refusal == nil && r.Revision > revision {
+		if json.Unmarshal(line, &r) != nil || (r.Refusal == nil && r.Revision > revision) {
 			return true
 		}
 	}

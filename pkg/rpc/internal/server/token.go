@@ -17,7 +17,7 @@ func tokenOf(r *mutation.TokenRecord, now store.Time) cluster.Token {
 		CreatedBy: r.CreatedBy, UsedAt: r.UsedAt, Serial: r.Serial, RevokedAt: r.RevokedAt, RevokedBy: r.RevokedBy}
 }
 
-// changedToken returns the leader's answer as the caller gets it.
+// changedToken converts the leader's result to the response for the client.
 func (s *Server) changedToken(r *cluster.TokenAnswer, err error) (*cluster.ChangedToken, error) {
 	if err != nil {
 		return nil, err
@@ -27,7 +27,7 @@ func (s *Server) changedToken(r *cluster.TokenAnswer, err error) (*cluster.Chang
 
 // createToken registers a token.
 func (s *Server) createToken(ctx context.Context, by Caller, args cluster.TokenRequest) (*cluster.ChangedToken, error) {
-	return s.changedToken(onLeader(ctx, s, by, "Peer.CreateToken", ofNode(Node.CreateToken), args))
+	return s.changedToken(onLeader(ctx, s, by, "Peer.CreateToken", nodeHandler(Node.CreateToken), args))
 }
 
 // revokeToken revokes an unused token.
@@ -57,8 +57,8 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args cluster.ReadOpt
 	return out, nil
 }
 
-// now returns the time at which the state of a token is judged. Command time advances
-// only with commands, and may be ahead of the clocks.
+// now returns the time for deciding whether a token has expired. It is the later of the local clock
+// and the cluster's command time, which advances only with commands but may be ahead of the clock.
 func (s *Server) now() store.Time {
 	ahead := time.Duration(s.node.Progress().AheadMS) * time.Millisecond
 	return max(store.TimeOf(time.Now()), s.node.Image().Counters().Time.Add(-store.Duration(ahead)))

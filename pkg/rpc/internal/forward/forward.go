@@ -1,6 +1,6 @@
-// Package forward passes the streams of callers on to the leader: archives and manifests.
-// The node that was asked has authenticated the caller, and says so in the request. leader.go
-// has what goes for every call that is passed on.
+// Package forward forwards streamed archives and manifests to the leader. The forwarding node
+// authenticates the caller and names the caller in the request. leader.go has helpers for all
+// forwarded calls.
 package forward
 
 import (
@@ -19,9 +19,9 @@ import (
 // Dial opens a stream to the leader.
 type Dial func(ctx context.Context) (net.Conn, error)
 
-// Archive passes an archive on to the leader, and returns its answer.
+// Archive forwards an archive to the leader and returns the leader's response.
 func Archive(ctx context.Context, dial Dial, archive io.Reader, req wire.StreamRequest, by access.Actor) (*cluster.RestoreAnswer, error) {
-	return pass(ctx, dial, "archive", req, by, func(conn net.Conn) (answer *cluster.RestoreAnswer, sent bool, err error) {
+	return forwardStream(ctx, dial, "archive", req, by, func(conn net.Conn) (answer *cluster.RestoreAnswer, sent bool, err error) {
 		sent, err = wire.SendArchive(wire.DeadlineConn{Conn: conn}, archive, req.Restore.WithoutKeys)
 		if err != nil {
 			return nil, sent, err
@@ -35,9 +35,9 @@ func Archive(ctx context.Context, dial Dial, archive io.Reader, req wire.StreamR
 	})
 }
 
-// Manifests passes manifests on to the leader, and returns its answer.
+// Manifests forwards manifests to the leader and returns the leader's response.
 func Manifests(ctx context.Context, dial Dial, wanted []plan.Wanted, req wire.StreamRequest, by access.Actor) (*cluster.Applied, error) {
-	return pass(ctx, dial, "manifests", req, by, func(conn net.Conn) (applied *cluster.Applied, sent bool, err error) {
+	return forwardStream(ctx, dial, "manifests", req, by, func(conn net.Conn) (applied *cluster.Applied, sent bool, err error) {
 		sent, err = wire.SendManifests(wire.DeadlineConn{Conn: conn}, wanted)
 		if err == nil {
 			applied, err = wire.ReadApplied(ctx, conn)
@@ -46,12 +46,13 @@ func Manifests(ctx context.Context, dial Dial, wanted []plan.Wanted, req wire.St
 	})
 }
 
-// pass sends the request of an actor to the leader, and then what follows it. follow returns the
-// answer, and whether the leader may have everything. An *store.Error is the leader's refusal.
-func pass[R any](ctx context.Context, dial Dial, what string, req wire.StreamRequest, by access.Actor,
-	follow func(net.Conn) (answer R, sent bool, err error)) (answer R, err error) {
+// forwardStream sends req to the leader on behalf of an actor, and then calls transfer to send the
+// payload. transfer returns the leader's response and whether the leader may have received the
+// whole payload. A [*store.Error] from transfer is a rejection by the leader.
+func forwardStream[R any](ctx context.Context, dial Dial, payload string, req wire.StreamRequest, by access.Actor,
+	transfer func(net.Conn) (answer R, sent bool, err error)) (answer R, err error) {
 	fail := func(code store.Code, err error) (R, error) {
-		return answer, store.Errorf(code, "the %s could not be passed on to the leader: %v", what, err)
+		return answer, store.Errorf(code, "cannot forward the %s to the leader: %v", payload, err)
 	}
 	conn, err := dial(ctx)
 	if err != nil {
@@ -66,12 +67,12 @@ func pass[R any](ctx context.Context, dial Dial, what string, req wire.StreamReq
 	if err := wire.WriteJSON(wire.DeadlineConn{Conn: conn}, req); err != nil {
 		return fail(store.CodeUnavailable, err)
 	}
-	answer, sent, err := follow(conn)
+	answer, sent, err := transfer(conn)
 	switch {
 	case err == nil, errors.As(err, new(*store.Error)):
 		return answer, err
 	case sent:
 		return fail(store.CodeUnknown, err)
 	}
-	return fail(store.CodeUnavailable, err) // the leader never saw the end
+	return fail(store.CodeUnavailable, err) // the leader did not receive the whole payload
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A node that waits for the leader's answer checks regularly whether that node still
-// leads. After maxLostChecks failed checks it stops waiting. A leader that steps down
-// has answered by then, if it can.
+// While a node waits for the leader's response, it polls whether that member is still the leader.
+// It gives up after maxLostChecks consecutive failed checks, which leaves a leader that steps down
+// enough time to respond.
 const (
 	leaderCheckInterval = 100 * time.Millisecond
 	maxLostChecks       = 5
 )
 
-// ErrDeposed is the cause with which the context of WhileLeading ends.
-var ErrDeposed = errors.New("it leads no longer")
+// ErrDeposed is the cancellation cause of the context that [WhileLeading] returns.
+var ErrDeposed = errors.New("it is no longer the leader")
 
-// WhileLeading returns a context that ends when this node learns that m no longer
-// leads. A leader that is cut off or hangs does not answer, and the next leader can be
-// asked instead. leader returns the member that leads, as far as this node knows.
+// WhileLeading returns a context that is canceled when this node learns that m is no longer the
+// leader. This lets a call to a partitioned or hung leader fail early and be retried on its
+// successor. The leader function returns the current leader as far as this node knows.
 func WhileLeading(ctx context.Context, m cluster.Member, leader func() (cluster.Member, bool)) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	late := time.AfterFunc(leaderCheckInterval, func() {
@@ -47,14 +47,14 @@ func WhileLeading(ctx context.Context, m cluster.Member, leader func() (cluster.
 	return ctx, func() { late.Stop(); cancel(nil) }
 }
 
-// MentionOldLeader adds to a request that a leader finds invalid that its version may be the
-// reason: this node may know a field that the leader does not. said is what the leader last
-// said of itself. Versions that know level 1 alone say nothing of levels.
-func MentionOldLeader(err error, said cluster.Progress) error {
+// MentionOldLeader adds an upgrade hint to a CodeInvalid error from a leader that runs an old
+// version, because the request may use a field that the leader does not know. report is the leader's
+// last progress report. Versions that support only level 1 report level 0.
+func MentionOldLeader(err error, report cluster.Progress) error {
 	var refusal *store.Error
-	if said.Level != 0 || !errors.Is(err, store.ErrInvalid) || !errors.As(err, &refusal) {
+	if report.Level != 0 || !errors.Is(err, store.ErrInvalid) || !errors.As(err, &refusal) {
 		return err
 	}
-	advice := fmt.Sprintf("node %s leads and runs an older version, which may not know all that was given: upgrade it first", said.Name)
+	advice := fmt.Sprintf("the leader, node %s, runs an older version that may not support every field of this request: upgrade it first", report.Name)
 	return refusal.WithHint("%s", strings.TrimPrefix(refusal.Hint+"\n"+advice, "\n"))
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Addresses below an issuer.
+// Paths relative to a tenant's issuer URL.
 const (
 	keysPath     = "/jwks.json"
 	registerPath = "/register"
 )
 
-// metadata is what a client has to know of an authorization server: RFC 8414 section 2, OpenID Connect Discovery 1.0 section 3.
+// metadata is an authorization server's discovery document (RFC 8414 section 2, OpenID Connect
+// Discovery 1.0 section 3).
 type metadata struct {
 	Issuer string `json:"issuer"`
 	store.Endpoints
@@ -38,7 +39,8 @@ type metadata struct {
 	Claims               []string `json:"claims_supported"`
 }
 
-// metadata answers with the metadata of a tenant's authorization server. A tenant without endpoints has none.
+// metadata serves a tenant's discovery document. It responds with 404 if the tenant has no issuer
+// or no endpoints.
 func (h *Handler) metadata(w http.ResponseWriter, r *http.Request, img *store.Image, t *store.Tenant) {
 	if t.Issuer == "" || t.Endpoints == (store.Endpoints{}) {
 		refuse(w, notFound("this tenant has no endpoints"))
@@ -50,7 +52,7 @@ func (h *Handler) metadata(w http.ResponseWriter, r *http.Request, img *store.Im
 	m := metadata{
 		Issuer:               t.Issuer,
 		Endpoints:            t.Endpoints,
-		JWKSURI:              below(t, keysPath),
+		JWKSURI:              issuerURL(t, keysPath),
 		Scopes:               scopes,
 		ResponseTypes:        []string{"code"},
 		GrantTypes:           t.OAuthPolicy.GrantTypesAllowed,
@@ -64,7 +66,7 @@ func (h *Handler) metadata(w http.ResponseWriter, r *http.Request, img *store.Im
 		m.AuthAlgs = store.KeyAlgs()
 	}
 	if t.Registration != "" {
-		m.Registration = below(t, registerPath)
+		m.Registration = issuerURL(t, registerPath)
 	}
 	if t.Endpoints.Revocation != "" {
 		m.RevocationMethods = methods
@@ -72,12 +74,12 @@ func (h *Handler) metadata(w http.ResponseWriter, r *http.Request, img *store.Im
 
 	b, err := json.Marshal(m)
 	if err != nil {
-		panic(err) // impossible: it has only strings
+		panic(err) // cannot happen: m contains only strings
 	}
 	serve(w, r, t, b)
 }
 
-// keys answers with the public keys of a tenant.
+// keys serves a tenant's JWKS.
 func (h *Handler) keys(w http.ResponseWriter, r *http.Request, img *store.Image, t *store.Tenant) {
 	doc := img.Get(store.JWKSPath(t.Slug))
 	if doc == nil {
@@ -87,7 +89,7 @@ func (h *Handler) keys(w http.ResponseWriter, r *http.Request, img *store.Image,
 	serve(w, r, t, doc.Bytes)
 }
 
-// serve sends JSON that the caller may keep as long as the keys of the tenant.
+// serve writes a JSON response that may be cached for as long as the tenant's JWKS.
 func serve(w http.ResponseWriter, r *http.Request, t *store.Tenant, b []byte) {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		refuseMethod(w, "GET")
@@ -100,11 +102,11 @@ func serve(w http.ResponseWriter, r *http.Request, t *store.Tenant, b []byte) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(b))
 }
 
-// below returns an address below the issuer of a tenant.
-func below(t *store.Tenant, path string) string { return strings.TrimSuffix(t.Issuer, "/") + path }
+// issuerURL returns the URL of a path relative to the tenant's issuer.
+func issuerURL(t *store.Tenant, path string) string { return strings.TrimSuffix(t.Issuer, "/") + path }
 
-// scopesOf returns the scopes that clients may ask for. Clients that register themselves ask for all that they find, so where they
-// may, it is those that they get.
+// scopesOf returns the scopes to advertise. If the tenant allows registration, it returns only the
+// scopes that self-registered clients may have, because such clients request every advertised scope.
 func scopesOf(img *store.Image, t *store.Tenant) []string {
 	scopes := []string{}
 	if t.Registration != "" {
@@ -121,7 +123,7 @@ func scopesOf(img *store.Image, t *store.Tenant) []string {
 	return scopes
 }
 
-// claimsOf returns the claims that scopes bring, and the subject, which every ID token has.
+// claimsOf returns the claims of the given scopes, plus "sub", which every ID token has.
 func claimsOf(img *store.Image, t *store.Tenant, scopes []string) []string {
 	claims := []string{"sub"}
 	for _, name := range scopes {
@@ -133,7 +135,7 @@ func claimsOf(img *store.Image, t *store.Tenant, scopes []string) []string {
 	return slices.Compact(claims)
 }
 
-// signingAlgs returns the algorithms that tokens of the tenant are signed with.
+// signingAlgs returns the tenant's token signing algorithms.
 func signingAlgs(img *store.Image, t *store.Tenant) []string {
 	doc := img.Get(store.KeysetPath(t.Slug))
 	if doc == nil {

@@ -9,34 +9,34 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// manage answers a client that reads, changes or deletes its own registration (RFC 7592 section 2). The id is the last part of the
-// path.
+// manage lets a client read, update or delete its own registration (RFC 7592 section 2). id is the
+// client ID from the last path segment.
 func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Image, t *store.Tenant, id string) {
 	ref := store.Ref{Kind: "client", Tenant: t.Slug, Name: id}
-	client, hash := ownClient(r, img, t, ref)
+	client, hash := authenticateClient(r, img, t, ref)
 	if client == nil {
 		refuse(w, unauthorized(bearer(r)))
 		return
 	}
 
-	by := h.stranger(r, img, t)
+	by := h.anonymousRegistrar(r, img, t)
 	req := mutation.Request{Name: id, Registration: &mutation.Registration{Hash: hash}}
 	switch r.Method {
 	case http.MethodGet, http.MethodHead:
-		h.answerOwn(w, r, t, img.Get(ref.Path()).Bytes, "")
+		h.writeRegistration(w, r, t, img.Get(ref.Path()).Bytes, "")
 	case http.MethodPut:
-		reg, err := h.readChange(r, img, t, client)
+		reg, err := h.readUpdate(r, img, t, client)
 		if err != nil {
 			refuse(w, refusalOf(err))
 			return
 		}
 		req.Op, req.Patch = mutation.OpClientUpdate, encode(reg.patch)
-		made, err := h.write(r.Context(), by, req)
+		result, err := h.write(r.Context(), by, req)
 		if err != nil {
 			refuse(w, refusalOf(err))
 			return
 		}
-		h.answerOwn(w, r, t, made.Document, reg.text("client_secret"))
+		h.writeRegistration(w, r, t, result.Document, reg.text("client_secret"))
 	case http.MethodDelete:
 		req.Op = mutation.OpClientDelete
 		if _, err := h.write(r.Context(), by, req); err != nil {
@@ -49,8 +49,9 @@ func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Imag
 	}
 }
 
-// ownClient returns the client and the hash of its registration access token, or nil if the request has no valid token for it.
-func ownClient(r *http.Request, img *store.Image, t *store.Tenant, ref store.Ref) (*store.Client, string) {
+// authenticateClient returns the client and the hash of its registration access token. It returns
+// nil unless the request carries a valid token for that client.
+func authenticateClient(r *http.Request, img *store.Image, t *store.Tenant, ref store.Ref) (*store.Client, string) {
 	secret, err := decodeToken(bearer(r))
 	doc := img.Get(ref.Path())
 	if err != nil || doc == nil {
@@ -63,9 +64,10 @@ func ownClient(r *http.Request, img *store.Image, t *store.Tenant, ref store.Ref
 	return client, client.RegistrationTokenHash
 }
 
-// answerOwn answers with the registration of a client. Its secret is not known any more, unless the client has just shown it.
-func (h *Handler) answerOwn(w http.ResponseWriter, r *http.Request, t *store.Tenant, doc []byte, secret string) {
-	answer, err := answerFor(doc)
+// writeRegistration writes a client's registration. Only the hash of the secret is stored, so the
+// response includes the secret only if the client sent it in this request.
+func (h *Handler) writeRegistration(w http.ResponseWriter, r *http.Request, t *store.Tenant, doc []byte, secret string) {
+	answer, err := clientInfo(doc)
 	if err != nil {
 		refuse(w, refusalOf(err))
 		return
@@ -74,29 +76,29 @@ func (h *Handler) answerOwn(w http.ResponseWriter, r *http.Request, t *store.Ten
 		answer["client_secret"] = encode(secret)
 		answer["client_secret_expires_at"] = encode(0) // never
 	}
-	addAccess(answer, t, bearer(r))
+	addAccessToken(answer, t, bearer(r))
 	writeJSON(w, http.StatusOK, answer)
 }
 
-// readChange reads the next registration of a client.
-func (h *Handler) readChange(r *http.Request, img *store.Image, t *store.Tenant, client *store.Client) (*registration, error) {
+// readUpdate reads and validates an update to a client's registration.
+func (h *Handler) readUpdate(r *http.Request, img *store.Image, t *store.Tenant, client *store.Client) (*registration, error) {
 	reg, err := h.read(r, img, t, client)
 	if err != nil {
 		return nil, err
 	}
 
 	if reg.text("client_id") != client.ClientID {
-		return nil, invalid("client_id: must be that of the client")
+		return nil, invalid("client_id: must match the registered client")
 	}
-	if reg.needsNoUser() && !slices.Contains(client.GrantTypes, store.GrantClientCredentials) {
-		return nil, invalid("grant_types: client_credentials cannot be added; register another client")
+	if reg.usesClientCredentials() && !slices.Contains(client.GrantTypes, store.GrantClientCredentials) {
+		return nil, invalid("grant_types: cannot add client_credentials to an existing client; register a new client")
 	}
 	secret := reg.text("client_secret")
 	if secret != "" && !slices.ContainsFunc(client.Secrets, func(s store.Secret) bool { return pki.VerifySecret(s.Hash, secret) }) {
-		return nil, invalid("client_secret: must be the one that the client has")
+		return nil, invalid("client_secret: must match the current secret")
 	}
 	if reg.client.TokenEndpointAuthMethod == store.AuthNone || reg.client.UsesSecret() != client.UsesSecret() {
-		return nil, invalid("token_endpoint_auth_method: needs other credentials; register another client")
+		return nil, invalid("token_endpoint_auth_method: cannot change the type of credentials; register a new client")
 	}
 	return reg, nil
 }

@@ -8,30 +8,31 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// names are the fields that a registration request and a client document have under the same name.
-var names = store.RegistrationFields()
+// sharedFields lists the fields that have the same name in a registration request and a client
+// document.
+var sharedFields = store.RegistrationFields()
 
-// Two members have another form in a document: "scope" with spaces is the list "scopes", and what has a language, such as
-// "client_name#ja", stands in "localized".
+// Two kinds of field are stored differently in a document: the space-separated "scope" becomes the
+// list "scopes", and fields with a language tag, such as "client_name#ja", go under "localized".
 const (
 	scopeName     = "scope"
 	scopesName    = "scopes"
 	localizedName = "localized"
 )
 
-// members are those of a JSON object.
-type members = map[string]json.RawMessage
+// jsonObject holds the fields of a JSON object.
+type jsonObject = map[string]json.RawMessage
 
-// null is the value that resets a member of a document.
+// null resets a field when it appears in a patch.
 var null = json.RawMessage("null")
 
-// patchOf returns what a registration gives a document, without its scopes.
-func patchOf(sent members) members {
-	patch, localized := members{}, members{}
+// patchOf converts the fields of a registration request, except scope, to a client patch.
+func patchOf(sent jsonObject) jsonObject {
+	patch, localized := jsonObject{}, jsonObject{}
 	for name, value := range sent {
 		switch {
 		case string(value) == "null":
-		case slices.Contains(names, name):
+		case slices.Contains(sharedFields, name):
 			patch[name] = value
 		case strings.Contains(name, "#"):
 			localized[name] = value
@@ -43,61 +44,63 @@ func patchOf(sent members) members {
 	return patch
 }
 
-// replacing returns a patch that resets what it does not name and the document of a client has (RFC 7592 section 2.2).
-func replacing(patch members, client *store.Client) members {
-	all := members{}
-	for _, name := range names {
+// replacementPatch extends patch to reset every registration field that it omits, because an update
+// replaces the whole registration (RFC 7592 section 2.2).
+func replacementPatch(patch jsonObject, client *store.Client) jsonObject {
+	all := jsonObject{}
+	for _, name := range sharedFields {
 		all[name] = null
 	}
 	for name, value := range patch {
 		all[name] = value
 	}
 
-	localized := members{}
+	localized := jsonObject{}
 	for name := range client.Localized {
 		localized[name] = null
 	}
 	if patch[localizedName] != nil {
-		_ = json.Unmarshal(patch[localizedName], &localized) // patchOf made it
+		_ = json.Unmarshal(patch[localizedName], &localized) // encoded by patchOf, so it is valid
 	}
 	all[localizedName] = encode(localized)
 	return all
 }
 
-// metadataOf returns a document as a registration has it, without empty members.
-func metadataOf(doc []byte) (members, error) {
-	var have members
-	if err := json.Unmarshal(doc, &have); err != nil {
+// metadataOf converts a client document to RFC 7591 client metadata, omitting empty fields.
+func metadataOf(doc []byte) (jsonObject, error) {
+	var stored jsonObject
+	if err := json.Unmarshal(doc, &stored); err != nil {
 		return nil, err
 	}
 
-	shown := members{}
-	for _, name := range names {
-		if value := have[name]; !slices.Contains([]string{"", "null", `""`, "[]"}, string(value)) {
-			shown[name] = value
+	fields := jsonObject{}
+	for _, name := range sharedFields {
+		if value := stored[name]; !slices.Contains([]string{"", "null", `""`, "[]"}, string(value)) {
+			fields[name] = value
 		}
 	}
 
 	var scopes []string
-	if err := json.Unmarshal(have[scopesName], &scopes); err != nil {
+	if err := json.Unmarshal(stored[scopesName], &scopes); err != nil {
 		return nil, err
 	}
-	shown[scopeName] = encode(strings.Join(scopes, " "))
-	if have[localizedName] != nil {
-		return shown, json.Unmarshal(have[localizedName], &shown)
+	fields[scopeName] = encode(strings.Join(scopes, " "))
+	if stored[localizedName] != nil {
+		return fields, json.Unmarshal(stored[localizedName], &fields)
 	}
-	return shown, nil
+	return fields, nil
 }
 
-// sentName returns what a registration calls the member of a document at a path.
-func sentName(path string) string {
+// requestFieldName converts a field path in a client document to the field's name in a registration
+// request.
+func requestFieldName(path string) string {
 	if rest, found := strings.CutPrefix(path, scopesName); found {
 		return scopeName + rest
 	}
 	return strings.TrimPrefix(path, localizedName+".")
 }
 
-// encode returns a value as JSON that has only strings and parsed JSON.
+// encode returns v as JSON. v must be a value that cannot fail to encode.
 func encode(v any) json.RawMessage {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -1,12 +1,12 @@
-// Package public answers over HTTP what everybody may ask of a tenant, behind a proxy that has the certificate of its address:
-// the metadata of its authorization server (RFC 8414, OpenID Connect Discovery 1.0), its key set (RFC 7517), and to be a client
-// of it (RFC 7591, RFC 7592).
+// Package public serves a tenant's public HTTP endpoints: discovery (RFC 8414, OpenID Connect
+// Discovery 1.0), the JWKS (RFC 7517) and dynamic client registration (RFC 7591, RFC 7592). It runs
+// behind a reverse proxy that terminates TLS for the issuer's host.
 //
-// Every address is below the issuer of the tenant, so a proxy needs one rule, and clients need not know the address of the node.
-// Answers come from the state of this node, so reading works without the rest of the cluster. The node fetches no address that
-// it is given.
+// All URLs are under the tenant's issuer, so the proxy needs a single rule and clients need not know
+// the node's address. Reads use this node's local state and work without the rest of the cluster.
+// The node never fetches a URL from a request.
 //
-// Begin with ServeHTTP. route says which address means what.
+// Start with [Handler.ServeHTTP]. The function route maps paths to endpoints.
 package public
 
 import (
@@ -24,62 +24,64 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Node is the member that answers.
+// Node provides the state from which requests are served.
 type Node interface {
 	Image() *store.Image
-	Readable() error // why its state must not be used for answers
+	Readable() error // returns an error if the state must not be served
 }
 
-// Options are what a handler needs.
+// Options configures a [Handler].
 type Options struct {
 	Node Node
-	Now  func() store.Time // by which tokens end
+	Now  func() store.Time // the clock for token expiration
 
-	// Write makes a change for an actor, with the rights and the audit log of every change.
+	// Write submits a change on behalf of an actor, with the usual authorization and audit logging.
 	Write func(context.Context, access.Actor, mutation.Request) (*mutation.Answer, error)
 
 	// Proxies may set X-Forwarded-For and X-Forwarded-Host.
 	Proxies []netip.Prefix
 }
 
-// Limits of what one address can take. Behind a proxy that is not in Options.Proxies all callers have one address.
+// Limits on requests. All callers behind a proxy that is not in Options.Proxies share one IP
+// address, and therefore one rate limit.
 const (
-	maxAddresses = 16 << 10 // that are told apart; about 2 MiB
+	maxAddresses = 16 << 10 // IP addresses with their own rate limit; takes about 2 MiB
 	maxBody      = 64 << 10 // bytes
 )
 
 var requestRate = limit.Rate{PerSecond: 200, AtOnce: 1000}
 
-// Handler answers the requests.
+// Handler serves the public endpoints.
 type Handler struct {
 	Options
 	requests limit.Buckets // by address
 
-	checks    chan struct{} // for registrations that are checked at the same time
-	writes    limit.Buckets // by address
-	allWrites limit.Bucket
-	places    chan struct{} // for changes at the same time
+	validationSlots chan struct{} // semaphore for validating registrations
+	writes          limit.Buckets // by address
+	allWrites       limit.Bucket
+	writeSlots      chan struct{} // semaphore for writes
 }
 
 // New returns a handler.
 func New(o Options) *Handler {
 	return &Handler{
-		Options:   o,
-		requests:  limit.Buckets{Rate: requestRate, Most: maxAddresses},
-		writes:    limit.Buckets{Rate: writeRate, Most: maxAddresses},
-		allWrites: limit.Bucket{Rate: allWriteRate},
-		checks:    make(chan struct{}, checksAtOnce),
-		places:    make(chan struct{}, writesAtOnce),
+		Options:         o,
+		requests:        limit.Buckets{Rate: requestRate, Most: maxAddresses},
+		writes:          limit.Buckets{Rate: writeRate, Most: maxAddresses},
+		allWrites:       limit.Bucket{Rate: allWriteRate},
+		validationSlots: make(chan struct{}, checksAtOnce),
+		writeSlots:      make(chan struct{}, writesAtOnce),
 	}
 }
 
-// ServeHTTP answers a request. Pages of any origin may ask: no answer depends on a cookie or on the network of the caller.
+// ServeHTTP implements [http.Handler]. It allows every CORS origin, which is safe because no
+// response depends on cookies or on the caller's network.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Access-Control-Allow-Origin", "*")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
 
-	// 1. The caller.
+	// 1. Apply the rate limit and handle CORS preflight requests.
 	if ok, _ := h.requests.Take(h.caller(r), 1, time.Now()); !ok {
 		refuse(w, tooMany(time.Second))
 		return
@@ -92,7 +94,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	// 2. The tenant.
+	// 2. Find the tenant.
 	if err := h.Node.Readable(); err != nil {
 		refuse(w, unavailable())
 		return
@@ -101,20 +103,21 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	issuer, answer := route(strings.TrimSuffix(r.URL.EscapedPath(), "/"))
 	tenant := tenantAt(img, h.host(w, r, img), issuer)
 	if answer == nil || tenant == nil {
-		refuse(w, notFound("no tenant has this address"))
+		refuse(w, notFound("no tenant is served at this URL"))
 		return
 	}
 
-	// 3. The answer.
+	// 3. Serve the endpoint.
 	answer(h, w, r, img, tenant)
 }
 
-// page answers the requests to an address of a tenant.
-type page func(*Handler, http.ResponseWriter, *http.Request, *store.Image, *store.Tenant)
+// endpoint handles requests to one of a tenant's endpoints.
+type endpoint func(*Handler, http.ResponseWriter, *http.Request, *store.Image, *store.Tenant)
 
-// route returns what answers at a path, nil if nothing does, and the path of the issuer that it belongs to. RFC 8414 puts the
-// well-known part before that path, OpenID Connect behind it, and clients try both.
-func route(path string) (issuer string, answer page) {
+// route splits a path into the issuer's path and the endpoint's handler, which is nil if there is no
+// such endpoint. RFC 8414 puts the well-known part before the issuer's path, OpenID Connect puts it
+// after, and clients try both.
+func route(path string) (issuer string, answer endpoint) {
 	for _, known := range []string{"/.well-known/oauth-authorization-server", "/.well-known/openid-configuration"} {
 		if rest, found := strings.CutPrefix(path, known); found && (rest == "" || rest[0] == '/') {
 			return rest, (*Handler).metadata
@@ -138,20 +141,20 @@ func route(path string) (issuer string, answer page) {
 	return "", nil
 }
 
-// host returns the host that a request is for. X-Forwarded-Host counts only if it comes from a trusted proxy and Host
-// belongs to no issuer. Many proxies pass a caller's header through, and a cache would then store the keys of one
-// tenant under the URL of another.
+// host returns the host that a request is for. X-Forwarded-Host counts only if it comes from a
+// trusted proxy and Host belongs to no issuer. Many proxies pass a caller's header through, and a
+// cache would then store the keys of one tenant under the URL of another.
 func (h *Handler) host(w http.ResponseWriter, r *http.Request, img *store.Image) string {
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if !h.believes(peer) || img.IsIssuerHost(r.Host) {
+	if !h.isTrustedProxy(peer) || img.IsIssuerHost(r.Host) {
 		return r.Host
 	}
 	w.Header().Add("Vary", "X-Forwarded-Host")
 	return cmp.Or(r.Header.Get("X-Forwarded-Host"), r.Host)
 }
 
-// tenantAt returns the tenant whose issuer has the given host and escaped path, or nil. On a host that belongs to no
-// issuer, /t/SLUG is a shortcut for the tenant with that slug.
+// tenantAt returns the tenant whose issuer has the given host and escaped path, or nil. On a host
+// that belongs to no issuer, /t/SLUG is a shortcut for the tenant with that slug.
 func tenantAt(img *store.Image, host, path string) *store.Tenant {
 	slug := issuerOwner(img, store.IssuerAddress("https://"+host+path))
 	if named, isShortcut := strings.CutPrefix(path, "/t/"); isShortcut && !img.IsIssuerHost(host) {
@@ -175,7 +178,8 @@ func issuerOwner(img *store.Image, address string) string {
 		return ""
 	}
 	if len(slugs) > 1 {
-		// Resolve a stored collision as earlier versions do, so that an upgrade does not change whose keys are served.
+		// Resolve a stored collision as earlier versions do, so that an upgrade does not change
+		// whose keys are served.
 		for _, issuer := range []string{"http://" + address + "/", "http://" + address, "https://" + address + "/", "https://" + address} {
 			if slug, found := img.IssuerOf(issuer); found {
 				return slug
@@ -188,24 +192,24 @@ func issuerOwner(img *store.Image, address string) string {
 // caller returns the address that a request comes from. Trusted proxies report it in X-Forwarded-For.
 func (h *Handler) caller(r *http.Request) string {
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if !h.believes(peer) {
-		return network(peer)
+	if !h.isTrustedProxy(peer) {
+		return rateLimitKey(peer)
 	}
 
-	// Each proxy adds the address that it sees, so those before the last stranger may be invented.
+	// Each proxy appends its peer's address. Entries before the last untrusted one may be forged.
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	for i := len(hops) - 1; i >= 0 && h.believes(peer); i-- {
+	for i := len(hops) - 1; i >= 0 && h.isTrustedProxy(peer); i-- {
 		hop := strings.TrimSpace(hops[i])
 		if _, err := netip.ParseAddr(hop); err != nil {
 			break
 		}
 		peer = hop
 	}
-	return network(peer)
+	return rateLimitKey(peer)
 }
 
-// believes reports whether an address is that of a proxy.
-func (h *Handler) believes(address string) bool {
+// isTrustedProxy reports whether an IP address belongs to a trusted proxy.
+func (h *Handler) isTrustedProxy(address string) bool {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {
 		return false
@@ -218,8 +222,9 @@ func (h *Handler) believes(address string) bool {
 	return false
 }
 
-// network returns the part of an address that is one caller's: of IPv6 a whole network.
-func network(address string) string {
+// rateLimitKey returns the rate limit key for an IP address: the address itself for IPv4, and its /64
+// prefix for IPv6.
+func rateLimitKey(address string) string {
 	ip, err := netip.ParseAddr(address)
 	if err != nil {
 		return address

@@ -95,7 +95,7 @@ func TestEveryRegisteredNameIsTaken(t *testing.T) {
 			own = append(own, p.Path)
 		}
 	}
-	for _, name := range names {
+	for _, name := range sharedFields {
 		if !slices.Contains(own, name) {
 			t.Errorf("a client has no member %s", name)
 		}
@@ -108,7 +108,7 @@ func TestEveryRegisteredNameIsTaken(t *testing.T) {
 		"applied", "create_revision", "revision", "created_at", "updated_at", "updated_by",
 	}
 	for _, name := range own {
-		if slices.Contains(names, name) == slices.Contains(operators, name) {
+		if slices.Contains(sharedFields, name) == slices.Contains(operators, name) {
 			t.Errorf("decide whether strangers may set %s", name)
 		}
 	}
@@ -124,8 +124,8 @@ func TestARefusalIsShortAndPlain(t *testing.T) {
 
 func TestWithoutAnIssuerAClientHearsNoAddressOfItsOwn(t *testing.T) {
 	for issuer, want := range map[string]string{"": "", "https://id.example/": `"https://id.example/register/c"`} {
-		answer := members{"client_id": encode("c")}
-		addAccess(answer, &store.Tenant{Issuer: issuer}, "token")
+		answer := jsonObject{"client_id": encode("c")}
+		addAccessToken(answer, &store.Tenant{Issuer: issuer}, "token")
 		if got := string(answer["registration_client_uri"]); got != want || (answer["registration_access_token"] == nil) != (want == "") {
 			t.Errorf("issuer %q: %s", issuer, encode(answer))
 		}

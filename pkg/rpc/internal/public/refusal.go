@@ -12,22 +12,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// refusal is an error answer in the form of RFC 7591 section 3.2.2.
+// refusal is an error response as defined in RFC 7591 section 3.2.2.
 type refusal struct {
 	Code        string `json:"error"`
 	Description string `json:"error_description"`
 
 	status    int
-	retry     time.Duration // after which the same request may succeed; 0: it is wrong
+	retry     time.Duration // Retry-After; 0 if retrying cannot help
 	challenge string        // WWW-Authenticate
 }
 
 func (f *refusal) Error() string { return f.Description }
 
-// maxDescription keeps a refusal short, whatever the request was.
+// maxDescription limits the length of error_description, which may quote the request.
 const maxDescription = 400
 
-// refusalOf returns an error as strangers hear it. What the cluster says of itself, and to operators, is not for them.
+// refusalOf converts err to a public error response. It hides details about the cluster and
+// messages that are meant for operators.
 func refusalOf(err error) *refusal {
 	var known *refusal
 	var e *store.Error
@@ -42,25 +43,25 @@ func refusalOf(err error) *refusal {
 	case store.CodeInvalid:
 		return invalidFields(e)
 	case store.CodeRefused:
-		return full()
-	case store.CodeDenied, store.CodeNotFound: // ended since the request was checked
+		return quotaExceeded()
+	case store.CodeDenied, store.CodeNotFound: // revoked or deleted since the request was authenticated
 		return unauthorized("ended")
 	}
 	return unavailable()
 }
 
-// invalidFields says which members of a request are wrong.
+// invalidFields returns an error response that lists the invalid fields of a request.
 func invalidFields(e *store.Error) *refusal {
 	f := invalid(e.Message)
-	var faults []string
+	var problems []string
 	for _, field := range e.Fields {
 		if strings.HasPrefix(field.Path, "redirect_uris") {
 			f.Code = "invalid_redirect_uri"
 		}
-		faults = append(faults, sentName(field.Path)+": "+field.Message)
+		problems = append(problems, requestFieldName(field.Path)+": "+field.Message)
 	}
-	if len(faults) > 0 {
-		f.Description = strings.Join(faults, "; ")
+	if len(problems) > 0 {
+		f.Description = strings.Join(problems, "; ")
 	}
 	return f
 }
@@ -75,21 +76,22 @@ func invalid(why string) *refusal {
 	return newRefusal(http.StatusBadRequest, "invalid_client_metadata", why)
 }
 
-// unauthorized refuses a token. Without one it only says that one is needed (RFC 6750 section 3.1).
+// unauthorized returns the response to an invalid token. If token is empty, the challenge carries
+// no error code (RFC 6750 section 3.1).
 func unauthorized(token string) *refusal {
-	f := newRefusal(http.StatusUnauthorized, "invalid_token", "the token is not good for this")
+	f := newRefusal(http.StatusUnauthorized, "invalid_token", "the token is not valid for this request")
 	f.challenge = `Bearer error="invalid_token"`
 	if token == "" {
-		f.Code, f.Description = "invalid_request", "this needs a token"
+		f.Code, f.Description = "invalid_request", "a bearer token is required"
 		f.challenge = "Bearer"
 	}
 	return f
 }
 
-// full refuses a registration with a tenant that has as many as it takes.
-func full() *refusal {
+// quotaExceeded returns the response for a tenant that has reached its quota of registered clients.
+func quotaExceeded() *refusal {
 	f := tooMany(time.Hour)
-	f.Description = "this tenant takes no more registrations now"
+	f.Description = "this tenant has reached its limit of registered clients"
 	return f
 }
 
@@ -100,16 +102,16 @@ func tooMany(retry time.Duration) *refusal {
 }
 
 func unavailable() *refusal {
-	f := newRefusal(http.StatusServiceUnavailable, "temporarily_unavailable", "this cannot be answered now")
+	f := newRefusal(http.StatusServiceUnavailable, "temporarily_unavailable", "the service is temporarily unavailable")
 	f.retry = 2 * time.Second
 	return f
 }
 
-// tooManyPause delays the refusal of callers above a limit. A flood of requests would otherwise keep the node busy with
-// refusals.
+// tooManyPause delays 429 responses, so that a flood of requests cannot keep the node busy
+// rejecting them.
 const tooManyPause = time.Second
 
-// refuse answers with a refusal.
+// refuse writes an error response.
 func refuse(w http.ResponseWriter, f *refusal) {
 	if f.status == http.StatusTooManyRequests {
 		time.Sleep(tooManyPause)
@@ -120,18 +122,18 @@ func refuse(w http.ResponseWriter, f *refusal) {
 	if f.challenge != "" {
 		w.Header().Set("WWW-Authenticate", f.challenge)
 	}
-	f.Description = ascii(f.Description)
+	f.Description = sanitizeDescription(f.Description)
 	f.Description = f.Description[:min(len(f.Description), maxDescription)]
 	writeJSON(w, f.status, f)
 }
 
-// refuseMethod answers a request with a method that the address does not know.
+// refuseMethod writes a 405 response.
 func refuseMethod(w http.ResponseWriter, allowed string) {
 	w.Header().Set("Allow", allowed)
 	refuse(w, newRefusal(http.StatusMethodNotAllowed, "invalid_request", "the method must be "+allowed))
 }
 
-// bearer returns the token that a request shows, "" without one.
+// bearer returns the request's bearer token, or "" if it has none.
 func bearer(r *http.Request) string {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if !strings.EqualFold(scheme, "Bearer") {
@@ -143,8 +145,9 @@ func bearer(r *http.Request) string {
 // decodeToken returns the secret in a token.
 func decodeToken(text string) ([]byte, error) { return base64.RawURLEncoding.DecodeString(text) }
 
-// ascii returns a text as an error_description may be (RFC 6749 section 5.2).
-func ascii(text string) string {
+// sanitizeDescription replaces the characters that error_description must not contain (RFC 6749
+// section 5.2).
+func sanitizeDescription(text string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r == '"':
@@ -156,14 +159,14 @@ func ascii(text string) string {
 	}, text)
 }
 
-// writeJSON sends an answer that must not be cached.
+// writeJSON writes a JSON response that must not be cached.
 func writeJSON(w http.ResponseWriter, status int, answer any) {
 	b, err := json.Marshal(answer)
 	if err != nil {
-		panic(err) // impossible: answers have only strings, numbers and JSON that was parsed
+		panic(err) // cannot happen: responses contain only strings, numbers and valid JSON
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(status)
-	w.Write(append(b, '\n')) // a caller that has gone misses nothing
+	w.Write(append(b, '\n')) // fails only if the caller has disconnected
 }

@@ -20,23 +20,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Limits of what changes the state. A registration that is known already changes nothing.
+// Limits on registrations. Repeating an existing registration does not count as a write.
 const (
-	checksAtOnce = 1               // so that strangers take one core at most
-	writesAtOnce = 1               // so that the changes of operators wait for one of strangers at most
+	checksAtOnce = 1               // anonymous callers can use at most one core
+	writesAtOnce = 1               // an operator's write waits for at most one anonymous write
 	writeTime    = 5 * time.Second // enough for an election
 	secretBytes  = 32
 )
 
 var (
-	writeRate    = limit.Rate{PerSecond: 0.2, AtOnce: 30} // of one address
-	allWriteRate = limit.Rate{PerSecond: 10, AtOnce: 100} // of all addresses
+	writeRate    = limit.Rate{PerSecond: 0.2, AtOnce: 30} // per IP address
+	allWriteRate = limit.Rate{PerSecond: 10, AtOnce: 100} // in total
 )
 
-// register answers a registration (RFC 7591 section 3).
+// register handles a client registration request (RFC 7591 section 3).
 func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Image, t *store.Tenant) {
 	if t.Registration == "" || t.State != store.TenantActive {
-		refuse(w, notFound("this tenant takes no registrations"))
+		refuse(w, notFound("client registration is not enabled for this tenant"))
 		return
 	}
 	if r.Method != http.MethodPost {
@@ -55,16 +55,16 @@ func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Im
 		return
 	}
 
-	if by.token == "" && reg.needsNoUser() {
-		refuse(w, invalid("grant_types: client_credentials takes the token of a registrar"))
+	if by.token == "" && reg.usesClientCredentials() {
+		refuse(w, invalid("grant_types: client_credentials requires a registration token"))
 		return
 	}
 
-	var answer members
+	var answer jsonObject
 	if reg.client.TokenEndpointAuthMethod == store.AuthNone {
-		answer, err = h.registerShared(r.Context(), by, reg)
+		answer, err = h.registerPublic(r.Context(), by, reg)
 	} else {
-		answer, err = h.registerOwn(r.Context(), by, reg)
+		answer, err = h.registerConfidential(r.Context(), by, reg)
 	}
 	if err != nil {
 		refuse(w, refusalOf(err))
@@ -73,101 +73,102 @@ func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Im
 	writeJSON(w, http.StatusCreated, answer)
 }
 
-// anyone is the name of callers without a token.
+// anyone is the actor name of callers without a registration token.
 const anyone = "anyone"
 
 // registrar is a caller who registers clients with a tenant.
 type registrar struct {
 	access.Actor
-	token  string // its id; "" without one
+	token  string // the ID of the registration token, or "" for an anonymous caller
 	tenant *store.Tenant
 	img    *store.Image
 }
 
-// stranger returns a caller who has shown nothing yet.
-func (h *Handler) stranger(r *http.Request, img *store.Image, t *store.Tenant) registrar {
+// anonymousRegistrar returns the registrar for an anonymous caller.
+func (h *Handler) anonymousRegistrar(r *http.Request, img *store.Image, t *store.Tenant) registrar {
 	by := access.Actor{Role: access.Registrar, Name: anyone, Tenant: t.Slug, Source: h.caller(r)}
 	return registrar{Actor: by, tenant: t, img: img}
 }
 
-// registrar returns who registers. Where everybody may register a request needs no token.
+// registrar authenticates the caller by its registration token. The token is optional if the tenant
+// allows open registration.
 func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) (registrar, error) {
-	by := h.stranger(r, img, t)
-	shown := bearer(r)
-	if shown == "" && t.Registration == "open" {
+	by := h.anonymousRegistrar(r, img, t)
+	token := bearer(r)
+	if token == "" && t.Registration == "open" {
 		return by, nil
 	}
 
-	id, text, _ := strings.Cut(shown, ".")
+	id, text, _ := strings.Cut(token, ".")
 	secret, err := decodeToken(text)
 	var record mutation.TokenRecord
 	if err != nil || !pki.TokenID(id) || !img.System(applier.TokenPath(id), &record) || !pki.TokenMatches(record.Hash, secret) ||
 		record.Role != string(access.Registrar) || !record.BoundTo(t.Slug, t.UID) {
-		return by, unauthorized(shown)
+		return by, unauthorized(token)
 	}
 	if state, _ := record.State(h.Now()); state != mutation.TokenOpen {
-		return by, unauthorized(shown)
+		return by, unauthorized(token)
 	}
 	by.Name, by.token = record.Name, id
 	return by, nil
 }
 
-// registerShared registers a client that can keep no secret. The same registration is the same client, so there is no token to
-// change it, and a repetition is answered from the state of this node.
-func (h *Handler) registerShared(ctx context.Context, by registrar, reg *registration) (members, error) {
-	reg.sharePorts()
+// registerPublic registers a public client. Identical registrations share one client, so no
+// registration access token is issued, and a repeated registration is served from local state.
+func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
+	reg.stripLoopbackPorts()
 	reg.allowOrigins()
 	ref := store.Ref{Kind: "client", Tenant: by.Tenant, Name: reg.id(by.Tenant)}
 	var doc []byte
 	if known := by.img.Get(ref.Path()); known != nil {
 		doc = known.Bytes
 	} else {
-		made, err := h.create(ctx, by, mutation.Request{
+		result, err := h.create(ctx, by, mutation.Request{
 			Name: ref.Name, Patch: encode(reg.patch), IfNotExists: true, Registration: &mutation.Registration{Token: by.token},
 		})
 		if err != nil {
 			return nil, err
 		}
-		doc = made.Document
+		doc = result.Document
 	}
 
-	answer, err := answerFor(doc)
+	answer, err := clientInfo(doc)
 	if err == nil && string(encode(answer["redirect_uris"])) == string(reg.patch["redirect_uris"]) {
-		answer["redirect_uris"] = reg.sent["redirect_uris"] // with the ports of this start
+		answer["redirect_uris"] = reg.sent["redirect_uris"] // include the loopback ports from this request
 	}
 	return answer, err
 }
 
-// registerOwn registers a client with credentials of its own, and a token to change it.
-func (h *Handler) registerOwn(ctx context.Context, by registrar, reg *registration) (members, error) {
+// registerConfidential registers a confidential client and issues its registration access token.
+func (h *Handler) registerConfidential(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
 	var secret [secretBytes]byte
 	rand.Read(secret[:]) // never fails
-	made, err := h.create(ctx, by, mutation.Request{
+	result, err := h.create(ctx, by, mutation.Request{
 		Patch: encode(reg.patch), Registration: &mutation.Registration{Token: by.token, Hash: pki.TokenHash(secret[:])},
 	})
 	if err != nil {
 		return nil, err
 	}
-	answer, err := answerFor(made.Document)
+	answer, err := clientInfo(result.Document)
 	if err != nil {
 		return nil, err
 	}
-	if made.Secret != "" {
-		answer["client_secret"] = encode(made.Secret)
+	if result.Secret != "" {
+		answer["client_secret"] = encode(result.Secret)
 		answer["client_secret_expires_at"] = encode(0) // never
 	}
-	addAccess(answer, by.tenant, base64.RawURLEncoding.EncodeToString(secret[:]))
+	addAccessToken(answer, by.tenant, base64.RawURLEncoding.EncodeToString(secret[:]))
 	return answer, nil
 }
 
-// answerFor returns the metadata of a client with its id (RFC 7591 section 3.2.1).
-func answerFor(doc []byte) (members, error) {
+// clientInfo returns the client information response for a client document (RFC 7591 section 3.2.1).
+func clientInfo(doc []byte) (jsonObject, error) {
 	var client struct {
 		ID        string     `json:"client_id"`
 		CreatedAt store.Time `json:"created_at"`
 	}
 	if len(doc) == 0 || json.Unmarshal(doc, &client) != nil {
-		return nil, unavailable() // it has changed in the meantime
+		return nil, unavailable() // the client was changed concurrently
 	}
 	answer, err := metadataOf(doc)
 	if err != nil {
@@ -178,27 +179,28 @@ func answerFor(doc []byte) (members, error) {
 	return answer, nil
 }
 
-// addAccess adds how the client is changed (RFC 7592 section 3). That has no address in a tenant without an issuer.
-func addAccess(answer members, t *store.Tenant, token string) {
+// addAccessToken adds the registration access token and the client configuration URL (RFC 7592 section
+// 3). It does nothing if the tenant has no issuer, because there is no such URL then.
+func addAccessToken(answer jsonObject, t *store.Tenant, token string) {
 	if t.Issuer == "" {
 		return
 	}
 	var id string
-	_ = json.Unmarshal(answer["client_id"], &id) // answerFor wrote it
+	_ = json.Unmarshal(answer["client_id"], &id) // clientInfo wrote it
 	answer["registration_access_token"] = encode(token)
-	answer["registration_client_uri"] = encode(below(t, registerPath+"/"+id))
+	answer["registration_client_uri"] = encode(issuerURL(t, registerPath+"/"+id))
 }
 
-// create creates a client, within the limits for strangers.
+// create creates a client unless the tenant has reached its quota of registered clients.
 func (h *Handler) create(ctx context.Context, by registrar, req mutation.Request) (*mutation.Answer, error) {
 	if by.img.Count(by.Tenant, "registered") >= by.tenant.Quotas.MaxRegisteredClients {
-		return nil, full()
+		return nil, quotaExceeded()
 	}
 	req.Op = mutation.OpClientCreate
 	return h.write(ctx, by, req)
 }
 
-// write makes a change, and repeats it while a leader is elected.
+// write submits a change, subject to the rate limits. It retries during a leader election.
 func (h *Handler) write(ctx context.Context, by registrar, req mutation.Request) (*mutation.Answer, error) {
 	now := time.Now()
 	if ok, _ := h.writes.Take(by.Source, 1, now); !ok {
@@ -211,8 +213,8 @@ func (h *Handler) write(ctx context.Context, by registrar, req mutation.Request)
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
 	select {
-	case h.places <- struct{}{}:
-		defer func() { <-h.places }()
+	case h.writeSlots <- struct{}{}:
+		defer func() { <-h.writeSlots }()
 	case <-ctx.Done():
 		return nil, unavailable()
 	}

@@ -17,34 +17,35 @@ import (
 
 // registration is a request to register a client, or to change one.
 type registration struct {
-	sent   members
-	patch  members       // for the document
-	client *store.Client // as it would be
+	sent   jsonObject
+	patch  jsonObject    // the request as a patch to the client document
+	client *store.Client // the client that results from the patch
 }
 
-// read reads a registration and checks it by the rules for every client of the tenant. Without current it is of a new client.
+// read parses a registration request and validates it like any other client of the tenant. current
+// is the client to update, or nil for a new client.
 func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, current *store.Client) (*registration, error) {
-	// 1. What was sent.
+	// 1. Parse the body.
 	body, err := io.ReadAll(r.Body)
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
 		return nil, newRefusal(http.StatusRequestEntityTooLarge, "invalid_client_metadata", "the request is too large")
 	case err != nil:
-		return nil, invalid("the request ends early")
+		return nil, invalid("the request body is incomplete")
 	}
-	h.checks <- struct{}{}
-	defer func() { <-h.checks }()
+	h.validationSlots <- struct{}{}
+	defer func() { <-h.validationSlots }()
 	reg := new(registration)
-	body, err = text.Decode(body) // files have byte-order marks
+	body, err = text.Decode(body) // a body that comes from a file may have a byte order mark
 	if err != nil || json.Unmarshal(body, &reg.sent) != nil || reg.sent == nil {
-		return nil, invalid("the request is no JSON object")
+		return nil, invalid("the request body must be a JSON object")
 	}
 
-	// 2. What it asks for.
+	// 2. Build the patch.
 	reg.patch = patchOf(reg.sent)
 	if current != nil {
-		reg.patch = replacing(reg.patch, current)
+		reg.patch = replacementPatch(reg.patch, current)
 	}
 	scopes, err := reg.scopes(img, t)
 	if err != nil {
@@ -52,7 +53,7 @@ func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, curre
 	}
 	reg.patch[scopesName] = encode(scopes)
 
-	// 3. The client that it leads to.
+	// 3. Validate the resulting client.
 	id := "new"
 	if current != nil {
 		id = current.ClientID
@@ -62,24 +63,25 @@ func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, curre
 		err = store.CheckClientPolicy(reg.client, t)
 	}
 	if err == nil {
-		err = checkFetched(reg.client)
+		err = checkFetchedURLs(reg.client)
 	}
 	return reg, err
 }
 
-// scopes returns the scopes that were asked for and that registered clients may have: all of these if the request names none.
+// scopes returns the requested scopes that self-registered clients are allowed to have. A request
+// without a scope field gets all allowed scopes.
 func (reg *registration) scopes(img *store.Image, t *store.Tenant) ([]string, error) {
-	asked := t.RegistrationScopes
+	requested := t.RegistrationScopes
 	if raw := reg.sent[scopeName]; raw != nil && string(raw) != "null" {
 		var text string
 		if json.Unmarshal(raw, &text) != nil {
 			return nil, invalid("scope: must be a string")
 		}
-		asked = strings.Fields(text)
+		requested = strings.Fields(text)
 	}
 
 	scopes := []string{}
-	for _, scope := range asked {
+	for _, scope := range requested {
 		allowed := slices.Contains(t.RegistrationScopes, scope) && img.Get(store.ScopePath(t.Slug, scope)) != nil
 		if allowed && !slices.Contains(scopes, scope) {
 			scopes = append(scopes, scope)
@@ -88,9 +90,10 @@ func (reg *registration) scopes(img *store.Image, t *store.Tenant) ([]string, er
 	return scopes, nil
 }
 
-// checkFetched refuses addresses without TLS that an authorization server would call. Operators may give them for their own
-// network; a stranger could lead the server to a port of its machine.
-func checkFetched(c *store.Client) error {
+// checkFetchedURLs rejects http URLs in the fields that an authorization server sends requests to.
+// Operators may use such URLs, but an anonymous caller could use one to make the server connect to
+// a local port (SSRF).
+func checkFetchedURLs(c *store.Client) error {
 	for _, called := range []struct {
 		name string
 		uris []string
@@ -102,23 +105,25 @@ func checkFetched(c *store.Client) error {
 		{"backchannel_client_notification_endpoint", []string{c.BackchannelClientNotificationEndpoint}},
 	} {
 		if slices.ContainsFunc(called.uris, func(uri string) bool { return strings.HasPrefix(uri, "http:") }) {
-			return invalid(called.name + ": must be https")
+			return invalid(called.name + ": must use https")
 		}
 	}
 	return nil
 }
 
-// text returns a member that is a string, "" if it is none.
+// text returns the value of a string field, or "" if the field is missing or not a string.
 func (reg *registration) text(name string) (text string) {
-	_ = json.Unmarshal(reg.sent[name], &text) // "" if it is something else
+	_ = json.Unmarshal(reg.sent[name], &text) // leaves text empty on error
 	return text
 }
 
-// sharePorts takes the ports out of the redirect URIs of a native application, which has another one on the loopback interface at
-// each start. An authorization server takes any (RFC 8252 section 7.3). Programs that listen there often say that they are "web".
-func (reg *registration) sharePorts() {
-	listens := func(uri string) bool { return strings.HasPrefix(uri, "http:") } // of http only loopback addresses are taken
-	if slices.ContainsFunc(reg.client.RedirectURIs, listens) {
+// stripLoopbackPorts removes the ports from a native app's loopback redirect URIs. Such an app
+// picks a new port on every start, and authorization servers accept any port (RFC 8252 section
+// 7.3). A client with a loopback URI is treated as native, because many declare themselves as
+// "web".
+func (reg *registration) stripLoopbackPorts() {
+	isLoopback := func(uri string) bool { return strings.HasPrefix(uri, "http:") } // validation allows http only for loopback
+	if slices.ContainsFunc(reg.client.RedirectURIs, isLoopback) {
 		reg.patch["application_type"] = encode("native")
 	} else if reg.client.ApplicationType != "native" {
 		return
@@ -127,7 +132,7 @@ func (reg *registration) sharePorts() {
 	uris := slices.Clone(reg.client.RedirectURIs)
 	for i, uri := range uris {
 		u, err := url.Parse(uri)
-		if err == nil && listens(uri) && u.Port() != "" {
+		if err == nil && isLoopback(uri) && u.Port() != "" {
 			uris[i] = strings.Replace(uri, ":"+u.Port(), "", 1)
 		}
 	}
@@ -135,7 +140,8 @@ func (reg *registration) sharePorts() {
 	reg.patch["redirect_uris"] = encode(slices.Compact(uris))
 }
 
-// allowOrigins lets pages in a browser get tokens whose scripts come from where the users come back to.
+// allowOrigins sets the CORS origins to those of the https redirect URIs, so that a browser app can
+// request tokens.
 func (reg *registration) allowOrigins() {
 	origins := []string{}
 	for _, uri := range reg.client.RedirectURIs {
@@ -147,16 +153,17 @@ func (reg *registration) allowOrigins() {
 	reg.patch["allowed_cors_origins"] = encode(slices.Compact(origins))
 }
 
-// needsNoUser reports whether the client may get tokens by itself. Strangers must not: a service that checks only the signature of
-// a token would let them in.
-func (reg *registration) needsNoUser() bool {
+// usesClientCredentials reports whether the client can get tokens without a user. Anonymous callers
+// must not register such a client: it would gain access to any service that only checks token
+// signatures.
+func (reg *registration) usesClientCredentials() bool {
 	return slices.Contains(reg.client.GrantTypes, store.GrantClientCredentials)
 }
 
-// id returns the id of a client without a secret: a hash of the tenant and of what was sent. The same registration is the same
-// client, on every node and after any time.
+// id derives the ID of a public client by hashing the tenant and the request. Identical
+// registrations therefore map to the same client on every node and at any time.
 func (reg *registration) id(tenant string) string {
-	sent := members{}
+	sent := jsonObject{}
 	for name, value := range reg.sent {
 		sent[name] = value
 	}

@@ -4,42 +4,41 @@ import "github.com/cpctl/cpctl/internal/limit"
 
 // Limits of authenticated callers.
 const (
-	// MaxConnections limits the connections to the socket, and those of operators to
-	// the port. Each needs about 100 KiB for buffers and TLS. The connections of other
-	// nodes are not counted, so that operators cannot keep a node out.
+	// MaxConnections limits the connections to the Unix socket and, separately, the connections of
+	// operators to the TLS port. Each takes about 100 KiB for buffers and TLS. Connections from other
+	// nodes do not count, so that operators cannot lock a node out.
 	MaxConnections = 512
-	// maxOfOne limits the connections of one identity, over all its certificates. A
+	// maxConnsPerIdentity limits the connections of one identity, over all its certificates. A
 	// client needs only one for all its calls.
-	maxOfOne = 64
+	maxConnsPerIdentity = 64
 	// MaxOfUser limits the connections of one user to the socket, so that root can
 	// always connect.
 	MaxOfUser = 256
-	// maxOfNode limits the connections of another node for each protocol. Two are
-	// enough. The oldest is closed for a new one, so that a node is never kept out.
-	maxOfNode = 64
+	// maxConnsPerNode limits the connections from another node, per protocol. A node needs only
+	// two. At the limit, the oldest connection is closed, so that a node is never locked out.
+	maxConnsPerNode = 64
 
-	// memoryOfOne and memoryOfAll limit the memory of operators' calls in progress, for
-	// one identity and for all together. A call waits unread until there is room.
-	// memoryOfOne is enough for 32 lists or 64 changes.
-	memoryOfOne = 16 << 20
-	memoryOfAll = 128 << 20
-	// callsPerSecond and callsAtOnce limit the rate of one identity's calls over the
-	// network. A call counts one, and one more for each callBytes of its answer. That
-	// allows 4 MiB of lists a second, which take a small part of a core. Authorization
-	// servers make no calls, because they read the files.
+	// memoryPerIdentity and totalMemory limit the memory of operators' calls in progress, per
+	// identity and in total. A call is not read until enough memory is free. memoryPerIdentity
+	// allows 32 concurrent lists or 64 writes.
+	memoryPerIdentity = 16 << 20
+	totalMemory       = 128 << 20
+	// callsPerSecond and callBurst are the rate and burst limits for one identity's calls over the
+	// network. A call costs one token, plus one per callBytes of its response. That allows 4 MiB of
+	// lists per second, which takes a fraction of a core. Authorization servers are not affected,
+	// because they read the published files.
 	callsPerSecond = 250
-	callsAtOnce    = 250
+	callBurst      = 250
 	callBytes      = 16 << 10
-	// decoded is a rough factor for the memory of a decoded frame with very small
-	// elements. Most frames need twice their length.
-	decoded = 4
-	// memoryOfCall is for the call itself: a goroutine, its context and a short answer.
-	memoryOfCall = 16 << 10
-	// memoryOfDocument is for an answer with a document, which is never larger than a
-	// command.
-	memoryOfDocument = 256 << 10
+	// decodeFactor is the estimated worst-case ratio of decoded to encoded size, reached by frames
+	// with very small elements. The typical ratio is 2.
+	decodeFactor = 4
+	// callOverhead is the fixed cost of a call: a goroutine, its context and a short response.
+	callOverhead = 16 << 10
+	// documentMemory is the cost of a response with one document, which cannot exceed the maximum
+	// size of a command.
+	documentMemory = 256 << 10
 )
 
-// callRate is the rate of one identity's calls. Calls above it are delayed and not
-// refused.
-var callRate = limit.Rate{PerSecond: callsPerSecond, AtOnce: callsAtOnce}
+// callRate limits the calls of one identity. Excess calls are delayed, not rejected.
+var callRate = limit.Rate{PerSecond: callsPerSecond, AtOnce: callBurst}

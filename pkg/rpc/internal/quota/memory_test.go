@@ -45,7 +45,7 @@ func TestCallsThatFindNoRoomAreNotRead(t *testing.T) {
 	}
 	c, client := pipeOf(t, ana)
 	body := `{"args":{}}`
-	most := memoryOfOne / int(memoryFor("Cluster.List", len(frameOf(0, "Cluster.List", body))-4))
+	most := memoryPerIdentity / int(memoryFor("Cluster.List", len(frameOf(0, "Cluster.List", body))-4))
 	read := make(chan uint64, most+2)
 	go func() {
 		for {
@@ -96,7 +96,7 @@ func TestCallsThatFindNoRoomAreNotRead(t *testing.T) {
 	client.Close()
 	for range read {
 	}
-	if !ana.memory.TryTake(memoryOfOne) || !g.memory.TryTake(memoryOfAll) {
+	if !ana.memory.TryTake(memoryPerIdentity) || !g.memory.TryTake(totalMemory) {
 		t.Error("memory is still reserved at the end")
 	}
 }

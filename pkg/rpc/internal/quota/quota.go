@@ -1,6 +1,5 @@
-// Package quota limits the connections, the calls a second and the memory of each
-// authenticated caller of a server. Other callers have their own limits in package
-// server. Begin with Callers.Add.
+// Package quota limits the connections, call rate and memory of each authenticated caller. Package
+// server has separate limits for unauthenticated callers. Start with [Callers.Add].
 package quota
 
 import (
@@ -15,19 +14,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Callers counts the connections of all authenticated callers. Operators above their
-// limit are refused. For a node the oldest connection is closed instead.
+// Callers tracks the connections of authenticated callers. When an operator reaches the limit, new
+// connections are rejected. When a node does, its oldest connection is closed.
 type Callers struct {
 	nodes  limit.Conns   // by node and protocol
 	memory *limit.Memory // for the calls of all operators
 
-	mu     sync.Mutex        // guards the fields below
-	people int               // connections to the port
-	quotas map[string]*Quota // by actor
+	mu            sync.Mutex        // guards the fields below
+	operatorConns int               // number of operator connections to the TLS port
+	quotas        map[string]*Quota // by actor
 }
 
-// Quota limits the calls of one operator, over all connections. It implements
-// wire.Quota.
+// Quota limits the calls of one operator across all connections. It implements [wire.Quota].
 type Quota struct {
 	conns int // guarded by Callers.mu
 
@@ -36,48 +34,48 @@ type Quota struct {
 	shared *limit.Memory // Callers.memory
 }
 
-// NewCallers returns Callers without connections.
+// NewCallers returns an empty [Callers].
 func NewCallers() *Callers {
 	return &Callers{
 		quotas: map[string]*Quota{},
-		nodes:  limit.Conns{Most: maxOfNode},
-		memory: limit.NewMemory(memoryOfAll),
+		nodes:  limit.Conns{Most: maxConnsPerNode},
+		memory: limit.NewMemory(totalMemory),
 	}
 }
 
-// Add counts a connection until leave is called, or refuses it. The quota is nil for
-// callers whose calls are not limited: nodes, and users at the socket.
+// Add registers a connection until leave is called, or returns an error if a limit is reached. The
+// quota is nil for nodes and for users on the Unix socket, whose calls are not limited.
 func (c *Callers) Add(by access.Actor, protocol string, conn net.Conn) (quota *Quota, leave func(), err error) {
 	if by.Role == access.Node {
 		return nil, c.nodes.Add(by.String()+" "+protocol, conn), nil
 	}
 
 	local := by.Source == access.Unix
-	most := maxOfOne
+	maxConns := maxConnsPerIdentity
 	if local {
-		most = MaxOfUser
+		maxConns = MaxOfUser
 	}
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	name := by.String()
 	q := c.quotas[name]
-	if q != nil && q.conns >= most {
-		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections of %s: at most %d", by, most).
-			WithHint("close some; one carries any number of calls")
+	if q != nil && q.conns >= maxConns {
+		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections from %s: the limit is %d", by, maxConns).
+			WithHint("close some connections; a single connection can carry any number of calls")
 	}
-	if !local && c.people >= MaxConnections {
-		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections: this node takes %d", MaxConnections).
-			WithHint("ask another node, or wait for some to be closed")
+	if !local && c.operatorConns >= MaxConnections {
+		return nil, nil, store.Errorf(store.CodeUnavailable, "too many connections: this node accepts at most %d", MaxConnections).
+			WithHint("try another node, or retry later")
 	}
 
 	if q == nil {
-		q = &Quota{calls: limit.Bucket{Rate: callRate}, memory: limit.NewMemory(memoryOfOne), shared: c.memory}
+		q = &Quota{calls: limit.Bucket{Rate: callRate}, memory: limit.NewMemory(memoryPerIdentity), shared: c.memory}
 		c.quotas[name] = q
 	}
 	q.conns++
 	if !local {
-		c.people++
+		c.operatorConns++
 	}
 
 	leave = func() { c.remove(name, q, local) }
@@ -95,12 +93,12 @@ func (c *Callers) remove(name string, q *Quota, local bool) {
 		delete(c.quotas, name)
 	}
 	if !local {
-		c.people--
+		c.operatorConns--
 	}
 }
 
-// Take waits until a call may be read. All calls take their quotas in the same order,
-// so that they cannot block each other.
+// Take blocks until the quota allows reading a call, and returns the memory reserved for it. All
+// calls acquire the limits in the same order, which prevents deadlocks.
 func (q *Quota) Take(ctx context.Context, method string, frame int) (int64, error) {
 	size := memoryFor(method, frame)
 	if err := q.calls.Wait(ctx); err != nil {
@@ -116,27 +114,26 @@ func (q *Quota) Take(ctx context.Context, method string, frame int) (int64, erro
 	return size, nil
 }
 
-// Sent counts an answer, which delays the next call.
+// Sent charges the size of a response to the rate limit, which may delay the next call.
 func (q *Quota) Sent(bytes int) { q.calls.Add(float64(bytes)/callBytes, time.Now()) }
 
-// Give returns the memory of a call.
+// Give releases the memory that Take reserved.
 func (q *Quota) Give(size int64) {
 	q.shared.Give(size)
 	q.memory.Give(size)
 }
 
-// HTTP is the method of Take for a request of HTTP.
+// HTTP is the method name to pass to [Quota.Take] for an HTTP request.
 const HTTP = "HTTP"
 
-// memoryFor estimates the memory of a call: its arguments, encoded and decoded, and its
-// answer.
+// memoryFor estimates the memory for a call's encoded and decoded arguments and its response.
 func memoryFor(method string, frame int) int64 {
-	n := int64(memoryOfCall + decoded*frame)
+	n := int64(callOverhead + decodeFactor*frame)
 	switch method {
 	case "Cluster.List", HTTP:
 		return n + wire.PageBytes
 	case "Cluster.Get", "Cluster.Write":
-		return n + memoryOfDocument
+		return n + documentMemory
 	}
 	return n
 }

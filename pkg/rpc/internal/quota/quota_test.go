@@ -29,7 +29,7 @@ func TestOneIdentityHasItsShareOfConnections(t *testing.T) {
 		return err
 	}
 	ana := person("ana")
-	for n := range maxOfOne {
+	for n := range maxConnsPerIdentity {
 		ana.Serial, ana.Source = fmt.Sprint(n), fmt.Sprintf("10.0.0.%d:1", n) // other certificates and places are no others
 		if err := enter(ana); err != nil {
 			t.Fatalf("connection %d: %v", n+1, err)
@@ -55,8 +55,8 @@ func TestOneIdentityHasItsShareOfConnections(t *testing.T) {
 	for _, l := range leave {
 		l()
 	}
-	if len(g.quotas) != 0 || g.people != 0 {
-		t.Errorf("all have left, and %d people and %d identities are counted", g.people, len(g.quotas))
+	if len(g.quotas) != 0 || g.operatorConns != 0 {
+		t.Errorf("all have left, and %d people and %d identities are counted", g.operatorConns, len(g.quotas))
 	}
 }
 
@@ -85,7 +85,7 @@ func TestANodeIsNeverKeptOut(t *testing.T) {
 	if _, _, err := g.Add(node, wire.ProtocolRPC, near); err != nil {
 		t.Fatal(err)
 	}
-	for n := range 2 * maxOfNode {
+	for n := range 2 * maxConnsPerNode {
 		a, b := net.Pipe()
 		defer a.Close()
 		defer b.Close()
@@ -99,7 +99,7 @@ func TestANodeIsNeverKeptOut(t *testing.T) {
 	}
 	n := 0
 	g.nodes.Each("node/n2 "+wire.ProtocolRPC, func(net.Conn) { n++ })
-	if n != maxOfNode {
-		t.Errorf("%d connections, want %d", n, maxOfNode)
+	if n != maxConnsPerNode {
+		t.Errorf("%d connections, want %d", n, maxConnsPerNode)
 	}
 }

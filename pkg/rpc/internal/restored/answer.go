@@ -1,6 +1,6 @@
-// Package restored makes the answer to a restore, which lists the changes in total and
-// by tenant. The server uses it, and the client does if the leader is of an older
-// release. Begin with Answer.
+// Package restored builds the response to a restore, which summarizes the changes in total and by
+// tenant. The server calls [Answer]. The client calls [Complete] to fill in the parts that a leader
+// of an older version omits.
 package restored
 
 import (
@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Answer returns the answer for the leader's report of a restore.
+// Answer converts the leader's report of a restore to the response for the client.
 func Answer(r *cluster.Restored, dryRun bool) *cluster.RestoreAnswer {
 	out := &cluster.RestoreAnswer{FormatVersion: store.FormatVersion, Kind: "restore", Archive: r.Archive,
 		Changes: []cluster.Change{}, Digest: r.Digest, Revision: r.Revision, Index: r.Index, Replayed: r.Replayed, DryRun: dryRun, NewKeysets: r.NewKeys, Saved: r.Saved,

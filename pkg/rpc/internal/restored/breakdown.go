@@ -15,8 +15,8 @@ const (
 	wholeRemoved = "removed"
 )
 
-// breakDown groups changes by tenant. It iterates over them twice. lostKeys are the
-// keys that remaining keysets lose, such as key/acme/KID.
+// breakDown groups changes by tenant. It iterates over changes twice. lostKeys names the signing
+// keys that are removed from keysets that still exist, in the form key/acme/KID.
 func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.Breakdown {
 	all := map[string]*cluster.TenantDifference{}
 	for op, ref := range changes {
@@ -33,7 +33,7 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 		b.Tenants = append(b.Tenants, *t)
 	}
 	slices.SortFunc(b.Tenants, func(a, b cluster.TenantDifference) int {
-		return cmp.Or(-cmp.Compare(gravity(a), gravity(b)), -cmp.Compare(a.Removed, b.Removed), cmp.Compare(a.Tenant, b.Tenant))
+		return cmp.Or(-cmp.Compare(severity(a), severity(b)), -cmp.Compare(a.Removed, b.Removed), cmp.Compare(a.Tenant, b.Tenant))
 	})
 
 	gone := [][]string{nil, lostKeys, nil, nil, nil}
@@ -59,8 +59,8 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 	return b
 }
 
-// count adds the change of one document; itself says whether it is the tenant document.
-func count(t *cluster.TenantDifference, op byte, itself bool) {
+// count adds the change of one document to t. isTenant is true for the tenant document itself.
+func count(t *cluster.TenantDifference, op byte, isTenant bool) {
 	whole := ""
 	switch op {
 	case '+':
@@ -73,14 +73,13 @@ func count(t *cluster.TenantDifference, op byte, itself bool) {
 		t.Changed++
 	}
 
-	if itself {
+	if isTenant {
 		t.Whole = whole
 	}
 }
 
-// gravity is the sort key of tenants: deleted ones first, then those that lose
-// something.
-func gravity(t cluster.TenantDifference) int {
+// severity ranks tenants for sorting: deleted tenants first, then tenants that lose documents.
+func severity(t cluster.TenantDifference) int {
 	switch {
 	case t.Whole == wholeRemoved:
 		return 2
@@ -90,8 +89,7 @@ func gravity(t cluster.TenantDifference) int {
 	return 0
 }
 
-// Complete adds the breakdown if it is missing, because the leader is of an older
-// release. It is made from the listed changes.
+// Complete derives the breakdown from the listed changes if a leader of an older version omitted it.
 func Complete(r *cluster.RestoreAnswer) {
 	if r == nil || r.Breakdown != nil || r.Difference == nil {
 		return

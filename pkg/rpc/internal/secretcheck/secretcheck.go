@@ -1,8 +1,9 @@
-// Package secretcheck compares client secrets with their hashes, within limits.
+// Package secretcheck verifies client secrets against their hashes, with limits on cost and guesses.
 //
-// Hashes of secrets that a person may have chosen are slow, up to a second and 256 MiB. So they are checked one after the
-// other, and a client takes only a few wrong secrets of that kind. A secret that was good before is recognized by a fast
-// digest: neither a flood of guesses nor the slow hash delays the application that has it.
+// A secret that a person may have chosen has a slow hash, which takes up to a second and 256 MiB.
+// Slow hashes are verified one at a time, and failed attempts are rate limited per client. Once a
+// secret has been verified, a fast digest of it is cached, so that neither the slow hash nor a flood
+// of guesses delays the legitimate application.
 package secretcheck
 
 import (
@@ -19,53 +20,53 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// guessRate limits the wrong secrets of a client whose secret a person may have chosen. In a year that is 30 million, of
-// the 10^13 that eight random letters and digits can be.
+// guessRate limits failed attempts per client against slow hashes. It allows 30 million guesses a
+// year, out of more than 10^13 combinations of eight letters and digits.
 var guessRate = limit.Rate{PerSecond: 1, AtOnce: 30}
 
 const (
-	maxGuessed    = 4096 // clients whose wrong secrets are counted separately
-	maxRemembered = 4096 // good secrets that are recognized without a slow hash
+	maxGuessed    = 4096 // clients that have their own rate limit
+	maxRemembered = 4096 // size of the cache of verified secrets
 )
 
-// Checks has the state of the limits.
+// Checks holds the rate limits and the cache of verified secrets.
 type Checks struct {
 	slow    chan struct{} // held during a slow check
 	guesses limit.Buckets // wrong secrets, by client
 
-	mu   sync.Mutex // guards good
-	key  [32]byte   // of the digests in good; random
-	good map[[sha256.Size]byte]bool
+	mu       sync.Mutex // guards verified
+	key      [32]byte   // random HMAC key for the digests in verified
+	verified map[[sha256.Size]byte]bool
 }
 
-// New returns Checks without a guess.
+// New returns an empty [Checks].
 func New() *Checks {
 	c := &Checks{slow: make(chan struct{}, 1), guesses: limit.Buckets{Rate: guessRate, Most: maxGuessed}}
 	rand.Read(c.key[:]) // never fails
 	return c
 }
 
-// Find returns the one of a client's secrets that a text is, or nil. The error says that the client has had too many wrong
-// ones.
+// Find returns the client's secret that matches text, or nil if none does. It returns an error if
+// the client has had too many failed attempts or ctx is done.
 func (c *Checks) Find(ctx context.Context, client string, secrets []store.Secret, text string) (*store.Secret, error) {
-	// 1. The fast ways: a generated secret, or one that was good before.
+	// 1. Try the cache and the fast hashes of generated secrets.
 	var slow []*store.Secret
 	for i := range secrets {
-		one := &secrets[i]
+		secret := &secrets[i]
 		switch {
-		case c.wasGood(one.Hash, text):
-			return one, nil
-		case !strings.HasPrefix(one.Hash, "sha256$"):
-			slow = append(slow, one)
-		case secrethash.Verify(one.Hash, []byte(text)):
-			return one, nil
+		case c.isCached(secret.Hash, text):
+			return secret, nil
+		case !strings.HasPrefix(secret.Hash, "sha256$"):
+			slow = append(slow, secret)
+		case secrethash.Verify(secret.Hash, []byte(text)):
+			return secret, nil
 		}
 	}
 	if len(slow) == 0 {
 		return nil, nil
 	}
 
-	// 2. The slow one.
+	// 2. Try the slow hashes.
 	select {
 	case c.slow <- struct{}{}:
 		defer func() { <-c.slow }()
@@ -73,13 +74,13 @@ func (c *Checks) Find(ctx context.Context, client string, secrets []store.Secret
 		return nil, ctx.Err()
 	}
 	if c.guesses.Full(client, time.Now()) {
-		return nil, store.Errorf(store.CodeUnavailable, "%s was given too many wrong secrets: none is looked at for a moment", client).
-			WithHint("a generated secret has no such limit: cpctl client secret rotate")
+		return nil, store.Errorf(store.CodeUnavailable, "too many wrong secrets for %s: try again shortly", client).
+			WithHint("generated secrets are not rate limited: cpctl client secret rotate")
 	}
-	for _, one := range slow {
-		if secrethash.Verify(one.Hash, []byte(text)) {
-			c.remember(one.Hash, text)
-			return one, nil
+	for _, secret := range slow {
+		if secrethash.Verify(secret.Hash, []byte(text)) {
+			c.remember(secret.Hash, text)
+			return secret, nil
 		}
 	}
 	c.guesses.Take(client, 1, time.Now())
@@ -93,20 +94,20 @@ func (c *Checks) digest(hash, text string) (d [sha256.Size]byte) {
 	return d
 }
 
-// wasGood reports whether a secret had this hash when it was last checked.
-func (c *Checks) wasGood(hash, text string) bool {
+// isCached reports whether the cache records that text matches hash.
+func (c *Checks) isCached(hash, text string) bool {
 	d := c.digest(hash, text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.good[d]
+	return c.verified[d]
 }
 
 func (c *Checks) remember(hash, text string) {
 	d := c.digest(hash, text)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.good == nil || len(c.good) >= maxRemembered {
-		c.good = map[[sha256.Size]byte]bool{}
+	if c.verified == nil || len(c.verified) >= maxRemembered {
+		c.verified = map[[sha256.Size]byte]bool{}
 	}
-	c.good[d] = true
+	c.verified[d] = true
 }

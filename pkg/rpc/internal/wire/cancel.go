@@ -9,17 +9,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 )
 
-// The work of a call ends with its caller. An operator who gives up closes the connection. A node
-// has one connection to another for the calls of many, and cancels the call of the one who has
-// gone.
+// The server cancels a call when its caller gives up. An operator signals this by closing the
+// connection. A node forwards the calls of many operators over one connection, so it cancels
+// individual calls instead.
 
-// CancelMethod is the method that cancels another call of the same connection, by its number.
+// CancelMethod cancels another call on the same connection, identified by its sequence number.
 const CancelMethod = "Peer.Cancel"
 
-// request is a call on its way to the server.
+// request is an outgoing call.
 type request struct {
 	body  any
-	state atomic.Uint64 // notSent, cancelled, or the number of the call and firstSent
+	state atomic.Uint64 // notSent, cancelled, or firstSent plus the sequence number
 }
 
 const (
@@ -28,16 +28,16 @@ const (
 	firstSent
 )
 
-// sendAs gives the call its number. It returns an error if the caller has gone.
+// sendAs records the call's sequence number. It returns an error if the call was already canceled.
 func (r *request) sendAs(seq uint64) error {
 	if !r.state.CompareAndSwap(notSent, seq+firstSent) {
-		return errors.New("the caller has gone")
+		return errors.New("call canceled")
 	}
 	return nil
 }
 
-// cancel has the server end the work of a call. Nodes of earlier releases refuse that, and continue
-// until the time of the call is over.
+// cancel asks the server to cancel a call. Earlier versions reject the request and keep working
+// until the call times out.
 func (c *Conn) cancel(service string, r *request) {
 	if r.state.CompareAndSwap(notSent, cancelled) || service != "Peer" {
 		return
@@ -45,7 +45,8 @@ func (c *Conn) cancel(service string, r *request) {
 	go c.Go(CancelMethod, &Call[uint64]{Args: r.state.Load() - firstSent}, nil, make(chan *rpc.Call, 1))
 }
 
-// callerOf returns the caller of the call that was read last, who can go without the others.
+// callerOf returns the Caller for the call with the given sequence number. Each call from a node
+// gets its own context, so that it can be canceled individually.
 func (c *Codec) callerOf(seq uint64) *Caller {
 	if c.caller.By.Role != access.Node {
 		return c.caller
@@ -61,7 +62,7 @@ func (c *Codec) callerOf(seq uint64) *Caller {
 	return &one
 }
 
-// leave ends the work of a call, and forgets it.
+// leave cancels a call's context and stops tracking the call.
 func (c *Codec) leave(seq uint64) {
 	c.mu.Lock()
 	leave := c.leaving[seq]

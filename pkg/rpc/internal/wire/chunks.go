@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// DeadlineConn sets a deadline for each chunk that is read and for each write. Bytes
-// that arrive slowly do not extend it.
+// DeadlineConn sets a deadline for reading each chunk and for each write. A peer cannot extend the
+// deadline by sending bytes slowly.
 type DeadlineConn struct{ net.Conn }
 
 func (c DeadlineConn) startChunk() error { return c.SetReadDeadline(time.Now().Add(StreamStall)) }
 
-// Write is of net.Conn.
+// Write implements [net.Conn].
 func (c DeadlineConn) Write(b []byte) (int, error) {
 	if err := c.SetWriteDeadline(time.Now().Add(StreamStall)); err != nil {
 		return 0, err
@@ -36,8 +36,8 @@ func appendChunk(to, b []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(to, uint32(len(b))), b...)
 }
 
-// readChunk reads a chunk of at most limit bytes, into memory if it has room.
-func readChunk(r io.Reader, limit uint32, memory []byte) ([]byte, error) {
+// readChunk reads a chunk of at most limit bytes. It reuses buf if buf is large enough.
+func readChunk(r io.Reader, limit uint32, buf []byte) ([]byte, error) {
 	if p, ok := r.(interface{ startChunk() error }); ok {
 		if err := p.startChunk(); err != nil {
 			return nil, err
@@ -50,10 +50,10 @@ func readChunk(r io.Reader, limit uint32, memory []byte) ([]byte, error) {
 
 	n := binary.BigEndian.Uint32(head[:])
 	if n > limit {
-		return nil, fmt.Errorf("a chunk of %d bytes; at most %d are allowed", n, limit)
+		return nil, fmt.Errorf("chunk of %d bytes exceeds the limit of %d", n, limit)
 	}
 
-	b := slices.Grow(memory[:0], int(n))[:n]
+	b := slices.Grow(buf[:0], int(n))[:n]
 	_, err := io.ReadFull(r, b)
 	return b, err
 }
@@ -79,17 +79,17 @@ func ReadJSON(r io.Reader, limit uint32, v any) error {
 // ChunkReader reads an archive from a stream, up to the empty chunk.
 type ChunkReader struct {
 	r     io.Reader
-	chunk []byte // the last one
-	rest  []byte // of it
-	err   error  // of every further read; io.EOF at the end of the archive
+	chunk []byte // the current chunk
+	rest  []byte // the unread part of chunk
+	err   error  // returned by all further reads; io.EOF at the end of the archive
 	onEnd func() // called at the end of the archive; may be nil
 }
 
-// NewChunkReader returns a reader for the next archive in r. It calls whole, if that is
-// not nil, after the whole archive was read.
-func NewChunkReader(r io.Reader, whole func()) *ChunkReader { return &ChunkReader{r: r, onEnd: whole} }
+// NewChunkReader returns a reader for the next archive in r. If onEnd is not nil, it is called once
+// the whole archive has been read.
+func NewChunkReader(r io.Reader, onEnd func()) *ChunkReader { return &ChunkReader{r: r, onEnd: onEnd} }
 
-// Read is of io.Reader.
+// Read implements [io.Reader].
 func (c *ChunkReader) Read(p []byte) (int, error) {
 	if len(c.rest) == 0 && c.err == nil {
 		c.chunk, c.err = readChunk(c.r, chunkSize, c.chunk)
@@ -114,18 +114,18 @@ func (c *ChunkReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// ChunkWriter writes an archive into a stream. Finish ends it.
+// ChunkWriter writes an archive to a stream. Call Finish to terminate the archive.
 type ChunkWriter struct{ w *bufio.Writer }
 
-// NewChunkWriter returns a writer of an archive into a stream.
+// NewChunkWriter returns a [ChunkWriter] that writes to w.
 func NewChunkWriter(w io.Writer) ChunkWriter {
 	return ChunkWriter{bufio.NewWriterSize(&chunkSplitter{w: w}, chunkSize)}
 }
 
-// Write is of io.Writer.
+// Write implements [io.Writer].
 func (c ChunkWriter) Write(p []byte) (int, error) { return c.w.Write(p) }
 
-// Finish writes the rest, and the empty chunk.
+// Finish flushes the buffered data and writes the terminating empty chunk.
 func (c ChunkWriter) Finish(to io.Writer) error {
 	if err := c.w.Flush(); err != nil {
 		return err
@@ -136,7 +136,7 @@ func (c ChunkWriter) Finish(to io.Writer) error {
 // chunkSplitter writes data as chunks.
 type chunkSplitter struct {
 	w     io.Writer
-	chunk []byte // the last one
+	chunk []byte // reused between writes
 }
 
 func (c *chunkSplitter) Write(p []byte) (int, error) {

@@ -18,31 +18,32 @@ import (
 	"time"
 )
 
-// Codec reads and writes frames, for both sides. A frame has one call or one answer;
-// larger data is sent as a stream. Its format is
+// Codec reads and writes frames for both client and server. A frame holds one request or response;
+// larger data is sent as a stream. The format of a frame is
 //
-//	length  uint32, big endian, of the rest
+//	length  uint32, big endian: the size of the rest of the frame
 //	seq     uint64
-//	method  one byte of length, then the name; in an answer the error of net/rpc itself
-//	body    JSON; in an answer followed by its documents
+//	method  a length byte, then the method name; in a response, the net/rpc error instead
+//	body    JSON; in a response, followed by any documents
 //
-// The body is JSON and not gob, because the decoder of gob may allocate much more
-// memory than it has received.
+// The body is JSON because a gob decoder can be made to allocate far more memory than it receives.
 type Codec struct {
 	conn   net.Conn
 	r      *bufio.Reader
-	caller *Caller // at a server, the caller on the connection
+	caller *Caller // nil on the client side
 
-	method  string // of the frame that was read last
-	seq     uint64 // of the same
-	Body    []byte // of the last frame that was read
+	// method, seq and Body belong to the most recently read frame.
+	method string
+	seq    uint64
+	Body   []byte
+
 	writing sync.Mutex
-	calls   atomic.Int64 // at a server, number of calls in progress
+	calls   atomic.Int64 // number of calls in progress on the server side
 	idle    time.Duration
 
 	mu         sync.Mutex
-	quotaTaken map[uint64]int64              // by call number
-	leaving    map[uint64]context.CancelFunc // by call number: end its work
+	quotaTaken map[uint64]int64              // reserved memory, by sequence number
+	leaving    map[uint64]context.CancelFunc // cancels a call, by sequence number
 }
 
 // NewCodec returns the codec for a connection. caller is nil on the client's side.
@@ -56,12 +57,12 @@ func NewCodec(conn net.Conn, caller *Caller) *Codec {
 	return c
 }
 
-// callArguments are the arguments of a call, which the codec tells about the caller.
+// callArguments is implemented by [Call], so that the codec can attach the caller after decoding.
 type callArguments interface {
 	Arrived(caller *Caller, method string)
 }
 
-// ReadFrame reads the next frame. Its body is in Body until the next call.
+// ReadFrame reads the next frame. Body holds the frame's body until the next call to ReadFrame.
 func (c *Codec) ReadFrame() (seq uint64, method string, err error) {
 	if err := c.awaitFrame(); err != nil {
 		return 0, "", err
@@ -74,7 +75,7 @@ func (c *Codec) ReadFrame() (seq uint64, method string, err error) {
 
 	n := binary.BigEndian.Uint32(head[:])
 	if n < 9 || n > MaxFrame {
-		return 0, "", fmt.Errorf("a frame of %d bytes; at most %d are allowed", n, MaxFrame)
+		return 0, "", fmt.Errorf("invalid frame size of %d bytes (the limit is %d)", n, MaxFrame)
 	}
 
 	end := time.Now().Add(frameTimeout)
@@ -89,8 +90,8 @@ func (c *Codec) ReadFrame() (seq uint64, method string, err error) {
 
 	seq = binary.BigEndian.Uint64(b)
 	m := uint32(b[8])
-	if 9+m > n || m > maxMethod && c.caller != nil {
-		return 0, "", errors.New("a frame with a broken header")
+	if 9+m > n || (m > maxMethod && c.caller != nil) {
+		return 0, "", errors.New("invalid frame header")
 	}
 
 	name, err := readAtMost(c.r, int(m))
@@ -98,11 +99,11 @@ func (c *Codec) ReadFrame() (seq uint64, method string, err error) {
 		return 0, "", err
 	}
 
-	asked := time.Now()
+	waitStart := time.Now()
 	if err := c.takeQuota(seq, string(name), int(n)); err != nil {
 		return 0, "", err
 	}
-	if err := c.setFrameDeadline(end.Add(time.Since(asked))); err != nil { // the time of the wait does not count
+	if err := c.setFrameDeadline(end.Add(time.Since(waitStart))); err != nil { // exclude the wait for the quota
 		c.returnQuota(seq)
 		return 0, "", err
 	}
@@ -125,18 +126,17 @@ func (c *Codec) setFrameDeadline(end time.Time) error {
 	return c.conn.SetReadDeadline(end)
 }
 
-// takeQuota waits until the quota of the caller has room for a call, before the call is
-// read.
+// takeQuota blocks until the caller's quota allows reading the body of a call.
 func (c *Codec) takeQuota(seq uint64, method string, frame int) error {
 	if c.caller == nil || c.caller.Quota == nil {
 		return nil
 	}
 
 	c.mu.Lock()
-	_, again := c.quotaTaken[seq]
+	_, duplicate := c.quotaTaken[seq]
 	c.mu.Unlock()
-	if again {
-		return fmt.Errorf("call %d is under way already", seq)
+	if duplicate {
+		return fmt.Errorf("call %d is already in progress", seq)
 	}
 
 	size, err := c.caller.Quota.Take(c.caller.Gone, method, frame)
@@ -150,7 +150,7 @@ func (c *Codec) takeQuota(seq uint64, method string, frame int) error {
 	return nil
 }
 
-// returnQuota returns the quota that a call has taken.
+// returnQuota releases the quota that takeQuota reserved for a call.
 func (c *Codec) returnQuota(seq uint64) {
 	if c.caller == nil || c.caller.Quota == nil {
 		return
@@ -165,7 +165,7 @@ func (c *Codec) returnQuota(seq uint64) {
 // readAtMost reads n bytes. It allocates memory only for bytes that have arrived.
 func readAtMost(r io.Reader, n int) ([]byte, error) { return appendAtMost(nil, r, n) }
 
-// appendAtMost is readAtMost with memory for the first bytes.
+// appendAtMost is like readAtMost but reuses the capacity of b.
 func appendAtMost(b []byte, r io.Reader, n int) ([]byte, error) {
 	const step = 64 << 10
 	b = slices.Grow(b, min(n, step))
@@ -197,8 +197,7 @@ func (c *Codec) awaitFrame() error {
 	return nil
 }
 
-// WriteFrame writes a frame. If an error occurs after a part of it may have been sent,
-// it closes the connection.
+// WriteFrame writes a frame. It closes the connection if the frame may have been partially sent.
 func (c *Codec) WriteFrame(seq uint64, method string, body any) error {
 	frame := frames.Get().(*bytes.Buffer)
 	defer func() {
@@ -207,7 +206,7 @@ func (c *Codec) WriteFrame(seq uint64, method string, body any) error {
 		}
 	}()
 	method = method[:min(len(method), 255)]
-	var head [13]byte // its length comes first, once it is known
+	var head [13]byte // the first four bytes, the length, are filled in below
 	binary.BigEndian.PutUint64(head[4:], seq)
 	head[12] = byte(len(method))
 	frame.Reset()
@@ -219,7 +218,7 @@ func (c *Codec) WriteFrame(seq uint64, method string, body any) error {
 
 	b := frame.Bytes()
 	if len(b)-4 > MaxFrame {
-		return fmt.Errorf("%w: %d bytes, at most %d are allowed", errTooLarge, len(b)-4, MaxFrame)
+		return fmt.Errorf("%w: %d bytes (the limit is %d)", errTooLarge, len(b)-4, MaxFrame)
 	}
 
 	binary.BigEndian.PutUint32(b, uint32(len(b)-4))
@@ -233,9 +232,9 @@ func (c *Codec) WriteFrame(seq uint64, method string, body any) error {
 		_, err = c.conn.Write(b)
 	}
 	if err != nil {
-		c.conn.Close() // after an incomplete frame no other could be decoded
+		c.conn.Close() // the peer cannot decode anything after a partial frame
 		if c.caller != nil && c.caller.Leave != nil {
-			c.caller.Leave() // calls that are waiting should end at once
+			c.caller.Leave() // cancel the calls in progress
 		}
 	}
 	if s, ok := body.(secretReply); ok && s.holdsSecret() {
@@ -245,12 +244,12 @@ func (c *Codec) WriteFrame(seq uint64, method string, body any) error {
 	return err
 }
 
-// frames are the buffers of frames that were written.
+// frames is a pool of buffers for outgoing frames.
 var frames = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
-const maxKeptFrame = 64 << 10 // a few large frames must not keep their memory
+const maxKeptFrame = 64 << 10 // larger buffers are not reused, so that their memory is freed
 
-var errTooLarge = errors.New("too large for one message")
+var errTooLarge = errors.New("message too large")
 
 // Close closes the connection.
 func (c *Codec) Close() error { return c.conn.Close() }
@@ -258,16 +257,16 @@ func (c *Codec) Close() error { return c.conn.Close() }
 // ServerCodec implements rpc.ServerCodec.
 type ServerCodec struct{ *Codec }
 
-// NewServerCodec returns the codec for a connection of a caller.
+// NewServerCodec returns the server's codec for a connection from caller.
 func NewServerCodec(conn net.Conn, caller *Caller) ServerCodec {
 	return ServerCodec{NewCodec(conn, caller)}
 }
 
-// ReadRequestHeader is of rpc.ServerCodec.
+// ReadRequestHeader implements [rpc.ServerCodec].
 func (c ServerCodec) ReadRequestHeader(r *rpc.Request) (err error) {
 	r.Seq, r.ServiceMethod, err = c.ReadFrame()
 	if err != nil {
-		c.caller.Leave() // net/rpc itself would wait for the calls in progress
+		c.caller.Leave() // cancel the calls in progress, which the server would otherwise wait for
 		return err
 	}
 	c.method = r.ServiceMethod
@@ -276,7 +275,7 @@ func (c ServerCodec) ReadRequestHeader(r *rpc.Request) (err error) {
 	return nil
 }
 
-// ReadRequestBody is of rpc.ServerCodec.
+// ReadRequestBody implements [rpc.ServerCodec].
 func (c ServerCodec) ReadRequestBody(body any) (err error) {
 	if body == nil {
 		return nil
@@ -296,16 +295,16 @@ func (c ServerCodec) ReadRequestBody(body any) (err error) {
 	return nil
 }
 
-// WriteResponse is of rpc.ServerCodec.
+// WriteResponse implements [rpc.ServerCodec].
 func (c ServerCodec) WriteResponse(r *rpc.Response, body any) error {
 	defer c.calls.Add(-1)
 	defer c.returnQuota(r.Seq)
 	defer c.leave(r.Seq)
 	if err := c.caller.Gone.Err(); err != nil {
-		return err // do not write answers for a caller that is gone
+		return err // the caller has disconnected
 	}
 
-	if err := c.writeAnswer(r, body); err != nil { // such as too large; a broken connection is closed
+	if err := c.writeAnswer(r, body); err != nil { // report errors such as errTooLarge; a broken connection is already closed
 		return c.WriteFrame(r.Seq, err.Error(), struct{}{})
 	}
 	return nil
@@ -318,14 +317,14 @@ func (c ServerCodec) writeAnswer(r *rpc.Response, body any) (err error) {
 	return c.WriteFrame(r.Seq, r.Error, body)
 }
 
-// ClientCodec implements rpc.ClientCodec. See NewConn for its functions.
+// ClientCodec implements [rpc.ClientCodec]. [NewConn] describes its callbacks.
 type ClientCodec struct {
 	*Codec
 	closed   func()
 	onAnswer func(Stamp)
 }
 
-// WriteRequest is of rpc.ClientCodec.
+// WriteRequest implements [rpc.ClientCodec].
 func (c ClientCodec) WriteRequest(r *rpc.Request, body any) error {
 	if sent, ok := body.(*request); ok {
 		if err := sent.sendAs(r.Seq); err != nil {
@@ -336,7 +335,7 @@ func (c ClientCodec) WriteRequest(r *rpc.Request, body any) error {
 	return c.WriteFrame(r.Seq, r.ServiceMethod, body)
 }
 
-// ReadResponseHeader is of rpc.ClientCodec.
+// ReadResponseHeader implements [rpc.ClientCodec].
 func (c ClientCodec) ReadResponseHeader(r *rpc.Response) (err error) {
 	r.Seq, r.Error, err = c.ReadFrame()
 	if err != nil && c.closed != nil {
@@ -345,7 +344,7 @@ func (c ClientCodec) ReadResponseHeader(r *rpc.Response) (err error) {
 	return err
 }
 
-// ReadResponseBody is of rpc.ClientCodec.
+// ReadResponseBody implements [rpc.ClientCodec].
 func (c ClientCodec) ReadResponseBody(body any) error {
 	if body == nil {
 		return nil

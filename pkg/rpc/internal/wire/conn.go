@@ -15,34 +15,32 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A caller must notice if the server is gone without closing the connection, because
-// the network is cut or the process hangs. If it has received nothing for two beats, it
-// sends a ping, which the server answers while it works on the call. After six beats it
-// gives up. Beats are counted instead of time, because the caller itself may have been
-// suspended.
+// A client must detect a server that hangs or is partitioned away without closing the connection.
+// After receiving nothing for pingBeats ticks of length Beat, it sends a ping, which the server
+// answers even while it works on a call. After SilentBeats ticks it gives up. It counts ticks instead
+// of measuring time, because the client process itself may have been suspended.
 const (
 	Beat        = 500 * time.Millisecond
 	pingBeats   = 2
 	SilentBeats = 6
-	// SlowestLink is a speed in bytes a second. A connection gets this much time to
-	// send data before its silence counts.
+	// SlowestLink is the lowest supported link speed, in bytes per second. The client waits longer
+	// by the time that its outgoing data would take at this speed.
 	SlowestLink = 32 << 10
 )
 
-// PingMethod is a method of every service that answers with nothing.
+// PingMethod is the method of every service that returns an empty response.
 const PingMethod = "Ping"
 
-// AnswerTime is subtracted from the caller's timeout, so that the answer arrives in
-// time. An answer says what the server was waiting for, and a closed connection does
-// not.
+// AnswerTime is subtracted from the caller's timeout, so that the server times out first. Its error
+// explains what it was waiting for, which a client-side timeout cannot.
 const AnswerTime = 200 * time.Millisecond
 
-// StreamAnswerTime is AnswerTime for a stream, whose server may look at its time less often.
+// StreamAnswerTime is the [AnswerTime] for streams, where the server checks its deadline less often.
 const StreamAnswerTime = time.Second
 
-// ServerTime returns how many milliseconds a server has for a call, 0 if the caller waits without
-// a limit. It is less than what the caller has, by the time for the answer. A server that passes
-// a call on is a caller, too, so each of them gives up before the one that waits for it.
+// ServerTime returns the timeout to send to the server in milliseconds, or 0 if ctx has no deadline.
+// It is the time until the deadline, minus a margin for the response. A forwarding node subtracts the
+// margin again, so each hop times out before the hop that is waiting for it.
 func ServerTime(ctx context.Context, answer time.Duration) int64 {
 	at, ok := ctx.Deadline()
 	if !ok {
@@ -52,40 +50,38 @@ func ServerTime(ctx context.Context, answer time.Duration) int64 {
 	return max((left - min(left/10, answer)).Milliseconds(), 1)
 }
 
-// ErrBroken is wrapped by the error of a call that was sent but not answered. The
-// server may or may not have carried it out.
-var ErrBroken = errors.New("the connection broke")
+// ErrBroken is wrapped by the error of a call that was sent but got no response. The server may or
+// may not have executed the call.
+var ErrBroken = errors.New("connection lost")
 
-// ErrSilent is wrapped by the error of a call that was given up because the server was
-// silent.
-var ErrSilent = errors.New("no sign of life")
+// ErrSilent is wrapped by the error of a call that was abandoned because the server stopped
+// responding to pings.
+var ErrSilent = errors.New("no response to pings")
 
 // Broken returns an error that wraps ErrBroken and its cause.
 func Broken(cause error) error { return fmt.Errorf("%w: %w", ErrBroken, cause) }
 
-// TimeIsOver reports whether an error was caused by the end of a call's time, or
-// because the caller has cancelled it.
+// TimeIsOver reports whether err was caused by a context that timed out or was canceled.
 func TimeIsOver(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// Conn is the client's side of a connection. Do makes a call.
+// Conn is the client side of a connection. Use [Do] to make a call.
 type Conn struct {
 	*rpc.Client
 	Raw     *RawConn
 	pinging atomic.Bool
 }
 
-// NewConn returns the client's side of a connection. Both functions may be nil. closed
-// is called on its own goroutine when the connection has ended, and answered with the
-// stamp of every answer.
+// NewConn returns the client side of a connection. closed is called in its own goroutine when the
+// connection closes, and answered is called with the stamp of every response. Both may be nil.
 func NewConn(conn net.Conn, closed func(), answered func(Stamp)) *Conn {
 	raw := &RawConn{Conn: conn}
 	codec := ClientCodec{Codec: NewCodec(raw, nil), closed: closed, onAnswer: answered}
 	return &Conn{Client: rpc.NewClientWithCodec(codec), Raw: raw}
 }
 
-// sendPing sends a ping, unless one is not answered yet.
+// sendPing sends a ping unless one is already outstanding.
 func (c *Conn) sendPing(service string) {
 	if !c.pinging.CompareAndSwap(false, true) {
 		return
@@ -93,14 +89,14 @@ func (c *Conn) sendPing(service string) {
 	go func() {
 		done := make(chan *rpc.Call, 1)
 		c.Go(service+"."+PingMethod, &Call[struct{}]{}, nil, done)
-		<-done // also when the connection ends; any answer will do
+		<-done // any response or error will do
 		c.pinging.Store(false)
 	}()
 }
 
 // silenceCounter counts the beats since a connection last received something.
 type silenceCounter struct {
-	heard uint64 // RawConn.heard at the last beat
+	heard uint64 // RawConn.reads at the last beat
 	beats int
 }
 
@@ -121,8 +117,8 @@ func (s *silenceCounter) beat(c *Conn, service string) bool {
 	return s.beats >= SilentBeats+int(underway/Beat)
 }
 
-// Do makes a call and waits for its answer until the context ends. The error is an
-// *store.Error, a *Goodbye, or wraps ErrBroken.
+// Do makes a call and waits for the response until ctx is done. Any error is a [*store.Error] or a
+// [*Goodbye], or wraps [ErrBroken].
 func Do[A, R any](ctx context.Context, c *Conn, method string, from *access.Actor, args A) (R, error) {
 	call := Call[A]{TimeoutMS: ServerTime(ctx, AnswerTime), From: from, Args: args}
 
@@ -138,12 +134,12 @@ func Do[A, R any](ctx context.Context, c *Conn, method string, from *access.Acto
 	return reply.Value, nil
 }
 
-// wait sends a call and waits for its answer.
+// wait sends a call and waits for the response.
 func wait(ctx context.Context, c *Conn, method string, call, reply any) error {
 	quiet := silenceCounter{heard: c.Raw.reads.Load()}
 	done := make(chan *rpc.Call, 1)
 	sent := &request{body: call}
-	go c.Go(method, sent, reply, done) // would block if the server does not read
+	go c.Go(method, sent, reply, done) // c.Go blocks if the server does not read
 
 	service, _, _ := strings.Cut(method, ".")
 	tick := time.NewTicker(Beat)

@@ -1,17 +1,17 @@
-// Package wire has the messages between a client and a server, and between nodes: calls
-// and their answers, and streams that carry archives. Both sides use it. It does not
-// know what the methods do, nor how to find a server.
+// Package wire defines the wire format between clients and nodes and among nodes: RPC requests and
+// responses, and streams that carry archives, manifests and documents. Both client and server use
+// it. It neither implements methods nor selects servers.
 //
-// Begin with Call and Reply. Each other file has one subject:
+// Start with [Call] and [Reply]. Each of the other files covers one subject:
 //
-//	codec.go      calls and answers as frames, for net/rpc
-//	documents.go  the documents of an answer, which follow its JSON
-//	secrets.go    secrets, which are cleared from memory after they are sent
-//	goodbye.go    errors, and callers that are no longer served
-//	conn.go       the client's side, which makes calls and notices a silent server
-//	rawconn.go    a connection that keeps the reason for its end
-//	stream.go     the first and the last message of a stream
-//	chunks.go     an archive in a stream
-//	protocols.go  the protocols of a connection
-//	limits.go     sizes and times
+//	codec.go      framing of requests and responses for net/rpc
+//	documents.go  documents appended to the JSON of a response
+//	secrets.go    clearing secrets from memory after they are sent
+//	goodbye.go    errors for callers that the server rejects
+//	conn.go       the client side, which makes calls and detects unresponsive servers
+//	rawconn.go    a connection that remembers why it was closed
+//	stream.go     the first and last messages of a stream
+//	chunks.go     chunked encoding of archives
+//	protocols.go  protocol names
+//	limits.go     size limits and timeouts
 package wire

@@ -9,15 +9,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// documentCarrier is an answer with documents. They are sent unchanged behind the JSON of
-// the answer, each after a zero byte, which JSON never contains. Inside the JSON,
-// encoding/json would scan each of them once for sending and twice for receiving. That
-// would take a fifth of the processor time of a read.
+// documentCarrier is a response that contains documents. The documents are sent verbatim after the
+// response's JSON, each preceded by a zero byte, which JSON never contains. If they were embedded,
+// encoding/json would scan each one once when sending and twice when receiving, which takes a fifth
+// of the CPU time of a read.
 //
-// takeDocuments removes the documents from the answer until back is called, and
-// setDocuments adds the received ones.
+// takeDocuments removes the documents from the response until restore is called. setDocuments adds
+// the received documents.
 type documentCarrier interface {
-	takeDocuments() (documents []json.RawMessage, back func())
+	takeDocuments() (documents []json.RawMessage, restore func())
 	setDocuments(documents []json.RawMessage) error
 }
 
@@ -25,9 +25,9 @@ type documentCarrier interface {
 func encode(to *bytes.Buffer, body any) error {
 	var documents []json.RawMessage
 	if c, ok := body.(documentCarrier); ok {
-		var back func()
-		documents, back = c.takeDocuments()
-		defer back()
+		var restore func()
+		documents, restore = c.takeDocuments()
+		defer restore()
 	}
 
 	if err := json.NewEncoder(to).Encode(body); err != nil {
@@ -51,7 +51,7 @@ func Decode(b []byte, body any) error {
 
 	c, ok := body.(documentCarrier)
 	if !ok {
-		return errors.New("documents came with an answer that has none")
+		return errors.New("unexpected documents in the response")
 	}
 
 	var documents []json.RawMessage
@@ -61,8 +61,8 @@ func Decode(b []byte, body any) error {
 	return c.setDocuments(documents)
 }
 
-// documentFields returns the field for the document, or for the documents, of an
-// answer. Both are nil for other answers.
+// documentFields returns a pointer to the response's single document or to its list of documents.
+// Both are nil if the response type has no documents.
 func (r *Reply[T]) documentFields() (one *json.RawMessage, many *[]json.RawMessage) {
 	switch v := any(r.Value).(type) {
 	case *cluster.GetAnswer:
@@ -82,17 +82,17 @@ func (r *Reply[T]) documentFields() (one *json.RawMessage, many *[]json.RawMessa
 	return one, many
 }
 
-func (r *Reply[T]) takeDocuments() (documents []json.RawMessage, back func()) {
+func (r *Reply[T]) takeDocuments() (documents []json.RawMessage, restore func()) {
 	one, many := r.documentFields()
 	switch {
 	case one != nil && len(*one) > 0:
-		lent := *one
+		saved := *one
 		*one = nil
-		return []json.RawMessage{lent}, func() { *one = lent }
+		return []json.RawMessage{saved}, func() { *one = saved }
 	case many != nil && len(*many) > 0:
-		lent := *many
+		saved := *many
 		*many = nil
-		return lent, func() { *many = lent }
+		return saved, func() { *many = saved }
 	}
 
 	return nil, func() {}
@@ -106,7 +106,7 @@ func (r *Reply[T]) setDocuments(documents []json.RawMessage) error {
 	case many != nil:
 		*many = documents
 	default:
-		return errors.New("the documents that came do not fit the answer")
+		return errors.New("the received documents do not match the response type")
 	}
 
 	return nil

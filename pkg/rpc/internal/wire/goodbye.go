@@ -6,12 +6,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Goodbye is the error for a caller that the server no longer serves, with the reason.
-// A TLS alert would only have a number. The connection is used for nothing else.
+// Goodbye is the error with which a server rejects a caller altogether. Unlike a TLS alert, it
+// carries a reason. The connection must not be used afterward.
 type Goodbye struct {
 	Err     *store.Error
 	Removed bool // the caller is a node that was removed from the cluster
-	Unsound bool // the problem is the server's: its state differs from that of the majority
+	Unsound bool // the caller is not at fault: the server's state has diverged from the majority's
 }
 
 // Error returns the reason.
@@ -37,16 +37,16 @@ func (g *Goodbye) reason() string {
 	return goneRevoked
 }
 
-// Refusal returns the members Err and Gone of the Reply for an error.
+// Refusal converts an error to the Err and Gone fields of a [Reply].
 func Refusal(err error) (e *store.Error, gone string) {
-	var bye *Goodbye
-	if errors.As(err, &bye) {
-		gone = bye.reason()
+	var goodbye *Goodbye
+	if errors.As(err, &goodbye) {
+		gone = goodbye.reason()
 	}
 	return ErrorOf(err), gone
 }
 
-// Failure returns the error for the members Err and Gone of a Reply.
+// Failure converts the Err and Gone fields of a [Reply] back to an error.
 func Failure(e *store.Error, gone string) error {
 	if gone == "" {
 		return e

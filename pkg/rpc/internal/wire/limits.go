@@ -2,36 +2,33 @@ package wire
 
 import "time"
 
-// The limits of a call and its answer.
+// Limits on calls.
 const (
-	// MaxFrame is the maximum size of a call or an answer. The largest command has 256
-	// KiB and grows by its encoding in JSON and base64. A page of a list has half of
-	// MaxFrame.
+	// MaxFrame is the maximum size of a request or response. It fits the largest command (256 KiB)
+	// after JSON and base64 encoding. A page of a list takes at most half of MaxFrame.
 	MaxFrame = 1 << 20
 	// maxMethod is longer than the name of any method.
 	maxMethod = 64
 	// idleTimeout is the time after which the server closes a connection without calls,
 	// to save memory. A client connects again automatically.
 	idleTimeout = 2 * time.Minute
-	// frameTimeout is the time in which a frame must arrive completely. It allows for
-	// links of 35 KiB a second.
+	// frameTimeout is the time allowed to receive a whole frame. It suffices for a link of 35 KiB/s.
 	frameTimeout = 30 * time.Second
-	// writeTimeout is the time in which a peer must read an answer.
+	// writeTimeout is the time allowed to write a frame.
 	writeTimeout = 30 * time.Second
 )
 
-// The limits of a stream.
+// Limits on streams.
 const (
 	chunkSize = 128 << 10
-	MaxHead   = 64 << 10 // of the first chunk, which has the request
+	MaxHead   = 64 << 10 // maximum size of the first chunk, which holds the request
 	// MaxStream limits the duration of a stream. Half a gigabyte of documents takes a
 	// few minutes to go through the log, and much longer on a busy machine.
 	MaxStream = time.Hour
-	// StreamStall is the time in which a chunk must be transferred. It allows for links
-	// of 4 KiB a second.
+	// StreamStall is the time allowed to transfer one chunk. It suffices for a link of 4 KiB/s.
 	StreamStall = 30 * time.Second
 )
 
-// EnrolWork limits the work on an EnrolRequest, including the wait for its turn. It is
-// longer than two elections.
+// EnrolWork is the server's timeout for an [EnrolRequest], including the time that the request is
+// queued. It is longer than two elections.
 const EnrolWork = 20 * time.Second

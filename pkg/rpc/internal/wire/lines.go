@@ -12,13 +12,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// The limits of a list that a stream carries.
+// Limits on a list in a stream.
 const (
 	MaxLines     = 20_000
-	maxLineBytes = 64 << 20 // of all of them
+	maxLineBytes = 64 << 20 // total size of all lines
 )
 
-// WriteLines writes a list into a stream, a value of JSON on each line, and ends it.
+// WriteLines writes a list to a stream as JSON Lines, followed by the terminating empty chunk.
 func WriteLines[T any](to io.Writer, list []T) error {
 	return WriteSequence(to, func(yield func(T, error) bool) {
 		for _, one := range list {
@@ -29,7 +29,7 @@ func WriteLines[T any](to io.Writer, list []T) error {
 	})
 }
 
-// WriteSequence is WriteLines for a list that is made while it is written.
+// WriteSequence is like [WriteLines] but takes an iterator.
 func WriteSequence[T any](to io.Writer, list iter.Seq2[T, error]) error {
 	w := NewChunkWriter(to)
 	lines := json.NewEncoder(w)
@@ -50,12 +50,12 @@ func ReadSequence[T any](r io.Reader) ([]T, error) {
 	return readLines[T](r, math.MaxInt, math.MaxInt64)
 }
 
-// ReadLines reads a list within the limits.
+// ReadLines reads a list of at most [MaxLines] lines and maxLineBytes bytes.
 func ReadLines[T any](r io.Reader) ([]T, error) { return readLines[T](r, MaxLines, maxLineBytes) }
 
-// readLines reads a list to its end. It decodes some lines while the next ones come.
-func readLines[T any](r io.Reader, most int, mostBytes int64) ([]T, error) {
-	limited := &io.LimitedReader{R: r, N: mostBytes}
+// readLines reads a whole list. It decodes batches of lines concurrently while it reads.
+func readLines[T any](r io.Reader, maxLines int, maxBytes int64) ([]T, error) {
+	limited := &io.LimitedReader{R: r, N: maxBytes}
 	lines := bufio.NewReaderSize(limited, 64<<10)
 	var batches []*lineBatch[T]
 	var decoding parallel.Group
@@ -67,14 +67,14 @@ func readLines[T any](r io.Reader, most int, mostBytes int64) ([]T, error) {
 		batches = append(batches, b)
 		decoding.Go(b.decode)
 		count += len(b.lines)
-		if count > most {
-			err = store.Errorf(store.CodeInvalid, "more than %d documents at once; apply the manifests of some tenants at a time", most)
+		if count > maxLines {
+			err = store.Errorf(store.CodeInvalid, "too many objects in one request (the limit is %d); apply fewer tenants at a time", maxLines)
 		}
 	}
 	decoding.Wait()
 
 	if limited.N <= 0 {
-		return nil, store.Errorf(store.CodeInvalid, "more than %d MiB at once; apply the manifests of some tenants at a time", mostBytes>>20)
+		return nil, store.Errorf(store.CodeInvalid, "the manifests exceed the limit of %d MiB per request; apply fewer tenants at a time", maxBytes>>20)
 	}
 	if !errors.Is(err, io.EOF) {
 		return nil, err
@@ -89,17 +89,17 @@ func readLines[T any](r io.Reader, most int, mostBytes int64) ([]T, error) {
 	return list, nil
 }
 
-// lineBatch is some lines of a list, and what they say.
+// lineBatch holds a batch of lines and their decoded values.
 type lineBatch[T any] struct {
 	lines [][]byte
 	list  []T
-	err   error // of decoding
+	err   error // the first decoding error
 }
 
-// read reads the next lines. The error is io.EOF at the end of the last one.
+// read fills the batch. It returns io.EOF after the last line.
 func (b *lineBatch[T]) read(lines *bufio.Reader) error {
-	const most = 256
-	for len(b.lines) < most {
+	const maxLines = 256
+	for len(b.lines) < maxLines {
 		line, err := lines.ReadBytes('\n')
 		if errors.Is(err, io.EOF) && len(line) > 0 {
 			return io.ErrUnexpectedEOF

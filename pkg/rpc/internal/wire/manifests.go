@@ -9,8 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 
-// SendManifests sends manifests behind a StreamRequest, once the other side takes them.
-// sent reports whether it may have all of them. An *store.Error is its refusal.
+// SendManifests sends manifests after a [StreamRequest], once the server is ready. sent reports
+// whether the server may have received all of them. A [*store.Error] is a rejection by the server.
 func SendManifests(conn io.ReadWriter, wanted []plan.Wanted) (sent bool, err error) {
 	if err := AwaitReady(conn, "apply manifests"); err != nil {
 		return false, err
@@ -18,8 +18,8 @@ func SendManifests(conn io.ReadWriter, wanted []plan.Wanted) (sent bool, err err
 	return true, WriteLines(conn, wanted)
 }
 
-// WriteObjects writes what changes with the manifests: the last one of some lists. An object
-// without a name takes back those before it.
+// WriteObjects writes the lists of objects that an apply changes. Each list replaces the previous
+// one: an object with an empty name tells the reader to discard everything before it.
 func WriteObjects(to io.Writer, lists <-chan []plan.Object) error {
 	return WriteSequence(to, func(yield func(plan.Object, error) bool) {
 		again := false
@@ -37,8 +37,8 @@ func WriteObjects(to io.Writer, lists <-chan []plan.Object) error {
 	})
 }
 
-// ReadObjects reads what changes with the manifests. It waits as long as the context
-// allows. The reply follows.
+// ReadObjects reads the final list that [WriteObjects] wrote, waiting until the deadline of ctx. The
+// [StreamReply] comes next on the connection.
 func ReadObjects(ctx context.Context, conn net.Conn) ([]plan.Object, error) {
 	if err := waitForReply(ctx, conn); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func ReadObjects(ctx context.Context, conn net.Conn) ([]plan.Object, error) {
 	return objects, err
 }
 
-// ReadApplied reads what changes with the manifests, and the reply.
+// ReadApplied reads the changed objects and the reply of an apply.
 func ReadApplied(ctx context.Context, conn net.Conn) (*cluster.Applied, error) {
 	objects, err := ReadObjects(ctx, conn)
 	if err != nil {

@@ -1,5 +1,5 @@
 package wire
 
-// PageBytes is the maximum size of a page's documents, well below MaxFrame. View never
-// makes a document longer.
+// PageBytes limits the total size of the documents in a page. It is well below [MaxFrame]. Stored
+// sizes are an upper bound, because View never makes a document longer.
 const PageBytes = 512 << 10

@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// PeerUID fails: nodes, which ask for it, run on Linux alone.
+// PeerUID always returns an error. Nodes run only on Linux.
 func PeerUID(net.Conn) (uint32, error) {
-	return 0, errors.New("the other end of a socket is not known on this system")
+	return 0, errors.New("socket peer credentials are not supported on this system")
 }

@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// The limits of the first line of a connection to the socket.
+// Limits on the first line of a connection to the Unix socket.
 const (
 	preambleLimit = 32 // bytes
 	preambleWait  = 5 * time.Second
 )
 
-// ReadPreamble reads the first line of a connection to the socket. It names the
-// protocol, as ALPN does on the port. An HTTP request has no such line: it is read from
-// the returned connection, from its first byte on.
+// ReadPreamble reads the first line of a connection to the Unix socket, which selects the protocol
+// as ALPN does on the TLS port. HTTP has no preamble, so for HTTP the returned connection replays
+// the bytes that were consumed.
 func ReadPreamble(conn net.Conn) (net.Conn, string, error) {
 	if err := conn.SetReadDeadline(time.Now().Add(preambleWait)); err != nil {
 		return conn, "", err
@@ -37,31 +37,31 @@ func ReadPreamble(conn net.Conn) (net.Conn, string, error) {
 		}
 		line = append(line, b[0])
 		if isMethod(line) {
-			return &begunConn{conn, line}, ProtocolHTTP, conn.SetReadDeadline(time.Time{})
+			return &replayConn{conn, line}, ProtocolHTTP, conn.SetReadDeadline(time.Time{})
 		}
 	}
 
 	return conn, "", fmt.Errorf("unknown protocol %q", line)
 }
 
-// isMethod reports whether a line is the method of an HTTP request and the space behind it.
+// isMethod reports whether line is an HTTP method followed by a space.
 func isMethod(line []byte) bool {
 	method, found := bytes.CutSuffix(line, []byte(" "))
 	return found && len(method) > 0 && len(bytes.Trim(method, "ABCDEFGHIJKLMNOPQRSTUVWXYZ")) == 0
 }
 
-// begunConn is a connection of which some bytes were read already.
-type begunConn struct {
+// replayConn is a connection that first returns bytes that were already read from it.
+type replayConn struct {
 	net.Conn
-	begun []byte
+	consumed []byte
 }
 
-// Read is of net.Conn.
-func (c *begunConn) Read(b []byte) (int, error) {
-	if len(c.begun) == 0 {
+// Read implements [net.Conn].
+func (c *replayConn) Read(b []byte) (int, error) {
+	if len(c.consumed) == 0 {
 		return c.Conn.Read(b)
 	}
-	n := copy(b, c.begun)
-	c.begun = c.begun[n:]
+	n := copy(b, c.consumed)
+	c.consumed = c.consumed[n:]
 	return n, nil
 }

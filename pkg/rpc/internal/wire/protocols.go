@@ -7,18 +7,18 @@ import "github.com/cpctl/cpctl/pkg/cluster"
 const (
 	ProtocolRPC    = "cpctl-rpc/1"
 	ProtocolStream = "cpctl-stream/1"
-	ProtocolHTTP   = "http/1.1" // on the socket it has no line of its own: a request begins with its method
+	ProtocolHTTP   = "http/1.1" // on the socket, detected by the request method instead of a preamble
 )
 
-// ProtocolEnrol is for callers without a certificate. The connection has one request
-// and its answer, each as a length (uint32, big endian) and JSON.
+// ProtocolEnrol is for callers without a certificate. The connection carries one request and one
+// response, each encoded as a length (uint32, big endian) followed by JSON.
 const ProtocolEnrol = "cpctl-enrol/1"
 
-// MaxEnrolRequest is the maximum size of a request, which has a certificate request in
-// base64 and a few names.
+// MaxEnrolRequest is the maximum size of an [EnrolRequest], which holds a base64-encoded CSR and a
+// few names.
 const MaxEnrolRequest = 8 << 10
 
-// EnrolRequest is the request of a newcomer.
+// EnrolRequest asks for a certificate in exchange for a join or login token.
 type EnrolRequest struct {
 	TimeoutMS int64                `json:"timeout_ms"`
 	Args      cluster.EnrolRequest `json:"args"`

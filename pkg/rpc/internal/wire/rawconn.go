@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// RawConn is a connection that keeps the error with which reading has ended. In TLS 1.3
-// the client's handshake ends before the server has checked its certificate. A refusal
-// arrives with the first read, but the first write may fail before that.
+// RawConn is a connection that remembers its first read error. In TLS 1.3, the client finishes the
+// handshake before the server has verified the client's certificate. A rejection therefore arrives
+// as an alert on the first read, but a write may fail first with a less useful error.
 type RawConn struct {
 	net.Conn
 	reads      atomic.Uint64 // number of successful reads
-	unanswered atomic.Int64  // bytes sent since the last one
+	unanswered atomic.Int64  // bytes sent since the last successful read
 	err        atomic.Pointer[error]
 }
 
@@ -20,7 +20,7 @@ type RawConn struct {
 // connection.
 const alertTimeout = time.Second
 
-// Read is of net.Conn.
+// Read implements [net.Conn].
 func (c *RawConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
@@ -33,13 +33,13 @@ func (c *RawConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write is of net.Conn.
+// Write implements [net.Conn].
 func (c *RawConn) Write(b []byte) (int, error) {
 	c.unanswered.Add(int64(len(b)))
 	return c.Conn.Write(b)
 }
 
-// ReadError reads the rest of a broken connection and returns the reason for its end.
+// ReadError drains a broken connection and returns its first read error.
 func (c *RawConn) ReadError() error {
 	if err := c.Conn.SetReadDeadline(time.Now().Add(alertTimeout)); err == nil {
 		rest := make([]byte, 4<<10)

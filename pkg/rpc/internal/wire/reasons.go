@@ -8,8 +8,8 @@ import (
 	"github.com/cpctl/cpctl/internal/errtext"
 )
 
-// NoAnswer is the reason for a server that accepts a call and does not answer.
-const NoAnswer = "gives no answer"
+// NoAnswer is the [Reason] for a server that accepts a call but never responds.
+const NoAnswer = "does not respond"
 
 // IsUnknownMethod reports whether a call failed because the server does not have the method, which
 // means that it runs an earlier version.
@@ -17,12 +17,12 @@ func IsUnknownMethod(err error, method string) bool {
 	return err != nil && errtext.IsUnknownMethod(err.Error(), method)
 }
 
-// Reason returns a short text for an error, for lists of servers.
+// Reason returns a short description of err, to be printed after a server's address.
 func Reason(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		if op.Op == "remote error" {
-			return "refuses our certificate"
+			return "rejected the client certificate"
 		}
 		parts := strings.Split(op.Err.Error(), ": ")
 		return parts[len(parts)-1] // "connection refused", "no such file or directory"
@@ -32,7 +32,7 @@ func Reason(err error) string {
 	case errors.Is(err, ErrSilent), errors.Is(err, ErrBroken) && TimeIsOver(err):
 		return NoAnswer
 	case errors.Is(err, ErrBroken):
-		return "the connection broke"
+		return "dropped the connection"
 	}
 
 	return err.Error()

@@ -6,13 +6,13 @@ import (
 	"github.com/google/uuid"
 )
 
-// RequestTime returns the time at which a request was first made. ok is false if its id
-// is not a UUIDv7.
-func RequestTime(id string) (made time.Time, ok bool) {
-	given, err := uuid.Parse(id)
-	if err != nil || given.Version() != 7 || given.String() != id {
+// RequestTime returns the creation time embedded in a request ID. ok is false if the ID is not a
+// UUIDv7 in canonical form.
+func RequestTime(id string) (createdAt time.Time, ok bool) {
+	parsed, err := uuid.Parse(id)
+	if err != nil || parsed.Version() != 7 || parsed.String() != id {
 		return time.Time{}, false
 	}
-	sec, nsec := given.Time().UnixTime()
+	sec, nsec := parsed.Time().UnixTime()
 	return time.Unix(sec, nsec), true
 }

@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// SocketName returns the path of a socket in the form for package net. To that package
-// a name that begins with @ is not a path.
+// SocketName returns a socket path in a form that is safe to pass to package net, which treats a
+// leading @ as the name of an abstract socket.
 func SocketName(path string) string {
 	if strings.HasPrefix(path, "@") {
 		return "./" + path

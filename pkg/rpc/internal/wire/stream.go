@@ -15,13 +15,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// StreamRequest begins a stream, which transfers an archive in either direction. After it
-// the sender of the archive sends chunks and then an empty one. The stream ends with the
-// StreamReply of the server. All parts are a length (uint32, big endian) and that many bytes.
+// A StreamRequest starts a stream, which transfers a payload such as an archive in either direction.
+// The payload follows as a series of chunks, terminated by an empty chunk, and the server ends the
+// stream with a [StreamReply]. Every part is prefixed with its length (uint32, big endian).
 type StreamRequest struct {
 	Op        string                 `json:"op"` // snapshot, state, or one of the names below
 	TimeoutMS int64                  `json:"timeout_ms"`
-	From      *access.Actor          `json:"from,omitempty"` // between nodes: the actor that the first node has authenticated
+	From      *access.Actor          `json:"from,omitempty"` // in a forwarded stream, the actor that the forwarding node authenticated
 	Restore   cluster.RestoreRequest `json:"restore"`
 	Behind    uint64                 `json:"behind,omitempty"` // minimum index of a requested state
 	Apply     *cluster.ApplyRequest  `json:"apply,omitempty"`
@@ -52,27 +52,24 @@ func StreamRefusal(err error) StreamReply {
 	return StreamReply{Err: e, Gone: gone}
 }
 
-// Names of the streams for a restore. A restore without keys has its own name, which
-// servers of older releases refuse. They would ignore a new member of the request and
-// also restore the keys.
+// Stream names for a restore. A restore without keys has its own name, so that older servers reject
+// it. They would ignore a new request field and restore the keys too.
 const (
 	StreamRestore            = "restore"
 	StreamRestoreWithoutKeys = "restore-without-keys"
 )
 
-// StreamApply carries manifests to the leader, and then what changes with them, each as
-// lines of JSON.
+// StreamApply sends manifests to the leader and returns the changed objects, both as JSON Lines.
 const StreamApply = "apply"
 
-// StreamDocuments carries the documents of several tenants at one moment, each as a line of
-// JSON.
+// StreamDocuments returns the documents of several tenants at one revision, as JSON Lines.
 const StreamDocuments = "documents"
 
-// AwaitReady waits until the server accepts the rest, which it tells with an empty chunk. A
-// server that does not know the stream sends a refusal instead, which would be lost if the
-// rest were already being sent: an *store.Error. what names the feature that an older release
-// lacks, such as how to restore without keys.
-func AwaitReady(r io.Reader, what string) error {
+// AwaitReady waits for the empty chunk with which the server accepts a stream. A server that does not
+// support the stream sends an error instead, which would be lost if the client were already sending.
+// AwaitReady returns that error as a [*store.Error]. feature names the operation for the error
+// message, for example "restore without keys".
+func AwaitReady(r io.Reader, feature string) error {
 	b, err := readChunk(r, MaxFrame, nil)
 	if err != nil || len(b) == 0 {
 		return err
@@ -83,14 +80,14 @@ func AwaitReady(r io.Reader, what string) error {
 		return err
 	}
 	if reply.Err == nil || errtext.IsUnknownStream(reply.Err.Message) {
-		return store.Errorf(store.CodeRefused, "a node of an older release does not know how to %s; nothing was changed", what).
+		return store.Errorf(store.CodeRefused, "a node runs an older version that cannot %s; nothing was changed", feature).
 			WithHint("upgrade all nodes, then try again")
 	}
 	return reply.Err
 }
 
-// SendArchive sends an archive behind a StreamRequest. sent reports whether the other side may
-// have the whole archive. An *store.Error is its refusal.
+// SendArchive sends an archive after a [StreamRequest]. sent reports whether the server may have
+// received the whole archive. A [*store.Error] is a rejection by the server.
 func SendArchive(conn io.ReadWriter, archive io.Reader, withoutKeys bool) (sent bool, err error) {
 	if withoutKeys {
 		if err := AwaitReady(conn, "restore without keys"); err != nil {
@@ -100,7 +97,7 @@ func SendArchive(conn io.ReadWriter, archive io.Reader, withoutKeys bool) (sent 
 
 	w := NewChunkWriter(conn)
 	if _, err := io.Copy(w, archive); err != nil {
-		return false, fmt.Errorf("send the archive: %v", err) // it wraps no refusal
+		return false, fmt.Errorf("send the archive: %v", err) // not %w: a *store.Error would look like a rejection
 	}
 	return true, w.Finish(conn)
 }
@@ -114,7 +111,7 @@ func ReadStreamReply(ctx context.Context, conn net.Conn, reply *StreamReply) err
 	return ReadJSON(conn, MaxFrame, reply)
 }
 
-// waitForReply lets reads wait as long as the context allows.
+// waitForReply sets the read deadline to that of ctx, or to the longest duration of a stream.
 func waitForReply(ctx context.Context, conn net.Conn) error {
 	deadline, ok := ctx.Deadline()
 	if !ok {

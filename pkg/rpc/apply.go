@@ -13,17 +13,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Apply sends manifests and waits until the cluster is as they want it, or, with
-// args.DryRun, returns what would change. The same request id makes the change at most
-// once, so it is sent again while that may help.
+// Apply sends manifests and waits until they are applied. With args.DryRun it only returns the
+// planned changes. A request ID takes effect at most once, so Apply retries after temporary errors.
 func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
-	born, timeless := ensureRequestID(&args.RequestID)
-	args.NoTime = timeless
+	createdAt, noTime := ensureRequestID(&args.RequestID)
+	args.NoTime = noTime
 	pause := firstPause
-	unknown := false // an attempt may have been carried out
-	var said error   // by a server, last
+	unknown := false  // an attempt may have taken effect
+	var lastErr error // the last error that a server returned
 	for {
-		args.AgeUS = max(time.Since(born).Microseconds(), 0)
+		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		began := time.Now()
 		applied, err := c.sendManifests(ctx, wanted, args)
 		if err == nil {
@@ -31,12 +30,12 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 		}
 
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
-		unknown = unknown || lost && !args.DryRun
-		if !errors.Is(err, wire.ErrBroken) && (said == nil || !timeIsUp(ctx)) { // that the time is over says less
-			said = err
+		unknown = unknown || (lost && !args.DryRun)
+		if !errors.Is(err, wire.ErrBroken) && (lastErr == nil || !deadlinePassed(ctx)) { // prefer an earlier error to a timeout
+			lastErr = err
 		}
-		retryable := lost || errors.Is(err, store.ErrUnavailable) || unknown && !decidesRequest(err)
-		if retryable && (unknown || hasTimeForAnswer(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
+		retryable := lost || errors.Is(err, store.ErrUnavailable) || (unknown && !isFinalDecision(err))
+		if retryable && (unknown || hasTimeForAttempt(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
 			args.Again = true
 			continue
 		}
@@ -44,15 +43,15 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 		switch {
 		case unknown && retryable:
 			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the manifests were applied (request id %s): %v", args.RequestID, err).
-				WithHint("run the same command again: what is done already changes nothing")
-		case said != nil && retryable:
-			return nil, suggestStatus(said)
+				WithHint("run the same command again; changes that were already applied are not repeated")
+		case lastErr != nil && retryable:
+			return nil, suggestStatus(lastErr)
 		}
-		return nil, suggestStatus(unanswered(err)) // broken: a dry run has changed nothing
+		return nil, suggestStatus(convertReadError(err)) // only a dry run gets here with a broken connection
 	}
 }
 
-// sendManifests makes one attempt.
+// sendManifests makes one attempt to apply the manifests.
 func (c *Client) sendManifests(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
 	var objects []plan.Object
 	reply, err := c.stream(ctx, wire.StreamRequest{Op: wire.StreamApply, Apply: &args}, func(conn net.Conn) (err error) {

@@ -112,7 +112,7 @@ func TestAnApplyWhoseCallerLeavesIsGivenUp(t *testing.T) {
 func TestNoAttemptBeginsThatWouldBeCutOff(t *testing.T) {
 	ctx := within(t, time.Hour)
 	for took, want := range map[time.Duration]bool{0: true, 20 * time.Minute: true, 40 * time.Minute: false} {
-		if got := hasTimeForAnswer(ctx, took); got != want {
+		if got := hasTimeForAttempt(ctx, took); got != want {
 			t.Errorf("after an attempt of %s another one within an hour: %v", took, got)
 		}
 	}

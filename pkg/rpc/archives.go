@@ -10,9 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// AuthenticateArchive checks the origin of an archive with the keys of the cluster. The proof is
-// that of [snapshot.Contents]. A node of an earlier version cannot check it, so the archive is then
-// unauthenticated.
+// AuthenticateArchive verifies the origin of an archive with the cluster keys. The proof comes from
+// [snapshot.Contents]. If the node runs an earlier version that cannot verify it, the archive is
+// reported as unauthenticated.
 //
 // [Client.Restore] rejects only forged archives, and only if the leader is recent enough. A caller
 // that requires an authentic archive must call this first.
@@ -21,7 +21,7 @@ func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) 
 	attempt := func(ctx context.Context, conn *wire.Conn) (*cluster.Origin, error) {
 		origin, err := wire.Do[snapshot.Proof, *cluster.Origin](ctx, conn, method, nil, proof)
 		if wire.IsUnknownMethod(err, method) {
-			return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the node runs an earlier version, which cannot check it"}, nil
+			return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "the node runs an earlier version, which cannot authenticate archives"}, nil
 		}
 		return origin, err
 	}
@@ -31,8 +31,8 @@ func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) 
 	return retry(ctx, c, attempt, retryable, func(last *store.Error) *store.Error { return last })
 }
 
-// Archives lists the archives that the nodes keep: scheduled backups, and the states before
-// restores and deletions of tenants.
+// Archives lists the archives stored on the nodes: scheduled backups, and those saved automatically
+// before a restore or the deletion of a tenant.
 func (c *Client) Archives(ctx context.Context, args cluster.ArchivesRequest) (*cluster.ArchiveList, error) {
 	return callRetrying[cluster.ArchivesRequest, *cluster.ArchiveList](ctx, c, "Cluster.Archives", args)
 }

@@ -13,17 +13,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Write makes a change. It takes effect exactly once, however often it is sent.
+// Write submits a change. The change takes effect exactly once, however often it is sent.
 //
-// Write sends the request again while the answer is that nothing was proposed, or that
-// the outcome is unknown. An empty id is replaced by a UUIDv7. The seed of a generated
-// secret belongs to the request, so that every attempt gives the same secret. A given
-// id may be that of an earlier call, whose attempts may still arrive.
+// Write retries as long as the server reports that nothing was proposed or that the outcome is
+// unknown. If req.ID is empty, Write generates a UUIDv7. Otherwise it assumes that an earlier call
+// may have used the ID and may still be in flight. The request carries the seed for any generated
+// secret, so every attempt yields the same secret.
 func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
-	given := req.ID != ""
-	born, timeless := ensureRequestID(&req.ID)
-	req.NoTime = timeless
-	req.Again = req.Again || given
+	hasID := req.ID != ""
+	createdAt, noTime := ensureRequestID(&req.ID)
+	req.NoTime = noTime
+	req.Again = req.Again || hasID
 	if len(req.Seed) == 0 {
 		req.Seed = make([]byte, 32)
 		rand.Read(req.Seed) // never fails
@@ -36,13 +36,13 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 
 		e := store.Errorf(store.CodeUnknown, "it is not known whether the change was made (request id %s)", req.ID)
 		e.Hint = last.Hint
-		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and later attempts were refused
+		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and the retries were rejected
 			e.Hint = strings.Trim(last.Hint+"\n"+last.Message, "\n")
 		}
 		return e
 	}
 	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (*mutation.Answer, error) {
-		req.AgeUS = max(time.Since(born).Microseconds(), 0)
+		req.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		return wire.Do[mutation.Request, *mutation.Answer](ctx, conn, "Cluster.Write", nil, *req)
 	}, func(err error) (bool, error) {
 		switch {
@@ -51,15 +51,15 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 			return true, nil
 		case errors.Is(err, store.ErrUnavailable):
 			return true, nil
-		case unknown && !decidesRequest(err):
-			return c.hasOthers(), final(wire.ErrorOf(err)) // another server may know the outcome
+		case unknown && !isFinalDecision(err):
+			return c.hasMultipleServers(), final(wire.ErrorOf(err)) // another server may know the outcome
 		}
 
 		return false, err
 	}, final)
 }
 
-// Get returns one document as View shows it.
+// Get returns one document in its display form (see View).
 func (c *Client) Get(ctx context.Context, args cluster.GetRequest) (*cluster.GetAnswer, error) {
 	r, err := callRetrying[cluster.GetRequest, *cluster.GetAnswer](ctx, c, "Cluster.Get", args)
 	return r, suggestStale(args.Read, err)
@@ -71,11 +71,11 @@ func suggestStale(o cluster.ReadOptions, err error) error {
 	if !errors.As(err, &e) || o.Stale || !errors.Is(e, errNoLeader) {
 		return err
 	}
-	return e.WithHint("%s\nwhat a node knew last: the same command with --stale", e.Hint)
+	return e.WithHint("%s\nto read a node's last known state, run the same command with --stale", e.Hint)
 }
 
-// List returns the documents of a kind, sorted by name: all of them, or the
-// page that Limit and Continue ask for.
+// List returns the documents of one kind, sorted by name. It returns all of them unless args.Limit
+// or args.Continue selects a page.
 func (c *Client) List(ctx context.Context, args cluster.ListRequest) (*cluster.ListAnswer, error) {
 	var all *cluster.ListAnswer
 	limit := args.Limit
@@ -89,7 +89,7 @@ func (c *Client) List(ctx context.Context, args cluster.ListRequest) (*cluster.L
 		} else {
 			all.Items, all.Continue = append(all.Items, page.Items...), page.Continue
 		}
-		if page.Continue == "" || limit > 0 && len(all.Items) >= limit {
+		if page.Continue == "" || (limit > 0 && len(all.Items) >= limit) {
 			return all, nil
 		}
 		if limit > 0 {
@@ -105,8 +105,8 @@ func (c *Client) Status(ctx context.Context) (*cluster.Status, error) {
 	return callRetrying[struct{}, *cluster.Status](ctx, c, "Cluster.Status", struct{}{})
 }
 
-// Health reports whether a write would succeed now. With wait it returns as soon as one
-// would.
+// Health reports whether a write would currently succeed. If wait is true, it polls until the
+// cluster is ready or ctx is done.
 func (c *Client) Health(ctx context.Context, wait bool) (*cluster.HealthAnswer, error) {
 	const method = "Cluster.Health"
 	if !wait {
@@ -125,45 +125,46 @@ func (c *Client) Health(ctx context.Context, wait bool) (*cluster.HealthAnswer, 
 	}
 }
 
-// Check makes every member check its files, log and snapshots.
+// Check asks every member to verify its published files, log and Raft snapshots.
 func (c *Client) Check(ctx context.Context, args cluster.CheckRequest) (*cluster.CheckReport, error) {
 	return callRetrying[cluster.CheckRequest, *cluster.CheckReport](ctx, c, "Cluster.Check", args)
 }
 
-// CheckSecret reports whether a client may authenticate with a secret now.
+// CheckSecret reports whether a secret is currently valid for an OAuth client.
 func (c *Client) CheckSecret(ctx context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {
 	return callRetrying[cluster.SecretRequest, *cluster.SecretAnswer](ctx, c, "Cluster.CheckSecret", args)
 }
 
-// CheckKeys verifies what the keys of a tenant sign with the public set of every member.
+// CheckKeys signs a sample token with each of a tenant's signing keys and verifies the tokens
+// against the JWKS that each member publishes.
 func (c *Client) CheckKeys(ctx context.Context, args cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {
 	return callRetrying[cluster.KeyCheckRequest, *cluster.KeyCheck](ctx, c, "Cluster.CheckKeys", args)
 }
 
-// Export returns the private part of a signing key. Each attempt is recorded as an
-// export.
+// Export returns the private part of a signing key. Every attempt, including a retry, is recorded
+// as an export.
 func (c *Client) Export(ctx context.Context, args cluster.ExportRequest) (*cluster.ExportAnswer, error) {
 	return callRetrying[cluster.ExportRequest, *cluster.ExportAnswer](ctx, c, "Cluster.Export", args)
 }
 
-// Enrol gets the certificate for a new node.
+// Enrol obtains the certificate for a new node.
 func (c *Client) Enrol(ctx context.Context, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	return callRetrying[cluster.EnrolRequest, *cluster.Enrolment](ctx, c, "Cluster.Enrol", args)
 }
 
-// Admit makes an enrolled node a member.
+// Admit adds an enrolled node to the cluster.
 func (c *Client) Admit(ctx context.Context, args cluster.AdmitRequest) error {
 	_, err := callRetrying[cluster.AdmitRequest, struct{}](ctx, c, "Cluster.Admit", args)
 	return err
 }
 
-// Join makes the node with the client's credentials a member.
+// Join adds the calling node, identified by the client's credentials, to the cluster.
 func (c *Client) Join(ctx context.Context, args cluster.AdmitRequest) error {
 	_, err := callRetrying[cluster.AdmitRequest, struct{}](ctx, c, "Peer.Join", args)
 	return err
 }
 
-// History returns changes of documents, the oldest first.
+// History returns changes to documents, oldest first.
 func (c *Client) History(ctx context.Context, args cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
 	r, err := callRetrying[cluster.HistoryRequest, *cluster.HistoryAnswer](ctx, c, "Cluster.History", args)
 	return r, suggestStale(args.Read, err)
@@ -174,7 +175,7 @@ func (c *Client) Audit(ctx context.Context, args cluster.AuditRequest) (*cluster
 	return callRetrying[cluster.AuditRequest, *cluster.AuditAnswer](ctx, c, "Cluster.Audit", args)
 }
 
-// AuditCheck verifies the chain of hashes in a member's audit log.
+// AuditCheck verifies the hash chain of a member's audit log.
 func (c *Client) AuditCheck(ctx context.Context, args cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error) {
 	return callRetrying[cluster.AuditCheckRequest, *cluster.AuditCheckAnswer](ctx, c, "Cluster.AuditCheck", args)
 }
@@ -189,13 +190,12 @@ func (c *Client) Revoke(ctx context.Context, args cluster.RevokeRequest) (*clust
 	return callRetrying[cluster.RevokeRequest, *cluster.RevokeAnswer](ctx, c, "Cluster.Revoke", args)
 }
 
-// Rotate begins or ends a roll-over of the certificate authority, or returns its
-// progress.
+// Rotate starts or finishes a CA rotation, or reports its progress.
 func (c *Client) Rotate(ctx context.Context, args cluster.RotateRequest) (*cluster.Authorities, error) {
 	return callRetrying[cluster.RotateRequest, *cluster.Authorities](ctx, c, "Cluster.Rotate", args)
 }
 
-// Transfer transfers leadership to another voter and returns when that one leads.
+// Transfer transfers leadership to another voter and waits until that voter is the leader.
 func (c *Client) Transfer(ctx context.Context, args cluster.TransferRequest) (*cluster.Transferred, error) {
 	if args.From == "" {
 		st, err := c.Status(ctx)
@@ -207,9 +207,9 @@ func (c *Client) Transfer(ctx context.Context, args cluster.TransferRequest) (*c
 	return callRetrying[cluster.TransferRequest, *cluster.Transferred](ctx, c, "Cluster.Transfer", args)
 }
 
-// Rekey changes the cluster key and returns when that is complete. It calls tell with
-// the progress after every step. If a change is already running, it continues that one.
-func (c *Client) Rekey(ctx context.Context, tell func(*cluster.Rekeyed)) (*cluster.Rekeyed, error) {
+// Rekey rotates the cluster key and waits for the rotation to finish. It calls progress after each
+// step. If a rotation is already in progress, Rekey resumes it.
+func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*cluster.Rekeyed, error) {
 	var args cluster.RekeyRequest
 	ensureRequestID(&args.Roll)
 	var last *cluster.Rekeyed
@@ -220,28 +220,27 @@ func (c *Client) Rekey(ctx context.Context, tell func(*cluster.Rekeyed)) (*clust
 		}
 		if err == nil {
 			last, args.Roll = r, r.Roll
-			tell(r)
+			progress(r)
 			if ctx.Err() == nil {
 				continue
 			}
-			err = store.Errorf(store.CodeUnavailable, "the time is over")
+			err = store.Errorf(store.CodeUnavailable, "timed out")
 		}
 
-		if last != nil && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)) { // repeating a step does no harm
+		if last != nil && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)) { // steps are idempotent
 			return nil, rekeyUnfinished(last, err)
 		}
 		return nil, err
 	}
 }
 
-// Renew gets a new certificate for the identity of the client's current one, and for
-// the key of the request. The answer has the certificate and the authorities to trust
-// from now on, but no cluster key. The socket refuses it, because its callers have no
-// certificate.
+// Renew obtains a new certificate for the client's current identity and the public key in csr. The
+// response contains the certificate and the CAs to trust, but not the cluster key. Renew fails on
+// the Unix socket, where callers have no certificate.
 func (c *Client) Renew(ctx context.Context, csr []byte) (*cluster.Enrolment, error) {
 	e, err := callRetrying[cluster.RenewRequest, *cluster.Enrolment](ctx, c, "Cluster.Renew", cluster.RenewRequest{CSR: csr})
 	if err == nil && e == nil {
-		err = store.Errorf(store.CodeInternal, "the server answered without a certificate")
+		err = store.Errorf(store.CodeInternal, "the server's response contains no certificate")
 	}
 	return e, err
 }
@@ -271,62 +270,61 @@ func (c *Client) Roster(ctx context.Context) (*cluster.Roster, error) {
 	return callRetrying[struct{}, *cluster.Roster](ctx, c, "Cluster.Roster", struct{}{})
 }
 
-// Remove removes a member. It takes effect at most once, however often it is sent, and
-// never after it was refused.
+// Remove removes a member. The request takes effect at most once, however often it is sent, and
+// never takes effect after it has been rejected.
 func (c *Client) Remove(ctx context.Context, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
-	born, timeless := ensureRequestID(&args.RequestID)
-	args.NoTime = timeless
+	createdAt, noTime := ensureRequestID(&args.RequestID)
+	args.NoTime = noTime
 	sent := args.Again
 	return callRetryingWith[cluster.RemoveRequest, *cluster.RemoveAnswer](ctx, c, "Cluster.Remove", func() cluster.RemoveRequest {
-		args.AgeUS = max(time.Since(born).Microseconds(), 0)
+		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		args.Again, sent = sent, true
 		return args
 	})
 }
 
-// Promote gives a member a vote.
+// Promote turns a non-voter into a voter.
 func (c *Client) Promote(ctx context.Context, args cluster.MemberRef) (*cluster.PromoteAnswer, error) {
 	return callRetrying[cluster.MemberRef, *cluster.PromoteAnswer](ctx, c, "Cluster.Promote", args)
 }
 
-// SetAutoremove sets when lost members are removed, or returns the current setting. It
-// first reads the current setting, so that a late attempt cannot overwrite a newer
-// change.
+// SetAutoremove configures the automatic removal of lost members, or returns the current setting if
+// args.Set is nil. It sends the current setting along with the new one, so that a delayed attempt
+// cannot overwrite a newer change.
 func (c *Client) SetAutoremove(ctx context.Context, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
 	if args.Set != nil && args.Seen == nil {
-		is, err := callRetrying[cluster.AutoremoveRequest, *cluster.AutoremoveAnswer](ctx, c, "Cluster.SetAutoremove", cluster.AutoremoveRequest{})
+		current, err := callRetrying[cluster.AutoremoveRequest, *cluster.AutoremoveAnswer](ctx, c, "Cluster.SetAutoremove", cluster.AutoremoveRequest{})
 		if err != nil {
 			return nil, err
 		}
-		args.Seen = &is.Autoremove
+		args.Seen = &current.Autoremove
 	}
 	return callRetrying[cluster.AutoremoveRequest, *cluster.AutoremoveAnswer](ctx, c, "Cluster.SetAutoremove", args)
 }
 
-// Leave makes the client's only server leave the cluster. The node then stops. If the
-// connection breaks before its answer, only the other nodes know whether it has left.
+// Leave asks the client's only server to leave the cluster and stop. If the connection is lost
+// before the response arrives, only the other nodes know whether the node has left.
 func (c *Client) Leave(ctx context.Context, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
-	born, timeless := ensureRequestID(&args.RequestID)
-	args.NoTime = timeless
+	createdAt, noTime := ensureRequestID(&args.RequestID)
+	args.NoTime = noTime
 	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (*cluster.RemoveAnswer, error) {
-		args.AgeUS = max(time.Since(born).Microseconds(), 0)
+		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		return wire.Do[cluster.LeaveRequest, *cluster.RemoveAnswer](ctx, conn, "Cluster.Leave", nil, args)
 	}, func(err error) (bool, error) {
-		if errors.Is(err, wire.ErrBroken) { // also when the time is over: it was sent
-			return false, store.Errorf(store.CodeUnknown, "the node was told to leave, and no answer came").
-				WithHint("ask another one whether it has: cpctl cluster members --server HOST:PORT")
+		if errors.Is(err, wire.ErrBroken) { // includes a timeout after the request was sent
+			return false, store.Errorf(store.CodeUnknown, "the node was asked to leave but did not respond").
+				WithHint("check on another node whether it has left: cpctl cluster members --server HOST:PORT")
 		}
 		return errors.Is(err, store.ErrUnavailable), err
 	}, func(last *store.Error) *store.Error { return last })
 }
 
-// rekeyUnfinished returns the error for a change of the cluster key that was not
-// complete when the time was over.
+// rekeyUnfinished returns the error for a cluster key rotation that timed out.
 func rekeyUnfinished(r *cluster.Rekeyed, err error) error {
 	why := strings.Join(r.Waiting, "; ")
 	if why == "" {
 		why = err.Error()
 	}
-	return store.Errorf(store.CodeUnavailable, "the cluster key is not rolled over yet (new key %s, %s): %s", r.KeyID, r.Phase, why).
-		WithHint("the cluster continues to work; a voter that does not come back can be removed: cpctl cluster remove NAME\ncontinue with: cpctl cluster rekey")
+	return store.Errorf(store.CodeUnavailable, "the cluster key rotation has not finished (new key %s, %s): %s", r.KeyID, r.Phase, why).
+		WithHint("the cluster keeps working; if a voter is permanently down, remove it: cpctl cluster remove NAME\ncontinue with: cpctl cluster rekey")
 }

@@ -14,24 +14,39 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Options are the options of a client.
+// Options configures a [Client].
 type Options struct {
-	Servers     []string                  // "unix:PATH" or "HOST:PORT", tried in this order; each address of a HOST counts as a server
-	Credentials *pki.Credentials          // for HOST:PORT; nil if the caller has none
-	Login       string                    // the command for new credentials, for hints; "" for a general one
-	OtherNode   string                    // data directory of another user's node on this machine, for hints; "" if there is none
-	Met         func(server pki.Identity) // called with the identity of each server, over the network; may be nil
-	Waiting     func(server, why string)  // called once if a call has been waiting for a while; may be nil
-	Log         *slog.Logger              // logs attempts and answers; may be nil
+	// Servers are tried in order. Each is "unix:PATH" or "HOST:PORT". Every address that a HOST
+	// resolves to counts as a separate server.
+	Servers []string
+
+	// Credentials authenticate the client to HOST:PORT servers. They may be nil.
+	Credentials *pki.Credentials
+
+	// Login is the command that hints suggest for obtaining new credentials. If it is empty, hints
+	// show a generic command.
+	Login string
+
+	// OtherNode is the data directory of a node that another user runs on this machine, if any. It
+	// is used only in hints.
+	OtherNode string
+
+	// Met, if not nil, is called with the server's identity after each TLS verification.
+	Met func(server pki.Identity)
+
+	// Waiting, if not nil, is called at most once, when a call is taking noticeably long.
+	Waiting func(server, why string)
+
+	// Log, if not nil, logs attempts and responses.
+	Log *slog.Logger
 
 	// Lookup returns the addresses of a host name. If it is nil, the system resolver is
 	// used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
-// Client makes calls to a cluster. It connects at the first call, and repeats a call
-// while the answer is that nothing was proposed. All methods may be called at the same
-// time, and share one connection.
+// A Client makes calls to a cluster. It connects on first use and retries calls for which nothing
+// was proposed. It is safe for concurrent use, and concurrent calls share one connection.
 type Client struct {
 	opts Options
 
@@ -40,12 +55,12 @@ type Client struct {
 	servers      []endpoint             // the resolved addresses of opts.Servers for this round
 	current      int                    // index of the server in use, or of the next one to try
 	round        int                    // number of rounds in which all servers were tried; -1 before the first
-	outcomes     map[string]lastAttempt // of the last attempt at each server
+	outcomes     map[string]lastAttempt // by server
 	waitReported bool                   // opts.Waiting was called
 }
 
-// Pauses between attempts. They are short, so that they do not make an election longer,
-// and grow, so that waiting scripts cause little load.
+// Bounds of the delay between attempts. The delay starts short, so that a call succeeds soon after
+// an election, and grows to limit the load from waiting scripts.
 const (
 	firstPause = 20 * time.Millisecond
 	maxPause   = 100 * time.Millisecond
@@ -54,8 +69,8 @@ const (
 // waitNotice is how long a call waits before opts.Waiting is called.
 const waitNotice = 2500 * time.Millisecond
 
-// reportWait calls opts.Waiting, once, for a call that began long ago. If the only
-// server cannot be reached, the message says what to do.
+// reportWait calls opts.Waiting the first time that a call has taken longer than waitNotice. If the
+// only server is unreachable, it appends a hint to the reason.
 func (c *Client) reportWait(began time.Time, server, why string, connected bool) {
 	c.mu.Lock()
 	report := !c.waitReported && c.opts.Waiting != nil && time.Since(began) >= waitNotice
@@ -83,7 +98,7 @@ func NewClient(o Options) *Client {
 	return c
 }
 
-// Close ends the connection.
+// Close closes the client's connection.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,10 +115,10 @@ func (c *Client) closeConn() error {
 	return err
 }
 
-// decidesRequest reports whether an error is the cluster's decision about a request, or
-// only about one attempt. A node that was removed or cannot continue does not know the
-// outcome of earlier attempts.
-func decidesRequest(err error) bool {
+// isFinalDecision reports whether err is the cluster's final decision on a request, as opposed to
+// the failure of a single attempt. A node that was removed or has failed does not know the outcome
+// of earlier attempts.
+func isFinalDecision(err error) bool {
 	for _, attempt := range []error{store.ErrDenied, store.ErrIntegrity, store.ErrNewer, store.ErrInternal} {
 		if errors.Is(err, attempt) {
 			return false
@@ -112,24 +127,24 @@ func decidesRequest(err error) bool {
 	return true
 }
 
-// ensureRequestID sets an id for a request without one, and returns when the request
-// was first made. noTime is true if the caller's id does not tell.
-func ensureRequestID(id *string) (madeAt time.Time, noTime bool) {
+// ensureRequestID generates a request ID if *id is empty, and returns the time when the request was
+// created. noTime is true if the caller supplied an ID that contains no timestamp.
+func ensureRequestID(id *string) (createdAt time.Time, noTime bool) {
 	if *id == "" {
-		*id = uuid.Must(uuid.NewV7()).String() // only randomness could fail, and it never does
-		return time.Now(), false               // monotonic from here on
+		*id = uuid.Must(uuid.NewV7()).String() // fails only if crypto/rand does, which cannot happen
+		return time.Now(), false               // includes a monotonic clock reading
 	}
-	if made, ok := wire.RequestTime(*id); ok {
-		return made, false // an earlier process may have made it
+	if t, ok := wire.RequestTime(*id); ok {
+		return t, false // the ID may come from an earlier process
 	}
 	return time.Now(), true
 }
 
-// logAnswers returns a function that logs the stamp of each answer.
-func logAnswers(log *slog.Logger, server string) func(wire.Stamp) {
+// logResponses returns a function that logs the stamp of each response.
+func logResponses(log *slog.Logger, server string) func(wire.Stamp) {
 	return func(st wire.Stamp) {
-		if st.Node != "" { // a refused connection has no stamp
-			log.Debug("answered", "server", server, "node", st.Node, "index", st.Index, "age_ms", st.AgeMS)
+		if st.Node != "" { // the response on a rejected connection has no stamp
+			log.Debug("received response", "server", server, "node", st.Node, "index", st.Index, "age_ms", st.AgeMS)
 		}
 	}
 }

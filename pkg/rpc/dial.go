@@ -18,14 +18,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// dialTimeout limits one attempt to connect, so that there is time to try the next
-// server.
+// dialTimeout limits a single connection attempt, which leaves time to try the next server.
 const dialTimeout = 5 * time.Second
 
-// firstDialTimeout is the limit of the first attempt if there are several servers.
+// firstDialTimeout replaces dialTimeout in the first round if there are several servers.
 const firstDialTimeout = time.Second
 
-// dial connects to the socket or to the port of a node, with one of its protocols.
+// dial connects to a node's Unix socket or TLS port and selects the given protocol.
 func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Conn, error) {
 	if path, ok := strings.CutPrefix(to.address, "unix:"); ok {
 		return dialSocket(ctx, path, protocol)
@@ -33,10 +32,10 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 
 	host, _, err := net.SplitHostPort(to.name)
 	if err != nil {
-		return nil, store.Errorf(store.CodeInvalid, "server %q is neither unix:PATH nor HOST:PORT", to.name)
+		return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be unix:PATH or HOST:PORT", to.name)
 	}
 	if c.opts.Credentials == nil {
-		return nil, store.Errorf(store.CodeDenied, "server %s wants a certificate, and there is none", to.name).
+		return nil, store.Errorf(store.CodeDenied, "server %s requires a client certificate, but none is configured", to.name).
 			WithHint("log in with a token: cpctl login %s --token-file FILE --name CONTEXT", to.name)
 	}
 
@@ -48,7 +47,7 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 		return nil, to.err
 	}
 
-	cfg.ServerName = host // for proxies that select the server by it; nodes ignore it
+	cfg.ServerName = host // for proxies that route by SNI; nodes ignore it
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", to.address)
@@ -56,7 +55,7 @@ func (c *Client) dial(ctx context.Context, to endpoint, protocol string) (net.Co
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	}
 	if other := new(pki.OtherGeneration); errors.As(err, &other) && other.Earlier() {
-		showCertificate(ctx, to.address, cfg)
+		presentCertificate(ctx, to.address, cfg)
 	}
 	if err == nil && c.isSelf(conn.(*tls.Conn)) {
 		conn.Close()
@@ -75,10 +74,10 @@ func (c *Client) isSelf(conn *tls.Conn) bool {
 	return err == nil && id.NodeID == own.NodeID
 }
 
-// showCertificate connects to a node of an earlier generation of the cluster only to
-// show it our certificate. The node sees that the cluster was recovered without it, and
-// stops. dial has refused that node before it could see the certificate.
-func showCertificate(ctx context.Context, server string, cfg *tls.Config) {
+// presentCertificate presents the client's certificate to a node of an earlier cluster generation. The
+// node learns from it that the cluster was recovered without it, and stops. This takes a second
+// connection, because dial aborts the handshake before the certificate is sent.
+func presentCertificate(ctx context.Context, server string, cfg *tls.Config) {
 	cfg = cfg.Clone()
 	cfg.VerifyConnection = nil
 	if conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", server); err == nil {
@@ -86,8 +85,8 @@ func showCertificate(ctx context.Context, server string, cfg *tls.Config) {
 	}
 }
 
-// clientTLS returns the TLS configuration with our certificate. An error has CodeDenied
-// if the credentials are invalid, because later attempts would fail too.
+// clientTLS returns a TLS configuration with the client's certificate. Invalid credentials yield
+// CodeDenied, because retrying cannot help.
 func (c *Client) clientTLS(protocol string) (*tls.Config, error) {
 	own := *c.opts.Credentials
 	if err := c.checkCertificate(own, time.Now()); err != nil {
@@ -101,8 +100,8 @@ func (c *Client) clientTLS(protocol string) (*tls.Config, error) {
 
 	cfg, err := pki.ClientTLS(own, id.ClusterID, id.Generation, nil, protocol, "")
 	if err != nil {
-		return nil, store.Errorf(store.CodeDenied, "the credentials cannot be used: %v", err).
-			WithHint("certificate and key must belong together; see: cpctl context show")
+		return nil, store.Errorf(store.CodeDenied, "invalid credentials: %v", err).
+			WithHint("the certificate must match the private key; see: cpctl context show")
 	}
 	if met := c.opts.Met; met != nil {
 		verify := cfg.VerifyConnection

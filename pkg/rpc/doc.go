@@ -1,16 +1,18 @@
-// Package rpc is the client for calls to a node. The protocol is net/rpc with typed
-// errors, over the unix socket for operators on the machine and over TLS for others.
-// Archives are sent as streams over the same port.
+// Package rpc implements the client for a node's RPC interface. The protocol is net/rpc with typed
+// errors. Local operators use the node's Unix socket, and all other callers use TLS. Archives and
+// manifests are streamed over the same socket or port.
 //
-// Begin with NewClient. calls.go has a method for each call, and retry.go decides when
-// a call is repeated. The rest is below internal/:
+// Start with [NewClient]. calls.go has a method for each call, and retry.go decides when to retry.
+// The other parts are under internal/:
 //
-//	server      answers calls; NewServer starts it
-//	public      answers everybody over HTTP
-//	secretcheck compares client secrets with their hashes
-//	wire        the messages on a connection
-//	quota       limits for each caller of a server
-//	restored    the answer to a restore
+//	server      handles calls; created by NewServer
+//	public      serves discovery, JWKS and client registration over HTTP
+//	forward     forwards streams to the leader
+//	secretcheck verifies client secrets against their hashes
+//	wire        defines the wire format
+//	quota       limits the resources of each caller
+//	restored    builds the response to a restore
+//	weigh       compares the state digests of members
 //
-// Package cluster has the requests and the answers.
+// Package cluster defines the request and response types.
 package rpc

@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// State returns the documents of several tenants as they are at one moment.
+// State returns the documents of several tenants, all read at the same revision.
 func (c *Client) State(ctx context.Context, args cluster.StateRequest) (*cluster.StateAnswer, error) {
 	answer := new(cluster.StateAnswer)
 	reply, err := c.readStream(ctx, wire.StreamRequest{Op: wire.StreamDocuments, Documents: &args}, func(conn net.Conn) (err error) {

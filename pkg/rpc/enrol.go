@@ -14,31 +14,30 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Enrol gets a certificate for the holder of a token, a node or an operator, from the
-// first server (HOST:PORT) that can be reached.
+// Enrol exchanges a join or login token for a certificate. It uses the first reachable server
+// (HOST:PORT).
 //
-// It sends nothing to a server before that has proved to be a node of the token's
-// cluster. It repeats the request while that may help; that is harmless, because the
-// certificate request remains the same. Refusals are *store.Error: CodeDenied if the
-// token is used, expired, revoked or unknown, or if the server belongs to another
-// cluster, and CodeExists if the name is taken.
+// Enrol sends nothing until the server has proved that it is a node of the token's cluster. It
+// retries after temporary errors, which is safe because the certificate request stays the same. A
+// rejection is a [*store.Error]. Its code is CodeDenied if the token is used, expired, revoked or
+// unknown, or if the server belongs to another cluster, and CodeExists if the name is taken.
 func Enrol(ctx context.Context, servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	return EnrolWith(ctx, nil, servers, token, req)
 }
 
-// EnrolWith is Enrol with a function that resolves host names. If it is nil, the system
-// resolver is used.
+// EnrolWith is like [Enrol] but resolves host names with lookup. If lookup is nil, it uses the
+// system resolver.
 func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string) ([]string, error), servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	req.Token = token.ID
 	req.Secret = token.Secret[:]
 	for _, server := range servers {
 		if _, _, err := net.SplitHostPort(server); err != nil || strings.HasPrefix(server, "unix:") {
-			return nil, store.Errorf(store.CodeInvalid, "server %q is not HOST:PORT", server)
+			return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be HOST:PORT", server)
 		}
 	}
 
 	began, pause := time.Now(), firstPause
-	said := map[string]string{}
+	failures := map[string]string{}
 	for {
 		all := resolveServers(ctx, lookup, servers) // in each round, because addresses may change
 		var foreign *store.Error
@@ -60,8 +59,8 @@ func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string
 			if errors.As(err, &refusal) && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
 				return nil, refusal
 			}
-			if ctx.Err() == nil || said[server.String()] == "" {
-				said[server.String()] = wire.Reason(err)
+			if ctx.Err() == nil || failures[server.String()] == "" {
+				failures[server.String()] = wire.Reason(err)
 			}
 		}
 
@@ -69,7 +68,7 @@ func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string
 			return nil, foreign
 		}
 		if !waitRetry(ctx, &pause, 0) {
-			return nil, (&Client{opts: Options{Servers: servers}, servers: all}).timedOut(said, time.Since(began))
+			return nil, (&Client{opts: Options{Servers: servers}, servers: all}).timedOut(failures, time.Since(began))
 		}
 	}
 }
@@ -110,8 +109,8 @@ func requestEnrolment(ctx context.Context, conn net.Conn, server endpoint, ca [3
 	return e, nil
 }
 
-// dialForEnrolment connects to a server and verifies that it belongs to the cluster
-// with this authority.
+// dialForEnrolment connects to a server and verifies that its certificate was issued by the CA with
+// the given fingerprint.
 func dialForEnrolment(ctx context.Context, server endpoint, ca [32]byte) (net.Conn, error) {
 	if server.err != nil {
 		return nil, server.err
@@ -120,14 +119,14 @@ func dialForEnrolment(ctx context.Context, server endpoint, ca [32]byte) (net.Co
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	cfg := pki.NewcomerTLS(ca, wire.ProtocolEnrol)
-	cfg.ServerName, _, _ = net.SplitHostPort(server.name) // for proxies that select the server by it
+	cfg.ServerName, _, _ = net.SplitHostPort(server.name) // for proxies that route by SNI
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", server.address)
 	var alert *net.OpError // a TLS alert, for example about the protocol
 	var notTLS tls.RecordHeaderError
 	switch {
 	case errors.As(err, &notTLS), errors.As(err, &alert) && alert.Op == "remote error":
-		return nil, store.Errorf(store.CodeDenied, "server %s is not a node that takes newcomers: %v", server, err).
-			WithHint("look at the address and the port: it is that of cpctl node --listen; nothing was said to the server")
+		return nil, store.Errorf(store.CodeDenied, "server %s is not a cpctl node that accepts join or login tokens: %v", server, err).
+			WithHint("check that the address and port match the node's --listen flag; the token was not sent")
 	case err != nil:
 		return nil, err
 	}

@@ -10,25 +10,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// lastAttempt is the outcome of the last attempt at a server.
+// lastAttempt is the outcome of the most recent attempt to call a server.
 type lastAttempt struct {
-	refusal  *store.Error // the server does not accept us, or we do not accept it
+	refusal  *store.Error // set if the server rejected the client, or the client rejected the server
 	answered bool         // the server accepted a call
 }
 
-// recordAttempt stores the outcome of a failed attempt; raw is nil if there was no
-// connection. It returns the error if the server has refused us, by TLS or a Goodbye.
-// In that case it has not carried out the request.
+// recordAttempt stores the outcome of a failed attempt. raw is nil if no connection was established.
+// If the server rejected the client with a TLS alert or a Goodbye, recordAttempt returns the reason,
+// and the request is known not to have been executed.
 func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *store.Error {
 	var o lastAttempt
-	var bye *wire.Goodbye
+	var goodbye *wire.Goodbye
 	switch {
-	case errors.As(err, &bye) && bye.Unsound:
-		e := *bye.Err
+	case errors.As(err, &goodbye) && goodbye.Unsound:
+		e := *goodbye.Err
 		e.Message = "server " + server + ": " + e.Message
 		o.refusal = &e
-	case errors.As(err, &bye):
-		o.refusal = store.Errorf(store.CodeDenied, "server %s: %s", server, bye.Err.Message).
+	case errors.As(err, &goodbye):
+		o.refusal = store.Errorf(store.CodeDenied, "server %s: %s", server, goodbye.Err.Message).
 			WithHint("log in again with a new token: %s", c.loginCommand())
 	case wire.TimeIsOver(err), errors.Is(err, wire.ErrSilent): // reveals nothing about the server
 		return nil
@@ -49,8 +49,8 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 	return o.refusal
 }
 
-// refusalAfterClose returns the reason for which a server has closed a connection, or
-// nil if it has not refused us.
+// refusalAfterClose returns the reason why a server closed the connection, or nil if the server did
+// not reject the client.
 func (c *Client) refusalAfterClose(server string, raw *wire.RawConn) *store.Error {
 	if path, local := strings.CutPrefix(server, "unix:"); local {
 		return otherUserRefusal(path, raw.Conn)
@@ -58,10 +58,10 @@ func (c *Client) refusalAfterClose(server string, raw *wire.RawConn) *store.Erro
 	return c.explainRefusal(server, raw.ReadError())
 }
 
-// finalRefusal returns the error to report after every server was asked, if one has
-// refused us and none of the others can be reached. It returns nil while another server
-// may still accept us. An unknown host name, or a server with a wrong state, says
-// nothing about the other servers.
+// finalRefusal returns the error to report once every server has been tried, at least one has
+// rejected the client, and the rest are unreachable. It returns nil while a server may still accept
+// the client. An unknown host name or a server with diverged state is not final as long as another
+// server is merely unreachable.
 func (c *Client) finalRefusal() *store.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -86,46 +86,46 @@ func (c *Client) finalRefusal() *store.Error {
 	return refusal
 }
 
-// hasRefused reports whether a server refused us at the last attempt.
+// hasRefused reports whether a server rejected the client's most recent attempt.
 func (c *Client) hasRefused(server string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.outcomes[server].refusal != nil
 }
 
-// findLiveServer finds a server that answers, and makes it the current one. A stream
-// needs that first, because a server sends nothing before the end of a stream. If all
-// servers are silent, it continues until the time is over. Other errors are ignored
-// here, because the stream will report them.
+// findLiveServer pings the servers and makes the first one that responds the current server. Streams
+// need this, because a server sends nothing until a stream ends and so cannot be told apart from one
+// that hangs. If no server responds, findLiveServer retries until ctx is done. It ignores other
+// errors, which the stream will report.
 func (c *Client) findLiveServer(ctx context.Context) error {
-	began, said := time.Now(), map[string]string{}
+	began, failures := time.Now(), map[string]string{}
 	for {
-		clear(said)
+		clear(failures)
 		for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
 			conn, server, err := c.connection(ctx)
 			if err == nil {
 				_, err = wire.Do[struct{}, struct{}](ctx, conn, "Cluster."+wire.PingMethod, nil, struct{}{})
-				if bye := new(wire.Goodbye); errors.As(err, &bye) {
+				if goodbye := new(wire.Goodbye); errors.As(err, &goodbye) {
 					c.dropConn(conn)
 				}
 				if !errors.Is(err, wire.ErrBroken) {
-					return nil // any answer will do
+					return nil // any response shows that the server is alive
 				}
 				c.nextServer(conn, true)
 			}
 			if why := wire.Reason(err); why == wire.NoAnswer {
-				said[server] = why
-				if !timeIsUp(ctx) {
+				failures[server] = why
+				if !deadlinePassed(ctx) {
 					c.reportWait(began, server, why, conn != nil)
 				}
 			}
 		}
 
-		if len(said) < len(c.allServers()) {
+		if len(failures) < len(c.allServers()) {
 			return nil
 		}
-		if timeIsUp(ctx) {
-			return c.timedOut(said, time.Since(began))
+		if deadlinePassed(ctx) {
+			return c.timedOut(failures, time.Since(began))
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownerOf returns the user id of a file's owner. If the file is hidden in a directory,
-// it is the owner of that directory. It is -1 if nothing is visible.
+// ownerOf returns the UID of a file's owner. If the file is inaccessible, it returns the owner of
+// the nearest accessible parent directory, or -1 if there is none.
 func ownerOf(path string) int {
 	for at := filepath.Clean(path); ; at = filepath.Dir(at) {
 		var st unix.Stat_t

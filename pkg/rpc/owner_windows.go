@@ -1,4 +1,4 @@
 package rpc
 
-// ownerOf returns -1: nodes, and so their sockets, are on other systems.
+// ownerOf always returns -1, because nodes do not run on Windows.
 func ownerOf(string) int { return -1 }

@@ -6,7 +6,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Policy returns the cluster's policy, after changing it if the request has a new one.
+// Policy returns the cluster's policy. If args.Set is not nil, it changes the policy first.
 func (c *Client) Policy(ctx context.Context, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
 	if args.Set != nil {
 		ensureRequestID(&args.RequestID)

@@ -15,12 +15,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// TLS alerts (RFC 8446, section 6) with which a server refuses our certificate.
-// crypto/tls has no types for the alerts of the other side, only these texts.
+// TLS alerts (RFC 8446, section 6) with which a server rejects the client. crypto/tls exports no
+// type for alerts received from the peer, so they are matched by text.
 var (
 	alertBad       = tls.AlertError(42).Error() // bad_certificate: revoked, another generation, or a role without access
 	alertRevoked   = tls.AlertError(44).Error() // certificate_revoked
-	alertExpired   = tls.AlertError(45).Error() // certificate_expired, or not good yet
+	alertExpired   = tls.AlertError(45).Error() // certificate_expired: expired or not yet valid
 	alertUnknown   = tls.AlertError(46).Error() // certificate_unknown
 	alertUnknownCA = tls.AlertError(48).Error() // unknown_ca
 	alertDenied    = tls.AlertError(49).Error() // access_denied
@@ -29,10 +29,9 @@ var (
 	alertVersion   = tls.AlertError(70).Error()  // protocol_version
 )
 
-// explainRefusal returns an error of CodeDenied with a hint if the server has refused
-// us, or we the server. For an unknown host name the error has CodeUnavailable. For all
-// other errors, such as a failed connection, it returns nil, because a later attempt
-// may succeed.
+// explainRefusal returns a CodeDenied error with a hint if err means that the server rejected the
+// client or the client rejected the server. It returns a CodeUnavailable error for an unknown host
+// name. For errors that a retry may fix, such as a failed connection, it returns nil.
 func (c *Client) explainRefusal(server string, err error) *store.Error {
 	if path, local := strings.CutPrefix(server, "unix:"); local {
 		return socketRefusal(path, err)
@@ -43,9 +42,9 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		if errors.As(err, new(*pki.OtherGeneration)) {
 			return store.Errorf(store.CodeDenied, "server %s: %s", server, own.Message).WithHint("%s", own.Hint)
 		}
-		if own.Code == store.CodeDenied && own.Hint == "" { // of package pki: another cluster, no node
+		if own.Code == store.CodeDenied && own.Hint == "" { // from package pki: wrong cluster, or not a node
 			return store.Errorf(store.CodeDenied, "server %s: %s", server, own.Message).
-				WithHint("see where the commands go and as whom: cpctl context show")
+				WithHint("check the server and identity in use: cpctl context show")
 		}
 		if own.Code == store.CodeDenied || own.Code == store.CodeInvalid {
 			return own
@@ -53,14 +52,14 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 		return nil
 	}
 
-	var unnamed *net.DNSError
-	if errors.As(err, &unnamed) && unnamed.IsNotFound {
-		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: there is no such host", server).
-			WithHint("is the name right? see: cpctl context show")
+	var dnsErr *net.DNSError
+	if errors.As(err, &dnsErr) && dnsErr.IsNotFound {
+		return store.Errorf(store.CodeUnavailable, "cannot connect to %s: no such host", server).
+			WithHint("check the host name: cpctl context show")
 	}
 	if errors.As(err, new(tls.RecordHeaderError)) {
-		return store.Errorf(store.CodeDenied, "server %s is no node: it does not speak TLS", server).
-			WithHint("the address of a node is that of its --listen; see where the commands go: cpctl context show")
+		return store.Errorf(store.CodeDenied, "server %s is not a cpctl node: it does not use TLS", server).
+			WithHint("use the address from the node's --listen flag; check the server in use: cpctl context show")
 	}
 
 	var theirs *tls.CertificateVerificationError
@@ -75,59 +74,59 @@ func (c *Client) explainRefusal(server string, err error) *store.Error {
 	return nil
 }
 
-// untrustedServer returns the error for a server whose certificate we do not accept.
+// untrustedServer returns the error for a server whose certificate failed verification.
 func (c *Client) untrustedServer(server string, err *tls.CertificateVerificationError) *store.Error {
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return store.Errorf(store.CodeDenied, "server %s is of another cluster than this context, or the authority of the cluster was replaced since: its certificate has another one", server).
-			WithHint("see where the commands go: cpctl context show\nif it is the cluster that is meant (cpctl cluster rotate-ca was used), log in again with a new token: %s", c.loginCommand())
+		return store.Errorf(store.CodeDenied, "the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated", server).
+			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), log in again with a new token: %s", c.loginCommand())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
-		return clockError("the authority of the cluster of server %s is good from %s to %s, and the clock of this machine says %s",
+		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint("set the clock; if it is right, a clock was wrong when the cluster was founded: type cpctl cluster rotate-ca at a node,\nand log in again with a new token: %s", c.loginCommand())
+			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca on a node,\nthen log in again with a new token: %s", c.loginCommand())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		at := invalid.Cert
-		return clockError("the certificate of server %s is good from %s to %s, and the clock of this machine says %s",
+		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(at.NotBefore), formatTime(at.NotAfter), formatTime(time.Now())).
-			WithHint("set the clock; if it is right, the node has not renewed its certificate: its log says why")
+			WithHint("check this machine's clock; if it is correct, the node failed to renew its certificate: see the node's log")
 	}
 
-	return store.Errorf(store.CodeDenied, "the certificate of server %s is not that of a node: %v", server, err.Err)
+	return store.Errorf(store.CodeDenied, "server %s did not present a valid node certificate: %v", server, err.Err)
 }
 
-// explainAlert returns the error for a server that does not accept our certificate.
+// explainAlert returns the error for a TLS alert from a server, or nil if a retry may succeed.
 func (c *Client) explainAlert(server, alert string) *store.Error {
-	who := "our certificate"
+	who := "the client certificate"
 	if c.opts.Credentials != nil {
 		if id, err := c.opts.Credentials.Identity(); err == nil {
 			who = "the certificate of " + id.String()
 		}
 	}
 	refused := func(why string) *store.Error {
-		return store.Errorf(store.CodeDenied, "server %s refuses %s: %s", server, who, why)
+		return store.Errorf(store.CodeDenied, "server %s rejected %s: %s", server, who, why)
 	}
 	switch alert {
 	case alertExpired:
-		return clockError("%v", refused("by its clock it has expired or is not good yet")).
-			WithHint("compare the clocks of both machines; if it has expired, log in again: %s", c.loginCommand())
+		return clockError("%v", refused("it has expired or is not yet valid according to the server's clock")).
+			WithHint("compare the clocks of both machines; if the certificate has expired, log in again: %s", c.loginCommand())
 	case alertUnknownCA:
-		return refused("it was not issued by that cluster, or by an authority that was replaced since").
-			WithHint("see where the commands go and as whom: cpctl context show\nif it is the cluster that is meant (cpctl cluster rotate-ca was used), log in again with a new token: %s", c.loginCommand())
+		return refused("it was issued by another cluster, or by a CA that has since been rotated").
+			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), log in again with a new token: %s", c.loginCommand())
 	case alertBad, alertRevoked, alertUnknown, alertDenied, alertRequired:
-		return refused("it was revoked, or is of a time before the cluster was recovered").
+		return refused("it was revoked, or was issued before the cluster was recovered").
 			WithHint("log in again with a new token: %s", c.loginCommand())
 	case alertProtocol:
-		return store.Errorf(store.CodeDenied, "server %s does not speak the protocol of this cpctl", server).
-			WithHint("is it the port of a node (--listen), and of this version? see: cpctl version")
+		return store.Errorf(store.CodeDenied, "server %s does not support the protocol of this cpctl version", server).
+			WithHint("check that the port is a node's --listen port and that the versions match: cpctl version")
 	case alertVersion:
-		return store.Errorf(store.CodeDenied, "server %s does not speak TLS 1.3", server).WithHint("is it the port of a node (--listen)?")
+		return store.Errorf(store.CodeDenied, "server %s does not support TLS 1.3", server).WithHint("check that the port is a node's --listen port")
 	}
 
 	return nil // internal errors and similar alerts may be temporary
 }
 
-// checkCertificate checks that our own certificate is valid now.
+// checkCertificate returns an error if the client's own certificate has expired or is not yet valid.
 func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 	id, err := own.Identity()
 	if err != nil {
@@ -142,28 +141,28 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 	switch {
 	case now.After(cert.NotAfter):
 		return store.Errorf(store.CodeDenied, "the certificate of %s expired on %s", id, formatTime(cert.NotAfter)).
-			WithHint("log in again with a new token: %s\nan admin makes one: cpctl token create --role %s --name %s\n(the clock of this machine says %s)",
+			WithHint("log in again with a new token: %s\nan admin can create the token: cpctl token create --role %s --name %s\n(the time on this machine is %s)",
 				c.loginCommand(), id.Role, id.Name, formatTime(now))
 	case now.Before(cert.NotBefore):
-		return clockError("the certificate of %s is good from %s on, and the clock of this machine says %s", id, formatTime(cert.NotBefore), formatTime(now)).
-			WithHint("set the clock")
+		return clockError("the certificate of %s is not valid before %s, but the time on this machine is %s", id, formatTime(cert.NotBefore), formatTime(now)).
+			WithHint("check this machine's clock")
 	}
 
 	return nil
 }
 
-// clockError returns an error of CodeDenied for which [OfClocks] is true.
+// clockError returns a CodeDenied error for which [OfClocks] reports true.
 func clockError(format string, args ...any) *store.Error {
 	return store.Errorf(store.CodeDenied, "%s%.0w", fmt.Sprintf(format, args...), errtext.ErrClock)
 }
 
-// OfClocks reports whether an error may be caused by a wrong clock, so that it
-// disappears when the clock is set.
+// OfClocks reports whether err may be caused by an incorrect clock, in which case correcting the
+// clock resolves it.
 func OfClocks(err error) bool {
 	return errors.Is(err, errtext.ErrClock)
 }
 
-// loginCommand returns the command for new credentials.
+// loginCommand returns the command that hints suggest for obtaining new credentials.
 func (c *Client) loginCommand() string {
 	if c.opts.Login != "" {
 		return c.opts.Login

@@ -14,76 +14,77 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// callRetrying makes a call that may be repeated after any error. If it changes
-// something, its outcome is unknown when the time is over and the answer to an attempt
-// is missing.
+// callRetrying makes a call that is safe to retry after any error. If the call changes state and
+// times out after the response to an attempt was lost, the error has CodeUnknown.
 func callRetrying[A, R any](ctx context.Context, c *Client, method string, args A) (R, error) {
 	return callRetryingWith[A, R](ctx, c, method, func() A { return args })
 }
 
-// errEarlier is the answer of a server that does not know a call.
-var errEarlier = store.Errorf(store.CodeUnavailable, "the node runs an earlier version, which does not know this command").
-	WithHint("ask another one with --server, or upgrade it")
+// errUnsupportedMethod is returned if the server does not have the method.
+var errUnsupportedMethod = store.Errorf(store.CodeUnavailable, "the node runs an earlier version, which does not support this command").
+	WithHint("use another node with --server, or upgrade this one")
 
-// callRetryingWith is callRetrying with new arguments for each attempt.
+// callRetryingWith is like callRetrying but calls args to get the arguments for each attempt.
 func callRetryingWith[A, R any](ctx context.Context, c *Client, method string, args func() A) (R, error) {
 	unknown := false
-	var told *store.Error // answer of a server that the outcome is unknown or not complete
+	var serverErr *store.Error // the last CodeUnknown error that a server returned
 	final := func(last *store.Error) *store.Error {
 		if !unknown {
 			return last
 		}
 
-		e := store.Errorf(store.CodeUnknown, "it is not known whether this was done: it was sent, and no answer came")
-		next := "the same command again does the rest"
+		e := store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: it was sent, but no response arrived")
+		next := "run the same command again to complete it"
 		if method == "Cluster.CreateToken" {
-			next = "run it again; a token that was lost shows in cpctl token list, and can be revoked"
+			next = "run the command again; if the first attempt created a token, find it with cpctl token list and revoke it"
 		}
-		said := last.Hint
-		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and later attempts were refused
-			said += "\n" + last.Message
+		details := last.Hint
+		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and the retries were rejected
+			details += "\n" + last.Message
 		}
-		if told != nil {
-			e = told
-			if !errtext.StatesOutcome(told.Message) {
-				e = store.Errorf(store.CodeUnknown, "it is not known whether this was done: %s", told.Message)
+		if serverErr != nil {
+			e = serverErr
+			if !errtext.StatesOutcome(serverErr.Message) {
+				e = store.Errorf(store.CodeUnknown, "it is not known whether the request took effect: %s", serverErr.Message)
 			}
-			if strings.Contains(said, told.Message) { // do not repeat the message
-				said = told.Hint
+			if strings.Contains(details, serverErr.Message) { // do not repeat the message
+				details = serverErr.Hint
 			}
 		}
 
-		return e.WithHint("%s", strings.TrimLeft(said+"\n"+next, "\n"))
+		return e.WithHint("%s", strings.TrimLeft(details+"\n"+next, "\n"))
 	}
 	return retry(ctx, c, func(ctx context.Context, conn *wire.Conn) (R, error) {
 		r, err := wire.Do[A, R](ctx, conn, method, nil, args())
 		if wire.IsUnknownMethod(err, method) {
-			err = errEarlier
+			err = errUnsupportedMethod
 		}
 		return r, err
 	}, func(err error) (bool, error) {
-		if err == error(errEarlier) {
-			return c.hasOthers(), err
+		if err == error(errUnsupportedMethod) {
+			return c.hasMultipleServers(), err
 		}
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
 		if errors.Is(err, store.ErrUnknown) {
-			told = wire.ErrorOf(err)
+			serverErr = wire.ErrorOf(err)
 		}
-		unknown = unknown || lost && !server.OnlyReads(method) && method != "Cluster.Check" // which reports the faults, repaired or not
+		// Cluster.Check can repair, but its result is only a report, so it counts as a read.
+		changesState := !server.OnlyReads(method) && method != "Cluster.Check"
+		unknown = unknown || (lost && changesState)
 		switch {
 		case lost, errors.Is(err, store.ErrUnavailable):
 			return true, err
-		case unknown && !decidesRequest(err):
-			return c.hasOthers(), final(wire.ErrorOf(err)) // another server may know the outcome
+		case unknown && !isFinalDecision(err):
+			return c.hasMultipleServers(), final(wire.ErrorOf(err)) // another server may know the outcome
 		}
 
 		return false, err
 	}, final)
 }
 
-// callOnce makes a call to the first server that can be reached.
+// callOnce calls the first reachable server and does not retry.
 func callOnce[A, R any](ctx context.Context, c *Client, method string, args A) (R, error) {
-	began, said := time.Now(), map[string]string{}
+	began, failures := time.Now(), map[string]string{}
 	var zero R
 	for asked := 0; asked == 0 || asked < len(c.allServers()); asked++ {
 		conn, server, err := c.connection(ctx)
@@ -102,23 +103,22 @@ func callOnce[A, R any](ctx context.Context, c *Client, method string, args A) (
 		} else {
 			c.recordAttempt(server, nil, err)
 		}
-		said[server] = wire.Reason(err)
+		failures[server] = wire.Reason(err)
 	}
 
 	if refusal := c.finalRefusal(); refusal != nil {
 		return zero, refusal
 	}
-	return zero, c.timedOut(said, time.Since(began))
+	return zero, c.timedOut(failures, time.Since(began))
 }
 
-// retry makes attempts until one succeeds, fails for good, or the context ends. again
-// reports whether an error is worth another attempt, and returns the error for the
-// caller if not. final returns the error for the caller if the time is over or every
-// attempt would be refused.
+// retry calls attempt until it succeeds or fails permanently, or until ctx is done. shouldRetry
+// reports whether an error is temporary, and otherwise returns the error for the caller. final
+// converts the last error for the caller after a timeout, or when no server will accept the client.
 func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, *wire.Conn) (R, error),
-	again func(error) (bool, error), final func(*store.Error) *store.Error) (R, error) {
+	shouldRetry func(error) (bool, error), final func(*store.Error) *store.Error) (R, error) {
 	began, pause := time.Now(), firstPause
-	said := map[string]string{} // server -> reason of its last failure
+	failures := map[string]string{} // server -> reason of its last failure
 	var zero R
 	for {
 		attempted := time.Now()
@@ -131,10 +131,10 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 			}
 
 			refusal := c.recordAttempt(server, conn.Raw, err)
-			if refusal == nil { // after a refusal nothing was done, and another attempt is safe
-				more, err2 := again(err)
-				if !more {
-					return zero, err2
+			if refusal == nil { // a rejected attempt was not executed, so it is always safe to retry
+				retryable, permanentErr := shouldRetry(err)
+				if !retryable {
+					return zero, permanentErr
 				}
 			}
 			c.nextServer(conn, refusal != nil || errors.Is(err, wire.ErrBroken))
@@ -147,30 +147,30 @@ func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, 
 		if refusal := c.finalRefusal(); refusal != nil {
 			return zero, final(refusal)
 		}
-		if !timeIsUp(ctx) || said[server] == "" {
-			said[server] = wire.Reason(err)
+		if !deadlinePassed(ctx) || failures[server] == "" {
+			failures[server] = wire.Reason(err)
 		}
-		c.opts.Log.Debug("not done yet", "server", server, "error", err)
-		if !timeIsUp(ctx) {
-			c.reportWait(began, server, said[server], conn != nil)
+		c.opts.Log.Debug("attempt failed", "server", server, "error", err)
+		if !deadlinePassed(ctx) {
+			c.reportWait(began, server, failures[server], conn != nil)
 		}
 		if !waitRetry(ctx, &pause, time.Since(attempted)) {
-			return zero, final(c.timedOut(said, time.Since(began)))
+			return zero, final(c.timedOut(failures, time.Since(began)))
 		}
 	}
 }
 
-// timeIsUp reports whether the time of a call is over. The error of an attempt that was
-// cut off by that is less useful than the one before it. A dial may notice the deadline
-// before the context does.
-func timeIsUp(ctx context.Context) bool {
+// deadlinePassed reports whether ctx is done or its deadline has passed. A dial can notice the
+// deadline before the context does. Callers use this to prefer an earlier, more useful error to a
+// timeout.
+func deadlinePassed(ctx context.Context) bool {
 	at, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(at)
+	return ctx.Err() != nil || (ok && !time.Now().Before(at))
 }
 
-// waitRetry waits before the next attempt and reports whether there may be one. There
-// is none if its answer would probably come too late, judged by the duration of the
-// last one: an attempt that is cut off would make a known outcome unknown.
+// waitRetry waits before the next attempt and reports whether to make it. It returns false if the
+// response would probably miss the deadline, given that the last attempt took the given time. An
+// attempt that times out would turn a known outcome into an unknown one.
 func waitRetry(ctx context.Context, pause *time.Duration, took time.Duration) bool {
 	if at, ok := ctx.Deadline(); ok && time.Until(at) <= *pause+min(max(2*took, maxPause/2), maxPause) {
 		<-ctx.Done()
@@ -199,7 +199,7 @@ func (c *Client) connection(ctx context.Context) (*wire.Conn, string, error) {
 
 	to := c.currentLocked(ctx)
 	server := to.String()
-	within, cancel := context.WithTimeout(ctx, c.dialPatience())
+	within, cancel := context.WithTimeout(ctx, c.connectTimeout())
 	defer cancel()
 	conn, err := c.dial(within, to, wire.ProtocolRPC)
 	if err != nil {
@@ -208,20 +208,21 @@ func (c *Client) connection(ctx context.Context) (*wire.Conn, string, error) {
 	}
 
 	c.opts.Log.Debug("connected", "server", server)
-	c.conn = wire.NewConn(conn, nil, logAnswers(c.opts.Log, server))
+	c.conn = wire.NewConn(conn, nil, logResponses(c.opts.Log, server))
 	return c.conn, server, nil
 }
 
-// dialPatience returns how long one attempt to connect may take. With several servers
-// it is short in the first round, and longer in each further one, for slow links.
-func (c *Client) dialPatience() time.Duration {
+// connectTimeout returns the timeout for one connection attempt. With several servers it starts short
+// and doubles in each round, so that slow links succeed eventually.
+func (c *Client) connectTimeout() time.Duration {
 	if len(c.servers) == 1 {
 		return dialTimeout
 	}
 	return min(firstDialTimeout<<min(c.round, 8), dialTimeout)
 }
 
-// nextServer switches to the next server, and closes a broken connection.
+// nextServer closes conn and moves on to the next server. A working connection to the only server
+// stays open.
 func (c *Client) nextServer(conn *wire.Conn, broken bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,8 +232,8 @@ func (c *Client) nextServer(conn *wire.Conn, broken bool) {
 	}
 }
 
-// dropConn closes a connection that the server has refused, and stays at the server.
-// Further calls over it would not be read, and their outcome would be unknown.
+// dropConn closes a connection that the server has rejected, without moving on to the next server.
+// The server would not read further calls on it, so their outcome would appear unknown.
 func (c *Client) dropConn(conn *wire.Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -244,14 +245,14 @@ func (c *Client) dropConn(conn *wire.Conn) {
 // errNoLeader is wrapped by the error of a call that reached servers but no leader.
 var errNoLeader = errors.New("no leader")
 
-// timedOut returns the error for a call whose time was over before a server carried it
-// out.
-func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Error {
+// timedOut returns the error for a call that timed out before any server executed it. failures holds
+// the reason for the last failure of each server.
+func (c *Client) timedOut(failures map[string]string, after time.Duration) *store.Error {
 	servers := strings.Join(c.opts.Servers, ", ")
 	var lines, reasons []string
 	reached := ""
 	for _, s := range c.allServers() {
-		why := said[s.String()]
+		why := failures[s.String()]
 		if why == "" {
 			continue
 		}
@@ -262,10 +263,10 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 		}
 	}
 
-	if len(lines) == 0 { // the addresses have changed since the last answer
-		for _, s := range slices.Sorted(maps.Keys(said)) {
-			lines = append(lines, s+" "+said[s])
-			reasons = append(reasons, said[s])
+	if len(lines) == 0 { // the names have resolved to other addresses since the last attempt
+		for _, s := range slices.Sorted(maps.Keys(failures)) {
+			lines = append(lines, s+" "+failures[s])
+			reasons = append(reasons, failures[s])
 		}
 	}
 	took := ""
@@ -273,15 +274,15 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 		took = " after " + d.String()
 	}
 	if reached == "" && slices.Contains(reasons, wire.NoAnswer) {
-		return store.Errorf(store.CodeUnavailable, "no answer from %s%s", servers, took).
-			WithHint("%s\nit is connected and silent: its process stands still, or the network is cut; ask another member with --server", strings.Join(lines, "; "))
+		return store.Errorf(store.CodeUnavailable, "no response from %s%s", servers, took).
+			WithHint("%s\nthe node may be hung, or the network may be down; try another member with --server", strings.Join(lines, "; "))
 	}
 	if reached == "" {
 		return store.Errorf(store.CodeUnavailable, "cannot connect to %s%s", servers, took).
 			WithHint("%s\n%s", strings.Join(lines, "; "), c.unreachableHint())
 	}
 
-	e := store.Errorf(store.CodeUnavailable, "not done by %s%s", servers, took) // the lines have the reasons
+	e := store.Errorf(store.CodeUnavailable, "request to %s timed out%s", servers, took) // the hint has the reasons
 	if slices.ContainsFunc(lines, errtext.IsAboutLeadership) {
 		e = store.Errorf(store.CodeUnavailable, "%w among %s%s", errNoLeader, servers, took)
 	}
@@ -290,14 +291,15 @@ func (c *Client) timedOut(said map[string]string, after time.Duration) *store.Er
 	switch {
 	case !errtext.IsNoLeader(all):
 	case errtext.IsTooLittleSpace(all):
-		e.Hint += "\nfree some space there, so that the voters can elect a leader"
+		e.Hint += "\nfree up disk space on those nodes so that the voters can elect a leader"
 	default:
-		e.Hint += "\nif a majority of the voters is lost for good: cpctl recover plan --help"
+		e.Hint += "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help"
 	}
 	return e
 }
 
-// isConnectError reports whether a reason is that the server could not be reached.
+// isConnectError reports whether why, a result of [wire.Reason], means that the server was
+// unreachable.
 func isConnectError(why string) bool {
 	return slices.Contains([]string{wire.NoAnswer, errSelf.Error(), "connection refused", "no such file or directory", "permission denied", "i/o timeout", "no route to host", "network is unreachable", "host is unreachable", "no such host"}, why)
 }

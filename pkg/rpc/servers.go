@@ -26,16 +26,16 @@ func (s endpoint) String() string {
 	return s.name + " (" + s.address + ")"
 }
 
-// errSelf is the error if a node has connected to itself, because its own address
-// belongs to the name with which it searches for others.
+// errSelf is returned when a node connects to itself, which happens if the host name that it uses
+// to find other nodes also resolves to its own address.
 var errSelf = errors.New("is this node itself")
 
-// resolveServers resolves the names of servers, in their order. Each address is in the
-// result once.
+// resolveServers resolves server names to endpoints, preserving their order and dropping duplicate
+// addresses.
 func resolveServers(ctx context.Context, lookup hosts.Lookup, names []string) []endpoint {
 	var all []endpoint
 	add := func(s endpoint) {
-		if !slices.ContainsFunc(all, func(is endpoint) bool { return is.address == s.address }) {
+		if !slices.ContainsFunc(all, func(e endpoint) bool { return e.address == s.address }) {
 			all = append(all, s)
 		}
 	}
@@ -71,8 +71,8 @@ func (c *Client) currentLocked(ctx context.Context) endpoint {
 	return c.servers[c.current]
 }
 
-// hasOthers reports whether there are several servers.
-func (c *Client) hasOthers() bool {
+// hasMultipleServers reports whether there are several servers.
+func (c *Client) hasMultipleServers() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.servers) > 1

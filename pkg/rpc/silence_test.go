@@ -130,8 +130,8 @@ func TestAServerThatIsOutOfReachIsLeftSoon(t *testing.T) {
 	}
 	alone := NewClient(Options{Servers: []string{ln.Addr().String()}, Credentials: &ana})
 	defer alone.Close()
-	if alone.dialPatience() != dialTimeout {
-		t.Errorf("the only server is given %s", alone.dialPatience())
+	if alone.connectTimeout() != dialTimeout {
+		t.Errorf("the only server is given %s", alone.connectTimeout())
 	}
 }
 

@@ -16,14 +16,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// socketRefusal returns an error if later attempts to connect to a socket would fail too,
-// and otherwise nil. A missing socket, or one without a listener, may belong to a node that
-// is starting, so the client tries again.
+// socketRefusal returns an error if err means that connecting to the socket will keep failing, and
+// nil otherwise. A socket that is missing or has no listener is worth a retry, because the node may
+// be starting.
 func socketRefusal(path string, err error) *store.Error {
 	switch {
 	case errors.Is(err, syscall.ENOTDIR), errors.Is(err, syscall.ELOOP), errors.Is(err, syscall.EPROTOTYPE), notSocket(path):
 		return store.Errorf(store.CodeInvalid, "%s is not the socket of a node", path).
-			WithHint("it is the file cpctl.sock in the data directory of a node")
+			WithHint("the socket is the file cpctl.sock in the node's data directory")
 	case errors.Is(err, fs.ErrPermission):
 		return socketDenied(path, ownerOf(path))
 	}
@@ -36,8 +36,8 @@ func notSocket(path string) bool {
 	return err == nil && info.Mode().Type() != fs.ModeSocket
 }
 
-// otherUserRefusal explains why a node has closed a connection to its socket: it
-// belongs to another user. It returns nil if we are root or that user.
+// otherUserRefusal returns the error for a socket connection that was closed because the node runs
+// as another user. It returns nil if this process runs as root or as the node's user.
 func otherUserRefusal(path string, conn net.Conn) *store.Error {
 	owner, err := wire.PeerUID(conn)
 	if err != nil || os.Geteuid() == 0 || owner == uint32(os.Geteuid()) {
@@ -49,8 +49,8 @@ func otherUserRefusal(path string, conn net.Conn) *store.Error {
 // socketDenied returns the error for the socket of another user's node.
 func socketDenied(path string, owner int) *store.Error {
 	if owner == os.Geteuid() || owner < 0 {
-		return store.Errorf(store.CodeDenied, "permission denied: %s cannot be opened", path).
-			WithHint("look at the modes of the directories that lead there: namei -l %s", store.ShellWord(path))
+		return store.Errorf(store.CodeDenied, "permission denied: cannot open %s", path).
+			WithHint("check the permissions of its parent directories: namei -l %s", store.ShellWord(path))
 	}
 
 	name := userName(owner)
@@ -58,7 +58,7 @@ func socketDenied(path string, owner int) *store.Error {
 		WithHint("%s", runAsHint(name))
 }
 
-// runAsHint returns the hint about using a node of another user.
+// runAsHint returns a hint that explains how to reach a node that runs as the named user.
 func runAsHint(name string) string {
 	sudo := "sudo -u " + name
 	if name == "root" {
@@ -77,8 +77,8 @@ func userName(uid int) string {
 	return "#" + id // the form for sudo -u
 }
 
-// unreachableHint returns the hint for the case that no server can be reached. The path
-// of a socket shows the data directory of its node.
+// unreachableHint returns the hint to show when no server is reachable. It derives the node's data
+// directory from the socket path.
 func (c *Client) unreachableHint() string {
 	for _, s := range c.opts.Servers {
 		path, local := strings.CutPrefix(s, "unix:")
@@ -86,11 +86,11 @@ func (c *Client) unreachableHint() string {
 			continue
 		}
 		if other := c.opts.OtherNode; other != "" {
-			return fmt.Sprintf("there is no node in %s, and one in %s belongs to the user %s: %s",
+			return fmt.Sprintf("no node is running in %s, but the node in %s belongs to the user %s: %s",
 				filepath.Dir(path), other, userName(ownerOf(other)), runAsHint(userName(ownerOf(other))))
 		}
 		return "is the node running? start it with: cpctl node --data-dir " + store.ShellWord(filepath.Dir(path))
 	}
 
-	return "are the nodes running, and do they listen there? see: cpctl context show"
+	return "check that the nodes are running and listening on these addresses: cpctl context show"
 }

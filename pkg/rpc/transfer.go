@@ -33,35 +33,36 @@ func (c *Client) Snapshot(ctx context.Context, w io.Writer) (*snapshot.Manifest,
 	return reply.Manifest, nil
 }
 
-// readStream makes attempts at a stream that changes nothing, while they may help and again
-// allows another one.
-func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error, again func() bool) (*wire.StreamReply, error) {
+// readStream runs a read-only stream. It retries after temporary errors as long as canRetry returns
+// true.
+func (c *Client) readStream(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error, canRetry func() bool) (*wire.StreamReply, error) {
 	pause := firstPause
-	var said error // last error from a server
+	var lastErr error // last error from a server
 	for {
 		reply, err := c.stream(ctx, req, transfer)
 		if err == nil {
 			return reply, nil
 		}
-		if said == nil || !timeIsUp(ctx) { // an error after the end of the time is less useful
-			said = err
+		if lastErr == nil || !deadlinePassed(ctx) { // prefer an earlier error to a timeout
+			lastErr = err
 		}
-		if !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, wire.ErrBroken) || !again() || !waitRetry(ctx, &pause, 0) {
-			return nil, suggestStatus(unanswered(said))
+		temporary := errors.Is(err, store.ErrUnavailable) || errors.Is(err, wire.ErrBroken)
+		if !temporary || !canRetry() || !waitRetry(ctx, &pause, 0) {
+			return nil, suggestStatus(convertReadError(lastErr))
 		}
 	}
 }
 
-// unanswered returns the error of a read. A read changes nothing, so that a broken connection
-// means only that there was no answer.
-func unanswered(err error) error {
+// convertReadError converts a broken connection during a read to CodeUnavailable. A read changes
+// nothing, so its outcome is never unknown.
+func convertReadError(err error) error {
 	if errors.Is(err, wire.ErrBroken) {
-		return store.Errorf(store.CodeUnavailable, "no answer before the connection broke or the time was over")
+		return store.Errorf(store.CodeUnavailable, "no response: the connection was lost or the request timed out")
 	}
 	return err
 }
 
-// suggestStatus adds a hint to an error that has none.
+// suggestStatus adds a hint to a CodeUnavailable error that has none.
 func suggestStatus(err error) error {
 	var e *store.Error
 	if errors.As(err, &e) && e.Code == store.CodeUnavailable && e.Hint == "" {
@@ -70,15 +71,15 @@ func suggestStatus(err error) error {
 	return err
 }
 
-// rewind deletes the part of an archive that was already written, if w supports that.
-// It reports whether the download can start again.
+// rewind discards the partial archive written to w, if w supports that. It reports whether the
+// download can be restarted.
 func rewind(w io.Writer) bool {
 	to, ok := w.(interface{ Rewind() error })
 	return ok && to.Rewind() == nil
 }
 
-// errorWriter stores the error of a failed write, which is a problem of the caller's
-// disk and not of the connection.
+// errorWriter remembers write errors, so that local disk errors can be told apart from connection
+// errors.
 type errorWriter struct {
 	w   io.Writer
 	err error
@@ -90,18 +91,17 @@ func (d *errorWriter) Write(b []byte) (n int, err error) {
 	return n, err
 }
 
-// Restore sends an archive and waits until the cluster has its content. It takes effect
-// at most once for a request id. If r can be read again from the start, the archive is
-// sent again while that may help.
+// Restore sends an archive and waits until it is restored. A request ID takes effect at most once.
+// If r is an [io.Seeker], Restore retries after temporary errors.
 func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
-	born, timeless := ensureRequestID(&args.RequestID)
-	args.NoTime = timeless
-	var said error // last error from a server
+	createdAt, noTime := ensureRequestID(&args.RequestID)
+	args.NoTime = noTime
+	var lastErr error // last error from a server
 	pause := firstPause
 	unknown := false
 	archive := &errorReader{r: r}
 	for {
-		args.AgeUS = max(time.Since(born).Microseconds(), 0)
+		args.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
 		began := time.Now()
 		reply, err := c.sendArchive(ctx, archive, args)
 		if err == nil {
@@ -116,44 +116,45 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 		switch {
 		case !errors.As(err, &cut):
 			if !errors.Is(err, wire.ErrBroken) {
-				said = err
+				lastErr = err
 			}
-		case !timeIsUp(ctx):
-		case said != nil: // more useful than the end of the time
-			err = said
+		case !deadlinePassed(ctx):
+		case lastErr != nil: // more useful than a timeout
+			err = lastErr
 		default:
-			err = store.Errorf(store.CodeUnavailable, "the time was over before the archive was sent; nothing was changed").WithHint("give it more with --timeout, at most 1h")
+			err = store.Errorf(store.CodeUnavailable, "timed out while sending the archive; nothing was changed").WithHint("increase --timeout (at most 1h)")
 		}
 
 		lost := errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnknown)
 		unknown = unknown || lost
-		again, ok := r.(io.Seeker)
+		seeker, ok := r.(io.Seeker)
 		retryable := lost || errors.Is(err, store.ErrUnavailable)
-		if unknown && (!decidesRequest(err) || errors.Is(err, store.ErrConflict) && args.ExpectRevision == nil) {
-			retryable = true // for example, another restore is running; the outcome of this one is still unknown
+		// A conflict without an expected revision may only mean that a restore is still running.
+		busy := errors.Is(err, store.ErrConflict) && args.ExpectRevision == nil
+		if unknown && (!isFinalDecision(err) || busy) {
+			retryable = true // the outcome of this restore is still unknown
 		}
-		if ok && retryable && (unknown || said == nil || hasTimeForAnswer(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
-			if _, err := again.Seek(0, io.SeekStart); err == nil {
+		if ok && retryable && (unknown || lastErr == nil || hasTimeForAttempt(ctx, time.Since(began))) && waitRetry(ctx, &pause, 0) {
+			if _, err := seeker.Seek(0, io.SeekStart); err == nil {
 				continue
 			}
 		}
 		if unknown && retryable {
-			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the restore was made (request id %s): %v", args.RequestID, err)
+			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the archive was restored (request id %s): %v", args.RequestID, err)
 		}
 		return nil, suggestStatus(err)
 	}
 }
 
-// hasTimeForAnswer reports whether there is time for the answer to another attempt, if the
-// last one took so long. The outcome of an attempt that is cut off would be unknown, while
-// that of the earlier ones is known.
-func hasTimeForAnswer(ctx context.Context, took time.Duration) bool {
+// hasTimeForAttempt reports whether another attempt can finish before the deadline, given the
+// duration of the last one. An attempt that times out would turn a known outcome into an unknown one.
+func hasTimeForAttempt(ctx context.Context, took time.Duration) bool {
 	at, ok := ctx.Deadline()
 	return !ok || time.Until(at) > max(wire.StreamAnswerTime, 2*took)
 }
 
-// errorReader stores the error of a failed read, which is a problem of the caller's
-// file and not of the connection.
+// errorReader remembers read errors, so that local file errors can be told apart from connection
+// errors.
 type errorReader struct {
 	r   io.Reader
 	err error
@@ -167,8 +168,7 @@ func (o *errorReader) Read(b []byte) (n int, err error) {
 	return n, err
 }
 
-// transferError is the error of a transfer that broke, so that the server does not have
-// the whole archive.
+// transferError reports an interrupted transfer. The server did not receive the whole archive.
 type transferError struct{ why *store.Error }
 
 func newTransferError(what string, err error) error {
@@ -190,8 +190,7 @@ func (c *Client) sendArchive(ctx context.Context, r io.Reader, args cluster.Rest
 	})
 }
 
-// stream opens a stream to the first server that answers, and returns the reply at its
-// end.
+// stream runs a stream on the first server that responds, and returns the server's final reply.
 func (c *Client) stream(ctx context.Context, req wire.StreamRequest, transfer func(net.Conn) error) (*wire.StreamReply, error) {
 	conn, server, err := c.dialStream(ctx)
 	if err != nil {
@@ -220,8 +219,8 @@ func (c *Client) stream(ctx context.Context, req wire.StreamRequest, transfer fu
 	return nil, err
 }
 
-// afterRefusal returns the error after a server has refused us. If another server may
-// accept us, its code is CodeUnavailable.
+// afterRefusal returns the error to report after a server has rejected the client. The code is
+// CodeUnavailable if another server may still accept the client.
 func (c *Client) afterRefusal(refusal *store.Error) error {
 	if final := c.finalRefusal(); final != nil {
 		return final
@@ -235,18 +234,18 @@ func runStream(ctx context.Context, conn net.Conn, req wire.StreamRequest, trans
 	defer stop()
 	req.TimeoutMS = wire.ServerTime(ctx, wire.StreamAnswerTime)
 	if err := wire.WriteJSON(wire.DeadlineConn{Conn: conn}, req); err != nil {
-		return nil, newTransferError("the connection broke", err)
+		return nil, newTransferError("connection lost", err)
 	}
 
 	err := transfer(conn)
 	var refusal *store.Error
 	switch {
-	case errors.Is(err, wire.ErrBroken): // behind the transfer: it may have been carried out
+	case errors.Is(err, wire.ErrBroken): // lost after the transfer, so the request may have taken effect
 		return nil, err
-	case errors.As(err, &refusal): // instead of the transfer
+	case errors.As(err, &refusal): // rejected before the transfer
 		return &wire.StreamReply{Err: refusal}, nil
 	case err != nil:
-		return nil, newTransferError("the transfer broke", err)
+		return nil, newTransferError("transfer interrupted", err)
 	}
 
 	var reply wire.StreamReply
@@ -264,8 +263,8 @@ func (c *Client) serversInOrder(ctx context.Context) []endpoint {
 	return slices.Concat(c.servers[c.current:], c.servers[:c.current])
 }
 
-// switchServer switches to the next server. Calls over the current connection are
-// repeated.
+// switchServer moves on to the next server, if there are several. Calls in progress on the current
+// connection fail and are retried.
 func (c *Client) switchServer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,14 +274,14 @@ func (c *Client) switchServer() {
 	}
 }
 
-// dialStream connects to the first server that answers and has not refused us.
+// dialStream connects to the first server that responds and has not rejected the client.
 func (c *Client) dialStream(ctx context.Context) (*wire.RawConn, string, error) {
 	if err := c.findLiveServer(ctx); err != nil {
 		return nil, "", err
 	}
 
 	began, pause := time.Now(), firstPause
-	said := map[string]string{}
+	failures := map[string]string{}
 	for {
 		for _, to := range c.serversInOrder(ctx) {
 			server := to.String()
@@ -299,9 +298,9 @@ func (c *Client) dialStream(ctx context.Context) (*wire.RawConn, string, error) 
 			}
 
 			c.recordAttempt(server, nil, err)
-			said[server] = wire.Reason(err)
-			if !timeIsUp(ctx) {
-				c.reportWait(began, server, said[server], false)
+			failures[server] = wire.Reason(err)
+			if !deadlinePassed(ctx) {
+				c.reportWait(began, server, failures[server], false)
 			}
 		}
 
@@ -309,7 +308,7 @@ func (c *Client) dialStream(ctx context.Context) (*wire.RawConn, string, error) 
 			return nil, "", refusal
 		}
 		if !waitRetry(ctx, &pause, 0) {
-			return nil, "", c.timedOut(said, time.Since(began))
+			return nil, "", c.timedOut(failures, time.Since(began))
 		}
 	}
 }

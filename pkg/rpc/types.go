@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 )
 
-// Former names of types that are now in package cluster.
+// Aliases for types of package cluster, kept for compatibility.
 //
 //go:fix inline
 type (
@@ -84,7 +84,7 @@ type (
 	RequestState     = cluster.RequestState
 )
 
-// Former names of constants that are now in package cluster.
+// Aliases for constants of package cluster, kept for compatibility.
 //
 //go:fix inline
 const (
@@ -103,18 +103,18 @@ const (
 	MaxGone    = cluster.MaxGone
 )
 
-// The protocols that a node speaks to others, by ALPN on its port. On a connection to
-// its socket the first line names one of the first two.
+// The protocols that a node serves. On the TLS port they are selected by ALPN. On the Unix socket,
+// the first line of a connection selects ProtocolRPC or ProtocolStream.
 const (
 	ProtocolRPC    = wire.ProtocolRPC
 	ProtocolStream = wire.ProtocolStream
 	ProtocolEnrol  = wire.ProtocolEnrol
 )
 
-// MaxFrame is the maximum size of a call or an answer, in bytes.
+// MaxFrame is the maximum size of a request or response, in bytes.
 const MaxFrame = wire.MaxFrame
 
-// What goes over the wire with every call.
+// Types that wrap every request and response on the wire.
 type (
 	Call[T any]  = wire.Call[T]
 	Reply[T any] = wire.Reply[T]
@@ -123,7 +123,7 @@ type (
 	Goodbye      = wire.Goodbye
 )
 
-// The server of a node.
+// Types of the server side.
 type (
 	Server   = server.Server
 	Node     = server.Node
@@ -133,9 +133,9 @@ type (
 // NewServer returns a server for the node. Its Serve method starts it.
 func NewServer(node Node, log *slog.Logger) (*Server, error) { return server.New(node, log) }
 
-// Cluster and Peer have the names of calls.
+// Cluster and Peer list the methods of the two RPC services.
 //
-// Deprecated: only a server can answer calls, and it no longer uses these types. A Client makes calls.
+// Deprecated: The server does not use these types. Use [Client] to make calls.
 type (
 	Cluster struct{ operatorMethods }
 	Peer    struct{ nodeMethods }

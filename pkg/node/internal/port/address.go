@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// SplitAddress splits HOST:PORT, and refuses a port that no connection can have.
+// SplitAddress splits HOST:PORT and validates the port. flag names the source in errors.
 func SplitAddress(flag, address string) (host, port string, err error) {
 	host, port, err = net.SplitHostPort(address)
 	if err != nil {
@@ -18,23 +18,23 @@ func SplitAddress(flag, address string) (host, port string, err error) {
 	}
 
 	if _, err := net.LookupPort("tcp", port); err != nil {
-		return host, port, store.Errorf(store.CodeInvalid, "%s %q: there is no port %q", flag, address, port).
-			WithHint("a port is a number up to 65535")
+		return host, port, store.Errorf(store.CodeInvalid, "%s %q: invalid port %q", flag, address, port).
+			WithHint("use a port number up to 65535")
 	}
 
 	return host, port, nil
 }
 
-// CheckReachable refuses an address that other machines cannot connect to.
+// CheckReachable rejects an address that other machines cannot connect to.
 func CheckReachable(host, port, address string) error {
-	if ip := net.ParseIP(host); host == "" || port == "" || port == "0" || ip != nil && ip.IsUnspecified() {
-		return store.Errorf(store.CodeInvalid, "others cannot reach this node at %s; say how with --advertise HOST:PORT", address)
+	if ip := net.ParseIP(host); host == "" || port == "" || port == "0" || (ip != nil && ip.IsUnspecified()) {
+		return store.Errorf(store.CodeInvalid, "other nodes cannot reach this node at %s; set --advertise HOST:PORT", address)
 	}
 	return nil
 }
 
-// CheckFree tells whether a port can be opened, before a token is spent on a node
-// that others cannot reach.
+// CheckFree returns an error if the node cannot listen on address. It lets a node fail before it
+// uses up a join token.
 func CheckFree(nw network.Network, address string) error {
 	ln, err := Open(nw, address)
 	if err != nil {
@@ -43,12 +43,11 @@ func CheckFree(nw network.Network, address string) error {
 	return ln.Close()
 }
 
-// Open listens at the address. If it is taken, such as by another node on this
-// machine, the error names the flag for another one.
+// Open listens on address. If the address is in use, the error suggests --listen.
 func Open(nw network.Network, address string) (net.Listener, error) {
 	ln, err := nw.Listen("tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("%w: choose another one with --listen HOST:PORT", err)
+		return nil, fmt.Errorf("%w: choose another address with --listen HOST:PORT", err)
 	}
 	return ln, err
 }

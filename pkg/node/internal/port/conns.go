@@ -13,31 +13,29 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// Conns are the open connections, accepted and dialled, whose peers have shown a
-// certificate. They can be closed when a certificate is no longer good. The zero
-// value is ready for use; its fields are set before that.
+// Conns tracks the open inbound and outbound connections whose peers presented a certificate, so
+// that they can be closed when the certificate is no longer valid. The zero value is ready to use.
+// The fields must be set before first use.
 type Conns struct {
-	// Check returns an error if the certificate of a peer is no longer good; nil:
-	// all are.
+	// Check, if not nil, returns an error if a peer's certificate is no longer valid.
 	Check func(*Conn) error
 
-	// Met is told whom Dial has found, and the error if the peer's certificate was
-	// not accepted; it may be nil.
+	// Met, if not nil, is called by Dial with the peer's identity and any handshake error.
 	Met func(pki.Identity, error)
 
-	// Dialer makes the connections below TLS; nil: DialTCP.
+	// Dialer opens the connection underneath TLS. If nil, [DialTCP] is used.
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
 
 	mu   sync.Mutex // guards open
 	open map[*Conn]bool
 }
 
-// Conn is one of these connections, below TLS. Close ends the TLS connection at
-// once, without a word to a peer that may not read.
+// Conn is a tracked connection underneath TLS. Closing it skips the TLS close notification, which
+// could block if the peer is not reading.
 type Conn struct {
 	net.Conn
 	Peer pki.Identity
-	Cert *x509.Certificate // of the peer
+	Cert *x509.Certificate // the peer's certificate
 
 	conns *Conns
 }
@@ -48,7 +46,7 @@ func DialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// track makes a Conn of a connection whose peer is not known yet.
+// track wraps a connection whose peer is not known yet.
 func (c *Conns) track(raw net.Conn) *Conn { return &Conn{Conn: raw, conns: c} }
 
 // Close closes the connection and forgets it.
@@ -57,13 +55,12 @@ func (c *Conn) Close() error {
 	return c.Conn.Close()
 }
 
-// add keeps a connection whose handshake is complete, unless the certificate of
-// its peer is no longer good: then it returns the reason. The connection is added
-// before the check. So a revocation that comes at the same time is seen here, or
-// the CloseIf that follows it sees the connection.
+// add registers a connection after its handshake, or returns an error if the peer's certificate is
+// no longer valid. It registers before it checks, so that a concurrent revocation is caught either
+// by the check or by the CloseIf call that follows the revocation.
 func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
-		return nil // without a certificate there is none to be revoked
+		return nil // no certificate, so nothing can be revoked
 	}
 
 	id, err := pki.IdentityOf(state.PeerCertificates[0])
@@ -145,7 +142,7 @@ func (c *Conns) met(id pki.Identity, err error) {
 	}
 }
 
-// refusedPeer returns who a peer says it is whose certificate was not accepted.
+// refusedPeer returns the unverified identity in a certificate that was rejected with err.
 func refusedPeer(err error) (id pki.Identity) {
 	var refused *tls.CertificateVerificationError
 	if errors.As(err, &refused) && len(refused.UnverifiedCertificates) > 0 {

@@ -1,12 +1,11 @@
-// Package port is the one TCP port of a node, on which raft, calls, streams and
-// newcomers arrive: who may connect, and how many connections there may be.
+// Package port manages a node's single TCP port, which serves Raft, RPCs, streams and enrollment.
+// It controls who may connect and limits the number of connections (limits.go).
 //
-// A Mux accepts the connections and tells the protocols apart. Conns keeps the open
-// connections, so that they end when a certificate is revoked, and dials other
-// nodes. The limits are in limits.go.
+// [Mux] accepts connections and dispatches them by protocol. [Conns] dials other nodes and tracks
+// open connections, so that they can be closed when a certificate is revoked.
 //
-// The package does not know which certificates are good: its caller gives it the TLS
-// configuration and Conns.Check. It does not know raft or the calls either.
+// The caller decides which certificates are valid, through the TLS configuration and Conns.Check.
+// The package does not implement any of the protocols.
 //
-// Begin reading at Mux.handshake, which every connection goes through.
+// Start reading at Mux.handshake, which handles every inbound connection.
 package port

@@ -17,7 +17,7 @@ type protoListener struct {
 	mu sync.Mutex // held by offer and Close, so that no connection is left in the queue
 }
 
-// queuedConn is a connection that was not accepted yet. The timer closes it.
+// queuedConn is a connection waiting to be accepted. It is closed when timeout fires.
 type queuedConn struct {
 	conn    *tls.Conn
 	timeout *time.Timer

@@ -19,52 +19,50 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// The protocols on a node's port, told apart by ALPN.
+// The protocols served on a node's port, negotiated with ALPN.
 const (
 	ProtocolRaft   = "cpctl-raft/1"
 	ProtocolRPC    = "cpctl-rpc/1"
 	ProtocolStream = "cpctl-stream/1"
-	ProtocolHTTP   = "http/1.1"      // also of clients that name no protocol
-	ProtocolEnrol  = "cpctl-enrol/1" // the only one without a certificate
+	ProtocolHTTP   = "http/1.1"      // also the default for clients without ALPN
+	ProtocolEnrol  = "cpctl-enrol/1" // the only protocol that needs no client certificate
 )
 
-// Mux takes the connections of one TCP port. After the TLS handshake, which
-// proves who the peer is, it hands each connection to the listener of the
-// protocol that ALPN agreed upon.
+// Mux accepts connections on one TCP port. After the TLS handshake has authenticated the peer, it
+// passes each connection to the listener for the negotiated protocol.
 //
-// A slow, wrong or hostile peer costs only its own connection: handshakes run in parallel, each within
-// handshakeTimeout. When maxHandshakes are under way, a new connection ends the oldest of them, so that
-// idle connections cannot keep members out. Only nodes may speak raft: raft's decoder was not made for
-// input from strangers.
+// A slow, misconfigured or hostile peer affects only its own connection: handshakes run in
+// parallel, each limited by handshakeTimeout. At maxHandshakes, a new connection evicts the oldest
+// handshake, so idle connections cannot lock members out. Only nodes may use the Raft protocol,
+// because Raft's decoder is not designed for untrusted input.
 type Mux struct {
 	ln     net.Listener
 	config Config
-	ctx    context.Context // ends with Close, and ends handshakes
+	ctx    context.Context // canceled by Close, which aborts handshakes
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	handshakes limit.Conns // under way; if there are too many, the oldest is closed
+	handshakes limit.Conns // handshakes in progress; the oldest is closed at the limit
 
 	mu        sync.Mutex // guards all below
 	listeners map[string]*protoListener
 	closed    bool
 }
 
-// Config is what a Mux needs in addition to its port.
+// Config configures a [Mux].
 type Config struct {
 	// TLS must authenticate clients. Its GetConfigForClient may return another
 	// certificate for each connection.
 	TLS *tls.Config
 
-	// Conns keeps the accepted connections; nil: those of a new Conns.
+	// Conns tracks the accepted connections. If nil, a new Conns is used.
 	Conns *Conns
 
-	// Refused is told of each connection that is refused because of its peer; it
-	// may be nil.
+	// Refused, if not nil, is called for each connection that fails because of the peer.
 	Refused func(conn *tls.Conn, err error)
 
-	handshakeTimeout time.Duration // 0: HandshakeTimeout
-	maxHandshakes    int           // 0: maxHandshakes
+	handshakeTimeout time.Duration // defaults to HandshakeTimeout
+	maxHandshakes    int           // defaults to the constant maxHandshakes
 }
 
 // NewMux starts to accept connections from ln, which the Mux closes.
@@ -81,10 +79,9 @@ func NewMux(ln net.Listener, config Config) *Mux {
 	return m
 }
 
-// Listener returns the listener of one protocol. Its connections are *tls.Conn
-// whose handshake is complete. All calls return the same listener until that is
-// closed; the next call makes a new one, as a restart of raft needs it. Peers that
-// ask for a protocol without a listener are disconnected.
+// Listener returns the listener for a protocol. It yields *tls.Conn values that have completed the
+// handshake. Calls return the same listener until it is closed, and then a new one, which allows
+// Raft to restart. Peers that request a protocol without a listener are disconnected.
 func (m *Mux) Listener(alpn string) net.Listener {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -109,7 +106,7 @@ func (m *Mux) Close() error {
 	return err
 }
 
-// end ends the handshakes and closes the listeners.
+// end aborts the handshakes and closes the listeners.
 func (m *Mux) end() {
 	m.cancel()
 
@@ -123,7 +120,7 @@ func (m *Mux) end() {
 
 // accept takes connections from the port until it is closed.
 func (m *Mux) accept() {
-	defer m.end() // also when the port was closed by others
+	defer m.end() // the port may also be closed from outside the Mux
 	const shortest, longest = 5 * time.Millisecond, time.Second
 	pause := shortest
 	for {
@@ -138,7 +135,7 @@ func (m *Mux) accept() {
 			return
 		}
 
-		// Most likely the process has no file descriptor left, which passes.
+		// The process has most likely run out of file descriptors, which is temporary.
 		slog.Warn("cannot accept connections", "address", m.ln.Addr().String(), "error", err)
 		select {
 		case <-m.ctx.Done():
@@ -148,21 +145,20 @@ func (m *Mux) accept() {
 	}
 }
 
-// errNotAccepted says nothing against the peer: this node is starting, stopping
-// or busy.
-var errNotAccepted = errors.New("no listener accepts this protocol now")
+// errNotAccepted means that this node is starting, stopping or busy. The peer is not at fault.
+var errNotAccepted = errors.New("not accepting connections for this protocol right now")
 
-// handshake finds out who the peer is, and hands the connection to the listener of
-// its protocol or closes it. It calls done as soon as the handshake is over.
+// handshake authenticates the peer and passes the connection to its protocol's listener, or closes
+// it. It calls done as soon as the TLS handshake is over.
 func (m *Mux) handshake(raw net.Conn, done func()) {
 	ctx, cancel := context.WithTimeout(m.ctx, m.config.handshakeTimeout)
 	defer cancel()
 
-	// 1. The handshake.
+	// 1. Perform the TLS handshake.
 	tracked := m.config.Conns.track(raw)
 	defer func() {
-		if cause := recover(); cause != nil { // what strangers send ends no node
-			slog.Error("a handshake has failed; this is a fault of cpctl", "from", raw.RemoteAddr().String(), "panic", cause, "stack", string(debug.Stack()))
+		if cause := recover(); cause != nil { // untrusted input must not crash the node
+			slog.Error("panic during a TLS handshake; this is a bug in cpctl", "from", raw.RemoteAddr().String(), "panic", cause, "stack", string(debug.Stack()))
 			done()
 			tracked.Close()
 		}
@@ -171,13 +167,13 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	err := conn.HandshakeContext(ctx)
 	protocol := conn.ConnectionState().NegotiatedProtocol
 
-	// 2. Peers whose certificate is no longer good. Only raft's are refused here:
-	// package rpc tells the others why (see Goodbye there).
+	// 2. Check that the certificate is still valid. Only Raft connections are rejected here.
+	// Package rpc rejects the others and sends them the reason (see Goodbye there).
 	if err == nil {
 		protocol = cmp.Or(protocol, ProtocolHTTP)
-		notGood := m.config.Conns.add(tracked, conn.ConnectionState())
+		certErr := m.config.Conns.add(tracked, conn.ConnectionState())
 		if protocol == ProtocolRaft {
-			err = notGood
+			err = certErr
 		}
 	}
 
@@ -186,12 +182,12 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	l := m.listeners[protocol]
 	m.mu.Unlock()
 
-	// 3. Peers that may not speak this protocol.
+	// 3. Allow only nodes to use the Raft protocol.
 	if err == nil && protocol == ProtocolRaft {
 		_, err = NodeOf(conn)
 	}
 
-	// 4. The listener.
+	// 4. Pass the connection to the listener.
 	if err == nil {
 		if l != nil && l.offer(conn) {
 			return
@@ -216,7 +212,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	}
 }
 
-// answerPlainHTTP tells a program that its request needs TLS, as net/http does.
+// answerPlainHTTP responds to a plain HTTP request with an error, as net/http does on a TLS port.
 func answerPlainHTTP(err error) {
 	var notTLS tls.RecordHeaderError
 	if !errors.As(err, &notTLS) || notTLS.Conn == nil {
@@ -224,13 +220,12 @@ func answerPlainHTTP(err error) {
 	}
 	switch string(notTLS.RecordHeader[:]) {
 	case "GET /", "HEAD ", "POST ", "PUT /", "DELET", "OPTIO":
-		io.WriteString(notTLS.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nthis port needs https and a certificate of the cluster\n")
+		io.WriteString(notTLS.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nthis port requires https and a client certificate issued by the cluster\n")
 	}
 }
 
-// IsNoise reports whether a connection was refused for a reason that is of no
-// interest to an operator: port scans, health checks and lost connections. A peer
-// that showed a wrong certificate is no noise.
+// IsNoise reports whether a connection error is of no interest to an operator, such as one caused
+// by a port scan, a health check or a dropped connection. An invalid certificate is not noise.
 func IsNoise(err error) bool {
 	var notTLS tls.RecordHeaderError
 	var network net.Error
@@ -247,8 +242,7 @@ func IsNoise(err error) bool {
 	return false
 }
 
-// NodeOf returns the node at the other end of a connection, or an error if the
-// peer is no node. Only nodes may speak raft.
+// NodeOf returns the identity of a connection's peer, or an error if the peer is not a node.
 func NodeOf(conn net.Conn) (pki.Identity, error) {
 	secure, ok := conn.(*tls.Conn)
 	if !ok {
@@ -262,7 +256,7 @@ func NodeOf(conn net.Conn) (pki.Identity, error) {
 
 	id, err := pki.IdentityOf(certs[0])
 	if err == nil && id.Role != access.Node {
-		err = fmt.Errorf("%s is not a node and may not speak raft", id)
+		err = fmt.Errorf("%s is not a node and may not use the Raft protocol", id)
 	}
 	return id, err
 }

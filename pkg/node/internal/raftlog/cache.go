@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	cachedEntries = 1024    // at most; a follower that is further behind reads from the disk
-	cachedBytes   = 8 << 20 // of their contents; the newest entry is kept whatever it has
-	entryOverhead = 128     // bytes of a raft.Log and its place, about
+	cachedEntries = 1024    // maximum number of entries; older ones are read from disk
+	cachedBytes   = 8 << 20 // maximum total size; the newest entry is kept even if it is larger
+	entryOverhead = 128     // approximate size in bytes of a raft.Log and its slot
 )
 
 // Cache keeps the newest entries of a log in memory for followers. Reading and decoding
@@ -19,8 +19,8 @@ const (
 type Cache struct {
 	raft.LogStore
 	mu     sync.RWMutex
-	newest [cachedEntries]*raft.Log // entry i is at i modulo its length
-	oldest uint64                   // no entry before it is here
+	newest [cachedEntries]*raft.Log // ring buffer, indexed by log index modulo cachedEntries
+	oldest uint64                   // lower bound of the cached indexes
 	bytes  int
 }
 
@@ -57,8 +57,8 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 		c.remove(l.Index)
 		c.newest[l.Index%cachedEntries] = l
 		c.bytes += cachedSize(l)
-		c.oldest = min(c.oldest, l.Index)      // the log may have been cut there
-		if l.Index >= c.oldest+cachedEntries { // after a gap there is nothing to look for
+		c.oldest = min(c.oldest, l.Index)      // the log may have been truncated to this index
+		if l.Index >= c.oldest+cachedEntries { // skip indexes that cannot be in the ring
 			c.oldest = l.Index - cachedEntries + 1
 		}
 		for ; c.bytes > cachedBytes && c.oldest < l.Index; c.oldest++ {
@@ -71,7 +71,7 @@ func (c *Cache) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
-// remove removes an entry from the cache.
+// remove empties the slot for index.
 func (c *Cache) remove(index uint64) {
 	place := &c.newest[index%cachedEntries]
 	if *place != nil {

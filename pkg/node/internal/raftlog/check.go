@@ -7,18 +7,18 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// maxFaults limits the number of faults that are reported for one log.
+// maxFaults limits the number of problems that Check reports.
 const maxFaults = 100
 
-// Check reads every entry of raft.db, past raft's cache, and returns the damage: entries
-// that differ from the ones written, holes, terms that fall, entries that do not follow
-// each other. Damage does not stop the log. Raft may continue to write and delete.
+// Check reads every entry of raft.db, bypassing the cache, and returns the corruption it finds:
+// bad checksums, gaps, decreasing terms and breaks in the checksum chain. Corruption found here
+// does not stop the process. Raft may append and delete entries concurrently.
 func (s *Store) Check() (faults []error, err error) {
 	if err := s.usable(); err != nil {
 		return nil, err
 	}
 	if s.tailFile != nil {
-		if err := s.settle(); err != nil {
+		if err := s.flushJournal(); err != nil {
 			return nil, err
 		}
 	}
@@ -37,7 +37,7 @@ func (s *Store) Check() (faults []error, err error) {
 	var before *entryLink
 	for i := first; i > 0 && i <= last && len(faults) < maxFaults; i++ {
 		at, err := s.link(i)
-		if errors.Is(err, raft.ErrLogNotFound) { // it was deleted since, or there is a hole
+		if errors.Is(err, raft.ErrLogNotFound) { // deleted concurrently, or a gap
 			f, l, ends := s.Bounds()
 			switch {
 			case ends != nil:
@@ -50,8 +50,8 @@ func (s *Store) Check() (faults []error, err error) {
 			}
 
 			at, err = s.link(i)
-			if errors.Is(err, raft.ErrLogNotFound) { // it may have been replaced since
-				err = damageError(s.path, "entry %d is missing, though the log continues to entry %d", i, l)
+			if errors.Is(err, raft.ErrLogNotFound) { // still missing, so it was not just being replaced
+				err = damageError(s.path, "entry %d is missing, but the log continues to entry %d", i, l)
 			}
 		}
 
@@ -60,7 +60,7 @@ func (s *Store) Check() (faults []error, err error) {
 		}
 
 		if err == nil && before != nil && !at.follows(before) {
-			// One of the two may have been replaced since, so both are read again.
+			// Either entry may have been replaced concurrently, so read both again.
 			was, err1 := s.link(i - 1)
 			now, err2 := s.link(i)
 			if err1 == nil && err2 == nil && !now.follows(was) {
@@ -74,7 +74,7 @@ func (s *Store) Check() (faults []error, err error) {
 		if err != nil {
 			faults = append(faults, err)
 		}
-		before = at // nil if it cannot be read
+		before = at // nil if the entry is unreadable
 	}
 
 	return faults, nil
@@ -89,8 +89,8 @@ var (
 	raftKeys = [][]byte{KeyTerm, KeyVoteTerm, KeyVote}
 )
 
-// readValue reads a value of raft without stopping the process. A missing value is not
-// a fault.
+// readValue reads a stable store value without stopping the process if it is corrupt. A missing
+// value is not an error.
 func (s *Store) readValue(key []byte) (value []byte, err error) {
 	var sealed []byte
 	if err := s.callBolt(func() (err error) { sealed, err = s.db.Get(key); return err }); isPanic(err) {
@@ -100,7 +100,7 @@ func (s *Store) readValue(key []byte) (value []byte, err error) {
 	}
 	value, err = openValue(key, sealed)
 	if err != nil {
-		return nil, damageError(s.path, "its value %q: %v", key, err)
+		return nil, damageError(s.path, "value %q: %v", key, err)
 	}
 	return value, nil
 }
@@ -112,7 +112,7 @@ func (s *Store) Entry(index uint64) (*raft.Log, error) {
 	return e, err
 }
 
-// entryLink connects an entry to the one before it.
+// entryLink holds the fields that chain an entry to its predecessor.
 type entryLink struct {
 	index, term uint64
 	sum, before uint32
@@ -132,12 +132,12 @@ func (l *entryLink) follows(before *entryLink) bool {
 
 func (l *entryLink) fault(path string, before *entryLink) error {
 	if l.term < before.term {
-		return damageError(path, "entry %d has term %d, the one before it %d", l.index, l.term, before.term)
+		return damageError(path, "entry %d has term %d, but the previous entry has term %d", l.index, l.term, before.term)
 	}
-	return damageError(path, "entry %d was not written behind the entry %d that is there", l.index, before.index)
+	return damageError(path, "checksum chain is broken: entry %d does not follow the stored entry %d", l.index, before.index)
 }
 
-// Verify is Check for a log that raft does not use yet. It returns the first fault.
+// Verify runs [Store.Check] on a log that Raft is not using yet and returns the first problem.
 func (s *Store) Verify() error {
 	faults, err := s.Check()
 	if err != nil || len(faults) == 0 {
@@ -149,8 +149,8 @@ func (s *Store) Verify() error {
 	return faults[0]
 }
 
-// CheckTail compares the file tail with what was written to it last, and with repair
-// writes it again.
+// CheckTail compares the tail file with the last record written to it. If repair is set, it
+// rewrites a file that differs.
 func (s *Store) CheckTail(repair bool) (fault string, repaired bool) {
 	s.writing.Lock()
 	defer s.writing.Unlock()

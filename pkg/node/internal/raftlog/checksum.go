@@ -13,9 +13,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // sumSize is the size of the checksums in the extensions of an entry, in bytes.
 const sumSize = 8
 
-// withChecksum returns a copy of the entry with two numbers before its extensions: its
-// checksum and that of the previous entry, 0 if the log begins here. The second one
-// reveals an older entry with the same index. The copy shares Data with the original.
+// withChecksum returns a copy of e whose extensions are prefixed with two checksums: its own and
+// the previous entry's (0 at the start of the log). Chaining the checksums detects an outdated
+// entry with the same index. The copy shares Data with e.
 func withChecksum(e *raft.Log, before uint32) (c *raft.Log, sum uint32) {
 	sum = entryChecksum(e, before)
 	c = new(raft.Log)
@@ -26,8 +26,7 @@ func withChecksum(e *raft.Log, before uint32) (c *raft.Log, sum uint32) {
 	return c, sum
 }
 
-// takeChecksum removes the checksums from an entry and reports whether its own is
-// right.
+// takeChecksum strips the checksums from e and reports whether the entry's own checksum matches.
 func takeChecksum(e *raft.Log) (sum, before uint32, ok bool) {
 	if len(e.Extensions) < sumSize {
 		return 0, 0, false
@@ -56,13 +55,13 @@ func entryChecksum(e *raft.Log, before uint32) uint32 {
 	return crc32.Update(sum, castagnoli, e.Extensions)
 }
 
-// sealValue adds a checksum to a value of raft, such as its term and its vote.
+// sealValue appends a checksum to a stable store value, such as the term or the vote.
 func sealValue(key, value []byte) []byte {
 	sealed := append(make([]byte, 0, len(value)+4), value...)
 	return binary.BigEndian.AppendUint32(sealed, valueChecksum(key, value))
 }
 
-var errValue = errors.New("its checksum does not match")
+var errValue = errors.New("checksum mismatch")
 
 // openValue checks and removes the checksum of a value.
 func openValue(key, sealed []byte) ([]byte, error) {

@@ -55,7 +55,7 @@ func ageLog(t *testing.T) *aged {
 			if err := s.StoreLogs(list); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.settle(); err != nil {
+			if err := s.flushJournal(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -85,7 +85,7 @@ func ageLog(t *testing.T) *aged {
 			if err := s.StoreLogs([]*raft.Log{{Index: last, Term: term, Data: fmt.Appendf(nil, "entry %d of another leader", last)}}); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.settle(); err != nil {
+			if err := s.flushJournal(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -365,7 +365,7 @@ func TestALogOfAMomentBeforeIsRefused(t *testing.T) {
 	if err := s.StoreLogs(entries(1, 20, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.flushJournal(); err != nil {
 		t.Fatal(err)
 	}
 	before, err := os.ReadFile(path)
@@ -415,7 +415,7 @@ func TestACheckNamesEveryDamagedEntry(t *testing.T) {
 	if err := s.StoreLogs(entries(1, 30, 3)); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.flushJournal(); err != nil {
 		t.Fatal(err)
 	}
 	for _, i := range []uint64{7, 19} {
@@ -475,7 +475,7 @@ func TestALogCutShortUnderTheNodeStopsIt(t *testing.T) {
 			if err := s.StoreLogs(entries(1, 500, 1)); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.settle(); err != nil {
+			if err := s.flushJournal(); err != nil {
 				t.Fatal(err)
 			}
 			if err := os.Truncate(path, 0); err != nil {

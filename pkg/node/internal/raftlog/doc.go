@@ -1,17 +1,16 @@
-// Package raftlog is raft's log and stable store on bbolt. It finds damage to its
-// file, and ends the process at the first write that fails.
+// Package raftlog implements Raft's log store and stable store on bbolt. It detects corruption
+// and stops the process on the first failed write.
 //
-// Begin with Open and with Store, which raft writes to. Around it stand Cache, which
-// keeps the newest entries in memory for followers, and NewStableStore, which keeps
-// raft's term and vote.
+// Start reading at [Open] and [Store]. Two wrappers sit between Raft and the Store: [Cache] keeps
+// recent entries in memory for replication, and [NewStableStore] makes votes crash-safe.
 //
-// An entry is first written to the journal (journal.go) and comes into raft.db with
-// others (newest.go).
+// Entries are first written to a journal (journal.go) and later moved to raft.db in batches
+// (newest.go).
 //
-// A start reads the whole log: Open checks the structure of the file (pages.go),
-// and Store.Verify the checksum of each entry (checksum.go). That takes half a second for
+// The whole log is read at startup: Open validates the file structure (pages.go), and
+// [Store.Verify] validates each entry's checksum (checksum.go). This takes half a second for
 // 20,000 entries (BenchmarkOpenLog).
 //
-// The package knows nothing of what the entries say. Snapshots are in package
-// raftsnap; the log only follows which of them is the newest (snapshots.go).
+// The package does not interpret entries. Snapshots are stored by package raftsnap; the log only
+// tracks the newest snapshot (snapshots.go).
 package raftlog

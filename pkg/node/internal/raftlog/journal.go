@@ -17,51 +17,50 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// journalHalf is the size of one half of the journal in bytes. With larger ones the transaction
-// that brings its entries into raft.db takes longer, and writers wait for it.
+// journalHalf is the size in bytes of each half of the journal. A larger half would take longer
+// to flush to raft.db, which delays writers.
 const journalHalf = 256 << 10
 
-// journal is the file raft/journal. It has the newest entries until raft.db has them: one
-// write and one sync each, where a transaction of bbolt writes whole pages, some of them
-// again, and syncs twice.
+// journal is the file raft/journal, a write-ahead log for entries that are not in raft.db yet.
+// An append costs one write and one sync, whereas a bbolt transaction rewrites whole pages and
+// syncs twice.
 //
-// The file has two halves, which are written in turn, each from its beginning. One may be
-// written again once raft.db has all its entries. A record is
+// The file has two halves that are filled alternately, each from its start. A half may be reused
+// once all its entries are in raft.db. A record consists of:
 //
-//	lap      uint64, little endian: another number whenever a half is begun
-//	length   uint32, of the entries
-//	checksum uint32, CRC-32C of all the rest
+//	lap      uint64, little endian; changes whenever a half is started
+//	length   uint32, size of the entries
+//	checksum uint32, CRC-32C of the other fields
 //	entries  see appendEntry
 //
-// The last record may be incomplete after a crash. Its entries were not acknowledged then.
+// A crash may leave the last record incomplete. Its entries were never acknowledged.
 type journal struct {
 	fs     disk.FS
 	path   string
 	fd     int // -1 before the first append
 	halves [2]half
-	now    int    // the half that is written
-	lap    uint64 // of that half
-	record []byte // buffer for the next one
+	now    int    // index of the active half
+	lap    uint64 // lap number of the active half
+	record []byte // reusable encoding buffer
 }
 
 // half is one half of a journal.
 type half struct {
-	size  int    // bytes of its records; 0: it is written from the beginning
-	grown int    // bytes that were written at any time
-	first uint64 // index of the first entry that a reader would find in it, 0 if there is none
+	size  int    // bytes used by records, which is the offset of the next write
+	grown int    // bytes allocated in the file so far
+	first uint64 // index of the first entry that read would return, or 0
 }
 
 const (
 	recordHead  = 16
-	journalStep = 64 << 10 // bytes by which a half grows: a sync takes longer when a file has grown
+	journalStep = 64 << 10 // bytes allocated at a time, because a sync is slower after the file grows
 )
 
 func newJournal(fs disk.FS, dir string) *journal {
 	return &journal{fs: disk.Or(fs), path: filepath.Join(dir, "journal"), fd: -1, lap: max(rand.Uint64()>>1, 1)}
 }
 
-// append writes entries and returns when they are on the disk. fits is false if this half has
-// no room for them.
+// append writes and syncs entries. fits is false if the active half has no room for them.
 func (j *journal) append(entries []*raft.Log) (fits bool, err error) {
 	size := recordHead
 	for _, e := range entries {
@@ -121,18 +120,18 @@ func (j *journal) open() error {
 		return &os.PathError{Op: "open", Path: j.path, Err: err}
 	}
 	j.fd = fd
-	return disk.SyncNames(j.fs, dir) // also if a crash has come between the two
+	return disk.SyncNames(j.fs, dir) // an existing file may have been created but never synced
 }
 
-// turn begins the other half. Raft.db must have all entries of that one.
-func (j *journal) turn() {
+// switchHalf activates the other half, whose entries must all be in raft.db.
+func (j *journal) switchHalf() {
 	j.now = 1 - j.now
 	j.lap++
 	j.halves[j.now].size = 0
 }
 
-// clear leaves nothing to a reader. It must be called before the log gives up its newest
-// entries, which would come back. Raft.db must have all others.
+// clear invalidates all records. It must be called before the newest entries of the log are
+// deleted, or a restart would restore them from the journal. All other entries must be in raft.db.
 func (j *journal) clear() error {
 	if j.halves[0].first == 0 && j.halves[1].first == 0 {
 		return nil
@@ -157,7 +156,7 @@ func (j *journal) clear() error {
 	return nil
 }
 
-// remove deletes the file, once raft.db has all entries.
+// remove deletes the file. All entries must be in raft.db.
 func (j *journal) remove() error {
 	if err := j.close(); err != nil {
 		return err
@@ -174,7 +173,7 @@ func (j *journal) remove() error {
 	return nil
 }
 
-// close closes the file and leaves it as it is.
+// close closes the file without deleting it.
 func (j *journal) close() error {
 	if j.fd < 0 {
 		return nil
@@ -184,8 +183,8 @@ func (j *journal) close() error {
 	return err
 }
 
-// read returns the entries of both halves. The error is of CodeIntegrity if a record is
-// damaged and others follow.
+// read returns the entries of both halves. It fails with CodeIntegrity if a corrupt record is
+// followed by a valid one.
 func (j *journal) read() (entries []*raft.Log, err error) {
 	b, err := os.ReadFile(j.path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -222,8 +221,8 @@ func (j *journal) readHalf(b []byte) (entries []*raft.Log, err error) {
 	for at := 0; ; {
 		record := recordAt(b[at:], lap)
 		if record == nil {
-			if recordBehind(b[at:], lap) {
-				return nil, damageError(j.path, "a record is not what was written, and others follow it")
+			if hasLaterRecord(b[at:], lap) {
+				return nil, damageError(j.path, "corrupt record in the middle of the journal")
 			}
 			return entries, nil
 		}
@@ -231,7 +230,7 @@ func (j *journal) readHalf(b []byte) (entries []*raft.Log, err error) {
 		for rest := record[recordHead:]; len(rest) > 0; {
 			e, n := decodeEntry(rest)
 			if e == nil {
-				return nil, damageError(j.path, "a record has something else than entries")
+				return nil, damageError(j.path, "record contains a malformed entry")
 			}
 			entries = append(entries, e)
 			rest = rest[n:]
@@ -239,7 +238,7 @@ func (j *journal) readHalf(b []byte) (entries []*raft.Log, err error) {
 	}
 }
 
-// recordAt returns the record of a lap at the beginning of b, nil if there is none.
+// recordAt returns the valid record of the given lap at the start of b, or nil.
 func recordAt(b, lap []byte) []byte {
 	if len(b) < recordHead || !bytes.Equal(b[:8], lap) {
 		return nil
@@ -251,9 +250,8 @@ func recordAt(b, lap []byte) []byte {
 	return b[:size:size]
 }
 
-// recordBehind reports whether there is a whole record of a lap somewhere behind the
-// beginning of b.
-func recordBehind(b, lap []byte) bool {
+// hasLaterRecord reports whether b contains a valid record of the given lap at a nonzero offset.
+func hasLaterRecord(b, lap []byte) bool {
 	for at := 1; at < len(b); at++ {
 		next := bytes.Index(b[at:], lap)
 		if next < 0 {
@@ -275,8 +273,8 @@ func recordChecksum(b []byte) uint32 {
 // entryHead is the size of an entry without its data and extensions.
 const entryHead = 33
 
-// appendEntry adds an entry: its index, term, time and type, and the lengths of its data and
-// extensions before them.
+// appendEntry appends the encoding of e to b: index, term, time, type, the lengths of the data
+// and the extensions, and then the data and the extensions.
 func appendEntry(b []byte, e *raft.Log) []byte {
 	appended := int64(0)
 	if !e.AppendedAt.IsZero() {
@@ -292,8 +290,8 @@ func appendEntry(b []byte, e *raft.Log) []byte {
 	return append(b, e.Extensions...)
 }
 
-// decodeEntry returns the entry at the beginning of b, and its size there. It returns nil if
-// there is none. The entry shares the memory of b.
+// decodeEntry returns the entry at the start of b and its encoded size, or nil if b is too short.
+// The entry aliases b.
 func decodeEntry(b []byte) (e *raft.Log, size int) {
 	if len(b) < entryHead {
 		return nil, 0

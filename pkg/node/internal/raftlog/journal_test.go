@@ -197,7 +197,7 @@ func TestADamagedJournalIsFoundOrWithoutEffect(t *testing.T) {
 	if err := s.StoreLogs(entries(1, 5, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.settle(); err != nil {
+	if err := s.flushJournal(); err != nil {
 		t.Fatal(err)
 	}
 	for i := uint64(6); i <= 9; i++ {

@@ -9,36 +9,36 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// DefaultKeptBytes of the newest entries are for followers that are a moment behind.
-// When older ones have three times that, the log is cut behind a snapshot. Followers
-// that are further behind get the snapshot, which is smaller than what was cut.
+// DefaultKeptBytes is the size of the recent entries kept for followers that lag slightly. When
+// older entries exceed three times this size, the log is compacted up to a snapshot. Followers
+// that lag further receive the snapshot, which is smaller than the deleted entries.
 const DefaultKeptBytes = 32 << 20
 
 const (
 	limitInterval = 500 * time.Millisecond
-	cutPause      = 5 * time.Second // after an attempt to cut the log
-	cutLongPause  = time.Minute     // after one that failed: the disk is full
+	cutPause      = 5 * time.Second // delay after a compaction
+	cutLongPause  = time.Minute     // delay after a failed compaction, usually due to a full disk
 
-	quietTime = 10 * time.Second // without a new entry
+	quietTime = 10 * time.Second // time without new entries after which the log is idle
 )
 
-// Limit keeps a log short in bytes, and in the time that it takes to apply it again. Raft
-// counts entries, and a restore leaves a few that hold every document which it changed.
+// Limit bounds the size of a log and the time needed to replay it. Raft only limits the number
+// of entries, but a restore writes a few large entries that hold every changed document.
 type Limit struct {
 	Store *Store
-	Kept  int64 // bytes of the newest entries that stay
+	Kept  int64 // bytes of recent entries to keep
 
-	// Snapshot has raft write a snapshot.
+	// Snapshot makes Raft take a snapshot.
 	Snapshot func() error
-	// Due reports whether a start would take long without a new one. While the log is quiet
-	// a snapshot disturbs no writer.
+	// Due reports whether startup would be slow without a new snapshot. quiet means that the log
+	// is idle, so a snapshot would not delay any writer.
 	Due func(quiet bool) bool
-	// Paused reports whether the log is left alone for now.
+	// Paused reports whether compaction is suspended.
 	Paused func() bool
 	Log    *slog.Logger
 }
 
-// Run cuts the log whenever it is too long, until the context ends.
+// Run compacts the log whenever it is too long, until ctx is done.
 func (l Limit) Run(ctx context.Context) {
 	tick := time.NewTicker(limitInterval)
 	defer tick.Stop()
@@ -57,7 +57,7 @@ func (l Limit) Run(ctx context.Context) {
 			last, changed = index, time.Now()
 		}
 		excess, due := l.Store.Excess(l.Kept), l.Due(time.Since(changed) >= quietTime)
-		if excess == 0 && !due || l.Paused() || time.Now().Before(next) {
+		if (excess == 0 && !due) || l.Paused() || time.Now().Before(next) {
 			continue
 		}
 
@@ -68,17 +68,17 @@ func (l Limit) Run(ctx context.Context) {
 		case errors.Is(err, ErrClosed), errors.Is(err, raft.ErrRaftShutdown):
 		case err != nil:
 			next = time.Now().Add(cutLongPause)
-			l.Log.Warn("the log could not be cut", "bytes", excess, "error", err)
+			l.Log.Warn("failed to compact the log", "bytes", excess, "error", err)
 		case due:
-			l.Log.Info("a snapshot was taken after many changes", "took", time.Since(begun))
+			l.Log.Info("took a snapshot after many changes", "took", time.Since(begun))
 		default:
-			l.Log.Info("the log was cut", "bytes", excess, "took", time.Since(begun))
+			l.Log.Info("compacted the log", "bytes", excess, "took", time.Since(begun))
 		}
 	}
 }
 
-// Excess returns how many bytes of old entries should be deleted, 0 if there are only
-// few.
+// Excess returns how many bytes of old entries should be deleted, or 0 if there are too few to
+// be worth a compaction.
 func (s *Store) Excess(kept int64) int64 {
 	old := s.BytesBefore(kept)
 	if old > 3*kept {
@@ -87,11 +87,11 @@ func (s *Store) Excess(kept int64) int64 {
 	return 0
 }
 
-// cut cuts the log behind the newest snapshot, or behind a new one if that is due or not
-// enough.
+// cut compacts the log up to the newest snapshot. It takes a new snapshot if one is due or if the
+// existing snapshot frees too little.
 func (l Limit) cut(due bool) error {
 	if !due {
-		err := l.cutBehindSnapshot()
+		err := l.trimToSnapshot()
 		if err != nil || l.Store.Excess(l.Kept) == 0 {
 			return err
 		}
@@ -101,10 +101,10 @@ func (l Limit) cut(due bool) error {
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return err
 	}
-	return l.cutBehindSnapshot()
+	return l.trimToSnapshot()
 }
 
-func (l Limit) cutBehindSnapshot() error {
+func (l Limit) trimToSnapshot() error {
 	mark, err := l.Store.NewestSnapshot()
 	if err != nil {
 		return err

@@ -2,27 +2,25 @@ package raftlog
 
 import "github.com/hashicorp/raft"
 
-// Membership is a configuration of raft's, and the index of the entry that made it
-// the one in force.
+// Membership is a Raft configuration and the index of the entry that introduced it.
 type Membership struct {
 	Index         uint64
 	Configuration raft.Configuration
 }
 
-// Membership returns the newest configuration in the log, or in the snapshot behind
-// which the log begins.
+// Membership returns the newest configuration in the log or, if there is none, in the snapshot
+// that precedes the log.
 //
-// A change of the members may name the index of the configuration that it changes.
-// GetConfiguration of raft v1.7.3 does not tell that index: it says 0, which stands for
-// any configuration.
+// A membership change can be conditional on the index of the current configuration. In raft
+// v1.7.3, GetConfiguration always reports that index as 0, which matches any configuration.
 func (s *Store) Membership() (Membership, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	return s.membershipLocked()
 }
 
-// membershipLocked reads the log for it once and remembers the answer: a node asks twice
-// a second, and a log may have many megabytes.
+// membershipLocked caches its result, because a node calls it twice a second and the log may be
+// many megabytes long.
 func (s *Store) membershipLocked() (Membership, error) {
 	if s.members != nil {
 		return *s.members, nil
@@ -54,7 +52,7 @@ func (s *Store) membershipLocked() (Membership, error) {
 	}
 
 	found := Membership{list[0].ConfigurationIndex, list[0].Configuration}
-	if last > 0 { // the log is not told of an install while it is empty
+	if last > 0 { // an empty log is not notified of installed snapshots, so it cannot cache
 		s.members = &found
 	}
 	return found, nil
@@ -65,8 +63,7 @@ func membershipOf(e *raft.Log) *Membership {
 	return &Membership{e.Index, raft.DecodeConfiguration(e.Data)}
 }
 
-// noteMembershipLocked remembers the newest configuration among entries that were
-// written.
+// noteMembershipLocked caches the newest configuration among newly written entries.
 func (s *Store) noteMembershipLocked(entries []*raft.Log) {
 	for _, e := range entries {
 		if e.Type == raft.LogConfiguration {
@@ -75,24 +72,23 @@ func (s *Store) noteMembershipLocked(entries []*raft.Log) {
 	}
 }
 
-// forgetMembershipLocked is called after a deletion. It forgets the configuration if its
-// entry was deleted from the end of the log, or with all of it. One that is deleted from
-// the beginning is in the snapshot that took its place.
+// forgetMembershipLocked is called after a deletion. It drops the cached configuration if its
+// entry was truncated from the end of the log, or if the log is empty. A configuration deleted
+// from the start of the log remains valid, because the snapshot contains it.
 func (s *Store) forgetMembershipLocked() error {
 	_, last, err := s.Bounds()
 	if err != nil {
 		return err
 	}
-	if last == 0 || s.members != nil && s.members.Index > last {
+	if last == 0 || (s.members != nil && s.members.Index > last) {
 		s.members = nil
 	}
 	return nil
 }
 
-// checkKeptMembershipLocked is called when the log is kept after the install of a
-// snapshot. It asks for a restart of raft if the log has a newer configuration than the
-// snapshot: raft has just put that of the snapshot into force, and does not read the log
-// again.
+// checkKeptMembershipLocked is called when the log is kept after a snapshot is installed. It
+// requests a Raft restart if the log has a newer configuration than the snapshot, because Raft has
+// just adopted the snapshot's configuration and does not reread the log.
 func (s *Store) checkKeptMembershipLocked() error {
 	c, err := s.membershipLocked()
 	if err != nil {

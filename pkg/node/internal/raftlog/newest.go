@@ -8,14 +8,14 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// newest are the entries that only the journal has, with their checksums.
+// newest holds the entries, with checksums, that are in the journal but not yet in raft.db.
 type newest struct {
 	mu      sync.RWMutex
 	entries []*raft.Log
-	bytes   int // of their contents
+	bytes   int // total size of the entries
 }
 
-// get returns an entry, nil if it is not among them.
+// get returns the entry at index, or nil.
 func (n *newest) get(index uint64) *raft.Log {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -25,8 +25,8 @@ func (n *newest) get(index uint64) *raft.Log {
 	return n.entries[index-n.entries[0].Index]
 }
 
-// Unmoved bounds how many bytes raft.db still has to write for the entries of the journal:
-// the pages of these entries, and of some before them.
+// Unmoved returns an upper bound on the bytes that raft.db will write when the journal is flushed:
+// the pages of the journaled entries and a few preceding pages.
 func (s *Store) Unmoved() uint64 {
 	s.newest.mu.RLock()
 	defer s.newest.mu.RUnlock()
@@ -36,7 +36,7 @@ func (s *Store) Unmoved() uint64 {
 	return 2*uint64(s.newest.bytes) + 8*uint64(s.page)
 }
 
-// first returns the index of the oldest one, 0 if there is none.
+// first returns the index of the oldest entry, or 0 if there is none.
 func (n *newest) first() uint64 {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -46,7 +46,7 @@ func (n *newest) first() uint64 {
 	return n.entries[0].Index
 }
 
-// last returns the index of the last one, 0 if there is none.
+// last returns the index of the newest entry, or 0 if there is none.
 func (n *newest) last() uint64 {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -65,7 +65,7 @@ func (n *newest) add(entries []*raft.Log) {
 	}
 }
 
-// drop forgets the oldest ones, which raft.db has.
+// drop removes the oldest count entries, which must be in raft.db.
 func (n *newest) drop(count int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -75,12 +75,12 @@ func (n *newest) drop(count int) {
 	n.entries = append([]*raft.Log(nil), n.entries[count:]...)
 }
 
-// appendLocked brings entries to the disk: into the journal, or into raft.db if they are
-// larger than a half of it.
+// appendLocked writes entries durably to the journal, or directly to raft.db if they do not fit
+// into half of the journal.
 func (s *Store) appendLocked(entries []*raft.Log) error {
 	fits, err := s.journal.append(entries)
 	if !fits {
-		if err := s.turnLocked(); err != nil {
+		if err := s.switchHalfLocked(); err != nil {
 			return err
 		}
 		fits, err = s.journal.append(entries)
@@ -89,20 +89,20 @@ func (s *Store) appendLocked(entries []*raft.Log) error {
 		return err
 	}
 	if !fits {
-		return s.settleLocked(entries...)
+		return s.flushJournalLocked(entries...)
 	}
 	s.newest.add(entries)
 	return nil
 }
 
-// turnLocked begins the other half of the journal. The entries of this one are brought into
-// raft.db at the same time.
-func (s *Store) turnLocked() error {
+// switchHalfLocked switches to the other half of the journal and flushes the entries of the full
+// half to raft.db in the background.
+func (s *Store) switchHalfLocked() error {
 	s.moving.Wait()
 	if err := s.usable(); err != nil {
 		return err
 	}
-	s.journal.turn()
+	s.journal.switchHalf()
 	entries := s.newest.entries
 	s.moving.Go(func() {
 		if err := s.move(entries, len(entries)); err != nil {
@@ -112,7 +112,7 @@ func (s *Store) turnLocked() error {
 	return nil
 }
 
-// move brings entries into raft.db. journaled is how many of them, from the first, were in the journal.
+// move writes entries to raft.db. The first journaled entries came from the journal.
 func (s *Store) move(entries []*raft.Log, journaled int) error {
 	if len(entries) == 0 {
 		return nil
@@ -120,26 +120,26 @@ func (s *Store) move(entries []*raft.Log, journaled int) error {
 	if err := s.callBolt(func() error { return s.db.StoreLogs(entries) }); err != nil {
 		return fmt.Errorf("write entries %d to %d: %w", entries[0].Index, entries[len(entries)-1].Index, err)
 	}
-	s.newest.drop(journaled) // only now: a reader that misses one here finds it in raft.db
+	s.newest.drop(journaled) // after the write, so that readers always find the entries somewhere
 	s.noteWrite()
 	return nil
 }
 
-// settle brings all entries of the journal into raft.db.
-func (s *Store) settle() error {
+// flushJournal writes all journaled entries to raft.db.
+func (s *Store) flushJournal() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
 	if err := s.usable(); err != nil {
 		return err
 	}
-	if err := s.settleLocked(); err != nil {
+	if err := s.flushJournalLocked(); err != nil {
 		return s.fail(fmt.Errorf("raft log %s: %w", s.path, err))
 	}
 	return nil
 }
 
-// settleLocked brings all entries of the journal into raft.db, and more behind them.
-func (s *Store) settleLocked(more ...*raft.Log) error {
+// flushJournalLocked writes all journaled entries to raft.db, followed by more.
+func (s *Store) flushJournalLocked(more ...*raft.Log) error {
 	s.moving.Wait()
 	if err := s.failed.Load(); err != nil {
 		return *err
@@ -147,16 +147,16 @@ func (s *Store) settleLocked(more ...*raft.Log) error {
 	return s.move(slices.Concat(s.newest.entries, more), len(s.newest.entries))
 }
 
-// giveUpLocked is called before entries up to an index are deleted. They must be in raft.db,
-// and the journal must not bring back the end of the log. Raft.db keeps an entry while the
-// journal has later ones: by that one a start knows which of them are old.
-func (s *Store) giveUpLocked(max uint64) error {
+// prepareDeleteLocked prepares the deletion of entries up to index max. Those entries must be in
+// raft.db, and the journal must not restore a deleted end of the log. While the journal has
+// entries, raft.db keeps at least one, which lets startup recognize obsolete journal entries.
+func (s *Store) prepareDeleteLocked(max uint64) error {
 	_, last, err := s.Bounds()
 	if err != nil {
 		return err
 	}
 	if first := s.newest.first(); first > 0 && first <= max+1 {
-		err = s.settleLocked()
+		err = s.flushJournalLocked()
 	}
 	if err == nil && max >= last {
 		err = s.journal.clear()
@@ -164,9 +164,9 @@ func (s *Store) giveUpLocked(max uint64) error {
 	return err
 }
 
-// takeJournal takes the entries that a crash has left in the journal, from those behind the
-// last one in raft.db on.
-func (s *Store) takeJournal(last uint64) error {
+// recoverJournal loads the entries that a crash left in the journal. It skips those up to index
+// last, which are already in raft.db.
+func (s *Store) recoverJournal(last uint64) error {
 	entries, err := s.journal.read()
 	if err != nil {
 		return err
@@ -189,8 +189,9 @@ func (s *Store) takeJournal(last uint64) error {
 	for i, e := range entries {
 		entry := *e
 		own, before, whole := takeChecksum(&entry)
-		if !whole || (last > 0 || i > 0) && (e.Index != last+1 || before != sum) {
-			return damageError(s.journal.path, "its entry %d does not follow entry %d", e.Index, last)
+		hasPrevious := last > 0 || i > 0
+		if !whole || (hasPrevious && (e.Index != last+1 || before != sum)) {
+			return damageError(s.journal.path, "entry %d does not follow entry %d", e.Index, last)
 		}
 		last, sum = e.Index, own
 		s.sizes.add(e.Index, sizeOf(e))

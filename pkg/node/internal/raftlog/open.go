@@ -17,15 +17,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// lockTimeout is how long Open waits for another process that has the file open. Bbolt
-// itself would wait for ever.
+// lockTimeout is how long Open waits for another process to release the file. By default, bbolt
+// waits forever.
 const lockTimeout = 2 * time.Second
 
-// Open opens the log at path, with the file tail in the same directory, or creates both. It returns
-// a *store.Error of CodeIntegrity if the structure of the file is damaged.
+// Open opens or creates the log at path and the tail file in the same directory. It returns a
+// [*store.Error] with CodeIntegrity if the file structure is corrupt.
 //
-// stop must end the process. It is called at most once, by the goroutine that meets a
-// failed write or damage, whose error is a *store.Error of CodeIntegrity, too.
+// stop must terminate the process. It is called at most once, by the goroutine that encounters a
+// failed write or corruption. Corruption is again reported with CodeIntegrity.
 func Open(fs disk.FS, path string, stop func(error)) (*Store, error) {
 	return openWithin(fs, path, stop, lockTimeout)
 }
@@ -33,7 +33,7 @@ func Open(fs disk.FS, path string, stop func(error)) (*Store, error) {
 func openWithin(fs disk.FS, path string, stop func(error), wait time.Duration) (_ *Store, err error) {
 	if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
 		if err := Create(path); err != nil {
-			return nil, fmt.Errorf("make raft log %s: %w", path, err)
+			return nil, fmt.Errorf("create raft log %s: %w", path, err)
 		}
 	}
 
@@ -44,9 +44,9 @@ func openWithin(fs disk.FS, path string, stop func(error), wait time.Duration) (
 
 	s.stop = stop
 	s.journal = newJournal(fs, filepath.Dir(path))
-	err = s.takeJournal(pages.last)
+	err = s.recoverJournal(pages.last)
 	if err == nil {
-		err = s.settleLocked()
+		err = s.flushJournalLocked()
 	}
 	if err == nil {
 		err = s.openTail(fs)
@@ -67,7 +67,7 @@ func OpenReadOnly(path string) (*Store, error) {
 
 	s.stop = func(error) {}
 	s.journal = newJournal(nil, filepath.Dir(path))
-	err = s.takeJournal(pages.last)
+	err = s.recoverJournal(pages.last)
 	if err == nil {
 		err = s.readTail()
 	}
@@ -77,7 +77,7 @@ func OpenReadOnly(path string) (*Store, error) {
 	return s, nil
 }
 
-// openStore opens the file once its structure and raft's own values hold.
+// openStore opens raft.db and validates its structure and the stable store values.
 func openStore(path string, wait time.Duration, readOnly bool) (*Store, *pageFile, error) {
 	pages, err := checkPages(path, wait)
 	if err != nil {
@@ -96,14 +96,14 @@ func openStore(path string, wait time.Duration, readOnly bool) (*Store, *pageFil
 	}
 	for key, sealed := range pages.conf {
 		if _, err := openValue([]byte(key), sealed); err != nil {
-			return nil, nil, errors.Join(damageError(path, "its value %q: %v", key, err), db.Close())
+			return nil, nil, errors.Join(damageError(path, "value %q: %v", key, err), db.Close())
 		}
 	}
 
 	return s, pages, nil
 }
 
-// Create makes an empty log. After a crash there is a whole one at path, or none.
+// Create atomically creates an empty log at path.
 func Create(path string) error {
 	scratch := filepath.Join(filepath.Dir(path), disk.Unsaved+"raft.db")
 	if err := os.Remove(scratch); err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -112,7 +112,7 @@ func Create(path string) error {
 	defer os.Remove(scratch) // a no-op once renamed
 	db, err := openBolt(scratch, lockTimeout, false)
 	if err == nil {
-		err = db.Close() // it synced what it wrote
+		err = db.Close() // bbolt has already synced the file
 	}
 	if err != nil {
 		return err
@@ -144,13 +144,13 @@ func openBolt(path string, wait time.Duration, readOnly bool) (db *raftboltdb.Bo
 	return db, nil
 }
 
-// checkPages reads the structure of a log that no process has open.
+// checkPages validates the structure of a log file. It waits until no process is writing to it.
 func checkPages(path string, wait time.Duration) (*pageFile, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("open raft log %s: %w", path, err)
 	}
-	defer f.Close() // and the lock
+	defer f.Close() // also releases the lock
 	for end := time.Now().Add(wait); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB)
 		if err == nil {
@@ -181,15 +181,14 @@ func damageError(path, format string, args ...any) *store.Error {
 
 // tailRecord is the content of raft/tail: the last entry that was written to the log.
 type tailRecord struct {
-	Last uint64 `json:"last"` // its index, 0 if the log is empty
-	Sum  uint32 `json:"sum"`  // its checksum
+	Last uint64 `json:"last"` // index of the entry, or 0 if the log is empty
+	Sum  uint32 `json:"sum"`  // checksum of the entry
 }
 
-// openTail opens the file tail and compares it with the end of the log. A log that ends
-// too early cannot be recognized without it, because a single changed bit can turn it
-// into an older state. The record is written after the entries and not synced. So after
-// a power failure it may name an earlier entry than the last, which must still be in
-// the log.
+// openTail opens the tail file and compares it with the end of the log. A single flipped bit can
+// revert raft.db to an older valid state, and only the tail file reveals that entries are missing.
+// The record is written after the entries and is not synced, so after a power failure it may name
+// an earlier entry. That entry must still be in the log.
 func (s *Store) openTail(fs disk.FS) error {
 	first, last, err := s.Bounds()
 	if err != nil {
@@ -212,7 +211,7 @@ func (s *Store) openTail(fs disk.FS) error {
 	return nil
 }
 
-// readTail is openTail for a log that is only read.
+// readTail is the read-only counterpart of openTail.
 func (s *Store) readTail() error {
 	first, last, err := s.Bounds()
 	if err != nil {
@@ -221,7 +220,7 @@ func (s *Store) readTail() error {
 	var noted tailRecord
 	_, err = publish.ReadMarker(s.tailPath(), &noted)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // a crash may have come between the two
+		return nil // the node may have crashed before creating the tail file
 	}
 	if err != nil {
 		return err
@@ -231,15 +230,15 @@ func (s *Store) readTail() error {
 
 func (s *Store) tailPath() string { return filepath.Join(filepath.Dir(s.path), "tail") }
 
-// checkEnd compares the end of the log with the record.
+// checkEnd compares the end of the log with the tail record.
 func (s *Store) checkEnd(noted tailRecord, first, last uint64) error {
 	switch {
 	case noted.Last > last:
-		return damageError(s.path, "it ends at entry %d, and entry %d had been written to it", last, noted.Last)
+		return damageError(s.path, "log ends at entry %d, but entry %d was written", last, noted.Last)
 	case noted.Last >= max(first, 1):
 		at, err := s.tailAt(noted.Last)
 		if err == nil && at != noted {
-			err = damageError(s.path, "its entry %d is not the one that was written last", noted.Last)
+			err = damageError(s.path, "entry %d does not match the last entry written", noted.Last)
 		}
 		return err
 	}

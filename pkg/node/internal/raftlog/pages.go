@@ -18,31 +18,30 @@ import (
 // one, and with it an older state of the log. So the whole file is checked before bbolt
 // opens it.
 //
-// Pages have no checksum, but bbolt writes them without gaps: the elements follow each
-// other, and their data follows them, over as many pages as necessary. A changed bit in
-// a number, an offset or a length causes a gap, an overlap or a remainder. One in a key
-// or a pointer causes a wrong order or a wrong page. Only a pointer to an older copy of
-// the same page remains. It is found by the checksums of the entries (checksum.go) and
-// by the file tail (open.go).
+// Pages have no checksum, but bbolt packs them tightly: the elements come first, followed by their
+// data, over as many pages as necessary. A flipped bit in a count, offset or length therefore
+// causes a gap, an overlap or leftover bytes. A flipped bit in a key or pointer breaks the key
+// order or leads to the wrong page. The only case that passes is a pointer to an older copy of the
+// same page, which the entry checksums (checksum.go) and the tail file (open.go) detect.
 type pageFile struct {
 	file io.ReaderAt
-	size int64  // bytes
-	page int64  // bytes of a page
-	high uint64 // pages in use are below it
-	free uint64 // first page of the list of free pages, boltNoList if there is none
+	size int64  // file size in bytes
+	page int64  // page size in bytes
+	high uint64 // high-water mark: all pages in use have lower IDs
+	free uint64 // first page of the freelist, or boltNoList
 	seen map[uint64]bool
 
-	conf        map[string][]byte // raft's own values
-	first, last uint64            // entry of the log, 0 if it is empty
-	sizes       []int             // of the entries as they are stored, bytes
+	conf        map[string][]byte // stable store values
+	first, last uint64            // range of log indexes, or 0 if the log is empty
+	sizes       []int             // stored size of each entry in bytes
 }
 
 const (
 	boltMagic   = 0xED0CDAED
 	boltVersion = 2
-	boltHead    = 16 // bytes before the elements of a page
-	boltElement = 16 // bytes of an element, of a leaf or a branch
-	boltBucket  = 16 // bytes before an inline page
+	boltHead    = 16 // size of a page header
+	boltElement = 16 // size of a leaf or branch element
+	boltBucket  = 16 // size of a bucket header, which precedes an inline page
 	boltNoList  = ^uint64(0)
 	maxPage     = 64 << 10
 	maxDepth    = 20 // a page has at least two children
@@ -51,15 +50,15 @@ const (
 	pageLeaf     = 2
 	pageMeta     = 4
 	pageFree     = 16
-	freeOverflow = 1<<16 - 1 // elements of a list that is longer than its head can say
+	freeOverflow = 1<<16 - 1 // marks a freelist whose length does not fit into the page header
 
 	leafBucket = 1 // flag of an element that is a bucket
 )
 
 var order = binary.NativeEndian
 
-// readPages checks the structure of a log file from its meta pages to its last leaf. It
-// also returns the values of raft and the range of the entries.
+// readPages validates the structure of a log file from its meta pages to its last leaf. The result
+// includes the stable store values and the range of log indexes.
 func readPages(f *os.File) (*pageFile, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -84,11 +83,11 @@ func (p *pageFile) meta() (root uint64, err error) {
 	var newest uint64
 	for i := range uint64(2) {
 		if i == 0 {
-			p.page = 1 << 12 // enough to read what the size is
+			p.page = 1 << 12 // provisional, until the first meta page gives the real size
 		}
 		b := make([]byte, 512)
 		if _, err := p.file.ReadAt(b, int64(i)*p.page); err != nil {
-			return 0, fmt.Errorf("its meta page %d cannot be read: %w", i, unexpectedEnd(err))
+			return 0, fmt.Errorf("read meta page %d: %w", i, unexpectedEnd(err))
 		}
 
 		m := b[boltHead:]
@@ -96,9 +95,11 @@ func (p *pageFile) meta() (root uint64, err error) {
 		sum.Write(m[:56])
 		size := int64(order.Uint32(m[8:]))
 		txid := order.Uint64(m[48:])
-		if order.Uint64(b) != i || order.Uint16(b[8:]) != pageMeta || order.Uint32(m) != boltMagic || order.Uint32(m[4:]) != boltVersion ||
-			order.Uint64(m[56:]) != sum.Sum64() || size < 1<<10 || size > maxPage || size&(size-1) != 0 || i == 1 && size != p.page {
-			return 0, fmt.Errorf("its meta page %d is damaged", i)
+		validHeader := order.Uint64(b) == i && order.Uint16(b[8:]) == pageMeta && order.Uint32(m) == boltMagic && order.Uint32(m[4:]) == boltVersion
+		validSize := size >= 1<<10 && size <= maxPage && size&(size-1) == 0
+		sizesDiffer := i == 1 && size != p.page
+		if !validHeader || order.Uint64(m[56:]) != sum.Sum64() || !validSize || sizesDiffer {
+			return 0, fmt.Errorf("meta page %d is damaged", i)
 		}
 
 		p.page = size
@@ -111,12 +112,12 @@ func (p *pageFile) meta() (root uint64, err error) {
 	}
 
 	if p.high > uint64(p.size/p.page) {
-		return 0, fmt.Errorf("its end is missing: it has %d bytes, and %d pages of %d bytes in use", p.size, p.high, p.page)
+		return 0, fmt.Errorf("file is truncated: it has %d bytes, but uses %d pages of %d bytes", p.size, p.high, p.page)
 	}
 	return root, nil
 }
 
-// buckets reads the root page with its two buckets: the log and the values of raft.
+// buckets reads the root page and its two buckets: the log and the stable store.
 func (p *pageFile) buckets(root uint64) error {
 	b, err := p.read(root)
 	if err != nil {
@@ -127,7 +128,7 @@ func (p *pageFile) buckets(root uint64) error {
 	err = leaf(b, func(flags uint32, key, value []byte) error {
 		names = append(names, string(key))
 		if flags != leafBucket || len(value) < boltBucket || order.Uint64(value[8:]) != 0 {
-			return fmt.Errorf("page %d: %q is no bucket", root, key)
+			return fmt.Errorf("page %d: %q is not a bucket", root, key)
 		}
 
 		each := p.value
@@ -151,7 +152,7 @@ func (p *pageFile) buckets(root uint64) error {
 		return leaf(inline, withoutFlags(each))
 	})
 	if err == nil && (len(names) != 2 || names[0] != "conf" || names[1] != "logs") {
-		err = fmt.Errorf("page %d: it holds the buckets %q, not conf and logs", root, names)
+		err = fmt.Errorf("page %d: found buckets %q, expected conf and logs", root, names)
 	}
 	return err
 }
@@ -165,8 +166,8 @@ func (p *pageFile) readTree(id uint64, low, high []byte, depth int, each func(ke
 	}
 
 	within := func(key []byte) error {
-		if low != nil && bytes.Compare(key, low) < 0 || high != nil && bytes.Compare(key, high) >= 0 {
-			return fmt.Errorf("page %d: key %x does not belong there", id, key)
+		if (low != nil && bytes.Compare(key, low) < 0) || (high != nil && bytes.Compare(key, high) >= 0) {
+			return fmt.Errorf("page %d: key %x is out of range", id, key)
 		}
 		return nil
 	}
@@ -176,7 +177,7 @@ func (p *pageFile) readTree(id uint64, low, high []byte, depth int, each func(ke
 		}))
 	}
 	if depth == 0 {
-		return fmt.Errorf("page %d: its pages are a loop", id)
+		return fmt.Errorf("page %d: page tree contains a cycle", id)
 	}
 
 	type child struct {
@@ -220,18 +221,18 @@ func (p *pageFile) freeList() error {
 	}
 
 	ids, count := b[boltHead:], uint64(order.Uint16(b[10:]))
-	if count == freeOverflow { // then the number comes first
+	if count == freeOverflow { // the real count precedes the IDs
 		ids, count = ids[8:], order.Uint64(ids)
 	}
 	if count > uint64(len(ids)/8) {
-		return fmt.Errorf("page %d is damaged: it has no room for %d free pages", p.free, count)
+		return fmt.Errorf("page %d is damaged: too small to list %d free pages", p.free, count)
 	}
 
 	before := uint64(1)
 	for i := range count {
 		id := order.Uint64(ids[8*i:])
 		if id <= before || id >= p.high || p.seen[id] {
-			return fmt.Errorf("page %d is damaged: it calls page %d free", p.free, id)
+			return fmt.Errorf("page %d is damaged: page %d is wrongly listed as free", p.free, id)
 		}
 		before = id
 	}
@@ -249,7 +250,7 @@ func (p *pageFile) read(id uint64) ([]byte, error) {
 	pages := int64(len(b)) / p.page
 	used, err := checkPacked(b)
 	if err == nil && (used+p.page-1)/p.page != pages {
-		err = fmt.Errorf("its %d bytes are on %d pages", used, pages)
+		err = fmt.Errorf("%d bytes of content do not match its length of %d pages", used, pages)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("page %d is damaged: %w", id, err)
@@ -257,12 +258,12 @@ func (p *pageFile) read(id uint64) ([]byte, error) {
 	return b, nil
 }
 
-// readExtent returns a page of one of the kinds with its overflow pages, and marks them
-// as used.
+// readExtent returns a page with its overflow pages and marks them as seen. The page must be of
+// one of the given kinds.
 func (p *pageFile) readExtent(id uint64, kinds ...uint16) ([]byte, error) {
 	head := make([]byte, boltHead)
 	if id < 2 || id >= p.high {
-		return nil, fmt.Errorf("a page %d is not in use", id)
+		return nil, fmt.Errorf("reference to unused page %d", id)
 	}
 	if _, err := p.file.ReadAt(head, int64(id)*p.page); err != nil {
 		return nil, fmt.Errorf("page %d cannot be read: %w", id, unexpectedEnd(err))
@@ -270,7 +271,7 @@ func (p *pageFile) readExtent(id uint64, kinds ...uint16) ([]byte, error) {
 
 	flags, more := order.Uint16(head[8:]), uint64(order.Uint32(head[12:]))
 	if order.Uint64(head) != id || !slices.Contains(kinds, flags) || id+more >= p.high {
-		return nil, fmt.Errorf("page %d is damaged: its head is not that of a page of the log", id)
+		return nil, fmt.Errorf("page %d is damaged: invalid page header", id)
 	}
 
 	for i := id; i <= id+more; i++ {
@@ -298,13 +299,13 @@ func checkPacked(b []byte) (used int64, err error) {
 // key and value in a leaf.
 func elements(b []byte, each func(element, data []byte) error) error {
 	if len(b) < boltHead {
-		return errors.New("it is too short")
+		return errors.New("page is too short")
 	}
 
 	isLeaf, count := order.Uint16(b[8:]) == pageLeaf, int64(order.Uint16(b[10:]))
 	next, size := int64(boltHead+count*boltElement), int64(len(b))
 	if next > size {
-		return fmt.Errorf("it has no room for %d elements", count)
+		return fmt.Errorf("page is too small for %d elements", count)
 	}
 
 	var before []byte
@@ -321,12 +322,12 @@ func elements(b []byte, each func(element, data []byte) error) error {
 		}
 		end := next + ksize + vsize
 		if at+pos != next || ksize == 0 || end > size {
-			return fmt.Errorf("its element %d is not where it should be", i)
+			return fmt.Errorf("element %d has an invalid offset or size", i)
 		}
 
 		key := b[next : next+ksize]
 		if i > 0 && bytes.Compare(before, key) >= 0 {
-			return fmt.Errorf("its element %d is out of order", i)
+			return fmt.Errorf("element %d is out of order", i)
 		}
 
 		before = key
@@ -351,7 +352,7 @@ func leaf(b []byte, each func(flags uint32, key, value []byte) error) error {
 func withoutFlags(each func(key, value []byte) error) func(uint32, []byte, []byte) error {
 	return func(flags uint32, key, value []byte) error {
 		if flags != 0 {
-			return fmt.Errorf("key %x has flags", key)
+			return fmt.Errorf("key %x has unexpected flags", key)
 		}
 		return each(key, value)
 	}
@@ -360,7 +361,7 @@ func withoutFlags(each func(key, value []byte) error) func(uint32, []byte, []byt
 // entry records an entry of the log. Its content is checked later, with its checksum.
 func (p *pageFile) entry(key, value []byte) error {
 	if len(key) != 8 {
-		return fmt.Errorf("key %x is no index", key)
+		return fmt.Errorf("key %x is not a log index", key)
 	}
 
 	index := binary.BigEndian.Uint64(key)
@@ -373,7 +374,7 @@ func (p *pageFile) entry(key, value []byte) error {
 
 	p.last = index
 	if index == 0 {
-		return errors.New("it has an entry 0")
+		return errors.New("invalid log index 0")
 	}
 
 	p.sizes = append(p.sizes, len(value))
@@ -385,10 +386,10 @@ func (p *pageFile) value(key, value []byte) error {
 	return nil
 }
 
-// unexpectedEnd explains an unexpected end of the file.
+// unexpectedEnd replaces io.EOF with an error that says the file is truncated.
 func unexpectedEnd(err error) error {
 	if errors.Is(err, io.EOF) {
-		return errors.New("the file is cut short")
+		return errors.New("file is truncated")
 	}
 	return err
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recoverPanic converts a panic of bbolt about a damaged file into an error. It also
-// handles reads of mapped memory after the end of the file, which would otherwise end
-// the program. Use: defer recoverPanic(&err, path)().
+// recoverPanic converts a bbolt panic caused by a corrupt file into an error. It also catches
+// reads of mapped memory past the end of the file, which would otherwise crash the program.
+// Use it as: defer recoverPanic(&err, path)().
 func recoverPanic(err *error, path string) func() {
 	before := debug.SetPanicOnFault(true)
 	return func() {

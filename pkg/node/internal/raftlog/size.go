@@ -10,13 +10,13 @@ import (
 // MinEntries is how many of the newest entries Trim keeps, whatever their size.
 const MinEntries = 128
 
-// trimStep is how many entries are deleted at once. An append waits for no more.
+// trimStep is how many entries are deleted at once. It bounds how long an append is blocked.
 const trimStep = 64
 
 // entrySizes has the size of each entry in bytes.
 type entrySizes struct {
 	mu    sync.Mutex
-	first uint64 // index of the first; of no meaning without any
+	first uint64 // log index of each[0]; undefined if each is empty
 	each  []int32
 	sum   int64
 }
@@ -49,7 +49,7 @@ func (l *entrySizes) drop(min, max uint64) {
 	l.each = append([]int32(nil), l.each[to:]...)
 }
 
-// at is the place of an index, or the nearest there is.
+// at returns the position of a log index in l.each, clamped to the bounds of the slice.
 func (l *entrySizes) at(index uint64) int {
 	if index <= l.first {
 		return 0
@@ -57,9 +57,8 @@ func (l *entrySizes) at(index uint64) int {
 	return int(min(index-l.first, uint64(len(l.each))))
 }
 
-// within returns the index of the first of the newest entries that together have at
-// most that many bytes, but at least MinEntries entries. before is the size of all older
-// ones.
+// within selects the newest entries that fit into bytes, but at least MinEntries entries. It
+// returns the index of the first selected entry and the total size of all older entries.
 func (l *entrySizes) within(bytes int64) (from uint64, before int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,12 +76,12 @@ func (l *entrySizes) within(bytes int64) (from uint64, before int64) {
 	return l.first + uint64(i), l.sum - sum
 }
 
-// sizeOf is how many bytes an entry counts.
+// sizeOf returns the size of an entry's payload in bytes.
 func sizeOf(e *raft.Log) int { return len(e.Data) + len(e.Extensions) }
 
 // deleteLocked deletes entries at one end of the log.
 func (s *Store) deleteLocked(min, max uint64) error {
-	if err := s.giveUpLocked(max); err != nil {
+	if err := s.prepareDeleteLocked(max); err != nil {
 		return err
 	}
 	if err := s.callBolt(func() error { return s.db.DeleteRange(min, max) }); err != nil {
@@ -93,18 +92,18 @@ func (s *Store) deleteLocked(min, max uint64) error {
 	return s.forgetMembershipLocked()
 }
 
-// BytesBefore returns how many bytes Trim would delete to keep the newest, if a snapshot
-// had all entries.
+// BytesBefore returns how many bytes [Store.Trim] would delete when keeping kept bytes, assuming
+// that a snapshot covers all entries.
 func (s *Store) BytesBefore(kept int64) int64 {
 	_, before := s.sizes.within(kept)
 	return before
 }
 
-// Trim deletes the oldest entries until the rest is no larger than bytes. It deletes
-// none after the index of a snapshot, and keeps MinEntries.
+// Trim deletes the oldest entries until the log is no larger than bytes. It never deletes entries
+// after the index snapshot, and it keeps at least [MinEntries].
 //
-// Raft does the same by the number of entries (TrailingLogs), which does not bound a log:
-// an entry of a restore has 240 KiB. Both may run at once.
+// Raft trims by entry count (TrailingLogs), which does not bound the size: a restore writes
+// entries of 240 KiB. The two kinds of trimming may run concurrently.
 func (s *Store) Trim(snapshot uint64, bytes int64) error {
 	for {
 		more, err := s.trimSome(snapshot, bytes)

@@ -7,43 +7,40 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft v1.7.3 deletes the whole log after it installed a snapshot of the leader, if the
-// log calls itself monotonic (removeOldLogs). For other logs it keeps TrailingLogs
-// (compactLogs), which can loop for ever: entries of a deposed leader stay in the log at
-// and behind the index of the snapshot, the entries of the new leader never match them,
-// and it sends the snapshot again.
+// After installing a snapshot from the leader, raft v1.7.3 deletes the whole log if the store is
+// monotonic (removeOldLogs). Otherwise it keeps TrailingLogs entries (compactLogs), which can loop
+// forever: a deposed leader's entries remain at and after the snapshot index, the new leader's
+// entries never match them, and the leader sends the snapshot again.
 //
-// So this log is monotonic, and mends two faults of the deletion:
+// This store is therefore monotonic, and works around two bugs in that deletion:
 //
-//   - It deletes entries that were acknowledged. An install may be late or come twice,
-//     after entries behind the snapshot were stored. Without them a majority may no longer
-//     hold a committed entry. So a log that continues the snapshot is kept, as in step 6
-//     of figure 13 of the Raft paper. The leader asks for the entry at the index of the
-//     snapshot before it sends the next one. If the log begins right behind it, the answer
-//     comes from the snapshot.
-//   - It leaves raft's memory of its last entry as it was. If that entry was at or behind
-//     the index of the snapshot, and not the leader's, raft refuses the new leader for ever.
-//     Only a new raft on the same stores reads the log again. The function stale asks the
-//     node for one.
+//   - It deletes acknowledged entries. A snapshot may arrive late or twice, after later entries
+//     were stored. Without those, a committed entry may no longer be on a majority. So a log that
+//     continues the snapshot is kept, as in step 6 of figure 13 of the Raft paper. The leader
+//     checks the entry at the snapshot index before it sends the next entry. If the log starts
+//     right after that index, the snapshot supplies the term.
+//   - It does not reset Raft's cached last entry. If that entry was at or after the snapshot index
+//     and conflicts with the leader's, Raft rejects the new leader forever. Only a new Raft
+//     instance rereads the log, so the store calls stale to request a restart.
 
-// SnapshotMark identifies a snapshot: raft's id of it, and the index and term of the last
-// entry in it. The zero value stands for no snapshot.
+// SnapshotMark identifies a snapshot by its Raft ID and the index and term of its last entry. The
+// zero value means no snapshot.
 type SnapshotMark struct {
 	ID          string
 	Index, Term uint64
 }
 
-// FollowSnapshots ties the log to raft's snapshots. It must be called before the log is given to
-// raft, after damaged snapshots were put aside.
+// FollowSnapshots connects the log to the snapshot store. It must be called after damaged
+// snapshots have been moved aside and before the log is passed to Raft.
 //
-// stale is called when raft has to be restarted on the same stores. It runs in a
-// goroutine of raft and must not block or restart raft itself.
+// stale is called when Raft must be restarted on the same stores. It runs on a Raft goroutine and
+// must not block or restart Raft itself.
 func (s *Store) FollowSnapshots(snaps raft.SnapshotStore, stale func()) error {
 	s.stale, s.snaps = stale, snaps
 	return s.BeginBehindSnapshot()
 }
 
-// NewestSnapshot returns the newest of the snapshots that the log follows.
+// NewestSnapshot returns the newest snapshot in the store given to [Store.FollowSnapshots].
 func (s *Store) NewestSnapshot() (SnapshotMark, error) {
 	list, err := s.snaps.List() // the newest first
 	if err != nil {
@@ -55,12 +52,12 @@ func (s *Store) NewestSnapshot() (SnapshotMark, error) {
 	return SnapshotMark{list[0].ID, list[0].Index, list[0].Term}, nil
 }
 
-// BeginBehindSnapshot deletes a log that ends before the newest snapshot. It must be called
-// before each start of raft.
+// BeginBehindSnapshot deletes the log if it ends before the newest snapshot. It must be called
+// before each start of Raft.
 //
-// A crash or a shutdown between the install of a snapshot and the deletion of the log
-// leaves such a log. Raft continues behind the snapshot, which would leave a gap. The
-// deleted entries are in the snapshot or were never committed.
+// A crash or shutdown between installing a snapshot and deleting the log leaves such a log. Raft
+// would append after the snapshot and leave a gap. The deleted entries are either in the snapshot
+// or were never committed.
 func (s *Store) BeginBehindSnapshot() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -81,8 +78,8 @@ func (s *Store) BeginBehindSnapshot() error {
 	return s.deleteLocked(first, last)
 }
 
-// SnapshotRewritten must be called after the node wrote a snapshot without raft. A new
-// snapshot of the index behind which the log begins is then not taken for an install.
+// SnapshotRewritten must be called after the node writes a snapshot without involving Raft, so
+// that a new snapshot at the same index is not mistaken for one installed by the leader.
 func (s *Store) SnapshotRewritten() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -96,8 +93,8 @@ func (s *Store) SnapshotRewritten() error {
 // IsMonotonic tells raft that the log has no gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
-// DeleteRange deletes the entries from min to max, both included. It deletes nothing if
-// that is the whole log after the install of a snapshot that the log continues.
+// DeleteRange deletes the entries from min to max, inclusive. It does nothing if Raft is deleting
+// the whole log after installing a snapshot that the log continues.
 func (s *Store) DeleteRange(min, max uint64) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -108,8 +105,7 @@ func (s *Store) DeleteRange(min, max uint64) error {
 		return s.fail(err)
 	}
 
-	// The beginning of the log is deleted in steps, so that appends need not wait for all
-	// of it.
+	// Delete a prefix of the log in steps, so that appends are not blocked for long.
 	for ; max < last && max-min >= trimStep; min += trimStep {
 		if err := s.deleteRange(min, min+trimStep-1); err != nil {
 			return err
@@ -126,7 +122,7 @@ func (s *Store) deleteRange(min, max uint64) error {
 
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	keep, stale, err := s.judgeDeletionLocked(min, max)
+	keep, stale, err := s.classifyDeletionLocked(min, max)
 	if err != nil {
 		return s.fail(err)
 	}
@@ -146,8 +142,8 @@ func (s *Store) deleteRange(min, max uint64) error {
 	return nil
 }
 
-// shortenLocked writes to the file tail that the log is about to end earlier. The entry
-// that the file names must be in the log after every crash.
+// shortenLocked updates the tail file before the end of the log is deleted. The entry named in
+// the tail file must exist in the log after any crash.
 func (s *Store) shortenLocked(min, max uint64) error {
 	first, last, err := s.Bounds()
 	if err != nil || last == 0 || max < last || min > last {
@@ -169,14 +165,13 @@ func (s *Store) shortenLocked(min, max uint64) error {
 	return nil
 }
 
-// judgeDeletionLocked decides about a deletion of the whole log: whether to keep the log
-// instead, and whether raft's memory is stale after the deletion. Both are false for other
+// classifyDeletionLocked examines a deletion of the whole log. keep means that the deletion must
+// be skipped, and stale that it invalidates Raft's cached last entry. Both are false for partial
 // deletions.
 //
-// Raft deletes the whole log after an install, in RecoverCluster (which puts all of it
-// into a snapshot before), and when the entries of a new leader differ from the first one
-// on.
-func (s *Store) judgeDeletionLocked(min, max uint64) (keep, stale bool, err error) {
+// Raft deletes the whole log after installing a snapshot, in RecoverCluster (which first writes a
+// snapshot of it), and when a new leader's entries conflict with the very first entry.
+func (s *Store) classifyDeletionLocked(min, max uint64) (keep, stale bool, err error) {
 	if s.snaps == nil {
 		return false, false, nil
 	}
@@ -195,17 +190,17 @@ func (s *Store) judgeDeletionLocked(min, max uint64) (keep, stale bool, err erro
 	s.begins.Store(&mark)
 
 	if last < mark.Index || mark.Index == 0 {
-		return false, false, nil // raft takes the snapshot's last entry for its own
+		return false, false, nil // Raft continues from the snapshot's last entry
 	}
 	if first > mark.Index {
-		// All of it was stored behind this snapshot. A second install of the snapshot must
-		// not delete it, but entries of a new leader may replace it.
+		// The whole log comes after this snapshot. Installing the snapshot again must not delete
+		// the log, but a new leader's entries may replace it.
 		return installed, false, nil
 	}
 
 	var at raft.Log
 	err = s.GetLog(mark.Index, &at)
-	if errors.Is(err, raft.ErrLogNotFound) || err == nil && at.Term != mark.Term {
+	if errors.Is(err, raft.ErrLogNotFound) || (err == nil && at.Term != mark.Term) {
 		return false, true, nil // a deposed leader's entries, or a gap made by an older store
 	}
 	if err != nil {
@@ -214,11 +209,11 @@ func (s *Store) judgeDeletionLocked(min, max uint64) (keep, stale bool, err erro
 	return last > mark.Index, false, nil
 }
 
-// snapshotEntry returns the last entry of the snapshot if the log begins right behind it.
-// The entry has no data, since raft asks for its term only.
+// snapshotEntry synthesizes the snapshot's last entry if the log starts right after it. The entry
+// has no data, because Raft only needs its term.
 //
-// A leader never sends this entry on, because it first asks for the entry before it, which
-// is not there. Nothing stands before the entry at index 1, so that one is not returned.
+// A leader never replicates this entry, because it first reads the preceding entry, which is
+// missing. Index 1 has no preceding entry, so it is never synthesized.
 func (s *Store) snapshotEntry(index uint64, out *raft.Log) error {
 	mark := s.begins.Load()
 	if index != mark.Index || index <= 1 {
@@ -237,8 +232,8 @@ func (s *Store) snapshotEntry(index uint64, out *raft.Log) error {
 	return nil
 }
 
-// checkContinuesLocked refuses entries that would leave a gap. Raft itself would notice a
-// gap only when it reads there.
+// checkContinuesLocked rejects entries that would leave a gap. Raft would only notice the gap
+// when reading it.
 func (s *Store) checkContinuesLocked(entries []*raft.Log) error {
 	_, last, err := s.Bounds()
 	if err != nil {
@@ -248,7 +243,7 @@ func (s *Store) checkContinuesLocked(entries []*raft.Log) error {
 		if s.snaps == nil {
 			last = entries[0].Index - 1
 		} else {
-			// The log is not told of an install while it is empty.
+			// An empty log is not notified when a snapshot is installed.
 			mark, err := s.NewestSnapshot()
 			if err != nil {
 				return err
@@ -275,7 +270,7 @@ func (s *Store) Bounds() (first, last uint64, err error) {
 		last, err = s.LastIndex()
 	}
 	if err != nil {
-		err = fmt.Errorf("raft log %s: read its ends: %w", s.path, err)
+		err = fmt.Errorf("raft log %s: read first and last index: %w", s.path, err)
 	}
 	return first, last, err
 }

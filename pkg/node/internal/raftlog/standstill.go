@@ -5,11 +5,11 @@ import (
 	"time"
 )
 
-// appending tells for how long the disk has brought no append to an end.
+// appending tracks pending appends in order to detect a stalled disk.
 type appending struct {
 	mu    sync.Mutex
-	count int       // appends under way
-	since time.Time // when the first of them began, or when another one ended
+	count int       // appends in progress
+	since time.Time // start of the oldest append, or the last completion if that is later
 }
 
 func (a *appending) begin() {
@@ -28,8 +28,8 @@ func (a *appending) end() {
 	a.since = time.Now()
 }
 
-// Standstill returns for how long entries have waited for the disk without any of them coming to
-// an end, 0 if none waits.
+// Standstill returns how long appends have been pending without any of them completing, or 0 if
+// none is pending.
 func (s *Store) Standstill() time.Duration {
 	s.appending.mu.Lock()
 	defer s.appending.mu.Unlock()

@@ -16,56 +16,54 @@ import (
 )
 
 var (
-	// ErrClosed is returned by every call after Close. It is no failure of the disk and
-	// stops nothing.
+	// ErrClosed is returned by every call after Close. It does not indicate a disk failure and does
+	// not stop the process.
 	ErrClosed = errors.New("the raft log is closed")
 
-	// ErrInUse is wrapped by the error of Open when another process has the file.
-	ErrInUse = errors.New("another process holds it")
+	// ErrInUse is wrapped in the error from [Open] if another process has locked the file.
+	ErrInUse = errors.New("in use by another process")
 
 	errGap = errors.New("the log would have a gap")
 )
 
-// Store is raft's log and stable store: raft-boltdb with three things added.
+// Store is Raft's log store and stable store. It adds three things to raft-boltdb.
 //
-// It ends the process at the first failed write and at the first damaged entry, by
-// calling stop. From then on every call fails. Raft itself would carry on after an error
-// of its store with a memory that may differ from the disk. After a failed sync the page
-// cache may show what the disk does not hold.
+// It stops the process, by calling stop, on the first failed write or corrupt entry. All later
+// calls fail. Raft would continue after a store error, with in-memory state that may differ from
+// the disk. After a failed sync, the page cache may also differ from the disk.
 //
-// It finds damage. Each entry has a CRC-32C of its content and of the entry before it
-// in Log.Extensions (checksum.go), and raft's own values have one, too. The file tail
-// says where the log ends (open.go). A panic of bbolt about a damaged file becomes an
-// error (panics.go).
+// It detects corruption. Each entry carries a chained CRC-32C in Log.Extensions (checksum.go), and
+// stable store values have a checksum too. The tail file records where the log ends (open.go).
+// Panics in bbolt caused by a corrupt file become errors (panics.go).
 //
-// It has no gaps, also after a snapshot was installed (snapshots.go).
+// It never has gaps, even after a snapshot is installed (snapshots.go).
 type Store struct {
 	db     *raftboltdb.BoltStore
 	path   string
-	page   int64 // bytes of a page of the file
+	page   int64 // page size in bytes
 	stop   func(error)
 	failed atomic.Pointer[error]
 	closed atomic.Bool
 
-	// writing is held by one append or deletion at a time. It guards tail and members.
+	// writing serializes appends and deletions. It guards tail and members.
 	writing sync.Mutex
 	tail    tailRecord  // the last entry
-	members *Membership // the newest configuration in the log or in the snapshot before it; nil: not looked for yet
+	members *Membership // cached result of Membership, or nil
 
 	journal  *journal // guarded by writing
 	newest   newest
-	moving   sync.WaitGroup // entries on their way from the journal into raft.db
+	moving   sync.WaitGroup // background flush of the journal to raft.db
 	sizes    entrySizes
-	tailFile *publish.Marker // nil in a log that is only read
-	wrote    func()          // is called after each transaction; nil, but in tests
+	tailFile *publish.Marker // nil if the log is read-only
+	wrote    func()          // test hook, called after each transaction
 
-	appending  appending     // appends under way
-	appends    atomic.Uint64 // that are on the disk
-	appendTime atomic.Int64  // that they took together, in nanoseconds
+	appending  appending     // appends in progress
+	appends    atomic.Uint64 // number of completed appends
+	appendTime atomic.Int64  // total duration of completed appends, in nanoseconds
 
 	snaps  raft.SnapshotStore           // nil until FollowSnapshots
-	stale  func()                       // likewise
-	begins atomic.Pointer[SnapshotMark] // the snapshot that the log was last told to begin behind
+	stale  func()                       // requests a Raft restart; nil until FollowSnapshots
+	begins atomic.Pointer[SnapshotMark] // last known snapshot that precedes the log
 }
 
 var (
@@ -74,7 +72,7 @@ var (
 	_ raft.MonotonicLogStore = (*Store)(nil)
 )
 
-// Close lets go of the file. Raft must have been shut down before.
+// Close flushes the journal and closes the files. Raft must already be shut down.
 func (s *Store) Close() error {
 	if s.closed.Swap(true) {
 		return nil
@@ -91,14 +89,14 @@ func (s *Store) Close() error {
 		if isPanic(*failed) {
 			return errors.Join(s.journal.close(), s.tailFile.Close())
 		}
-	} else if err = s.settleLocked(); err == nil {
-		err = s.journal.remove() // an older version does not know it
+	} else if err = s.flushJournalLocked(); err == nil {
+		err = s.journal.remove() // older versions do not know about the journal
 	}
 	return errors.Join(s.closeBolt(err), s.journal.close(), s.tailFile.Close())
 }
 
-// closeBolt closes raft.db after an error, which it returns. After a panic of bbolt a call
-// would wait for ever.
+// closeBolt closes raft.db and joins any error with err. After a bbolt panic it skips the close,
+// which could block forever.
 func (s *Store) closeBolt(err error) error {
 	if isPanic(err) {
 		return err
@@ -108,7 +106,7 @@ func (s *Store) closeBolt(err error) error {
 
 // FirstIndex is the index of the oldest entry, 0 if there is none.
 func (s *Store) FirstIndex() (uint64, error) {
-	s.newest.mu.RLock() // what leaves them is in raft.db before
+	s.newest.mu.RLock() // entries are written to raft.db before they leave newest
 	defer s.newest.mu.RUnlock()
 	first, err := value(s, func() (uint64, error) { return s.db.FirstIndex() })
 	if err == nil && first == 0 && len(s.newest.entries) > 0 {
@@ -144,8 +142,9 @@ func (s *Store) GetLog(index uint64, out *raft.Log) error {
 	return nil
 }
 
-// read returns an entry with its checksum and that of the one before it, or
-// raft.ErrLogNotFound, or an error of CodeIntegrity, which is not a failure yet.
+// read returns an entry, its checksum and the previous entry's checksum. It returns
+// raft.ErrLogNotFound for a missing entry and CodeIntegrity for a corrupt one, without stopping
+// the process.
 func (s *Store) read(index uint64) (entry *raft.Log, sum, before uint32, err error) {
 	defer recoverPanic(&err, s.path)()
 
@@ -166,7 +165,7 @@ func (s *Store) read(index uint64) (entry *raft.Log, sum, before uint32, err err
 
 	sum, before, ok := takeChecksum(entry)
 	if !ok || entry.Index != index {
-		return nil, 0, 0, damageError(s.path, "entry %d is not what was written: its checksum does not match", index)
+		return nil, 0, 0, damageError(s.path, "checksum mismatch in entry %d", index)
 	}
 	return entry, sum, before, nil
 }
@@ -217,20 +216,19 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 		s.sizes.add(e.Index, sizeOf(e))
 	}
 
-	// The file tail follows the log: after a crash it may be behind, never ahead.
+	// Write the tail file last, so that after a crash it is never ahead of the log.
 	if err := s.tailFile.Write(tail); err != nil {
 		return s.fail(err)
 	}
 	return nil
 }
 
-// Appends returns how often entries were appended since the start, and how long the disk took
-// for all of them together.
+// Appends returns the number of appends since the log was opened and their total duration.
 func (s *Store) Appends() (n uint64, took time.Duration) {
 	return s.appends.Load(), time.Duration(s.appendTime.Load())
 }
 
-// Set stores a value of raft's own.
+// Set writes a value to the stable store.
 func (s *Store) Set(key, value []byte) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -242,17 +240,16 @@ func (s *Store) Set(key, value []byte) error {
 	return nil
 }
 
-// SetUint64 stores a number of raft's own.
+// SetUint64 writes a number to the stable store.
 func (s *Store) SetUint64(key []byte, value uint64) error {
 	return s.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-// untilClosed is a stable store that does not answer once the log is closed.
+// untilClosed is a stable store whose SetUint64 blocks forever once the log is closed.
 //
-// Raft panics when its term cannot be written. Its main loop may still handle the call
-// of a new leader when the log is closed, because a shutdown waits for it only for a
-// while. So the loop waits in SetUint64 for the end of the process, and the new leader
-// gets no answer.
+// Raft panics if it cannot write its term. Shutdown waits only a limited time for Raft's main
+// loop, so the loop may still handle a new leader's request after the log is closed. It then
+// blocks until the process exits, and the new leader gets no response.
 type untilClosed struct{ raft.StableStore }
 
 func (s untilClosed) SetUint64(key []byte, value uint64) error {
@@ -263,8 +260,8 @@ func (s untilClosed) SetUint64(key []byte, value uint64) error {
 	return err
 }
 
-// Get reads a value of Set. The error for a key that is not there says "not
-// found" and nothing else: raft compares the words.
+// Get reads a value written by Set. The error for a missing key must be exactly "not found",
+// because Raft compares the text.
 func (s *Store) Get(key []byte) ([]byte, error) {
 	sealed, err := value(s, func() ([]byte, error) { return s.db.Get(key) })
 	if err != nil {
@@ -273,38 +270,38 @@ func (s *Store) Get(key []byte) ([]byte, error) {
 
 	v, err := openValue(key, sealed)
 	if err != nil {
-		return nil, s.fail(damageError(s.path, "its value %q: %v", key, err))
+		return nil, s.fail(damageError(s.path, "value %q: %v", key, err))
 	}
 	return v, nil
 }
 
-// GetUint64 reads a number of SetUint64, with the error of Get.
+// GetUint64 reads a number written by SetUint64. It returns the same errors as [Store.Get].
 func (s *Store) GetUint64(key []byte) (uint64, error) {
 	v, err := s.Get(key)
 	if err != nil {
 		return 0, err
 	}
 	if len(v) != 8 {
-		return 0, s.fail(damageError(s.path, "its value %q is no number", key))
+		return 0, s.fail(damageError(s.path, "value %q is not a number", key))
 	}
 	return binary.BigEndian.Uint64(v), nil
 }
 
-// noteWrite calls the function of OnWrite.
+// noteWrite calls the hook set by OnWrite.
 func (s *Store) noteWrite() {
 	if s.wrote != nil {
 		s.wrote()
 	}
 }
 
-// OnWrite has f called after each append and after each transaction of raft.db. It must be
-// called before the log is given to raft.
+// OnWrite registers f to be called after each append and each raft.db transaction. It must be
+// called before the log is passed to Raft.
 func (s *Store) OnWrite(f func()) { s.wrote = f }
 
 // Path is the path of the file.
 func (s *Store) Path() string { return s.path }
 
-// PageSize is how many bytes a page of the file has.
+// PageSize returns the page size of raft.db in bytes.
 func (s *Store) PageSize() int64 { return s.page }
 
 // callBolt calls bbolt and converts a panic to an error.
@@ -313,7 +310,7 @@ func (s *Store) callBolt(call func() error) (err error) {
 	return call()
 }
 
-// value asks bbolt for something. Only damage is a failure here.
+// value runs a bbolt read. A panic stops the process; other errors are returned.
 func value[T any](s *Store, ask func() (T, error)) (v T, err error) {
 	if err := s.usable(); err != nil {
 		return v, err
@@ -325,7 +322,7 @@ func value[T any](s *Store, ask func() (T, error)) (v T, err error) {
 	return v, err
 }
 
-// usable returns the error of every call once the store has failed or was closed.
+// usable returns an error if the store has failed or is closed.
 func (s *Store) usable() error {
 	if err := s.failed.Load(); err != nil {
 		return *err

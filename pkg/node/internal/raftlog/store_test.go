@@ -326,7 +326,7 @@ func TestDamagedEntryStops(t *testing.T) {
 			if err := s.StoreLogs(entries(1, 9, 1)); err != nil {
 				t.Fatal(err)
 			}
-			if err := s.settle(); err != nil {
+			if err := s.flushJournal(); err != nil {
 				t.Fatal(err)
 			}
 			c.damage(t, s)

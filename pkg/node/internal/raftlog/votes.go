@@ -6,24 +6,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// NewStableStore is where raft keeps its term and its vote: in the log, with its two
-// writes of a vote made one, and without an answer once the log is closed.
+// NewStableStore wraps log as the store for Raft's term and vote. It makes the two writes of a
+// vote crash-safe, and blocks writes of the term once the log is closed.
 func NewStableStore(log raft.StableStore) raft.StableStore {
 	return &voteStore{StableStore: untilClosed{log}}
 }
 
-// voteStore keeps raft's vote whole. Raft writes it in two transactions, first the
-// term and then the candidate. After a kill between the two, the new term would have the
-// candidate of an earlier vote. Raft gives a vote that it finds on record once more
-// without comparing the logs, so that a candidate without all committed entries might
-// win.
+// voteStore makes a vote crash-safe. Raft writes a vote in two transactions: first the term, then
+// the candidate. A crash between them would pair the new term with the candidate of an earlier
+// vote. Raft grants a recorded vote again without comparing logs, so a candidate that lacks
+// committed entries could win.
 //
-// Here the term waits for the candidate and is written after it. A kill in between leaves
-// the new candidate with an older term. No vote can be asked for in that term any more,
-// since raft has written its current term before.
+// voteStore reverses the order. A crash then leaves the new candidate with an older term, which is
+// harmless: Raft has already written its current term, so it grants no votes in the older term.
 type voteStore struct {
 	raft.StableStore
-	term *uint64 // of the vote that is being written; raft's main goroutine alone votes
+	term *uint64 // term of the pending vote; only Raft's main goroutine uses it
 }
 
 // SetUint64 implements raft.StableStore.

@@ -1,9 +1,9 @@
-// Package raftsnap stores raft's snapshots on disk. Each is an archive of the state
-// with a checksum, so that damage is found before the state is used.
+// Package raftsnap stores Raft snapshots on disk. Each snapshot is a checksummed archive of the
+// state, so corruption is detected before the state is used.
 //
-// Begin with Store, which lists snapshots for raft, writes them (sink.go) and reads
-// them (reader.go). Limited wraps it and keeps a part of the disk free for the log.
+// Start reading at [Store], which lists, writes (sink.go) and reads (reader.go) snapshots.
+// [Limited] wraps a Store and reserves disk space for the log.
 //
-// The format of the archive is that of package snapshot. Package raftlog knows after
-// which snapshot the log continues.
+// Package snapshot defines the archive format. Package raftlog tracks which snapshot precedes the
+// log.
 package raftsnap

@@ -17,7 +17,7 @@ type Limited struct {
 	MayOpen func() error // returns an error if no snapshot may be read now; may be nil
 }
 
-var errNoRoom = fmt.Errorf("no room for a snapshot, the rest of the disk is kept for the log: %w", unix.ENOSPC)
+var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the log: %w", unix.ENOSPC)
 
 // Create implements raft.SnapshotStore. It fails when there is no room.
 func (s *Limited) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {
@@ -42,8 +42,7 @@ func (s *Limited) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return s.SnapshotStore.Open(id)
 }
 
-// limitedSink checks the free space of the disk before every checkBytes that are
-// written.
+// limitedSink checks the free disk space once every checkBytes bytes.
 type limitedSink struct {
 	raft.SnapshotSink
 	hasRoom func() bool

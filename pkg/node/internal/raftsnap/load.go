@@ -25,18 +25,18 @@ func (s *Store) Load(m *raft.SnapshotMeta, clusterID string) (*snapshot.Contents
 
 	c, err := snapshot.Read(archive, snapshot.Limits{})
 	if err == nil && (c.Manifest.Index != m.Index || c.Manifest.ClusterID != clusterID) {
-		err = fmt.Errorf("it is of index %d of cluster %s", c.Manifest.Index, c.Manifest.ClusterID)
+		err = fmt.Errorf("snapshot has unexpected index %d or cluster ID %s", c.Manifest.Index, c.Manifest.ClusterID)
 	}
 	return c, err
 }
 
-// LoadNewest reads the state of the newest valid snapshot. It returns an empty state if
-// there is none. Damaged snapshots are moved out of the store, because raft would use
-// them without reading them. aside has the former paths of those that are newer than the state.
+// LoadNewest returns the state in the newest valid snapshot, or an empty state if there is none.
+// It moves damaged snapshots out of the store, because Raft would use them without validation.
+// aside lists the original paths of the moved snapshots that are newer than the returned state.
 //
-// first is the oldest entry of the log, 0 if there is none. If the log does not continue
-// the state, newer snapshots that earlier starts have put aside are tried again: another
-// version may be able to read them.
+// first is the index of the oldest log entry, or 0 if the log is empty. If the log does not
+// continue the state, LoadNewest retries newer snapshots that were moved aside by earlier starts,
+// because a different version may be able to read them.
 func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, aside []string, err error) {
 	earlier, err := s.listAside()
 	if err != nil {
@@ -62,7 +62,7 @@ func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, as
 		}
 	}
 
-	// load returns nil for a snapshot that it has put aside.
+	// load moves an unreadable snapshot aside and returns nil for it.
 	load := func(m *raft.SnapshotMeta) (*store.Image, error) {
 		c, err := s.Load(m, clusterID)
 		switch {
@@ -90,7 +90,7 @@ func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, as
 		if first > 0 && first <= img.Index+1 || !newer(id, img) {
 			break
 		}
-		m, err := s.takeBack(id)
+		m, err := s.moveBack(id)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -102,7 +102,7 @@ func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, as
 			return nil, nil, err
 		}
 		if newest != nil {
-			s.log.Info("a snapshot that was put aside can be read and is used again", "snapshot", id)
+			s.log.Info("using a snapshot that was moved aside earlier and is readable now", "snapshot", id)
 			img = newest
 		}
 	}
@@ -111,7 +111,7 @@ func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, as
 	return img, aside, nil
 }
 
-// newer reports whether a snapshot is newer than a state, or has a name that does not tell.
+// newer reports whether snapshot id is newer than img. An unparsable ID counts as newer.
 func newer(id string, img *store.Image) bool {
 	index, known := indexOf(id)
 	return !known || index > img.Index
@@ -140,7 +140,7 @@ func (s *Store) Verify(clusterID string) (faults []Damaged, err error) {
 	return faults, nil
 }
 
-// KeepOnly deletes all other snapshots, including damaged ones.
+// KeepOnly deletes all snapshots except id, including damaged ones.
 func (s *Store) KeepOnly(id string) error {
 	good, bad, err := s.Scan()
 	if err != nil {

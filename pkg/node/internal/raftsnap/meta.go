@@ -20,14 +20,14 @@ import (
 // but raft's metadata is only here.
 type metadata struct {
 	Meta  raft.SnapshotMeta `json:"meta"`
-	State string            `json:"state_sha256"` // of state.bin, hex
-	Sum   string            `json:"sum"`          // SHA-256 of this file with an empty sum, hex
+	State string            `json:"state_sha256"` // hex SHA-256 of state.bin
+	Sum   string            `json:"sum"`          // hex SHA-256 of this struct, encoded with an empty Sum
 }
 
 const (
 	stateFile   = "state.bin"
 	metaFile    = "meta.json"
-	maxMetadata = 1 << 20 // bytes; a configuration of thousands of members
+	maxMetadata = 1 << 20 // bytes; enough for thousands of members
 )
 
 // encode returns the bytes of the file, with its sum.
@@ -74,10 +74,10 @@ func readMetadata(dir string) (*metadata, error) {
 		return nil, err
 	}
 	if m.Meta.ID != strings.TrimPrefix(filepath.Base(dir), asidePrefix) {
-		return nil, store.Errorf(store.CodeIntegrity, "%s is of snapshot %s", metaFile, m.Meta.ID)
+		return nil, store.Errorf(store.CodeIntegrity, "%s belongs to snapshot %s", metaFile, m.Meta.ID)
 	}
 	if m.Meta.Version < raft.SnapshotVersionMin || m.Meta.Version > raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("%s has version %d of raft's snapshots, which this build does not know", metaFile, m.Meta.Version)
+		return nil, fmt.Errorf("%s has unsupported Raft snapshot version %d", metaFile, m.Meta.Version)
 	}
 	return m, nil
 }

@@ -13,30 +13,29 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ReadBack reads a node's snapshots back before they get their name: raft cuts the log
-// behind a snapshot, and without the log the node needs it to start.
+// ReadBack verifies each new snapshot by reading it before it is finalized. Raft compacts the log
+// after a snapshot, and from then on the node cannot start without that snapshot.
 type ReadBack struct {
 	Image func() *store.Image // the newest state of the node
 	Log   *slog.Logger
 
 	mu     sync.Mutex
-	failed error         // of the last snapshot; nil if it could be read
-	pause  time.Duration // before the next snapshot after a failure
-	next   time.Time     // when that pause ends
+	failed error         // why the last snapshot was unreadable, or nil
+	pause  time.Duration // current backoff
+	next   time.Time     // end of the backoff
 }
 
-// After a snapshot that cannot be read, the next one follows after a pause. Each failure
-// in a row doubles the pause.
+// The backoff after an unreadable snapshot starts at firstPause and doubles up to maxPause.
 const (
 	firstPause = time.Minute
 	maxPause   = time.Hour
 )
 
-// Check reads a finished snapshot. Its error keeps raft from using the snapshot and from
-// cutting the log.
+// Check reads a finished snapshot. An error prevents Raft from using the snapshot and from
+// compacting the log.
 //
-// It does not read a snapshot of the leader, which is newer than the state: raft brings
-// that into the state before it cuts the log.
+// Check skips snapshots received from the leader, which are newer than the state. Raft restores
+// those before it compacts the log.
 func (b *ReadBack) Check(m *raft.SnapshotMeta, archive io.Reader) error {
 	img := b.Image()
 	if m.Index > img.Index {
@@ -45,23 +44,22 @@ func (b *ReadBack) Check(m *raft.SnapshotMeta, archive io.Reader) error {
 
 	_, err := snapshot.Read(&sharedReader{archive, img}, snapshot.Limits{})
 	if err != nil {
-		err = fmt.Errorf("it cannot be read back: %w", err)
+		err = fmt.Errorf("cannot read the snapshot back: %w", err)
 	}
 	b.note(err)
 	return err
 }
 
-// sharedReader reads an archive of which most documents are in memory already.
+// sharedReader reads an archive whose documents are mostly in memory already.
 type sharedReader struct {
 	io.Reader
 	img *store.Image
 }
 
-// Get has snapshot.Read use the documents of the image, so that reading back takes little
-// memory.
+// Get lets snapshot.Read reuse the image's documents, which saves memory.
 func (r *sharedReader) Get(path string) *store.Doc { return r.img.Get(path) }
 
-// note keeps the result of a check.
+// note records the result of a check and updates the backoff.
 func (b *ReadBack) note(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -76,8 +74,8 @@ func (b *ReadBack) note(err error) {
 	b.pause = min(max(2*b.pause, firstPause), maxPause)
 	b.next = time.Now().Add(b.pause)
 	b.failed = err
-	b.Log.Error("a new snapshot cannot be read back and is not used; the log is kept and grows: check the disk and the memory of this machine, "+
-		"save the state from another node with cpctl snapshot save, and install a newer version if there is one", "error", err, "again", b.pause)
+	b.Log.Error("discarded a new snapshot that cannot be read back, so the log keeps growing: check this machine's disk and memory, "+
+		"run cpctl snapshot save on another node, and upgrade cpctl if a newer version is available", "error", err, "again", b.pause)
 }
 
 // Failed returns why the last snapshot could not be read, nil if it could.
@@ -87,12 +85,12 @@ func (b *ReadBack) Failed() error {
 	return b.failed
 }
 
-// Hold returns an error while it is too early for another snapshot.
+// Hold returns an error during the backoff after an unreadable snapshot.
 func (b *ReadBack) Hold() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.failed == nil || !time.Now().Before(b.next) {
 		return nil
 	}
-	return fmt.Errorf("the last snapshot is not used, and the next one follows at %s: %w", b.next.UTC().Format(time.RFC3339), b.failed)
+	return fmt.Errorf("the last snapshot was discarded; next attempt at %s: %w", b.next.UTC().Format(time.RFC3339), b.failed)
 }

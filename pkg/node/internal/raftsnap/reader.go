@@ -56,7 +56,7 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	r.left -= int64(n)
 	switch {
 	case errors.Is(err, io.EOF):
-		r.err = store.Errorf(store.CodeIntegrity, "%s ends %d bytes too early", stateFile, r.left)
+		r.err = store.Errorf(store.CodeIntegrity, "%s is truncated by %d bytes", stateFile, r.left)
 	case err != nil:
 		r.err = err
 	case r.left == 0:

@@ -22,7 +22,7 @@ import (
 type snapshotSink struct {
 	store  *Store
 	meta   metadata
-	name   string // in the store's directory
+	name   string // current name of the snapshot's directory
 	parent int    // descriptor of the store's directory; -1 after all descriptors are closed
 	dir    int
 	state  int
@@ -35,8 +35,8 @@ type snapshotSink struct {
 
 var _ raft.SnapshotSink = (*snapshotSink)(nil)
 
-// Sizes for writing a state. It is synced after every syncBytes, so that a sync of the
-// log never waits for more than that.
+// The state is written in blocks of bufferBytes and synced every syncBytes, so that a log sync
+// never has to wait for much snapshot data.
 const (
 	bufferBytes = 256 << 10
 	syncBytes   = 1 << 20
@@ -45,7 +45,7 @@ const (
 // Create begins a new snapshot. The transport is not used.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {
-		return nil, fmt.Errorf("snapshots of raft's version %d cannot be written", version)
+		return nil, fmt.Errorf("cannot write Raft snapshot version %d", version)
 	}
 
 	k := &snapshotSink{store: s, parent: -1, dir: -1, state: -1, sum: sha256.New()}
@@ -147,7 +147,7 @@ func (k *snapshotSink) Close() error {
 	k.ended = true
 	k.closeFiles()
 	if err := k.store.removeOld(); err != nil { // the next snapshot tries again
-		k.store.log.Warn("an old snapshot cannot be removed", "error", err)
+		k.store.log.Warn("failed to remove an old snapshot", "error", err)
 	}
 	return nil
 }
@@ -195,7 +195,7 @@ func (k *snapshotSink) finish() error {
 	return disk.SyncNames(fs, k.parent)
 }
 
-// check reads the state from the disk for the check of the store.
+// check reads the state back from disk and passes it to Store.Check.
 func (k *snapshotSink) check() error {
 	if k.store.Check == nil {
 		return nil

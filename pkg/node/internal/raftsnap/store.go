@@ -17,18 +17,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Store is the directory raft/snapshots. Each snapshot is a directory in it, named
-// <term>-<index>-<milliseconds>, with two files: state.bin is an archive of the state, and
-// meta.json is what raft has to know of it. A directory whose name ends in .tmp is being
-// written or deleted.
+// Store manages the directory raft/snapshots. Each snapshot is a subdirectory named
+// <term>-<index>-<milliseconds> with two files: state.bin is an archive of the state, and
+// meta.json holds Raft's metadata. A directory ending in .tmp is being written or deleted.
 //
-// Store takes the place of raft.FileSnapshotStore and differs from it in this: a snapshot
-// that failed is removed at once, so that a full disk does not fill further; damage to
-// meta.json is found; only the node can read the files; a state is read once; and all
-// changes go through package disk.
+// Unlike raft.FileSnapshotStore, Store removes a failed snapshot immediately to free disk space,
+// detects a corrupt meta.json, keeps the files private, reads the state only once, and makes all
+// changes through package disk.
 type Store struct {
-	// Check returns why a finished snapshot must not be used. It is called before the
-	// snapshot gets its name, and may be nil.
+	// Check, if not nil, validates a finished snapshot before it gets its final name. An error
+	// discards the snapshot.
 	Check func(*raft.SnapshotMeta, io.Reader) error
 
 	disk disk.FS
@@ -125,10 +123,10 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return nil, nil, fmt.Errorf("open snapshot %s: %w", id, err)
 }
 
-// asidePrefix begins the names of snapshots that were put aside.
+// asidePrefix is the name prefix of snapshots that were moved aside.
 const asidePrefix = "bad-"
 
-// pathAside returns where a snapshot is put aside: in the directory above the store.
+// pathAside returns the path that a damaged snapshot is moved to, in the store's parent directory.
 func (s *Store) pathAside(id string) string {
 	return filepath.Join(filepath.Dir(s.path), asidePrefix+id)
 }
@@ -136,7 +134,7 @@ func (s *Store) pathAside(id string) string {
 // PutAside moves a snapshot out of the store, to bad-<id> in the directory above.
 func (s *Store) PutAside(id string, why error) error {
 	to := s.pathAside(id)
-	s.log.Error("a snapshot cannot be read and is put aside", "snapshot", id, "moved", to, "error", why)
+	s.log.Error("moving an unreadable snapshot aside", "snapshot", id, "moved", to, "error", why)
 	if _, err := os.Lstat(to); err == nil { // an earlier attempt has already copied it
 		return disk.Remove(s.disk, filepath.Join(s.path, id))
 	}
@@ -162,16 +160,16 @@ func (s *Store) listAside() (ids []string, err error) {
 	return ids, nil
 }
 
-// indexOf returns the index in the id of a snapshot.
+// indexOf parses the log index from a snapshot ID.
 func indexOf(id string) (index uint64, known bool) {
 	var term, at uint64
 	n, _ := fmt.Sscanf(id, "%d-%d-%d", &term, &index, &at)
 	return index, n == 3
 }
 
-// takeBack moves a snapshot that was put aside back into the store. It returns nil, and
-// leaves the snapshot where it is, if its metadata cannot be read.
-func (s *Store) takeBack(id string) (*raft.SnapshotMeta, error) {
+// moveBack returns a snapshot that was moved aside to the store. If its metadata is unreadable,
+// moveBack leaves the snapshot in place and returns nil.
+func (s *Store) moveBack(id string) (*raft.SnapshotMeta, error) {
 	aside := s.pathAside(id)
 	m, err := readMetadata(aside)
 	if err != nil {
@@ -179,7 +177,7 @@ func (s *Store) takeBack(id string) (*raft.SnapshotMeta, error) {
 	}
 
 	in := filepath.Join(s.path, id)
-	if _, err := os.Lstat(in); err == nil { // copied when an earlier start was cut short
+	if _, err := os.Lstat(in); err == nil { // already copied by an interrupted start
 		return nil, nil
 	}
 	return &m.Meta, disk.Move(s.disk, aside, in)

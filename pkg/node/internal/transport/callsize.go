@@ -9,49 +9,49 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft puts up to 128 entries into a call, each of up to 256 KiB, and the call has
-// CallTimeout. Over a slow line such a call never arrives in time, and the follower never
-// catches up. So the transport leaves entries out of a call: raft reads afterwards from
-// the request what was sent, and sends the rest next.
+// Raft sends up to 128 entries of up to 256 KiB each in one request, which must complete within
+// CallTimeout. On a slow link it never does, and the follower never catches up. The transport
+// therefore drops entries from the end of the request. Raft inspects the request afterward to see
+// what was sent, and sends the rest next.
 
-// The bytes of the entries in one call to a follower: at least, at first, and at most.
-// One entry is always sent, whatever it has.
+// These are the minimum, initial and maximum bytes of entries per request. A request always
+// carries at least one entry, regardless of its size.
 const (
-	leastCallBytes = 64 << 10
+	minCallBytes   = 64 << 10
 	firstCallBytes = 512 << 10
-	mostCallBytes  = 16 << 20
+	maxCallBytes   = 16 << 20
 )
 
-// After a call that took less than quickCall the next one may carry more, and after one
-// that took longer than slowCall it carries less. Few bytes that take long are no sign
-// of a slow line, but of a slow disk, which has less to do with more entries at once.
+// The size limit grows after a request faster than quickCall and shrinks after one slower than
+// slowCall. A small request that is slow indicates a slow disk rather than a slow link, and a slow
+// disk benefits from larger batches.
 const (
 	quickCall = 500 * time.Millisecond
 	slowCall  = 2 * time.Second
 )
 
-// callSizes holds how many bytes of entries a call to each follower may carry.
+// callSizes tracks the request size limit for each follower.
 type callSizes struct {
 	mu    sync.Mutex
 	bytes map[raft.ServerID]int
 }
 
-// limit leaves out of a request the entries that are too much for the follower.
+// limit truncates the entries of request to the follower's size limit.
 func (c *callSizes) limit(id raft.ServerID, request *raft.AppendEntriesRequest) {
 	left := c.of(id)
 	for i, entry := range request.Entries {
 		left -= entrySize(entry)
 		if i > 0 && left < 0 {
-			clear(request.Entries[i:]) // a call may wait for long, and must not hold them
+			clear(request.Entries[i:]) // free the dropped entries, since the request may wait a long time
 			request.Entries = request.Entries[:i]
 			return
 		}
 	}
 }
 
-// learn takes note of how long a call took. One that did not reach the follower tells
-// nothing of the line. A follower that is short of disk space may still take less.
-func (c *callSizes) learn(id raft.ServerID, request *raft.AppendEntriesRequest, took time.Duration, err error) {
+// adjust updates the follower's size limit from the duration of a request. Connection errors say
+// nothing about the link and are ignored. A follower that is low on disk space may accept less.
+func (c *callSizes) adjust(id raft.ServerID, request *raft.AppendEntriesRequest, took time.Duration, err error) {
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !isNoRoom(err) {
 		return
 	}
@@ -64,10 +64,10 @@ func (c *callSizes) learn(id raft.ServerID, request *raft.AppendEntriesRequest, 
 	most := c.of(id)
 	slow := err != nil || took > slowCall
 	switch {
-	case slow && sent > leastCallBytes:
-		c.set(id, max(min(most, sent)/2, leastCallBytes))
+	case slow && sent > minCallBytes:
+		c.set(id, max(min(most, sent)/2, minCallBytes))
 	case !slow && took < quickCall && sent > most/2:
-		c.set(id, min(2*most, mostCallBytes))
+		c.set(id, min(2*most, maxCallBytes))
 	}
 }
 
@@ -89,5 +89,5 @@ func (c *callSizes) of(id raft.ServerID) int {
 	return firstCallBytes
 }
 
-// entrySize is how many bytes of a call are an entry's.
+// entrySize returns the size of an entry's payload in bytes.
 func entrySize(entry *raft.Log) int { return len(entry.Data) + len(entry.Extensions) }

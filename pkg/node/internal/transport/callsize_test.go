@@ -117,19 +117,19 @@ func TestACallCarriesWhatTheLineCanTake(t *testing.T) {
 		{"a follower that is not there", 1024 * kib, CallTimeout, os.ErrNotExist, 1024 * kib},
 		{"a slow call", 1024 * kib, 2 * slowCall, nil, 512 * kib},
 		{"a slow one that was not full", 200 * kib, 2 * slowCall, nil, 100 * kib},
-		{"one that was not answered in time", 100 * kib, CallTimeout, fmt.Errorf("read: %w", os.ErrDeadlineExceeded), leastCallBytes},
-		{"a slow disk", 10 * kib, 2 * slowCall, nil, leastCallBytes},
+		{"one that was not answered in time", 100 * kib, CallTimeout, fmt.Errorf("read: %w", os.ErrDeadlineExceeded), minCallBytes},
+		{"a slow disk", 10 * kib, 2 * slowCall, nil, minCallBytes},
 	} {
-		c.learn("n2", requestOf(l.sent), l.took, l.err)
+		c.adjust("n2", requestOf(l.sent), l.took, l.err)
 		if got := c.of("n2"); got != l.want {
 			t.Errorf("after %s a call carries %d bytes, want %d", l.fact, got, l.want)
 		}
 	}
 	for range 20 {
-		c.learn("n2", requestOf(c.of("n2")), 0, nil)
+		c.adjust("n2", requestOf(c.of("n2")), 0, nil)
 	}
-	if got := c.of("n2"); got != mostCallBytes {
-		t.Errorf("over a fast line a call carries %d bytes, want %d", got, mostCallBytes)
+	if got := c.of("n2"); got != maxCallBytes {
+		t.Errorf("over a fast line a call carries %d bytes, want %d", got, maxCallBytes)
 	}
 	if got := c.of("n3"); got != firstCallBytes {
 		t.Errorf("to another follower it carries %d bytes, want %d", got, firstCallBytes)

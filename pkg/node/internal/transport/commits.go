@@ -8,30 +8,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A follower learns from the next call that an entry is committed. If there are no more
-// entries, that call comes when raft's CommitTimeout is over, and callers that wait for the entry
-// at the follower wait for that. With a short timeout the leader would send hundreds of
-// empty calls a second in a cluster that has nothing to do.
+// A follower learns that an entry is committed from the next AppendEntries request. Without new
+// entries, Raft sends that request only after CommitTimeout, which delays callers waiting on the
+// follower. A short timeout would make an idle leader send hundreds of empty requests a second.
 //
-// So the transport tells a follower as soon as an entry is committed, if raft has nothing
-// more to send to it. It does so with a call that raft could have sent: it names the last
-// entry that the follower has confirmed in this term, and commits nothing behind that entry.
-// If the call is lost, raft's own comes after the timeout.
+// The transport therefore notifies a follower as soon as an entry is committed, unless Raft has
+// more to send. The notice is a request that Raft itself could have sent: it names the last entry
+// the follower acknowledged in this term and commits nothing beyond it. If the notice is lost,
+// Raft's own request follows after the timeout.
 
-// commitNotices is what the leader knows of its followers' logs.
+// commitNotices tracks each follower's log position and commit index on the leader.
 type commitNotices struct {
 	mu        sync.Mutex
 	followers map[raft.ServerID]*follower
 }
 
-// follower is what a follower has confirmed and was told.
+// follower is the notification state of one follower.
 type follower struct {
 	address raft.ServerAddress
-	notice  raft.AppendEntriesRequest // the last one that the follower knows, or that is on its way
+	notice  raft.AppendEntriesRequest // latest notice that the follower has or is being sent
 	sending bool
 }
 
-// confirm notes a request that a follower has answered with success.
+// confirm records a request that a follower accepted.
 func (c *commitNotices) confirm(id raft.ServerID, at raft.ServerAddress, request *raft.AppendEntriesRequest) {
 	notice := *request
 	notice.Entries = nil
@@ -53,7 +52,7 @@ func (c *commitNotices) confirm(id raft.ServerID, at raft.ServerAddress, request
 	c.followers[id].notice = notice
 }
 
-// leader is the part of raft that tells what may be committed.
+// leader is the subset of raft.Raft needed to build a commit notice.
 type leader interface {
 	State() raft.RaftState
 	CurrentTerm() uint64
@@ -81,23 +80,23 @@ func (c *commitNotices) next(id raft.ServerID, r leader) (notice raft.AppendEntr
 	return f.notice, f.address, true
 }
 
-// sent notes that a notice was answered, or failed.
+// sent records that a notice has completed or failed.
 func (c *commitNotices) sent(id raft.ServerID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.followers[id].sending = false
 }
 
-// ids returns the followers that have confirmed anything.
+// ids returns the followers that have accepted at least one request.
 func (c *commitNotices) ids() []raft.ServerID {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.Collect(maps.Keys(c.followers))
 }
 
-// tellCommitted tells a follower the index of the last committed entry, unless it knows that or raft
-// is about to tell it. It does not wait for the follower.
-func (t *Transport) tellCommitted(id raft.ServerID) {
+// notifyCommit sends the commit index to a follower in the background, unless the follower already
+// has it or Raft is about to send it.
+func (t *Transport) notifyCommit(id raft.ServerID) {
 	r := t.serves.Load()
 	if r == nil {
 		return
@@ -107,28 +106,28 @@ func (t *Transport) tellCommitted(id raft.ServerID) {
 		return
 	}
 	go func() {
-		// The answer does not matter: raft's own calls find out what a follower lacks.
+		// Ignore the response: Raft's own requests detect missing entries.
 		_ = t.appendEntries(id, at, &notice, new(raft.AppendEntriesResponse))
 		t.commits.sent(id)
-		t.tellCommitted(id)
+		t.notifyCommit(id)
 	}()
 }
 
-// Machine returns a state machine that has the followers told of entries before it applies
-// them: raft applies only committed entries.
+// Machine wraps a state machine so that followers are sent the commit index before each batch is
+// applied. Raft applies only committed entries, so a batch signals a new commit index.
 func (t *Transport) Machine(machine raft.BatchingFSM) raft.BatchingFSM {
-	return tellingMachine{machine, t}
+	return notifyingMachine{machine, t}
 }
 
-type tellingMachine struct {
+type notifyingMachine struct {
 	raft.BatchingFSM
 	transport *Transport
 }
 
 // ApplyBatch implements raft.BatchingFSM.
-func (m tellingMachine) ApplyBatch(entries []*raft.Log) []any {
+func (m notifyingMachine) ApplyBatch(entries []*raft.Log) []any {
 	for _, id := range m.transport.commits.ids() {
-		m.transport.tellCommitted(id)
+		m.transport.notifyCommit(id)
 	}
 	return m.BatchingFSM.ApplyBatch(entries)
 }

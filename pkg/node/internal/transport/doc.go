@@ -1,13 +1,12 @@
-// Package transport carries raft's calls from one node to another. It is raft's own
-// transport with what raft lacks: a follower that was away, a slow line, a disk that
-// hangs or a leader that vanishes does not stop a cluster in which enough voters run.
+// Package transport carries Raft RPCs between nodes. It extends Raft's network transport so that
+// a returning follower, a slow link, a stalled disk or a vanished leader does not block a cluster
+// that has a quorum.
 //
-// It does not read the entries that it carries, and does not know the members: its Config
-// says how to reach and to recognise a node. The connections are made by package port.
+// The package neither interprets entries nor tracks members. [Config] says how to reach and
+// authenticate a node, and package port provides the connections.
 //
-// Raft's timings are made in timings.go, and its log lines reach the node's log through logger.go:
-// routine lines of a healthy cluster get the debug level, and failed attempts to reach a peer are
-// logged once a minute.
+// timings.go sets Raft's timeouts. logger.go forwards Raft's log to the node's log: routine
+// messages are demoted to debug level, and failures to reach a peer are logged once a minute.
 //
-// Begin reading at Transport, whose comment lists the differences and their files.
+// Start reading at [Transport], which lists each difference from Raft's transport.
 package transport

@@ -6,18 +6,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A leader's heartbeats must be answered while the main loop of a follower waits for
-// its disk. So raft gives its transport a function that handles a heartbeat at once,
-// outside the main loop. That function also makes a leader step down and raises its
-// term, while the main loop may be about to append an entry as the leader: the entry
-// gets the term of the next leader, which has another entry at the same index. Raft
-// takes two entries of the same index and term for the same, so that the nodes come
-// to differ.
+// A follower must respond to heartbeats while its main loop waits for the disk, so Raft gives the
+// transport a handler that runs outside the main loop. That handler can also make a leader step
+// down and raise its term while the main loop is about to append an entry as leader. The entry
+// then gets the next leader's term, although that leader has a different entry at the same index.
+// Raft treats entries with the same index and term as identical, so the nodes diverge.
 //
-// That function is therefore never called. The transport itself answers a heartbeat
-// that changes nothing, and all others wait for the main loop.
+// Raft's handler is therefore never called. The transport itself responds to heartbeats that
+// change no state and passes all others to the main loop.
 
-// IsHeartbeat reports whether a call is a heartbeat, by the same signs as raft's.
+// IsHeartbeat reports whether a request is a heartbeat, using the same test as Raft.
 func IsHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
@@ -30,12 +28,12 @@ func (t *Transport) SetHeartbeatHandler(raftHandler func(raft.RPC)) {
 // Consumer returns the calls for raft's main loop.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.mainLoop }
 
-// passCalls passes on all calls that are no heartbeats, until the transport ends.
-func (t *Transport) passCalls() {
+// forwardCalls forwards all RPCs except heartbeats to the main loop until the transport closes.
+func (t *Transport) forwardCalls() {
 	for {
 		select {
 		case call := <-t.NetworkTransport.Consumer():
-			if !t.refuse(call) {
+			if !t.rejectIfFull(call) {
 				t.pass(t.watchSnapshot(call))
 			}
 		case <-t.alive.Done():
@@ -51,7 +49,7 @@ func (t *Transport) pass(call raft.RPC) {
 	}
 }
 
-// handleHeartbeat answers a heartbeat that changes nothing, and passes others on.
+// handleHeartbeat responds to a heartbeat that changes no state and forwards any other.
 func (t *Transport) handleHeartbeat(call raft.RPC) {
 	request, ok := call.Command.(*raft.AppendEntriesRequest)
 	r := t.serves.Load()
@@ -67,8 +65,8 @@ func (t *Transport) handleHeartbeat(call raft.RPC) {
 	t.contact.Store(&now)
 	call.Respond(&raft.AppendEntriesResponse{RPCHeader: t.self, Term: request.Term, LastLog: r.LastIndex(), Success: true}, nil)
 
-	// Raft notes who leads, and when it last heard from the leader, in its main loop.
-	// If something else waits for the loop, the next heartbeat will do.
+	// Raft records the leader and the time of last contact in its main loop. If another RPC is
+	// already queued, leave that to the next heartbeat.
 	note := raft.RPC{Command: request, RespChan: make(chan raft.RPCResponse, 1)}
 	select {
 	case t.mainLoop <- note:
@@ -76,8 +74,8 @@ func (t *Transport) handleHeartbeat(call raft.RPC) {
 	}
 }
 
-// followsIn reports whether raft was a follower in a term at some moment of this
-// call. Terms only rise, so it was in this one all the time between two looks.
+// followsIn reports whether r was a follower in term at some point during the call. Terms only
+// increase, so reading the same term twice proves that it did not change in between.
 func followsIn(r *raft.Raft, term uint64) bool {
 	before := r.CurrentTerm()
 	follows := r.State() == raft.Follower

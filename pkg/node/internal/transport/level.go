@@ -7,10 +7,10 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// routineLines are log lines of raft that are normal in a healthy cluster: a start, an
-// election, a member that joins or catches up, a snapshot. Raft logs some of them as
-// warnings and errors. They are useful for looking into raft (--log-level debug). What
-// operators need to know about these events, the node logs itself.
+// routineLines are Raft log messages that are normal in a healthy cluster: startup, elections,
+// members joining or catching up, and snapshots. Raft logs some of them as warnings or errors, but
+// they are only useful for debugging (--log-level debug). The node itself logs what operators need
+// to know about these events.
 var routineLines = map[string]bool{
 	// Elections.
 	"entering follower state":                                true,
@@ -26,7 +26,7 @@ var routineLines = map[string]bool{
 	"duplicate requestVote from":                true,
 	"peer has newer term, stopping replication": true,
 
-	// Votes that are refused, as the protocol has it.
+	// Votes that the protocol requires a node to reject.
 	"rejecting vote request since we have a leader":                                                                  true,
 	"rejecting vote request since our last term is greater":                                                          true,
 	"rejecting vote request since our last index is greater":                                                         true,
@@ -86,7 +86,7 @@ func isRoutineError(msg string, args []any) bool {
 			return true
 		case msg == "failed to get previous log" && errors.Is(err, raft.ErrLogNotFound):
 			return true
-		case msg == "failed to decode incoming command" && ended(err):
+		case msg == "failed to decode incoming command" && isDisconnect(err):
 			return true
 		}
 	}

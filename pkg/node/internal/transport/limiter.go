@@ -8,19 +8,19 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// repeatAfter is the time between two lines about a peer that cannot be reached. Raft
-// tries several times a second.
+// repeatAfter is the minimum interval between log lines about an unreachable peer. Raft retries
+// several times a second.
 const repeatAfter = time.Minute
 
-// A peer that is only being restarted is not worth a line. So lines about a peer are
-// logged only after it was away for awayAfter. It counts as back if there was no line
-// for backAfter, which is longer than a failed attempt takes.
+// A peer is logged only after it has been unreachable for awayAfter, so that restarts stay quiet.
+// It counts as reachable again after backAfter without failures, which is longer than a failed
+// attempt takes.
 const (
 	awayAfter = 10 * time.Second
 	backAfter = 15 * time.Second
 )
 
-// NotAppended is raft's message if a follower did not answer a call with entries.
+// NotAppended is the message that Raft logs when an AppendEntries request fails.
 const NotAppended = "failed to appendEntries to"
 
 // unreachedLines are the messages that raft logs for every failed attempt to reach a
@@ -33,10 +33,10 @@ var unreachedLines = map[string]string{
 	"failed to start pipeline replication to": "peer",
 }
 
-// rateLimiter allows one such line for each peer and repeatAfter.
+// rateLimiter allows one of the unreachedLines per peer every repeatAfter.
 type rateLimiter struct {
 	now       func() time.Time
-	tolerance time.Duration // how long a peer may be away before there is a line
+	tolerance time.Duration // how long a peer may be unreachable before it is logged
 
 	mu       sync.Mutex
 	absences map[string]*absence // by peer
@@ -47,15 +47,15 @@ type absence struct {
 	began       time.Time
 	lastAttempt time.Time // time of the last failed attempt
 	logged      time.Time // time of the last line, zero if there was none
-	leftOut     int       // number of lines that were left out since then
+	leftOut     int       // lines suppressed since then
 }
 
 func newRateLimiter() *rateLimiter {
 	return &rateLimiter{now: time.Now, absences: map[string]*absence{}}
 }
 
-// allow reports whether a line may be logged, and how many lines about its peer were
-// left out before it.
+// allow reports whether a line may be logged, and how many earlier lines about the same peer were
+// suppressed.
 func (q *rateLimiter) allow(msg string, args []any) (left int, ok bool) {
 	key := unreachedLines[msg]
 	if key == "" {
@@ -68,7 +68,7 @@ func (q *rateLimiter) allow(msg string, args []any) (left int, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	a := q.absences[peer]
-	if a == nil || q.tolerance > 0 && now.Sub(a.lastAttempt) > backAfter {
+	if a == nil || (q.tolerance > 0 && now.Sub(a.lastAttempt) > backAfter) {
 		a = &absence{began: now}
 		q.absences[peer] = a
 	}

@@ -8,24 +8,22 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft pauses after a call to a follower that failed, each time longer, up to ten
-// seconds, and only an answer to such a call ends that. A follower that was away for a
-// while and is back gets no entries until the pause is over: if it is needed for a
-// majority, no change succeeds, though enough voters run. Raft has no setting for it.
+// After a failed request, Raft backs off for up to ten seconds, and this is not configurable. A
+// follower that returns from an outage gets no entries until the backoff ends. If the quorum
+// depends on that follower, writes fail even though enough voters are running.
 //
-// So a call does not fail because the follower is away: the transport repeats it until
-// the follower answers. It never answers in a follower's place, since the leader
-// counts every answer as contact.
+// The transport therefore retries a request until the follower responds. It never fakes a
+// response, because the leader counts every response as contact.
 
-// The pause between two attempts grows. The first ones are short: connections that were
-// kept since before the follower was started again fail at once.
+// The retry delay grows from firstRedial to maxRedial. It starts short because pooled connections
+// from before a follower's restart fail immediately.
 const (
 	firstRedial = 10 * time.Millisecond
-	mostRedial  = 250 * time.Millisecond
+	maxRedial   = 250 * time.Millisecond
 )
 
-// AppendEntries sends a follower entries, or a heartbeat. A heartbeat is sent once:
-// raft sends the next one soon, from a goroutine of its own.
+// AppendEntries sends entries or a heartbeat to a follower. Heartbeats are not retried, because
+// Raft sends the next one soon from a separate goroutine.
 func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if IsHeartbeat(args) {
 		return t.appendEntries(id, at, args, resp)
@@ -35,20 +33,20 @@ func (t *Transport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args 
 		t.sizes.limit(id, args)
 		began := time.Now()
 		err := t.appendEntries(id, at, args, resp)
-		t.sizes.learn(id, args, time.Since(began), err)
+		t.sizes.adjust(id, args, time.Since(began), err)
 		return err
 	}
 	err := t.untilAnswered(at, send, func() bool { return t.replicates(id, at, args.Term) })
 	if err == nil && resp.Success {
 		t.commits.confirm(id, at, args)
-		t.tellCommitted(id)
+		t.notifyCommit(id)
 	}
 	return err
 }
 
-// InstallSnapshot sends a follower a snapshot, once the follower answers: the bytes that were
-// read of the snapshot cannot be sent again. It gives up when the log no longer continues the
-// snapshot; raft then sends a newer one.
+// InstallSnapshot waits until the follower is reachable and then sends it a snapshot. The transfer
+// itself cannot be retried, because data can be read only once. InstallSnapshot gives up when the
+// log no longer continues the snapshot, and Raft then sends a newer one.
 func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	heartbeat := &raft.AppendEntriesRequest{RPCHeader: args.RPCHeader, Term: args.Term}
 	ask := func() error {
@@ -62,12 +60,11 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, arg
 	return t.NetworkTransport.InstallSnapshot(id, at, args, resp, data)
 }
 
-// untilAnswered repeats a call until it succeeds. It returns the last error when the
-// call is no longer wanted, and when leadership is to be transferred: raft's transfer
-// waits for the goroutine that makes this call.
+// untilAnswered retries call until it succeeds. It returns the last error once wanted reports
+// false or a leadership transfer begins, because the transfer waits for the calling goroutine.
 func (t *Transport) untilAnswered(at raft.ServerAddress, call func() error, wanted func() bool) error {
 	transfers := t.transfers.Load()
-	for pause := firstRedial; ; pause = min(2*pause, mostRedial) {
+	for pause := firstRedial; ; pause = min(2*pause, maxRedial) {
 		err := call()
 		if err == nil {
 			return nil
@@ -86,7 +83,7 @@ func (t *Transport) untilAnswered(at raft.ServerAddress, call func() error, want
 	}
 }
 
-// replicates reports whether this node leads in a term and has a member at an address.
+// replicates reports whether this node is the leader in term and id is a member at that address.
 func (t *Transport) replicates(id raft.ServerID, at raft.ServerAddress, term uint64) bool {
 	r := t.serves.Load()
 	if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {

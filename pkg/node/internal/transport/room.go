@@ -8,19 +8,18 @@ import (
 	"github.com/cpctl/cpctl/internal/errtext"
 )
 
-// A log that fails on a full disk ends its process. So a node refuses entries before its disk
-// is full, and does so here, where raft has not changed anything yet. It answers heartbeats
-// and calls no election. The leader repeats the call, and the node takes the entries when there
-// is space.
+// A failed log write stops the process, so a node rejects entries before its disk is full. It does
+// so in the transport, before Raft has changed any state. The node still responds to heartbeats
+// and starts no election. The leader retries until there is space.
 //
-// Such a node still votes, and takes the entries with which a leader begins and removes nodes, as
-// long as there is a little room for them: if a majority is full, the cluster needs a leader that
-// can remove a full node. It does not lead.
+// While a little space remains, the node still votes and accepts entries that start a term or
+// remove a member: if a majority is full, the cluster needs a leader that can remove a full node.
+// The node does not become leader itself.
 
-// errNoRoom is what the caller is told. It arrives as text.
+// errNoRoom is returned to the sender, which receives only its text.
 var errNoRoom = errors.New(errtext.LogFull)
 
-// isNoRoom reports whether a node has refused entries for want of disk space.
+// isNoRoom reports whether a node rejected entries because it is low on disk space.
 func isNoRoom(err error) bool { return err != nil && errtext.IsLogFull(err.Error()) }
 
 // hasRoom reports whether the log may take entries.
@@ -28,8 +27,8 @@ func (t *Transport) hasRoom(entries []*raft.Log) bool {
 	return t.config.HasRoom == nil || t.config.HasRoom(entries)
 }
 
-// refuse answers a call for which the log has no room, and reports whether it did.
-func (t *Transport) refuse(call raft.RPC) bool {
+// rejectIfFull rejects an RPC if the log has no space for it, and reports whether it did.
+func (t *Transport) rejectIfFull(call raft.RPC) bool {
 	hasRoom := true
 	switch request := call.Command.(type) {
 	case *raft.AppendEntriesRequest:

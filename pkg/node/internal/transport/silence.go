@@ -9,84 +9,84 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft looks how long a follower has heard nothing of its leader only when a timer
-// fires, one to three heartbeat timeouts after the last word. A follower that has not
-// looked yet refuses its vote to one that has. So the later of two followers elects a
-// leader, a second and more after the last one died.
+// Raft checks for a silent leader only when a timer fires, one to three heartbeat timeouts after
+// the last contact. A follower whose timer has not fired yet denies its vote to other followers.
+// An election therefore waits for the slower of two followers, a second or more after the leader
+// died.
 //
-// WatchSilence watches all the time, and makes raft look when the silence has lasted a little
-// longer than raft's shortest timeout. Whether to ask for votes is up to raft.
+// WatchSilence monitors the leader continuously and triggers Raft's check shortly after Raft's
+// minimum timeout has passed. Raft still decides whether to start an election.
 
-// Raft is made to look after a random share of the heartbeat timeout: two followers that ask
-// for votes at the same moment would split them.
+// The check is triggered after a random percentage of the heartbeat timeout in this range, because
+// two followers that start elections simultaneously would split the vote.
 const (
-	leastSilence = 120
-	mostSilence  = 160
+	minSilence = 120
+	maxSilence = 160
 )
 
-// silence is how long a follower has not heard of its leader.
+// silence tracks how long a follower has had no contact with its leader.
 type silence struct {
-	bearable func() time.Duration
-	heard    time.Time     // when the leader was last heard
-	bears    time.Duration // how long after that raft is made to look; 0: it was
+	pickTimeout func() time.Duration
+	heard       time.Time     // last contact with the leader
+	timeout     time.Duration // silence after which the check is triggered; 0 once it has been
 }
 
-// unbearable reports whether it is time for raft to look, once for each silence.
-func (s *silence) unbearable(state raft.RaftState, last, now time.Time) bool {
+// timedOut reports whether to trigger Raft's check. It returns true once per period of silence.
+func (s *silence) timedOut(state raft.RaftState, last, now time.Time) bool {
 	if state != raft.Follower || last.IsZero() {
-		s.heard, s.bears = time.Time{}, 0
+		s.heard, s.timeout = time.Time{}, 0
 		return false
 	}
 	if !last.Equal(s.heard) {
 		s.heard = last
-		s.bears = s.bearable()
+		s.timeout = s.pickTimeout()
 		return false
 	}
-	if s.bears > 0 && now.Sub(last) >= s.bears {
-		s.bears = 0
+	if s.timeout > 0 && now.Sub(last) >= s.timeout {
+		s.timeout = 0
 		return true
 	}
 	return false
 }
 
-// next returns how long to wait before the next look: until a silence since the last word would be
-// unbearable, which it may be by now, or long enough to learn of another word.
+// next returns the delay until the next poll: the time left until the current silence times out,
+// or one heartbeat timeout if no timeout is pending.
 func (s *silence) next(now time.Time, heartbeatTimeout time.Duration) time.Duration {
-	if s.bears == 0 {
+	if s.timeout == 0 {
 		return heartbeatTimeout
 	}
-	return max(s.heard.Add(s.bears).Sub(now), time.Millisecond)
+	return max(s.heard.Add(s.timeout).Sub(now), time.Millisecond)
 }
 
-// WatchSilence makes raft look for its leader soon after the leader has fallen silent.
-// current returns the transport in use. It returns when stop is closed.
+// WatchSilence makes Raft notice a silent leader promptly. It runs until stop is closed. current
+// returns the transport in use.
 func WatchSilence(stop <-chan struct{}, heartbeatTimeout time.Duration, current func() *Transport, log *slog.Logger) {
-	s := silence{bearable: func() time.Duration {
-		return heartbeatTimeout * time.Duration(leastSilence+rand.IntN(mostSilence-leastSilence)) / 100
+	s := silence{pickTimeout: func() time.Duration {
+		return heartbeatTimeout * time.Duration(minSilence+rand.IntN(maxSilence-minSilence)) / 100
 	}}
-	look := time.NewTimer(heartbeatTimeout)
-	defer look.Stop()
+	timer := time.NewTimer(heartbeatTimeout)
+	defer timer.Stop()
 	for {
 		select {
-		case <-look.C:
+		case <-timer.C:
 		case <-stop:
 			return
 		}
 
 		t := current()
-		unbearable := s.unbearable(t.serves.Load().State(), t.LastContact(), time.Now())
-		look.Reset(s.next(time.Now(), heartbeatTimeout))
-		if !unbearable {
+		timedOut := s.timedOut(t.serves.Load().State(), t.LastContact(), time.Now())
+		timer.Reset(s.next(time.Now(), heartbeatTimeout))
+		if !timedOut {
 			continue
 		}
 		if err := t.LookForLeader(); err != nil {
-			log.Warn("raft was not asked for its leader", "error", err)
+			log.Warn("failed to trigger Raft's check for a silent leader", "error", err)
 		}
 	}
 }
 
-// LookForLeader makes a follower's timer fire. Raft does so when its timeouts become
-// shorter, since the timer may be late by the new ones.
+// LookForLeader makes a follower's heartbeat timer fire. Raft fires the timer whenever its
+// timeouts are shortened, so LookForLeader lengthens them and then restores them.
 func (t *Transport) LookForLeader() error {
 	r := t.serves.Load()
 	before := r.ReloadableConfig()

@@ -11,7 +11,7 @@ import (
 // Silence counts from the last word, and raft is asked once for each.
 func TestSilenceIsBrokenOffOnce(t *testing.T) {
 	t.Parallel()
-	s := silence{bearable: func() time.Duration { return 700 * time.Millisecond }}
+	s := silence{pickTimeout: func() time.Duration { return 700 * time.Millisecond }}
 	start := time.Now()
 	at := func(ms int) time.Time { return start.Add(time.Duration(ms) * time.Millisecond) }
 	for _, tt := range []struct {
@@ -30,7 +30,7 @@ func TestSilenceIsBrokenOffOnce(t *testing.T) {
 		{"a leader hears nobody", raft.Leader, at(1000), at(9000), false},
 		{"a candidate asks already", raft.Candidate, at(2000), at(9000), false},
 	} {
-		if got := s.unbearable(tt.state, tt.last, tt.now); got != tt.want {
+		if got := s.timedOut(tt.state, tt.last, tt.now); got != tt.want {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}
@@ -43,8 +43,8 @@ func TestSilenceIsFoundInTime(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
-		s := silence{bearable: func() time.Duration {
-			return timeout * time.Duration(leastSilence+random.IntN(mostSilence-leastSilence)) / 100
+		s := silence{pickTimeout: func() time.Duration {
+			return timeout * time.Duration(minSilence+random.IntN(maxSilence-minSilence)) / 100
 		}}
 		start := time.Now()
 		lastWord := start.Add(time.Duration(random.Int64N(int64(5 * time.Second))))
@@ -53,10 +53,10 @@ func TestSilenceIsFoundInTime(t *testing.T) {
 			if now.Before(lastWord) { // there is a word every 50 ms until then
 				heard = lastWord.Add(-lastWord.Sub(now).Truncate(50*time.Millisecond) - 50*time.Millisecond)
 			}
-			if !s.unbearable(raft.Follower, heard, now) {
+			if !s.timedOut(raft.Follower, heard, now) {
 				continue
 			}
-			if silent := now.Sub(lastWord); silent < timeout*leastSilence/100 || silent > timeout*mostSilence/100+2*time.Millisecond {
+			if silent := now.Sub(lastWord); silent < timeout*minSilence/100 || silent > timeout*maxSilence/100+2*time.Millisecond {
 				t.Fatalf("raft is asked after %s of silence", silent)
 			}
 			break

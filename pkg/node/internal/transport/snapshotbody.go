@@ -9,19 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft receives a leader's snapshot in its main loop, without a time limit. If the
-// leader's machine vanishes in the middle of one, this node would neither vote nor
-// follow the next leader until TCP gives the connection up, minutes later: a cluster of
-// three could change nothing for as long. So the transport hangs up on a leader that
-// has fallen silent, and the main loop continues.
+// Raft receives snapshots in its main loop, without a timeout. If the leader's machine disappears
+// during a transfer, this node can neither vote nor follow the next leader until TCP times out,
+// which blocks writes in a three-node cluster for minutes. The transport therefore disconnects a
+// silent leader, which unblocks the main loop.
 
-// silentLeader is how long a leader may send neither a heartbeat nor more of a snapshot
-// that it has begun. A disk that is slow at the leader stops the snapshot, not the
-// heartbeats.
+// silentLeader is how long a leader may send neither heartbeats nor data during a snapshot
+// transfer. A slow disk on the leader stalls the data but not the heartbeats.
 const silentLeader = 2 * time.Second
 
-// silenceWithin is silentLeader, or longer where followers wait longer for a leader:
-// heartbeats come less often then, and the snapshot would begin again each time.
+// silenceWithin returns silentLeader, or the election timeout if that is longer. Heartbeats are
+// then less frequent, and a shorter limit would keep restarting the transfer.
 func silenceWithin(electionTimeout time.Duration) time.Duration {
 	return max(silentLeader, electionTimeout)
 }
@@ -29,8 +27,8 @@ func silenceWithin(electionTimeout time.Duration) time.Duration {
 // snapshotBody is the body of a snapshot that a leader sends.
 type snapshotBody struct {
 	io.Reader
-	waiting atomic.Pointer[time.Time] // since when a Read waits; nil: none does
-	ended   chan struct{}             // closed when all was read, or no more can be
+	waiting atomic.Pointer[time.Time] // start of the pending Read, or nil
+	ended   chan struct{}             // closed at EOF or on a read error
 	end     sync.Once
 }
 
@@ -46,8 +44,8 @@ func (b *snapshotBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// silent reports whether nothing came for longer than a limit, be it more of the snapshot
-// or a heartbeat, the last of which was answered at contact.
+// silent reports whether neither data nor a heartbeat has arrived for longer than limit. contact
+// is the time of the last heartbeat.
 func (b *snapshotBody) silent(contact *time.Time, limit time.Duration) bool {
 	since := b.waiting.Load()
 	if since == nil {
@@ -59,7 +57,7 @@ func (b *snapshotBody) silent(contact *time.Time, limit time.Duration) bool {
 	return time.Since(*since) > limit
 }
 
-// watchSnapshot puts a watch on the body of a snapshot. Other calls have none.
+// watchSnapshot starts monitoring the body of an InstallSnapshot RPC. It ignores other RPCs.
 func (t *Transport) watchSnapshot(call raft.RPC) raft.RPC {
 	request, ok := call.Command.(*raft.InstallSnapshotRequest)
 	if !ok || call.Reader == nil {
@@ -72,8 +70,8 @@ func (t *Transport) watchSnapshot(call raft.RPC) raft.RPC {
 	return call
 }
 
-// hangUpOnSilence ends the connections of the node that sends a snapshot when it has
-// fallen silent. It returns when the snapshot has come to its end.
+// hangUpOnSilence disconnects the sender of a snapshot if it goes silent. It returns when the
+// transfer ends.
 func (t *Transport) hangUpOnSilence(body *snapshotBody, sender string) {
 	silence := silenceWithin(t.config.ElectionTimeout)
 	tick := time.NewTicker(silence / 4)
@@ -88,7 +86,7 @@ func (t *Transport) hangUpOnSilence(body *snapshotBody, sender string) {
 		}
 
 		if body.silent(t.contact.Load(), silence) {
-			t.config.Log.Warn("the leader has fallen silent in the middle of a snapshot", "leader", sender)
+			t.config.Log.Warn("the leader stopped responding during a snapshot transfer", "leader", sender)
 			t.layer.hangUp(sender)
 			return
 		}

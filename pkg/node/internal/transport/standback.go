@@ -7,29 +7,30 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Raft's main loop waits for each write of the log. While the disk of a leader hangs, the leader
-// can neither change anything nor hand leadership over, and its heartbeats, which come from other
-// goroutines, keep the others from electing. So such a leader stops sending for a while.
+// Raft's main loop waits for each log write. A leader with a stalled disk can neither commit nor
+// transfer leadership, yet its heartbeats, sent by other goroutines, prevent an election. Such a
+// leader therefore stops sending for a while.
 //
-// Its raft learns of the next leader when the disk answers. Until then the transport knows.
+// Its Raft instance learns of the next leader only when the disk recovers. Until then, the
+// transport tracks the new leader.
 
-var errStandsBack = errors.New("this node sends nothing, so that another one is elected")
+var errStandsBack = errors.New("replication is paused so that another node can be elected")
 
-// successor is the leader of a later term than raft's.
+// successor is a leader whose term is later than the local Raft term.
 type successor struct {
 	id      raft.ServerID
 	address raft.ServerAddress
 	term    uint64
 }
 
-// StandBack stops heartbeats and entries for a time, so that the others elect a leader. After
-// that it does no harm to send again: who follows another leader ignores what this one sends.
+// StandBack suspends heartbeats and replication for d, so that the other nodes elect a leader.
+// Resuming afterward is harmless, because nodes that follow a newer leader ignore this one.
 func (t *Transport) StandBack(d time.Duration) {
 	until := time.Now().Add(d)
 	t.standsBack.Store(&until)
 }
 
-// appendEntries makes one call to a follower.
+// appendEntries sends one request to a follower, without retries.
 func (t *Transport) appendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if until := t.standsBack.Load(); until != nil && time.Now().Before(*until) {
 		return errStandsBack
@@ -37,7 +38,7 @@ func (t *Transport) appendEntries(id raft.ServerID, at raft.ServerAddress, args 
 	return t.NetworkTransport.AppendEntries(id, at, args, resp)
 }
 
-// noteSuccessor notes the sender of a heartbeat if raft does not know its term yet.
+// noteSuccessor records the sender of a heartbeat whose term Raft has not seen yet.
 func (t *Transport) noteSuccessor(r *raft.Raft, heartbeat *raft.AppendEntriesRequest) {
 	if heartbeat.Term <= r.CurrentTerm() {
 		return

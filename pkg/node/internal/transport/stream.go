@@ -14,35 +14,35 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 )
 
-// maxConnections is how many raft connections one node may have here. It keeps
-// maxPool, and makes a new one when it takes the old one for dead. The oldest one is
-// closed for the newest, so that a node is never kept out.
+// maxConnections limits the inbound Raft connections per node. A node pools maxPool connections
+// and opens new ones when it considers them dead. At the limit the oldest connection is closed, so
+// a node is never locked out.
 const maxConnections = 64
 
-// streamLayer makes raft's connections, over the port of the node. Addresses are those
-// of records.JoinAddress, so that a node which dials knows whom it must find there. Raft itself
-// would talk to any node that answers.
+// streamLayer provides Raft's connections over the node's port. Addresses have the form of
+// records.JoinAddress and include the node ID, so the dialer can verify the peer's identity. Raft
+// itself would talk to any node at the address.
 type streamLayer struct {
 	net.Listener
 	config  Config
-	alive   context.Context // ends connections that are being made
+	alive   context.Context // cancels dials in progress
 	inbound limit.Conns     // by node id
 }
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
 
-// newStreamLayer makes the connections of a transport. config.Conns is not nil.
+// newStreamLayer returns the stream layer of a transport. config.Conns must not be nil.
 func newStreamLayer(alive context.Context, config Config) *streamLayer {
 	return &streamLayer{Listener: config.Listener, config: config, alive: alive, inbound: limit.Conns{Most: maxConnections}}
 }
 
-// Addr returns the address that peers dial, not the one that is listened on. Raft tells
-// the others of it, and they take it for the leader's address.
+// Addr returns the advertised address, not the listen address. Raft sends it to followers as the
+// leader's address.
 func (s *streamLayer) Addr() net.Addr { return raftAddr(s.config.Address) }
 
-// Accept returns the next connection of a node. Every node certificate of the cluster
-// and generation will do that was not revoked: a node with an old configuration must
-// not lock out a new leader. The port lets in no other role.
+// Accept returns the next connection from a node. It accepts any unrevoked node certificate of
+// this cluster and generation, so that an outdated configuration cannot lock out a new leader. The
+// port rejects all other roles.
 func (s *streamLayer) Accept() (net.Conn, error) {
 	for {
 		conn, err := s.Listener.Accept()
@@ -66,22 +66,21 @@ type inboundConn struct {
 	remove func()
 }
 
-// Close closes the connection, which no longer counts.
+// Close closes the connection and removes it from the per-node count.
 func (c *inboundConn) Close() error {
 	c.remove()
 	return c.Conn.Close()
 }
 
-// hangUp ends all connections that a node has made, also those from which raft reads.
+// hangUp terminates all inbound connections from a node, including those Raft is reading from.
 func (s *streamLayer) hangUp(nodeID string) {
 	s.inbound.Each(nodeID, func(conn net.Conn) {
 		conn.SetDeadline(time.Unix(1, 0)) // the reader closes it
 	})
 }
 
-// Dial connects to the node that address names, and to no other. It takes no longer
-// than the node gives a handshake: a new attempt finds a node that was unreachable
-// sooner than one that has lasted.
+// Dial connects to the node named in address and verifies its identity. The timeout is capped at
+// the handshake timeout, because a fresh attempt reaches a recovered node sooner than an old one.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	nodeID, hostport, err := records.SplitAddress(address)
 	if err != nil {

@@ -9,21 +9,21 @@ import (
 )
 
 const (
-	// DefaultTimeout is the timeout of heartbeats and elections, unless another one is given. It
-	// brings a new leader within about a second.
+	// DefaultTimeout is the default heartbeat and election timeout. With it, a new leader is elected
+	// within about a second.
 	DefaultTimeout = 500 * time.Millisecond
 
-	// Batch is how many entries go to a follower at once. One with a round trip of 200 ms gets
-	// five times as many in a second, which must be more than a few callers write. Raft reads
-	// as many from the log for each call, and each may have 256 KiB.
+	// Batch is the maximum number of entries per request. A follower with a 200 ms round trip receives
+	// five batches a second, which must exceed the write rate of a few callers. Raft reads a whole
+	// batch from the log for each request, and each entry may be 256 KiB.
 	Batch = 128
 
-	// commitTimeout is when a follower learns at the latest which entries are committed. Usually
-	// the transport tells it at once.
+	// commitTimeout is the longest delay before a follower learns the commit index. The transport
+	// usually notifies it immediately.
 	commitTimeout = 50 * time.Millisecond
 )
 
-// Timings are those that a node is started with.
+// Timings holds a node's Raft timeouts and snapshot settings.
 type Timings struct {
 	Heartbeat, Election time.Duration // timeouts
 
@@ -32,11 +32,11 @@ type Timings struct {
 	TrailingLogs      uint64 // entries
 }
 
-// minHeartbeat is the shortest heartbeat timeout: a leader's lease is half of it,
-// and raft takes no lease below 5 ms.
+// minHeartbeat is the shortest heartbeat timeout. The leader lease is half of it, and Raft
+// requires a lease of at least 5 ms.
 const minHeartbeat = 10 * time.Millisecond
 
-// Raft returns raft's configuration as far as the timings decide it.
+// Raft returns Raft's default configuration with the timings applied.
 func (t Timings) Raft() *raft.Config {
 	cfg := raft.DefaultConfig()
 	cfg.HeartbeatTimeout = t.Heartbeat
@@ -50,22 +50,22 @@ func (t Timings) Raft() *raft.Config {
 	return cfg
 }
 
-// Check refuses timings that raft would refuse. Raft looks at them when it
-// starts: by then a cluster is founded, or a token is used up.
+// Check validates the timings. Raft validates them only when it starts, by which time a cluster
+// has been created or a join token has been used.
 func (t Timings) Check() error {
 	switch {
 	case t.Heartbeat < minHeartbeat:
 		return store.Errorf(store.CodeInvalid, "--heartbeat-timeout %s is too short", t.Heartbeat).
-			WithHint("at least %s", minHeartbeat)
+			WithHint("use at least %s", minHeartbeat)
 	case t.Election < t.Heartbeat:
 		return store.Errorf(store.CodeInvalid, "--election-timeout %s is shorter than the heartbeat timeout of %s", t.Election, t.Heartbeat).
-			WithHint("leave out --election-timeout: it is as long as --heartbeat-timeout then, and at least %s", DefaultTimeout)
+			WithHint("omit --election-timeout: it defaults to --heartbeat-timeout or %s, whichever is longer", DefaultTimeout)
 	}
 
 	cfg := t.Raft()
 	cfg.LocalID = "not known yet"
 	if err := raft.ValidateConfig(cfg); err != nil {
-		return store.Errorf(store.CodeInvalid, "raft does not run with these timings: %v", err)
+		return store.Errorf(store.CodeInvalid, "invalid Raft timings: %v", err)
 	}
 	return nil
 }

@@ -22,90 +22,88 @@ const (
 	// CallTimeout is how long a call to another node may take.
 	CallTimeout = 10 * time.Second
 
-	maxPool = 3 // connections kept to a peer
+	maxPool = 3 // idle connections per peer
 
-	// callsInFlight to a follower: one, which turns raft's pipelines off. In v1.7.3
-	// the goroutine that sends over one blocks for good when the reader of its
-	// answers has left and another call was on its way. The reader leaves after any
-	// answer that is no success: a refusal, a newer term, a broken connection. The
-	// leader continues to lead, and that follower gets no entries any more.
+	// callsInFlight is 1, which disables Raft's pipelining. In v1.7.3 the pipeline's sender blocks
+	// forever if the response reader exits while another request is in flight. The reader exits
+	// on any failure: a rejection, a newer term or a broken connection. The leader then stays
+	// leader, but that follower never receives entries again.
 	callsInFlight = 1
 )
 
-// Transport carries raft's calls between nodes. It is raft's own transport, except that
+// Transport carries Raft RPCs between nodes. It differs from raft.NetworkTransport as follows:
 //
-//   - a heartbeat bypasses raft's main loop only if it changes nothing (heartbeats.go),
-//   - a call with entries is repeated until the follower answers (redial.go), and carries
-//     no more than the line to the follower can take (callsize.go),
-//   - a follower is told at once which entries are committed (commits.go),
-//   - a snapshot that stops in the middle does not hold up raft's main loop (snapshotbody.go),
-//   - entries for which a node has no disk space are refused (room.go),
-//   - a leader whose disk hangs lets the others elect (standback.go),
-//   - a leader does not wait for the answer of a voter that it asks to lead, and
-//   - a vote is asked for again if the connection had ended.
+//   - A heartbeat bypasses Raft's main loop only if it changes no state (heartbeats.go).
+//   - Replication requests are retried until the follower responds (redial.go), and their size
+//     adapts to the speed of the link (callsize.go).
+//   - Followers are notified of commits immediately (commits.go).
+//   - A stalled snapshot transfer does not block Raft's main loop (snapshotbody.go).
+//   - Entries are rejected when the node is low on disk space (room.go).
+//   - A leader with a stalled disk lets the other nodes hold an election (standback.go).
+//   - A leadership transfer waits only briefly for the target's response.
+//   - Vote requests are retried if the connection was closed.
 type Transport struct {
 	*raft.NetworkTransport
 	config Config
 	layer  *streamLayer
 	self   raft.RPCHeader
 
-	serves    atomic.Pointer[raft.Raft] // nil until raft is made
-	mainLoop  chan raft.RPC             // the calls that raft's main loop takes
-	contact   atomic.Pointer[time.Time] // when a leader's heartbeat was last answered outside the main loop
-	transfers atomic.Int64              // how often a transfer of leadership was begun
+	serves    atomic.Pointer[raft.Raft] // nil until Serve is called
+	mainLoop  chan raft.RPC             // RPCs for Raft's main loop
+	contact   atomic.Pointer[time.Time] // time of the last heartbeat handled outside the main loop
+	transfers atomic.Int64              // number of leadership transfers started
 	sizes     callSizes
 	commits   commitNotices
 
-	standsBack atomic.Pointer[time.Time] // until when this node sends nothing as a leader; nil: it never did so
-	successor  atomic.Pointer[successor] // nil: there was none
+	standsBack atomic.Pointer[time.Time] // end of the last StandBack period, or nil
+	successor  atomic.Pointer[successor] // last leader seen with a later term, or nil
 
-	alive context.Context // ends with Close
+	alive context.Context // canceled by Close
 	end   context.CancelFunc
 }
 
-// Config is what a Transport needs.
+// Config configures a [Transport].
 type Config struct {
-	// Self is the id of this node, and Address is where the others reach it, of the
-	// form of records.JoinAddress.
+	// Self is this node's ID. Address is its advertised address, in the form of
+	// records.JoinAddress.
 	Self    raft.ServerID
 	Address raft.ServerAddress
 
 	// Listener accepts the connections of other nodes.
 	Listener net.Listener
 
-	// TLS returns the configuration for dialling a node. It accepts no other node.
+	// TLS returns a client configuration that accepts only the given node.
 	TLS func(nodeID string) (*tls.Config, error)
 
-	// Conns makes the connections to other nodes; nil: a new Conns.
+	// Conns dials other nodes. If nil, a new Conns is used.
 	Conns *port.Conns
 
-	// Find calls dial with the addresses at which a node may be, until one is good.
-	// address is the one in raft's configuration; nil: there is no other.
+	// Find calls dial with each candidate address of a node until one succeeds. address comes from
+	// the Raft configuration. If Find is nil, only that address is tried.
 	Find func(nodeID, address string, dial func(address string) (net.Conn, error)) (net.Conn, error)
 
 	// FirstIndex returns the index at which the log of this node begins.
 	FirstIndex func() (uint64, error)
 
-	// HasRoom reports whether the log may take entries, and HasRoomForVote whether it may take a
-	// vote. Nil: it always may.
+	// HasRoom and HasRoomForVote report whether the log has disk space for entries and for a vote.
+	// A nil function means that there is always space.
 	HasRoom        func([]*raft.Log) bool
 	HasRoomForVote func() bool
 
-	// Deposed is called when the answer of Successor has changed. It must not block. It may be
-	// nil.
+	// Deposed, if not nil, is called when [Transport.Successor] has a new leader. It must not block.
 	Deposed func()
 
-	// ElectionTimeout is how long followers wait for a leader. A voter that is asked to
-	// lead has as long for its answer; 0: it has CallTimeout.
+	// ElectionTimeout is how long followers wait for a leader. It is also the timeout of
+	// [Transport.TimeoutNow], which uses CallTimeout if ElectionTimeout is zero.
 	ElectionTimeout time.Duration
 
-	CallTimeout time.Duration // 0: CallTimeout
+	CallTimeout time.Duration // defaults to the constant CallTimeout
 
-	// Log is also the logger of raft, so that it leaves out what the other has said.
+	// Log should be the logger that Raft uses, so that both share one rate limit.
 	Log hclog.Logger
 }
 
-// New makes the transport of a node.
+// New returns a transport for a node.
 func New(config Config) *Transport {
 	config.CallTimeout = cmp.Or(config.CallTimeout, CallTimeout)
 	if config.Conns == nil {
@@ -119,22 +117,22 @@ func New(config Config) *Transport {
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: t.layer, MaxPool: maxPool, Timeout: config.CallTimeout, MaxRPCsInFlight: callsInFlight, Logger: config.Log,
 	})
-	go t.passCalls()
+	go t.forwardCalls()
 	return t
 }
 
-// Serve tells the transport which raft it serves. Until then every heartbeat goes
-// through the main loop, and no call is repeated.
+// Serve attaches the transport to r. Until then, all heartbeats go through the main loop and no
+// request is retried.
 func (t *Transport) Serve(r *raft.Raft) { t.serves.Store(r) }
 
-// Close ends the transport, and connections that are being made.
+// Close shuts down the transport and cancels dials in progress.
 func (t *Transport) Close() error {
 	t.end()
 	return t.NetworkTransport.Close()
 }
 
-// LastContact returns when this node last heard from a leader, the zero time if it
-// never did. While raft's main loop is busy, only the transport knows.
+// LastContact returns when this node last heard from a leader, or the zero time if it never has.
+// It includes heartbeats handled while Raft's main loop was busy.
 func (t *Transport) LastContact() time.Time {
 	last := t.serves.Load().LastContact()
 	if beside := t.contact.Load(); beside != nil && beside.After(last) {
@@ -143,31 +141,31 @@ func (t *Transport) LastContact() time.Time {
 	return last
 }
 
-// BeginTransfer ends the calls to followers that do not answer. A transfer of
-// leadership waits for the goroutines that make them.
+// BeginTransfer stops the retries to unresponsive followers, because a leadership transfer waits
+// for the retrying goroutines.
 func (t *Transport) BeginTransfer() { t.transfers.Add(1) }
 
-// TimeoutNow asks a voter to lead. It does not wait for the answer for long: raft
-// takes no changes until this call has ended, also when it has given the transfer
-// up, which is after an election timeout.
+// TimeoutNow asks a voter to take over leadership. It waits only briefly for the response, because
+// Raft accepts no writes until this call returns, even after abandoning the transfer at the
+// election timeout.
 func (t *Transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	answered := make(chan error, 1)
 	go func() { // the response is not read, and may come later
 		answered <- t.NetworkTransport.TimeoutNow(id, at, args, new(raft.TimeoutNowResponse))
 	}()
 
-	patience := cmp.Or(t.config.ElectionTimeout, t.config.CallTimeout)
+	timeout := cmp.Or(t.config.ElectionTimeout, t.config.CallTimeout)
 	select {
 	case err := <-answered:
 		return err
-	case <-time.After(patience):
-		return fmt.Errorf("no answer within %s", patience)
+	case <-time.After(timeout):
+		return fmt.Errorf("no response within %s", timeout)
 	}
 }
 
 // RequestVote asks a voter for its vote.
 func (t *Transport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryEnded(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
+	return retryOnDisconnect(func() error { return t.NetworkTransport.RequestVote(id, at, args, resp) })
 }
 
 // RequestPreVote asks a voter whether it would give its vote.
@@ -175,26 +173,25 @@ func (t *Transport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args
 	if !t.hasRoom(nil) {
 		return errNoRoom
 	}
-	return retryEnded(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
+	return retryOnDisconnect(func() error { return t.NetworkTransport.RequestPreVote(id, at, args, resp) })
 }
 
-// retryEnded repeats a call that failed because the connection had ended. Raft keeps
-// connections that are not in use, and a voter that was started again has ended them.
-// A candidate asks once in its term: without a second attempt its first election would
-// be lost, and with it a leadership that was handed to it. Asking for a vote twice
-// does no harm.
-func retryEnded(call func() error) (err error) {
+// retryOnDisconnect retries a call that failed because the peer closed the connection. Raft pools
+// idle connections, which are dead after the peer restarts. A candidate requests each vote only
+// once per term, so without a retry it would lose its first election, and a leadership transfer
+// would fail. Requesting a vote twice is harmless.
+func retryOnDisconnect(call func() error) (err error) {
 	for range maxPool + 1 {
 		err = call()
-		if !ended(err) {
+		if !isDisconnect(err) {
 			return err
 		}
 	}
 	return err
 }
 
-// ended reports whether an error says that the other end has closed a connection.
-func ended(err error) bool {
+// isDisconnect reports whether err means that the peer closed the connection.
+func isDisconnect(err error) bool {
 	for _, e := range []error{io.EOF, io.ErrUnexpectedEOF, syscall.EPIPE, syscall.ECONNRESET} {
 		if errors.Is(err, e) {
 			return true

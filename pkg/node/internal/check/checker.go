@@ -13,17 +13,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// StateFault is the path of a fault of the state itself, which is no file.
+// StateFault is the pseudo-path under which a diverged state is reported.
 const StateFault = "(state)"
 
-// TimeFault is the path of a time of the cluster that is ahead.
+// TimeFault is the pseudo-path under which a cluster time in the future is reported.
 const TimeFault = "(time)"
 
-// Paths of faults in the directory raft/.
+// Paths under which problems in raft/ are reported.
 const (
 	logPath       = "raft/raft.db"
 	tailPath      = "raft/tail"
-	shownPath     = "raft/committed"
+	committedPath = "raft/committed"
 	snapshotsPath = "raft/snapshots"
 )
 
@@ -35,15 +35,15 @@ type Checker struct {
 	Drift     *Watcher
 	Log       *slog.Logger
 
-	// Settled reports whether the node knows how far it had come before its start.
+	// Settled reports whether the node knows how far it had applied the log before it restarted.
 	Settled func() bool
-	// ClusterKey returns what cluster.key should hold.
+	// ClusterKey returns the expected contents of cluster.key.
 	ClusterKey func() []byte
 	// Credentials calls compare with the expected content of tls/, which does not change during the call.
 	Credentials func(compare func(pki.Credentials))
 	// TakeSnapshot writes a new snapshot of the state.
 	TakeSnapshot func() error
-	// Advice says how the node comes back if its data directory stays damaged.
+	// Advice returns recovery instructions for damage that cannot be repaired.
 	Advice func() string
 }
 
@@ -54,52 +54,52 @@ type check struct {
 	repair bool
 }
 
-// Check checks all files, and repairs what it can if it is asked to.
+// Check checks all of the node's files. If repair is set, it also repairs what it can.
 func (k *Checker) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 	c := &check{Checker: k, result: new(cluster.SelfCheck), repair: repair}
 
-	// 1. The state, with which the files are compared.
+	// 1. Check the state first, because the files are compared with it.
 	c.checkState(ctx)
 	img := k.Stores.State.Image()
 	c.result.Index = img.Index
 	c.result.StateDigest = img.StateDigest()
 
-	// 2. The contents of the files.
+	// 2. Check the file contents.
 	c.checkPublished(img)
 	c.checkIdentity()
-	c.checkShown()
+	c.checkCommitted()
 	c.checkLog()
 	c.checkSnapshots()
 	for _, f := range c.result.Faults {
-		if !f.Repaired && isLasting(f.Path) {
+		if !f.Repaired && needsOperator(f.Path) {
 			c.result.Hint = k.Advice()
 		}
 	}
 
-	// 3. Their modes. Nothing is lost by a wrong one, so it needs no advice.
+	// 3. Check the file modes. A wrong mode loses no data, so it needs no recovery advice.
 	c.checkModes()
 
 	if faults := c.result.Faults; len(faults) > 0 {
-		k.Log.Warn("a check found faults", "count", len(faults), "first", faults[0].Path, "problem", faults[0].Problem, "repair", repair)
+		k.Log.Warn("check found problems", "count", len(faults), "first", faults[0].Path, "problem", faults[0].Problem, "repair", repair)
 	}
 	return c.result
 }
 
-// checkState reports a state that is not the majority's, and replaces it in a repair.
+// checkState reports a state that differs from the majority's, and replaces it if c.repair is set.
 func (c *check) checkState(ctx context.Context) {
 	d := c.Drift.Drift()
 	if d == nil {
 		return
 	}
 
-	problem := fmt.Sprintf("another state than the majority's, found at index %d (digest %.12s, the majority's %.12s)", d.Index, d.Digest, d.Right)
+	problem := fmt.Sprintf("state differs from the majority, detected at index %d (digest %.12s, majority %.12s)", d.Index, d.Digest, d.Right)
 	if c.repair {
 		err := c.Drift.Repair(ctx)
 		if err == nil {
 			c.result.Add(StateFault, true, "%s", problem)
 			return
 		}
-		problem += fmt.Sprintf("; not repaired yet, and tried again: %v", err)
+		problem += fmt.Sprintf("; not repaired yet, will retry: %v", err)
 	}
 
 	c.result.Drift = d
@@ -109,7 +109,7 @@ func (c *check) checkState(ctx context.Context) {
 // checkPublished compares the files in data/ with the state.
 func (c *check) checkPublished(img *store.Image) {
 	if c.Drift.Drift() != nil {
-		c.result.Unchecked = "its files are withdrawn until its state is repaired"
+		c.result.Unchecked = "its published files are withdrawn until its state is repaired"
 		return
 	}
 
@@ -119,7 +119,7 @@ func (c *check) checkPublished(img *store.Image) {
 		return
 	}
 
-	// A second look tells which of the faults are repaired.
+	// Check again to find out which problems were repaired.
 	repaired := c.repair
 	left := map[string]bool{}
 	if c.repair && len(faults) > 0 {
@@ -137,10 +137,10 @@ func (c *check) checkPublished(img *store.Image) {
 	}
 }
 
-// isLasting reports whether a fault stays whatever the node does.
-func isLasting(name string) bool {
+// needsOperator reports whether the node is unable to repair the named file by itself.
+func needsOperator(name string) bool {
 	switch name {
-	case StateFault, tailPath, shownPath, snapshotsPath:
+	case StateFault, tailPath, committedPath, snapshotsPath:
 		return false
 	}
 	return !strings.HasPrefix(name, "data/") && path.Dir(name) != snapshotsPath

@@ -13,31 +13,30 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Members tell each other every few seconds which entry they applied last, and the digest
-// of their state there. Every node remembers its own digests of the last thousand entries,
-// so a comparison costs a look. Only when two digests of one index differ does a node ask
-// all voters for theirs, at one index. A majority of all voters is right, not of those that
-// answer. Each node judges itself alone: no other node can stop it.
+// Every few seconds, members exchange their last applied index and their state digest at that
+// index. Each node keeps its own digests for the last thousand entries, so a comparison is just a
+// lookup. Only on a mismatch does a node request the digest at one index from all voters. The
+// correct digest is the one shared by a majority of all voters, not just of those that respond.
+// Each node decides only about itself, so no node can take another out of service.
 //
-// A digest is that of the documents as they were put into the state. A bit that changes later
-// in memory is found when the next snapshot is read back.
+// The digest covers documents as they were when they entered the state. A later bit flip in memory
+// is detected when the next snapshot is read back.
 
 const (
-	recent         = 5 * time.Second // what a member said of itself before counts no more
-	answerTimeout  = time.Second     // for the voters to say what their states were
-	comparePause   = time.Second     // before the voters are asked again
-	undecidedPause = 5 * time.Second // the same while no majority says which state is right
+	recent         = 5 * time.Second // status reports older than this are ignored
+	answerTimeout  = time.Second     // timeout for collecting digests from the voters
+	comparePause   = time.Second     // delay before the voters are polled again
+	undecidedPause = 5 * time.Second // replaces comparePause while no digest has a majority
 )
 
-// answer is what a voter has said of its state.
+// answer is the state digest that one voter reported.
 type answer struct {
 	name   string
 	digest string
 }
 
-// majority returns the digest that more than half of all voters have, "" if there is none.
-// others are the names of the voters with a different one, or if there is no majority, with
-// a different one than this node.
+// majority returns the digest shared by more than half of all voters, or "" if there is none.
+// others names the voters that differ from that digest or, without a majority, from own.
 func majority(voters int, own string, answers []answer) (right string, others []string) {
 	count := map[string]int{}
 	for _, a := range answers {
@@ -57,8 +56,8 @@ func majority(voters int, own string, answers []answer) (right string, others []
 	return right, others
 }
 
-// compare asks the voters for their states if there is a reason to. asked says that another
-// node has found a difference.
+// compare polls the voters for their digests if there is any sign of divergence. asked means that
+// another node has detected a mismatch.
 func (w *Watcher) compare(ctx context.Context, asked bool) {
 	if w.options.DigestAt == nil || w.Drift() != nil {
 		return
@@ -72,8 +71,8 @@ func (w *Watcher) compare(ctx context.Context, asked bool) {
 	}
 }
 
-// differs reports whether a member had another state than this node at the same index.
-// Members that know that their state is wrong do not count.
+// differs reports whether any member reported a digest that differs from this node's at the same
+// index. It ignores members that already know they have diverged.
 func (w *Watcher) differs() bool {
 	for _, p := range w.host.Others() {
 		if p.Drifted || p.StateDigest == "" || time.Since(p.Seen) >= recent {
@@ -88,8 +87,8 @@ func (w *Watcher) differs() bool {
 	return false
 }
 
-// askVoters asks all voters for their states at the newest index of this node, and decides
-// whether the state of this node is wrong.
+// askVoters collects the voters' digests at this node's latest index and decides whether this node
+// has diverged.
 func (w *Watcher) askVoters(ctx context.Context) {
 	w.pause = comparePause
 	index := w.host.Image().Index
@@ -107,19 +106,19 @@ func (w *Watcher) askVoters(ctx context.Context) {
 		w.split.Store(false)
 		w.Report(cluster.Drift{Index: index, Digest: own, Right: right})
 	case right != "":
-		w.agreed(index, own, others)
+		w.noteAgreement(index, own, others)
 	case len(others) > 0:
-		w.disagreed(index, own, others)
-	default: // those that answer agree, and are too few to decide
+		w.noteSplit(index, own, others)
+	default: // the voters that responded agree, but are not a majority
 		w.undecided = 0
 	}
 }
 
-// agreed notes that a majority has the state of this node.
-func (w *Watcher) agreed(index uint64, own string, others []string) {
+// noteAgreement records that this node's state matches the majority.
+func (w *Watcher) noteAgreement(index uint64, own string, others []string) {
 	w.undecided = 0
 	if w.split.Swap(false) {
-		w.options.Log.Info("a majority has the state of this node again", "index", index)
+		w.options.Log.Info("this node's state matches the majority again", "index", index)
 	}
 
 	names := strings.Join(others, ", ")
@@ -129,13 +128,13 @@ func (w *Watcher) agreed(index uint64, own string, others []string) {
 
 	w.differing = names
 	if names != "" {
-		w.options.Log.Warn("the majority has the state of this node, and others have another one", "index", index, "digest", own, "others", names)
+		w.options.Log.Warn("this node's state matches the majority, but other nodes differ", "index", index, "digest", own, "others", names)
 	}
 }
 
-// disagreed notes that voters have different states, and that none is a majority's. The
-// first time in a row says little: a voter that did not answer may decide it.
-func (w *Watcher) disagreed(index uint64, own string, others []string) {
+// noteSplit records that the voters disagree and no digest has a majority. It ignores the first
+// occurrence, because a voter that did not respond may break the tie.
+func (w *Watcher) noteSplit(index uint64, own string, others []string) {
 	w.undecided++
 	if w.undecided == 1 && !w.Split() {
 		return
@@ -143,13 +142,13 @@ func (w *Watcher) disagreed(index uint64, own string, others []string) {
 
 	w.pause = undecidedPause
 	if !w.split.Swap(true) {
-		w.options.Log.Error("nodes have different states and no majority of the voters tells which is right: nothing is done about it",
+		w.options.Log.Error("nodes have different states and no state has a majority of voters; taking no action",
 			"index", index, "digest", own, "others", strings.Join(others, ", "))
 	}
 }
 
-// digests asks every voter for the digest of its state at an index, and tells it this
-// node's. If this node votes, its own digest is among the answers.
+// digests requests every voter's digest at index and sends own along with the request. If this
+// node is a voter, the answers include own.
 func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters int, answers []answer) {
 	var mu sync.Mutex // guards answers
 	var asked sync.WaitGroup
@@ -169,7 +168,7 @@ func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters
 		asked.Go(func() {
 			digest, err := w.options.DigestAt(ctx, m, index, own)
 			if err != nil {
-				w.options.Log.Debug("a voter does not say what its state was", "name", m.Name, "index", index, "error", err)
+				w.options.Log.Debug("failed to get a voter's state digest", "name", m.Name, "index", index, "error", err)
 				return
 			}
 			mu.Lock()
@@ -182,17 +181,17 @@ func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters
 	return voters, answers
 }
 
-// DigestAt waits until this node has applied a log index, and returns the digest of its
-// state there. theirs is that of the node that asks, "" if it does not say. If it is
-// another one, this node compares its state with those of the voters, too.
+// DigestAt waits until this node has applied index and returns its state digest at that index.
+// theirs is the caller's digest, or "". If the digests differ, this node also compares its state
+// with the voters.
 func (w *Watcher) DigestAt(ctx context.Context, index uint64, theirs string) (string, error) {
 	if err := w.stores.State.Wait(ctx, index); err != nil {
-		return "", store.Errorf(store.CodeUnavailable, "node %s has applied index %d, not %d yet", w.host.Name(), w.host.Image().Index, index)
+		return "", store.Errorf(store.CodeUnavailable, "node %s is at index %d and has not applied index %d yet", w.host.Name(), w.host.Image().Index, index)
 	}
 
 	own, known := w.stores.State.DigestAt(index)
 	if !known {
-		return "", store.Errorf(store.CodeUnavailable, "node %s does not know any more what its state was at index %d", w.host.Name(), index)
+		return "", store.Errorf(store.CodeUnavailable, "node %s no longer has its state digest for index %d", w.host.Name(), index)
 	}
 
 	if theirs != "" && theirs != own {

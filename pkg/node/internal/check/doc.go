@@ -1,14 +1,13 @@
-// Package check compares a node with what it should be, and repairs it.
+// Package check detects and repairs damage on a running node.
 //
-// All nodes apply the same log, so their states are the same. If memory or a disk has changed one of
-// them, the node must not answer from it. A Watcher compares the node's state with those of the
-// voters. When a majority has another one, the node answers nothing from its state and withdraws its
-// files until an operator asks for a repair.
+// All nodes apply the same log, so their states must be identical. A node whose state was corrupted
+// in memory or on disk must not serve it. [Watcher] compares the node's state with the voters'. If
+// the majority has a different state (drift), the node stops serving its state and withdraws its
+// published files until an operator requests a repair.
 //
-// A Checker compares every file of a running node with what should be in it: the published files with
-// the state, the other ones with their checksums. With a repair it rewrites what the node has
-// elsewhere: published files, snapshots and markers. It cannot replace entries of the log, keys and
-// certificates.
+// [Checker] verifies every file of the node: published files against the state, and other files
+// against their checksums. It can repair anything that the node can regenerate: published files,
+// snapshots and markers. It cannot replace log entries, keys or certificates.
 //
-// Begin reading at Watcher.Run and Checker.Check.
+// Start reading at [Watcher.Run] and [Checker.Check].
 package check

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// checkIdentity compares the files that say who the node is with what it has in memory.
+// checkIdentity validates node.json and compares the key and certificate files with memory.
 func (c *check) checkIdentity() {
 	_, err := c.Dir.LoadRecord("node.json", new(home.Identity))
 	if err != nil {
@@ -26,7 +26,7 @@ func (c *check) checkIdentity() {
 	})
 }
 
-// checkContent reports a file that does not hold what it should.
+// checkContent reports the named file if its contents differ from want.
 func (c *check) checkContent(name string, want []byte) {
 	b, err := os.ReadFile(c.Dir.File(name))
 	switch {
@@ -39,12 +39,13 @@ func (c *check) checkContent(name string, want []byte) {
 	}
 }
 
-// checkShown checks the record of how far the node has shown its state. A damaged record may have been
-// the newer one, so both are rewritten only if the node has settled that.
-func (c *check) checkShown() {
+// checkCommitted checks raft/committed, which records the last index exposed to readers. Of its two
+// records, the damaged one may have been the newer, so the file is rewritten only once the node
+// knows that index again (see Checker.Settled).
+func (c *check) checkCommitted() {
 	fault, repaired := c.Stores.Shown.Check(c.repair && c.Settled())
 	if fault != "" {
-		c.result.Add(shownPath, repaired, "%s", fault)
+		c.result.Add(committedPath, repaired, "%s", fault)
 	}
 }
 
@@ -66,8 +67,8 @@ func (c *check) checkLog() {
 	}
 }
 
-// checkSnapshots reads every snapshot to its end. A damaged one is put aside once there is a
-// new one: the log alone may not go back to the beginning.
+// checkSnapshots reads every snapshot in full. A repair moves a damaged snapshot aside only after
+// taking a new one, because the log may have been compacted.
 func (c *check) checkSnapshots() {
 	snapshots, err := c.Stores.Snapshots()
 	if err != nil {
@@ -84,7 +85,7 @@ func (c *check) checkSnapshots() {
 		repaired := false
 		if c.repair && err == nil {
 			aside := snapshots.PutAside(d.ID, d.Err)
-			repaired = aside == nil || errors.Is(aside, os.ErrNotExist) // the new one has taken its place
+			repaired = aside == nil || errors.Is(aside, os.ErrNotExist) // already pruned by the new snapshot
 		}
 		c.result.Add(path.Join(snapshotsPath, d.ID), repaired, "%v", d.Err)
 	}
@@ -98,7 +99,7 @@ func (c *check) checkSnapshots() {
 func (c *check) checkModes() {
 	err := c.Dir.TooOpen(func(name string, is, want fs.FileMode) error {
 		repaired := c.repair && os.Chmod(c.Dir.File(name), want) == nil
-		c.result.Add(name, repaired, "has mode %04o: others could read or change it; make it %04o with chmod", is, want)
+		c.result.Add(name, repaired, "has mode %04o: other users could read or change it; set it to %04o with chmod", is, want)
 		return nil
 	})
 	if err != nil {

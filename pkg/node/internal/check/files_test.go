@@ -93,9 +93,9 @@ func TestAdviceIsForWhatStaysDamaged(t *testing.T) {
 	t.Parallel()
 	for name, lasting := range map[string]bool{
 		"cluster.key": true, "node.json": true, "tls/node.key": true, logPath: true,
-		"data/tenants/acme/tenant.json": false, StateFault: false, tailPath: false, shownPath: false, snapshotsPath: false, snapshotsPath + "/2-9-1": false,
+		"data/tenants/acme/tenant.json": false, StateFault: false, tailPath: false, committedPath: false, snapshotsPath: false, snapshotsPath + "/2-9-1": false,
 	} {
-		if got := isLasting(name); got != lasting {
+		if got := needsOperator(name); got != lasting {
 			t.Errorf("%s: lasting %v, want %v", name, got, lasting)
 		}
 	}

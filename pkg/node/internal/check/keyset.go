@@ -11,10 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// PublishedKeySet returns the public set of a tenant from the file in data/ below a
-// directory.
+// PublishedKeySet reads a tenant's JWKS from the published files in dir.
 func PublishedKeySet(dir, tenant string) (*cluster.KeySet, error) {
-	if err := store.CheckKeysetOwner(tenant); err != nil { // before a path is made of it
+	if err := store.CheckKeysetOwner(tenant); err != nil { // validate before using it in a path
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 	b, err := os.ReadFile(filepath.Join(dir, "data", "keys", tenant, "jwks.json"))
@@ -25,7 +24,7 @@ func PublishedKeySet(dir, tenant string) (*cluster.KeySet, error) {
 		return nil, store.Errorf(store.CodeUnavailable, "%v", err)
 	}
 	if !json.Valid(b) {
-		return nil, store.Errorf(store.CodeIntegrity, "the file jwks.json of %q is damaged", tenant).WithHint("put it right with: cpctl cluster check --repair")
+		return nil, store.Errorf(store.CodeIntegrity, "the file jwks.json of %q is damaged", tenant).WithHint("repair it with: cpctl cluster check --repair")
 	}
 	return &cluster.KeySet{JWKS: b}, nil
 }

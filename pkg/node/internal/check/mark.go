@@ -12,17 +12,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// File is in a data directory while the state of its node is known not to be that of the
-// majority. It is written when the node finds that out, and a repair removes it. Neither
-// a restart does, nor a state that looks right again: files and snapshots may be of the
-// wrong one.
+// File is the drift marker in the data directory. It is written when the node detects that its
+// state differs from the majority, and only a repair removes it. It survives restarts and stays
+// even if the state matches again, because files and snapshots may still hold the wrong state.
 const File = "drift.json"
 
-// ErrNoSnapshot keeps raft from taking a snapshot of a wrong state.
-var ErrNoSnapshot = errors.New("the state of this node is not that of the majority: no snapshot is taken of it")
+// ErrNoSnapshot prevents Raft from taking a snapshot of a diverged state.
+var ErrNoSnapshot = errors.New("cannot take a snapshot: this node's state differs from the majority")
 
-// Load returns what File says, nil if there is none. If it is damaged, there is an error
-// and a drift of which nothing is known.
+// Load returns the drift recorded in [File], or nil if there is no such file. If the file is
+// damaged, Load returns both an error and an empty Drift.
 func Load(dir *home.Dir) (*cluster.Drift, error) {
 	drift := new(cluster.Drift)
 	found, err := dir.LoadRecord(File, drift)
@@ -32,7 +31,7 @@ func Load(dir *home.Dir) (*cluster.Drift, error) {
 	return drift, err
 }
 
-// Load finds out whether the node had a wrong state when it stopped.
+// Load reads any drift that was recorded before the node last stopped.
 func (w *Watcher) Load() error {
 	d, err := Load(w.options.Dir)
 	if err != nil || d == nil {
@@ -41,22 +40,22 @@ func (w *Watcher) Load() error {
 
 	w.drift.Store(d)
 	w.saved = d
-	w.options.Log.Error("the state of this node was found not to be that of the majority: it answers nothing from it until it is repaired",
+	w.options.Log.Error("this node's state differed from the majority before the restart and will not be served until it is repaired",
 		"index", d.Index, "digest", d.Digest, "majority", d.Right, "repair", d.Repair)
 	return nil
 }
 
-// Drift returns the fault of the node's state, nil if none is known.
+// Drift returns the detected drift, or nil if there is none.
 func (w *Watcher) Drift() *cluster.Drift { return w.drift.Load() }
 
-// Refusal returns why the node answers nothing from its state, nil if it does.
+// Refusal returns the error for requests while the state has drifted, or nil if it has not.
 func (w *Watcher) Refusal() *store.Error {
 	d := w.Drift()
 	if d == nil {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "the state of node %q is not that of the majority (found at index %d): it answers nothing from it", w.host.Name(), d.Index).
-		WithHint("ask another node; repair this one with: cpctl cluster check --repair")
+	return store.Errorf(store.CodeIntegrity, "the state of node %q differs from the majority (detected at index %d) and is not being served", w.host.Name(), d.Index).
+		WithHint("use another node; repair this one with: cpctl cluster check --repair")
 }
 
 // AllowSnapshot returns ErrNoSnapshot if the state is known to be wrong.
@@ -67,14 +66,14 @@ func (w *Watcher) AllowSnapshot() error {
 	return nil
 }
 
-// Report notes that the state of the node is wrong. First nothing is shown of the state
-// any more, and then that is written to the disk.
+// Report records that the node's state has drifted. It first stops serving the state and then
+// writes the drift marker.
 func (w *Watcher) Report(d cluster.Drift) {
 	w.marking.Lock() // a repair cannot be requested in between
 	w.drift.Store(&d)
 	w.stores.Files.Withdraw(w.Refusal().Message)
 	w.marking.Unlock()
-	w.options.Log.Error("the state of this node is not that of the majority: it answers nothing from it until it is repaired with cpctl cluster check --repair",
+	w.options.Log.Error("this node's state differs from the majority and will not be served until it is repaired with cpctl cluster check --repair",
 		"index", d.Index, "digest", d.Digest, "majority", d.Right)
 
 	w.saveMark()
@@ -84,7 +83,7 @@ func (w *Watcher) Report(d cluster.Drift) {
 		Target:  "node/" + w.host.Name(),
 		Index:   d.Index,
 		Result:  audit.OK,
-		Message: fmt.Sprintf("its state digest is %.12s, the majority's %.12s", d.Digest, d.Right),
+		Message: fmt.Sprintf("state digest is %.12s, but the majority has %.12s", d.Digest, d.Right),
 	})
 }
 
@@ -98,14 +97,13 @@ func (w *Watcher) saveMark() {
 		return
 	}
 	if err := w.options.Dir.SaveRecord(File, d); err != nil {
-		w.options.Log.Error("that the state is not the majority's cannot be noted; a restart would have to find it out again", "error", err)
+		w.options.Log.Error("failed to write the drift marker; after a restart the drift would have to be detected again", "error", err)
 		return
 	}
 	w.saved = d
 }
 
-// RequestRepair writes to the disk that a repair is wanted, so that the node continues it after a
-// restart.
+// RequestRepair records a repair request on disk, so that the repair resumes after a restart.
 func (w *Watcher) RequestRepair() error {
 	w.marking.Lock()
 	defer w.marking.Unlock()
@@ -126,7 +124,7 @@ func (w *Watcher) RequestRepair() error {
 	return nil
 }
 
-// removeMark notes that the state of the node is the majority's again.
+// removeMark deletes the drift marker and clears the drift.
 func (w *Watcher) removeMark() error {
 	w.marking.Lock()
 	defer w.marking.Unlock()

@@ -16,25 +16,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A repair replaces the state of this node by that of another member. It is done on request only. The
-// request is on the disk, so that the next start continues a repair that was cut short. Until it is
-// done, nothing is answered from the state.
+// A repair replaces this node's state with another member's. It runs only on request. The request
+// is stored on disk, so an interrupted repair resumes at the next start. The state is not served
+// until the repair completes.
 //
-//  1. A voter sends its state as an archive. A majority of the voters confirms the digest
-//     with which it begins, and it is verified as every archive is.
-//  2. It is written as a snapshot of raft's that has no name yet. Raft keeps running: this node keeps
-//     its log and votes.
-//  3. Raft is stopped. The snapshot gets its name and the others are removed, because they are of the
-//     wrong state. The state in memory is replaced, and raft continues from it (see replace.go).
-//  4. The mark is removed, and the files are exchanged as a whole.
+//  1. A voter sends its state as an archive. A majority of voters must confirm the announced
+//     digest, and the archive is validated like any other.
+//  2. The state is written as an unfinished Raft snapshot. Raft keeps running, so this node still
+//     replicates and votes.
+//  3. Raft is stopped. The snapshot is finalized, and all others are removed because they hold the
+//     wrong state. The in-memory state is replaced and Raft restarts from it (see replace.go).
+//  4. The drift marker is removed and all published files are replaced at once.
 
 const (
 	repairPause    = 5 * time.Second  // after a failed repair
 	confirmTimeout = 2 * time.Second  // for the voters to confirm a state
-	applyTimeout   = 30 * time.Second // for the log to come to the index of a state that was given: an election, and then some
+	applyTimeout   = 30 * time.Second // for the log to catch up with a fetched state; allows for an election
 )
 
-// repairs lets all who ask for a repair wait for the same attempt.
+// repairs lets concurrent callers of Repair wait for the same attempt.
 type repairs struct {
 	mu   sync.Mutex
 	next *attempt
@@ -64,14 +64,14 @@ func (r *repairs) end(err error) {
 	r.next = nil
 }
 
-// Repair replaces a state that is not the majority's. It returns when that is done or has failed once;
-// RunRepairs keeps trying.
+// Repair replaces a drifted state. It returns after the first attempt succeeds or fails.
+// [Watcher.RunRepairs] keeps retrying after a failure.
 func (w *Watcher) Repair(ctx context.Context) error {
 	if w.Drift() == nil {
 		return nil
 	}
 	if err := w.RequestRepair(); err != nil {
-		return fmt.Errorf("the repair cannot be noted, so it is not begun: %w", err)
+		return fmt.Errorf("repair not started: cannot record the request: %w", err)
 	}
 
 	a := w.repairs.join()
@@ -80,13 +80,13 @@ func (w *Watcher) Repair(ctx context.Context) error {
 	case <-a.done:
 		return a.err
 	case <-ctx.Done():
-		return store.Errorf(store.CodeUnavailable, "the repair is under way")
+		return store.Errorf(store.CodeUnavailable, "the repair is still in progress")
 	case <-w.options.Stopping:
 		return propose.NotProposed("this node is stopping")
 	}
 }
 
-// RunRepairs does the repairs that were asked for until ctx ends, one after the other.
+// RunRepairs performs requested repairs, one at a time, until ctx is done.
 func (w *Watcher) RunRepairs(ctx context.Context) {
 	again := time.NewTimer(0) // a repair may have been asked for before the start
 	defer again.Stop()
@@ -109,7 +109,7 @@ func (w *Watcher) RunRepairs(ctx context.Context) {
 
 		err := w.repairOnce(ctx)
 		if err != nil {
-			w.options.Log.Warn("the state of this node is not repaired yet", "error", err)
+			w.options.Log.Warn("failed to repair this node's state; will retry", "error", err)
 			again.Reset(repairPause)
 		}
 		w.repairs.end(err)
@@ -128,15 +128,15 @@ func (w *Watcher) repairOnce(ctx context.Context) error {
 		return err
 	}
 
-	// 2. Wait until the log of this node has everything that led to it. Else there would be
-	// a gap behind it.
+	// 2. Wait until this node's log has reached that state. Otherwise there would be a gap between
+	// the log and the new snapshot.
 	applied, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := w.stores.State.Wait(applied, img.Index); err != nil {
-		return store.Errorf(store.CodeUnavailable, "this node does not come to index %d, of which it was given the state: %v", img.Index, err)
+		return store.Errorf(store.CodeUnavailable, "this node has not caught up with the fetched state at index %d: %v", img.Index, err)
 	}
 
-	// 3. Put it in the place of the wrong one.
+	// 3. Replace the drifted state.
 	members, err := w.membersAt(img.Index)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (w *Watcher) repairOnce(ctx context.Context) error {
 		return errors.Join(err, r.cancel())
 	}
 
-	w.options.Log.Warn("the state of this node was repaired: it is the majority's again", "index", img.Index, "digest", img.StateDigest(), "from", from)
+	w.options.Log.Warn("repaired this node's state; it matches the majority again", "index", img.Index, "digest", img.StateDigest(), "from", from)
 	w.options.Record(audit.Event{
 		Actor:    core.System,
 		Type:     "state.repair",
@@ -165,23 +165,23 @@ func (w *Watcher) repairOnce(ctx context.Context) error {
 	return nil
 }
 
-// canRepair returns why nothing can be repaired now.
+// canRepair returns an error if a repair is not possible right now.
 func (w *Watcher) canRepair() error {
 	if w.options.FetchState == nil || w.options.DigestAt == nil {
-		return store.Errorf(store.CodeUnavailable, "this node has no way to ask others")
+		return store.Errorf(store.CodeUnavailable, "this node cannot contact other nodes")
 	}
 	if !w.host.Settled() {
-		return store.Errorf(store.CodeUnavailable, "node %q does not know yet how far it had come before its start", w.host.Name())
+		return store.Errorf(store.CodeUnavailable, "node %q does not know yet how far it had applied the log before it restarted", w.host.Name())
 	}
 	if w.host.RaftLeads() {
-		return store.Errorf(store.CodeUnavailable, "node %q still leads; it is handing leadership over", w.host.Name())
+		return store.Errorf(store.CodeUnavailable, "node %q is still the leader and is transferring leadership", w.host.Name())
 	}
 	return nil
 }
 
-// fetchState asks the voters in turn for their state, not older than an index, until one
-// gives a state that the majority has. It returns the state and the name of the voter.
-func (w *Watcher) fetchState(ctx context.Context, behind uint64) (*store.Image, string, error) {
+// fetchState tries each voter until one sends a state that is at minIndex or later and that a
+// majority confirms. It returns the state and the voter's name.
+func (w *Watcher) fetchState(ctx context.Context, minIndex uint64) (*store.Image, string, error) {
 	drifted := map[string]bool{}
 	for _, p := range w.host.Others() {
 		drifted[p.ID] = p.Drifted
@@ -192,36 +192,36 @@ func (w *Watcher) fetchState(ctx context.Context, behind uint64) (*store.Image, 
 		if m.ID == w.host.ID() || !m.Voter || drifted[m.ID] {
 			continue
 		}
-		img, err := w.fetchFrom(ctx, m, behind)
+		img, err := w.fetchFrom(ctx, m, minIndex)
 		if err == nil {
 			return img, m.Name, nil
 		}
 		failures = append(failures, fmt.Errorf("node %q: %w", m.Name, err))
 	}
 
-	return nil, "", store.Errorf(store.CodeUnavailable, "no voter has given a state that a majority of the voters has: %v", errors.Join(failures...))
+	return nil, "", store.Errorf(store.CodeUnavailable, "no voter sent a state that a majority confirmed: %v", errors.Join(failures...))
 }
 
 // fetchFrom asks one voter for its state.
-func (w *Watcher) fetchFrom(ctx context.Context, m cluster.Member, behind uint64) (img *store.Image, err error) {
-	err = w.options.FetchState(ctx, m, behind, func(head snapshot.Manifest, archive io.Reader) (err error) {
-		img, err = w.receiveState(ctx, behind, head, archive)
+func (w *Watcher) fetchFrom(ctx context.Context, m cluster.Member, minIndex uint64) (img *store.Image, err error) {
+	err = w.options.FetchState(ctx, m, minIndex, func(head snapshot.Manifest, archive io.Reader) (err error) {
+		img, err = w.receiveState(ctx, minIndex, head, archive)
 		return err
 	})
 	return img, err
 }
 
-// receiveState reads the state of another node, if the majority has the same.
-func (w *Watcher) receiveState(ctx context.Context, behind uint64, head snapshot.Manifest, archive io.Reader) (*store.Image, error) {
-	// 1. Is it a state that this node can use?
+// receiveState reads another node's state, provided that a majority confirms its digest.
+func (w *Watcher) receiveState(ctx context.Context, minIndex uint64, head snapshot.Manifest, archive io.Reader) (*store.Image, error) {
+	// 1. Check that the state is from this cluster and recent enough.
 	if head.ClusterID != w.options.ClusterID {
-		return nil, store.Errorf(store.CodeIntegrity, "it gave a state of cluster %s", head.ClusterID)
+		return nil, store.Errorf(store.CodeIntegrity, "received the state of a different cluster, %s", head.ClusterID)
 	}
-	if head.Index < behind {
-		return nil, store.Errorf(store.CodeUnavailable, "it is at index %d, and this node at %d", head.Index, behind)
+	if head.Index < minIndex {
+		return nil, store.Errorf(store.CodeUnavailable, "received a state at index %d, but this node is already at index %d", head.Index, minIndex)
 	}
 
-	// 2. Does a majority of the voters have it?
+	// 2. Check that a majority of voters has the same digest.
 	asking, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	voters, answers := w.digests(asking, head.Index, "")
@@ -233,10 +233,10 @@ func (w *Watcher) receiveState(ctx context.Context, behind uint64, head snapshot
 	}
 
 	if 2*same <= voters {
-		return nil, store.Errorf(store.CodeUnavailable, "%d of %d voters have its state at index %d, more than half are needed", same, voters, head.Index)
+		return nil, store.Errorf(store.CodeUnavailable, "only %d of %d voters confirmed its state at index %d; a majority is required", same, voters, head.Index)
 	}
 
-	// 3. Read it.
+	// 3. Read the archive.
 	contents, err := snapshot.Read(archive, snapshot.Limits{})
 	if err != nil {
 		return nil, err
@@ -244,7 +244,7 @@ func (w *Watcher) receiveState(ctx context.Context, behind uint64, head snapshot
 
 	img := contents.Image
 	if img.Index != head.Index || img.Term != head.Term || img.StateDigest() != head.StateDigest {
-		return nil, store.Errorf(store.CodeIntegrity, "it gave another state than it announced")
+		return nil, store.Errorf(store.CodeIntegrity, "received a state that does not match its announced index, term or digest")
 	}
 	return img, nil
 }

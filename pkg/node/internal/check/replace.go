@@ -12,10 +12,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-var errMembersChange = store.Errorf(store.CodeUnavailable, "a change of membership is under way")
+var errMembersChange = store.Errorf(store.CodeUnavailable, "a membership change is in progress")
 
-// Replacement is a state that is to take the place of the node's own. It is written as a
-// snapshot of raft's that has no name yet.
+// Replacement is a state that will replace the node's own. It is stored as an unfinished Raft
+// snapshot.
 type Replacement struct {
 	watcher *Watcher
 	img     *store.Image
@@ -23,8 +23,8 @@ type Replacement struct {
 	members uint64 // index of the configuration in the snapshot
 }
 
-// membersAt returns the configuration that belongs into a snapshot of an index. A newer one
-// may never be committed.
+// membersAt returns the configuration for a snapshot at index. It fails if the log has a newer
+// configuration, which may never be committed.
 func (w *Watcher) membersAt(index uint64) (raftlog.Membership, error) {
 	m, err := w.stores.Log.Membership()
 	if err != nil {
@@ -43,7 +43,7 @@ func (w *Watcher) membersAt(index uint64) (raftlog.Membership, error) {
 	return raftlog.Membership{Index: index, Configuration: configuration}, err
 }
 
-// Stage writes a state as a snapshot, up to the step that gives it its name.
+// Stage writes img as a snapshot but does not finalize it.
 func (w *Watcher) Stage(img *store.Image, members raftlog.Membership) (*Replacement, error) {
 	snapshots, err := w.stores.Snapshots()
 	if err != nil {
@@ -61,13 +61,13 @@ func (w *Watcher) Stage(img *store.Image, members raftlog.Membership) (*Replacem
 	return &Replacement{watcher: w, img: img, sink: sink, members: members.Index}, nil
 }
 
-// cancel removes the snapshot, unless it has its name.
+// cancel removes the snapshot unless it has been finalized.
 func (r *Replacement) cancel() error { return r.sink.Cancel() }
 
-// replaceIfNewest replaces the state if it still continues what this node has. Raft must be
-// stopped, so that nothing changes any more.
+// replaceIfNewest replaces the state unless the replacement has become outdated. Raft must be
+// stopped, so that nothing changes concurrently.
 func (r *Replacement) replaceIfNewest() error {
-	r.watcher.options.Log.Warn("restarting raft behind the state that replaces this node's", "index", r.img.Index)
+	r.watcher.options.Log.Warn("restarting Raft to replace this node's state", "index", r.img.Index)
 	err := r.check()
 	if err == nil {
 		err = r.Replace()
@@ -78,7 +78,7 @@ func (r *Replacement) replaceIfNewest() error {
 	return nil
 }
 
-// check returns why the state no longer continues what this node has.
+// check returns an error if the replacement no longer fits this node's log and snapshots.
 func (r *Replacement) check() error {
 	newest, err := r.watcher.stores.Log.NewestSnapshot()
 	if err != nil {
@@ -94,7 +94,7 @@ func (r *Replacement) check() error {
 	case members.Index != r.members:
 		return errMembersChange
 	case newest.Index > r.img.Index:
-		return store.Errorf(store.CodeUnavailable, "a leader gave this node a newer state in the meantime")
+		return store.Errorf(store.CodeUnavailable, "the leader sent this node a newer snapshot during the repair")
 	case r.watcher.host.Image().Index < r.img.Index:
 		return store.Errorf(store.CodeUnavailable, "this node has not applied index %d yet", r.img.Index)
 	}
@@ -102,13 +102,12 @@ func (r *Replacement) check() error {
 	return nil
 }
 
-// Replace puts the state in the place of the node's, on the disk and in memory. Raft must be
-// stopped. If it is cut short, the node still knows that its state is wrong: the mark is
-// removed when no snapshot and no record of the wrong state is left.
+// Replace replaces the node's state on disk and in memory. Raft must be stopped. An interruption is
+// safe, because the drift marker is removed only after all traces of the wrong state are gone.
 func (r *Replacement) Replace() error {
 	stores := r.watcher.stores
 
-	// 1. The snapshot becomes the only one.
+	// 1. Finalize the snapshot and remove all others.
 	snapshots, err := stores.Snapshots()
 	if err != nil {
 		return err
@@ -123,7 +122,7 @@ func (r *Replacement) Replace() error {
 		return err
 	}
 
-	// 2. The state in memory follows, and the record of what was shown.
+	// 2. Replace the in-memory state and sync raft/committed.
 	if err := stores.State.Adopt(r.img); err != nil {
 		return err
 	}
@@ -131,7 +130,7 @@ func (r *Replacement) Replace() error {
 		return err
 	}
 
-	// 3. The node answers again.
+	// 3. Resume serving.
 	if err := r.watcher.removeMark(); err != nil {
 		return err
 	}
@@ -140,13 +139,12 @@ func (r *Replacement) Replace() error {
 	return nil
 }
 
-// RewriteSnapshot writes a snapshot of the state that the node has, also where raft sees no
-// need for one.
+// RewriteSnapshot writes a snapshot of the current state, even if Raft has no new entries for one.
 func (w *Watcher) RewriteSnapshot() error {
 	img := w.host.Image()
 	members, err := w.membersAt(img.Index)
 	if err != nil {
-		return fmt.Errorf("no new snapshot now: %w", err)
+		return fmt.Errorf("cannot take a snapshot now: %w", err)
 	}
 
 	r, err := w.Stage(img, members)

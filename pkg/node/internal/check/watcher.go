@@ -25,24 +25,25 @@ import (
 type Host interface {
 	core.Node
 
-	// Others returns what the other members last said of themselves. Seen says when.
+	// Others returns the latest status reported by each other member.
 	Others() []cluster.Progress
 
-	// Settled reports whether the node knows how far it had come before its start.
+	// Settled reports whether the node knows how far it had applied the log before it restarted.
 	Settled() bool
 
-	// RaftLeads reports whether raft leads, even if the node may not decide yet.
+	// RaftLeads reports whether Raft is in the leader state, even if the node is not yet ready to
+	// act as leader.
 	RaftLeads() bool
 
-	// Configuration returns the members that raft knows.
+	// Configuration returns Raft's current configuration.
 	Configuration() (raft.Configuration, error)
 
-	// WithoutRaft stops raft, calls change, and starts raft again on the changed files. It returns the error
-	// of change, or why change was not called.
+	// WithoutRaft stops Raft, calls change, and restarts Raft on the changed files. It returns the
+	// error from change, or the error that prevented the call.
 	WithoutRaft(ctx context.Context, change func() error) error
 }
 
-// Options are what a Watcher needs besides its node.
+// Options configures a [Watcher].
 type Options struct {
 	ClusterID string
 	Dir       *home.Dir
@@ -50,23 +51,23 @@ type Options struct {
 	Record    func(audit.Event)
 	Stopping  <-chan struct{} // closed when the node stops
 
-	// DigestAt asks another member for the digest of its state at a log index, and tells
-	// it this node's, "" if that does not matter. If it is nil, states are not compared.
+	// DigestAt requests a member's state digest at a log index. own is this node's digest, or "" if
+	// the member should not compare. If DigestAt is nil, states are not compared.
 	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
 
-	// FetchState has another member send its state of an index or a later one. take gets
-	// what the archive will be, and the archive. If it is nil, nothing is repaired.
-	FetchState func(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error
+	// FetchState requests a member's state at minIndex or later and calls take with the archive's
+	// metadata and contents. If FetchState is nil, the state cannot be repaired.
+	FetchState func(ctx context.Context, m cluster.Member, minIndex uint64, take func(snapshot.Manifest, io.Reader) error) error
 }
 
-// Stores are where the state of a node is. A repair replaces it in all of them.
+// Stores are the components that hold a node's state. A repair updates all of them.
 type Stores struct {
 	State     *fsm.FSM
 	Files     *publish.Publisher
-	Shown     *publish.CommittedMarker // how far the state was shown
+	Shown     *publish.CommittedMarker // records the last index exposed to readers
 	Log       *raftlog.Store
 	Snapshots func() (*raftsnap.Store, error)
-	HasRoom   func() bool // for a snapshot
+	HasRoom   func() bool // reports whether there is disk space for a snapshot
 }
 
 // Watcher compares the state of a node with those of the voters.
@@ -75,21 +76,21 @@ type Watcher struct {
 	options Options
 	stores  Stores
 
-	drift atomic.Pointer[cluster.Drift] // nil while the state is not known to be wrong
-	split atomic.Bool                   // states differ, and no majority says which is right
+	drift atomic.Pointer[cluster.Drift] // nil unless drift was detected
+	split atomic.Bool                   // states differ and none has a majority
 
 	marking sync.Mutex     // guards File and saved
-	saved   *cluster.Drift // what File says
+	saved   *cluster.Drift // contents of File
 
-	doubts  chan struct{} // another node has found that its state differs from this one's
-	wanted  chan struct{} // makes RunRepairs look at once
+	doubts  chan struct{} // signals that another node detected a digest mismatch
+	wanted  chan struct{} // wakes RunRepairs
 	repairs repairs
 
-	// The rest belongs to Run.
-	comparedAt time.Time     // when the voters were last asked
-	pause      time.Duration // before they are asked again
-	undecided  int           // how often in a row there was no majority
-	differing  string        // the nodes that the log named last
+	// The remaining fields are used only by Run.
+	comparedAt time.Time     // when the voters were last polled
+	pause      time.Duration // delay before the next poll
+	undecided  int           // consecutive polls without a majority
+	differing  string        // diverged nodes that were last logged
 }
 
 // New returns the Watcher of a node. Load must be called before it is used, and Attach
@@ -103,10 +104,10 @@ func New(host Host, options Options) *Watcher {
 	}
 }
 
-// Attach tells the Watcher where the state is, once the node has opened it.
+// Attach sets the stores, once the node has opened them.
 func (w *Watcher) Attach(stores Stores) { w.stores = stores }
 
-// compareEvery is how often what others say is compared with the state of this node.
+// compareEvery is the interval at which the members' reported digests are compared with this node's.
 const compareEvery = 500 * time.Millisecond
 
 // Run compares states until ctx ends.
@@ -128,6 +129,5 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// Split reports whether the states of the voters differ, and no majority says which is
-// right.
+// Split reports whether the voters' states differ and none of them has a majority.
 func (w *Watcher) Split() bool { return w.split.Load() }

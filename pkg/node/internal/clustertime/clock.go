@@ -1,13 +1,12 @@
-// Package clustertime finds out what time it is in the cluster, and how far the clock
-// of this node is off.
+// Package clustertime estimates the cluster's time and the skew of this node's clock.
 //
-// The time of every command is the leader's, and a time that is too late ends things for
-// good: keys leave a keyset, requests are forgotten while their retries are under way.
-// So no leader trusts its clock alone. Nodes tell each other the time when they ask how
-// they are. The median of the voters is the time of the cluster. A leader that is far
-// off takes it for its commands, proposes no expiry, and lets another voter lead.
+// The leader timestamps every command, and a timestamp in the future does irreversible damage: keys
+// expire from keysets, and requests are forgotten while they are still being retried. A leader
+// therefore does not rely on its own clock alone. Nodes exchange their time with each status poll,
+// and the median of the voters' clocks is the cluster time. A leader with a skewed clock uses the
+// cluster time for its commands, proposes no expiry, and transfers leadership to another voter.
 //
-// Begin reading at Clock.Look.
+// Start reading at [Clock.Look].
 package clustertime
 
 import (
@@ -23,38 +22,37 @@ import (
 )
 
 const (
-	// MaxSkew is how far a clock may be off the median.
+	// MaxSkew is the largest tolerated difference between a clock and the median.
 	MaxSkew = 5 * time.Second
-	// maxRound is the longest round trip from which a clock is read: it is wrong
-	// by up to half of it.
+	// maxRound is the longest round trip for a usable clock reading, whose error is up to half the
+	// round trip.
 	maxRound = time.Second
-	// clockMemory is how long a clock that was read counts: crystals drift by less than a hundredth of a
-	// second in that time, and the clock of a leader that has just died helps to judge the next one's.
+	// clockMemory is how long a reading stays valid. Clocks drift by less than 10 ms in that time,
+	// and the reading from a leader that has just died helps to check the next leader's clock.
 	clockMemory = time.Minute
 )
 
-// clocks are those of the other members, as they were read. A clock that is read
-// runs on by this node's monotonic time, so that a step of this node's own clock
-// shows at once.
+// clocks holds the latest reading of each other member's clock. Readings advance with this node's
+// monotonic time, so a jump of the local wall clock is detected immediately.
 type clocks struct {
 	mu sync.Mutex
 	m  map[string]reading
 }
 
-// reading is what a clock showed at a moment.
+// reading is a sample of a clock.
 type reading struct {
-	shown time.Time // by that clock
-	at    time.Time // by this machine's monotonic time
+	shown time.Time // time on the sampled clock
+	at    time.Time // local monotonic time of the sample
 }
 
-// now is what the clock shows by now.
+// now extrapolates the reading to the present.
 func (r reading) now() time.Time { return r.shown.Add(time.Since(r.at)) }
 
-// read notes what a member said of its clock in answer to a question that was
-// asked then. The answer is taken for half of the round trip old.
+// read records the time, in Unix microseconds, that a member returned for a request sent at asked.
+// It assumes that the response is half a round trip old.
 func (c *clocks) read(id string, shownUS int64, asked time.Time) {
 	round := time.Since(asked)
-	if shownUS == 0 || round > maxRound { // an earlier version says nothing
+	if shownUS == 0 || round > maxRound { // older versions do not report their time
 		return
 	}
 
@@ -73,36 +71,35 @@ func (c *clocks) of(id string) (reading, bool) {
 	return r, ok && time.Since(r.at) < clockMemory
 }
 
-// Options are what a clock needs of its node.
+// Options configures a [Clock].
 type Options struct {
-	ID      string                  // of this node
-	Now     func() time.Time        // what the machine's clock shows
-	Members func() []cluster.Member // of the cluster
-	Leads   func() bool             // whether this node leads
-	Asks    bool                    // whether other members are asked at all
+	ID      string                  // this node's ID
+	Now     func() time.Time        // reads the local clock
+	Members func() []cluster.Member // returns the cluster's members
+	Leads   func() bool             // reports whether this node is the leader
+	Asks    bool                    // whether this node polls other members
 	Go      func(func())            // runs a function in a goroutine
 	Log     *slog.Logger
 }
 
-// Clock is the time of the cluster, as this node knows it.
+// Clock is this node's estimate of the cluster time.
 type Clock struct {
 	options Options
 	others  clocks
 	median  atomic.Pointer[reading] // the time of the cluster; nil while it is not known
-	off     atomic.Bool             // the log says that this node's clock is off
-	ahead   atomic.Bool             // the log says that the time of the cluster is ahead
+	off     atomic.Bool             // clock_skew has been logged and still applies
+	ahead   atomic.Bool             // time_ahead has been logged and still applies
 }
 
-// New returns a clock that knows no other one yet.
+// New returns a Clock without any readings from other members.
 func New(o Options) *Clock { return &Clock{options: o} }
 
-// Heard notes what a member said of its clock in answer to a question that was asked
-// then.
+// Heard records the time, in Unix microseconds, that a member returned for a request sent at asked.
 func (c *Clock) Heard(nodeID string, shownUS int64, asked time.Time) {
 	c.others.read(nodeID, shownUS, asked)
 }
 
-// Forget drops what the other clocks have shown, as if this node had just started.
+// Forget drops all readings, as if this node had just started.
 func (c *Clock) Forget() {
 	c.others.mu.Lock()
 	defer c.others.mu.Unlock()
@@ -112,8 +109,8 @@ func (c *Clock) Forget() {
 // Known reports whether the time of the cluster is known.
 func (c *Clock) Known() bool { return c.median.Load() != nil }
 
-// clusterTime is the median of the clocks of the voters, this node's own included. It is unknown while
-// fewer than a majority were heard, and on a single node.
+// clusterTime returns the median of the voters' clocks, including this node's. It is unknown on a
+// single node and until a majority of the clocks has been read.
 func (c *Clock) clusterTime() (median time.Time, known bool) {
 	own := c.options.Now()
 	var shown []time.Time
@@ -134,9 +131,8 @@ func (c *Clock) clusterTime() (median time.Time, known bool) {
 	return medianOf(shown, voters)
 }
 
-// medianOf is the median of the clocks of some voters. Of two that are in the
-// middle it is the earlier one, and so of two at all: too early, things last
-// longer than they should; too late, they end, and nothing brings them back.
+// medianOf returns the median of the voters' clock readings. For an even number it picks the earlier
+// of the middle two: an early time only delays expiry, while a late time expires things irreversibly.
 func medianOf(shown []time.Time, voters int) (median time.Time, known bool) {
 	if len(shown) < max(voters/2+1, 2) {
 		return time.Time{}, false
@@ -152,8 +148,8 @@ func (c *Clock) Skew() time.Duration {
 	return off
 }
 
-// Time is the time of a command that this node proposes now as the leader: its
-// clock's, or the cluster's if that is far off, and how far.
+// Time returns the time for a command that this node proposes as leader. That is the local time or,
+// if the skew exceeds [MaxSkew], the cluster time. off is the skew in that case, and 0 otherwise.
 func (c *Clock) Time() (now time.Time, off time.Duration) {
 	now = c.options.Now()
 	if median := c.median.Load(); median != nil {
@@ -171,14 +167,14 @@ func (c *Clock) ForCommand() store.Time {
 	return store.TimeOf(now)
 }
 
-// AtMost is the time by which things end in a command of this time: command time may be ahead because
-// of a clock that could not be judged.
+// AtMost returns the time to use for expiry in a command with the given timestamp. It caps the
+// timestamp at the current time, because an unchecked clock may have pushed command time ahead.
 func (c *Clock) AtMost(command store.Time) store.Time {
 	return min(command, c.ForCommand())
 }
 
-// Ahead returns how far a time that came with commands is ahead of the clocks, because they were
-// wrong before; 0 if by no more than complete.MaxAhead.
+// Ahead returns how far a command timestamp lies in the future, which happens after a clock was
+// wrong. It returns 0 if the difference is within [complete.MaxAhead].
 func (c *Clock) Ahead(command store.Time) time.Duration {
 	now := c.ForCommand()
 	if complete.Real(command, now) == command {
@@ -187,8 +183,8 @@ func (c *Clock) Ahead(command store.Time) time.Duration {
 	return command.Std().Sub(now.Std())
 }
 
-// Unjudged reports whether there are others to compare this node's clock with, and too
-// few of them were heard. It may be off by anything then.
+// Unjudged reports whether there are other voters but too few of their clocks have been read. This
+// node's clock may then be off by any amount.
 func (c *Clock) Unjudged() bool {
 	if !c.options.Asks || c.Known() {
 		return false
@@ -203,17 +199,17 @@ func (c *Clock) Unjudged() bool {
 	return voters > 1
 }
 
-// patience is how long a new leader waits for the clocks of a majority.
-const patience = 2 * time.Second
+// awaitTimeout is how long a new leader waits for clock readings from a majority.
+const awaitTimeout = 2 * time.Second
 
-// AwaitOthers asks the voters for their clocks before the first command of a leader that has
-// heard too few: command time never falls, so that one that is years ahead would count for
-// ever. Who can commit is heard soon; a voter that takes entries and does not say how it is
-// holds this up no longer than patience. ask returns when all have answered, and a majority is
-// enough.
+// AwaitOthers polls the voters' clocks before a new leader's first command, until a majority has been
+// read, awaitTimeout passes or over is closed. Command time never decreases, so a timestamp years
+// ahead would persist. A leader that can commit normally gets the readings quickly; the timeout
+// covers voters that replicate but do not report their status. ask runs in the background, because
+// it waits for all members and a majority is enough.
 func (c *Clock) AwaitOthers(ask func(), over <-chan struct{}) {
 	var asking atomic.Bool
-	for until := time.Now().Add(patience); c.Unjudged() && time.Now().Before(until); c.Look() {
+	for until := time.Now().Add(awaitTimeout); c.Unjudged() && time.Now().Before(until); c.Look() {
 		if !asking.Swap(true) {
 			c.options.Go(func() {
 				defer asking.Store(false)
@@ -245,8 +241,8 @@ func beyond(off time.Duration) time.Duration {
 	return off
 }
 
-// Look measures the time of the cluster, and reports once when the clock of this node starts or stops
-// being wrong.
+// Look updates the estimate of the cluster time. It logs once when this node's clock becomes skewed
+// and once when it recovers.
 func (c *Clock) Look() {
 	if median, known := c.clusterTime(); known {
 		c.median.Store(&reading{median, time.Now()})
@@ -257,26 +253,26 @@ func (c *Clock) Look() {
 	off := c.Skew()
 	switch before := c.off.Swap(off != 0); {
 	case off != 0 && !before:
-		c.options.Log.Error("clock_skew: the clock of this node is off the median of the voters; set it right (does time synchronization run?)",
+		c.options.Log.Error("clock_skew: this node's clock differs from the median of the voters; correct it and check that time synchronization is running",
 			"off", signed(off), "allowed", MaxSkew, "leads", c.options.Leads())
 	case off == 0 && before:
-		c.options.Log.Info("the clock of this node is no longer off the median of the voters")
+		c.options.Log.Info("this node's clock agrees with the median of the voters again")
 	}
 }
 
-// LookAhead says once when the time of the state is ahead of the clocks, and when it no longer is.
+// LookAhead logs once when the state's time gets ahead of the clocks and once when it no longer is.
 func (c *Clock) LookAhead(state store.Time) {
 	ahead := c.Ahead(state)
 	switch before := c.ahead.Swap(ahead != 0); {
 	case ahead != 0 && !before:
-		c.options.Log.Error("time_ahead: a clock was wrong, and the time of the cluster is ahead since then; set it back when all clocks are right: cpctl cluster check --repair",
+		c.options.Log.Error("time_ahead: the cluster time is in the future because a clock was wrong; once all clocks are correct, reset it with: cpctl cluster check --repair",
 			"ahead", ahead.Round(time.Second), "time", state)
 	case ahead == 0 && before:
-		c.options.Log.Info("the time of the cluster is no longer ahead of the clocks")
+		c.options.Log.Info("the cluster time is no longer ahead of the clocks")
 	}
 }
 
-// signed writes a duration with its sign: +3m12s is ahead.
+// signed formats a duration with an explicit sign, such as +3m12s.
 func signed(d time.Duration) string {
 	d = d.Round(time.Second)
 	if d > 0 {

@@ -13,46 +13,46 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// OpRetire is the operation of the command that ends keys whose time is over.
+// OpRetire is the operation that retires expired signing keys.
 const OpRetire mutation.Op = "key.retire"
 
-// Options are what a budget needs of its node.
+// Options configures a [Budget].
 type Options struct {
-	Name     string                                // of this node
-	Dir      string                                // raft/
-	Usage    func(dir string) (free, total uint64) // bytes of the disk that a directory is on
-	PageSize func() int64                          // bytes of a page of raft.db
-	Unmoved  func() uint64                         // bytes that raft.db still takes for entries of the journal; nil: none
+	Name     string                                // this node's name
+	Dir      string                                // the log directory, raft/
+	Usage    func(dir string) (free, total uint64) // size in bytes of the disk that holds dir
+	PageSize func() int64                          // page size of raft.db in bytes
+	Unmoved  func() uint64                         // bytes needed to flush the journal to raft.db; may be nil
 }
 
-// Budget knows the disks of all voters, and what commands may still take of them.
+// Budget tracks the free disk space of all voters and the space promised to pending commands.
 type Budget struct {
 	options Options
-	own     remembered[Voter] // this node
-	dirDisk remembered[look]  // the disk of the directory that was asked about
+	own     cached[Voter]    // this node
+	dirDisk cached[dirSpace] // last result of HasRoomIn
 
-	charged  atomic.Uint64 // cost of all commands that were let through; it only grows
-	released atomic.Uint64 // cost of those that are in the log, or never will be
+	charged  atomic.Uint64 // total cost of all charged commands; only increases
+	released atomic.Uint64 // total cost of commands that were logged or abandoned
 
 	mu     sync.Mutex // guards the fields below
 	known  bool       // SetVoters was called
 	votes  bool       // this node is a voter
-	count  int        // of all voters
-	voters []Voter    // the others that answer
+	count  int        // number of voters
+	voters []Voter    // the other voters that are reachable
 }
 
-// Voter is another voter, as it last said.
+// Voter is the disk usage that a voter last reported.
 type Voter struct {
 	Name string
 	Disk
-	Released uint64 // of the budget, before the voter was asked
+	Released uint64 // value of [Budget.Released] just before the voter was polled
 }
 
-// NewBudget returns a budget that knows no other voter yet.
+// NewBudget returns a Budget that does not know of any other voters yet.
 func NewBudget(o Options) *Budget { return &Budget{options: o} }
 
-// SetVoters notes how many voters there are, whether this node is one of them, and the others
-// that answer.
+// SetVoters records the number of voters, whether this node is a voter, and the other voters that
+// are reachable.
 func (b *Budget) SetVoters(count int, votes bool, others []Voter) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -62,8 +62,8 @@ func (b *Budget) SetVoters(count int, votes bool, others []Voter) {
 	b.voters = others
 }
 
-// all returns the voters whose disks are known: this node first, unless it is known to have no vote.
-// majority is how many of all voters have to store a change.
+// all returns the voters whose disk usage is known, and the quorum size. This node comes first,
+// unless it is known to be a non-voter.
 func (b *Budget) all() (known []Voter, majority int) {
 	b.mu.Lock()
 	votes := b.votes || !b.known
@@ -77,15 +77,15 @@ func (b *Budget) all() (known []Voter, majority int) {
 	return append([]Voter{b.ownVoter()}, others...), majority
 }
 
-// Released is the cost of all commands that are in the log, or never will be. It is read
-// before a voter is asked for its disk: what comes later may not be on that disk yet.
+// Released returns the total cost of all commands that were logged or abandoned. Read it before
+// polling a voter, because commands released later may not be on the voter's disk yet.
 func (b *Budget) Released() uint64 { return b.released.Load() }
 
-// Charge accepts a command of size bytes if a majority of the voters has room for it, and returns its
-// cost, which has to be released.
+// Charge reserves space for a command of size bytes, or fails if no majority of voters has room.
+// The caller must pass the returned cost to [Budget.Release].
 func (b *Budget) Charge(c *mutation.Command, size int) (uint64, error) {
 	sum := cost(size, b.options.PageSize())
-	b.charged.Add(sum) // before the look at the disks: others do the same
+	b.charged.Add(sum) // before the check, so that concurrent callers see each other's cost
 
 	if full := b.check(useOf(c)); full != nil {
 		b.Release(sum)
@@ -94,15 +94,15 @@ func (b *Budget) Charge(c *mutation.Command, size int) (uint64, error) {
 	return sum, nil
 }
 
-// Release says that a command which was charged is in the log, or never will be.
+// Release frees the reservation of a command that was logged or abandoned.
 func (b *Budget) Release(cost uint64) { b.released.Add(cost) }
 
-// Check returns which voters have too little room for a change, nil if a majority has enough.
+// Check returns an error that names the full voters, unless a majority has room for a change.
 func (b *Budget) Check() error { return b.check(Changes) }
 
-// check returns which voters have too little room for the commands under way, nil if a
-// majority has enough. The leader must be among it, since its log has every entry first, but it
-// may use half of its reserve for any change until another voter leads.
+// check returns an error that names the full voters, unless a majority has room for the pending
+// commands. The leader must have room too, since it logs every entry first. Until another voter
+// takes over, the leader may use half of its reserve for any change.
 func (b *Budget) check(u Use) error {
 	hasRoom := func(v Voter, u Use) bool { return v.Left(u) >= int64(b.charged.Load()-v.Released) }
 
@@ -126,8 +126,8 @@ func (b *Budget) check(u Use) error {
 	return tooFull(full, u)
 }
 
-// Least returns the voter that has the least room for its log, of those that have any. The
-// others count as lost.
+// Least returns the voter with the least space for changes. It ignores full voters, which count
+// as unavailable.
 func (b *Budget) Least() (Voter, bool) {
 	voters, _ := b.all()
 	voters = slices.DeleteFunc(slices.Clone(voters), func(v Voter) bool { return v.Left(Changes) <= 0 })
@@ -137,12 +137,12 @@ func (b *Budget) Least() (Voter, bool) {
 	return slices.MinFunc(voters, func(x, y Voter) int { return cmp.Compare(x.Left(Changes), y.Left(Changes)) }), true
 }
 
-// tooFull says which voters have too little room.
+// tooFull returns the error for voters that are out of disk space.
 func tooFull(full []Voter, u Use) *store.Error {
 	var names, disks []string
 	for _, v := range full {
 		names = append(names, strconv.Quote(v.Name))
-		disks = append(disks, fmt.Sprintf("%s free at %s, %s are kept for it", Mebibytes(v.Free), v.Dir, Mebibytes(Reserve(v.Total))))
+		disks = append(disks, fmt.Sprintf("%s free at %s, %s reserved", Mebibytes(v.Free), v.Dir, Mebibytes(Reserve(v.Total))))
 	}
 
 	e := store.Errorf(store.CodeUnavailable, "node %s has too little disk space left for its log (%s); nothing was changed", names[0], disks[0])
@@ -152,21 +152,21 @@ func tooFull(full []Voter, u Use) *store.Error {
 	}
 	switch u {
 	case Changes:
-		return e.WithHint("free some space there; reads, deletions and revocations work in the meantime")
+		return e.WithHint("free some disk space there; reads, deletions and revocations still work")
 	case Relief:
-		return e.WithHint("free some space there, or remove the node with: cpctl cluster remove %s", full[0].Name)
+		return e.WithHint("free some disk space there, or remove the node with: cpctl cluster remove %s", full[0].Name)
 	}
-	return e.WithHint("free some space there")
+	return e.WithHint("free some disk space there")
 }
 
-// Mebibytes writes a number of bytes for people.
+// Mebibytes formats a byte count in MiB.
 func Mebibytes[N int | int64 | uint64](n N) string {
 	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
 }
 
-// useOf returns how far a command may go into the reserves of the disks. One that makes the
-// state smaller, takes a right away, or is small and the cluster's own, is taken while they are
-// short. The removal of a node, which may be what helps, is taken as long as anything is.
+// useOf returns how much of the disk reserve a command may use. Deletions, revocations and small
+// system commands are accepted when space is low. Removing a node may be the remedy, so it is
+// accepted for as long as anything can be written.
 func useOf(c *mutation.Command) Use {
 	switch op := mutation.Op(c.Op); op {
 	case mutation.OpTenantDelete, mutation.OpClientDelete, mutation.OpScopeDelete, mutation.OpClientSecretRevoke, mutation.OpKeyRevoke, OpRetire:
@@ -182,9 +182,9 @@ func useOf(c *mutation.Command) Use {
 	return Changes
 }
 
-// cost bounds how much of a disk a command of size bytes takes. Its log entry takes up to four times its
-// size, since bbolt writes a page with its neighbours and in another place (four times and three pages
-// were measured for a single entry, three times at most for many). The files of its documents come on
-// top, a tenant's scopes included, where data/ is on the same disk. Pages have 4 KiB on most machines and
-// 64 KiB on some.
+// cost returns an upper bound on the disk space used by a command of the given size in bytes.
+// The log entry takes up to four times that size, because bbolt copies a page and its neighbors
+// on write. (Measured: four times plus three pages for a single entry, at most three times for a
+// batch.) The remaining pages cover the published files, including a tenant's scopes, in case data/
+// is on the same disk. Pages are 4 KiB on most machines and 64 KiB on some.
 func cost(command int, page int64) uint64 { return 4*uint64(command) + 8*uint64(page) }

@@ -15,30 +15,30 @@ const (
 	minFreeBytes   = 64 << 20
 	minFreePercent = 5
 
-	neverUsed = 512 << 10 // bytes of the reserve that stay free; an eighth if that is less
+	neverUsed = 512 << 10 // bytes that always stay free, capped at an eighth of the reserve
 )
 
-// Reserve is the free space below which a disk is short.
+// Reserve returns the free space below which a disk of total bytes is considered low on space.
 func Reserve(total uint64) uint64 { return min(minFreeBytes, total/100*minFreePercent) }
 
-// Disk is the disk of a node's log.
+// Disk describes the disk that holds a node's log.
 type Disk struct {
 	Dir   string // raft/
 	Free  uint64 // bytes
-	Total uint64 // bytes; 0: nothing is known, and nothing is held back
+	Total uint64 // bytes; 0 means unknown, and then no space is reserved
 }
 
-// Use is what takes disk space, by how many quarters of the reserve it leaves.
+// Use is a class of writes. Its value is the number of quarters of the reserve it must leave free.
 type Use uint64
 
 const (
-	Changes Use = 4 // that operators ask for
-	Relief  Use = 2 // changes that relieve the cluster, and files next to the log
-	Entries Use = 1 // of the log, whatever is in them
-	Members Use = 0 // votes, the first entries of a leader, and removals of nodes; neverUsed is left
+	Changes Use = 4 // ordinary changes requested by users
+	Relief  Use = 2 // deletions, revocations, system commands, and other files on the log's disk
+	Entries Use = 1 // any log entry received from the leader
+	Members Use = 0 // votes, a new leader's first entries and node removals; leaves only neverUsed
 )
 
-// Left is how many bytes a use may still take. It is negative if the disk is too full for it.
+// Left returns the bytes available to u. The result is negative if the disk is too full.
 func (d Disk) Left(u Use) int64 {
 	if d.Total == 0 {
 		return 1 << 62
@@ -47,8 +47,8 @@ func (d Disk) Left(u Use) int64 {
 	return int64(d.Free) - int64(max(reserve/4*uint64(u), min(neverUsed, reserve/8)))
 }
 
-// LogDisk looks at the disk of this node's log. What raft.db still takes for entries that the
-// log has does not count as free.
+// LogDisk measures the disk that holds this node's log. The space needed to flush the journal to
+// raft.db does not count as free.
 func (b *Budget) LogDisk() Disk {
 	unmoved := uint64(0)
 	if b.options.Unmoved != nil {
@@ -59,22 +59,22 @@ func (b *Budget) LogDisk() Disk {
 	return Disk{Dir: b.options.Dir, Free: free, Total: total}
 }
 
-// ownVoter returns this node as a voter. It looks at the disk once in a moment: what was
-// charged since then counts as not written yet.
+// ownVoter returns this node's disk usage, cached for cacheTTL. Commands released since the
+// measurement count as not yet written.
 func (b *Budget) ownVoter() Voter {
 	return b.own.get("", func() Voter {
-		released := b.released.Load() // before the look at the disk
+		released := b.released.Load() // must be read before the disk is measured
 		return Voter{Name: b.options.Name, Disk: b.LogDisk(), Released: released}
 	})
 }
 
-// HasRoom reports whether anything but the log may take more of the log's disk. It is asked before every
-// file: the writes of a moment are small compared with the half of the reserve that is the log's alone.
+// HasRoom reports whether other files may be written to the log's disk. It is called before each
+// file. Writes while the result is cached are small compared with the log's half of the reserve.
 func (b *Budget) HasRoom() bool { return b.ownVoter().Left(Relief) > 0 }
 
-// HasRoomForEntries reports whether this node's log may take entries of its leader. Those that
-// elect a leader or remove a node may use more, with the entries before them: they may be what
-// helps, and wait for this node if a majority is full.
+// HasRoomForEntries reports whether this node has disk space for entries from the leader. A batch
+// with an election or membership entry may use more of the reserve, because that entry may be the
+// remedy, and it cannot commit without this node if a majority is full.
 func (b *Budget) HasRoomForEntries(entries []*raft.Log) bool {
 	bytes := 0
 	for _, entry := range entries {
@@ -83,16 +83,16 @@ func (b *Budget) HasRoomForEntries(entries []*raft.Log) bool {
 
 	disk := b.LogDisk()
 	sum := int64(cost(bytes, b.options.PageSize()))
-	return disk.Left(Entries) >= sum || disk.Left(Members) >= sum && slices.ContainsFunc(entries, isOfMembers)
+	return disk.Left(Entries) >= sum || (disk.Left(Members) >= sum && slices.ContainsFunc(entries, isMembershipEntry))
 }
 
-// HasRoomForVote reports whether this node may vote, which its log has to write.
+// HasRoomForVote reports whether this node has the disk space to record a vote.
 func (b *Budget) HasRoomForVote() bool {
 	return b.LogDisk().Left(Members) >= int64(cost(0, b.options.PageSize()))
 }
 
-// isOfMembers reports whether an entry belongs to an election or to a change of the members.
-func isOfMembers(entry *raft.Log) bool {
+// isMembershipEntry reports whether an entry belongs to an election or to a change of the members.
+func isMembershipEntry(entry *raft.Log) bool {
 	if entry.Type != raft.LogCommand {
 		return true
 	}
@@ -100,48 +100,48 @@ func isOfMembers(entry *raft.Log) bool {
 	return err == nil && slices.ContainsFunc(commands, func(c mutation.Command) bool { return useOf(&c) == Members })
 }
 
-// HasRoomIn tells of a directory of the data directory whether anything may be written
-// there besides the log, and how large its disk is, in bytes.
+// HasRoomIn reports whether files may be written to dir without endangering the log. It also
+// returns the size of dir's disk in bytes.
 func (b *Budget) HasRoomIn(dir string) (hasRoom bool, total uint64) {
-	l := b.dirDisk.get(dir, func() look {
+	l := b.dirDisk.get(dir, func() dirSpace {
 		_, total := b.options.Usage(dir)
-		return look{hasRoom: !b.SharesDisk(dir) || b.HasRoom(), total: total}
+		return dirSpace{hasRoom: !b.SharesDisk(dir) || b.HasRoom(), total: total}
 	})
 	return l.hasRoom, l.total
 }
 
-// SharesDisk reports whether files in a directory take the log's space.
+// SharesDisk reports whether dir is on the same file system as the log.
 func (b *Budget) SharesDisk(dir string) bool {
 	var log, other unix.Stat_t
 	return unix.Stat(b.options.Dir, &log) == nil && unix.Stat(dir, &other) == nil && log.Dev == other.Dev
 }
 
-// look is what a look at the disk of a directory has shown.
-type look struct {
+// dirSpace is the cached result of HasRoomIn.
+type dirSpace struct {
 	hasRoom bool
 	total   uint64
 }
 
-// remembered is what a look at a disk has shown, for a moment.
-type remembered[T any] struct {
-	mu  sync.Mutex // guards the fields below
-	dir string
-	at  time.Time
-	is  T
+// cached holds a disk measurement for cacheTTL.
+type cached[T any] struct {
+	mu    sync.Mutex // guards the fields below
+	dir   string
+	at    time.Time
+	value T
 }
 
-// lookInterval is how long a look is remembered.
-const lookInterval = time.Millisecond
+// cacheTTL is how long a disk measurement is reused.
+const cacheTTL = time.Millisecond
 
-func (r *remembered[T]) get(dir string, ask func() T) T {
+func (r *cached[T]) get(dir string, ask func() T) T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	now := time.Now()
-	if r.dir != dir || now.Sub(r.at) >= lookInterval {
-		r.is = ask()
+	if r.dir != dir || now.Sub(r.at) >= cacheTTL {
+		r.value = ask()
 		r.dir = dir
 		r.at = now
 	}
-	return r.is
+	return r.value
 }

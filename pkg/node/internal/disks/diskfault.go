@@ -11,11 +11,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ErrLog is the class of an error after which the log cannot be written.
+// ErrLog is wrapped by errors that leave the log unwritable.
 var ErrLog = errors.New("the log cannot be written")
 
-// Explain wraps an error met in a directory in a class, such as ErrLog, and adds what to
-// do about it. Damage has a class and a hint of its own, and keeps them.
+// Explain wraps err, which occurred in dir, in a class such as [ErrLog] and adds a hint for the
+// operator. A [*store.Error], such as one for corruption, keeps its own code and hint.
 func Explain(class, err error, dir string) error {
 	var damage *store.Error
 	if errors.As(err, &damage) {
@@ -25,27 +25,27 @@ func Explain(class, err error, dir string) error {
 	var hint string
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT), isFull(dir):
-		hint = fmt.Sprintf("what was acknowledged is in the log; free some space on the disk of %s, then start the node again", dir)
+		hint = fmt.Sprintf("all acknowledged changes are in the log; free some space on the disk that holds %s, then restart the node", dir)
 	case errors.Is(err, unix.EROFS):
-		hint = fmt.Sprintf("the file system of %s is read-only; the kernel's log may say why; make it writable, then start the node again", dir)
+		hint = fmt.Sprintf("the file system of %s is read-only (check the kernel log); make it writable, then restart the node", dir)
 	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EPERM):
-		hint = fmt.Sprintf("give %s and what is in it to the user that the node runs as", dir)
+		hint = fmt.Sprintf("make the user that runs the node the owner of %s and its contents", dir)
 	default:
-		hint = fmt.Sprintf("look at the disk of %s and at the kernel's log, then start the node again;\n"+
-			"if the disk is lost, remove the node (cpctl cluster remove) and join it again with an empty data directory", dir)
+		hint = fmt.Sprintf("check the disk that holds %s and the kernel log, then restart the node;\n"+
+			"if the disk has failed, remove the node (cpctl cluster remove) and rejoin with an empty data directory", dir)
 	}
 
 	return fmt.Errorf("%w: %w", class, store.Errorf(store.CodeInternal, "%v", err).WithHint("%s", hint))
 }
 
-// isFull is for errors that do not say so: bbolt hides some of the kernel's.
+// isFull reports whether dir's disk is full. It is needed because bbolt hides some system errors.
 func isFull(dir string) bool {
 	free, total := Space(dir)
 	return total > 0 && free < 16<<10
 }
 
-// ExplainDir explains why a data directory cannot be opened, if its file system is
-// read-only. If that holds for the log, too, the class is ErrLog.
+// ExplainDir adds a hint to an error from opening a data directory on a read-only file system. If
+// the log is read-only too, the result wraps [ErrLog].
 func ExplainDir(err error, path string) error {
 	if !errors.Is(err, unix.EROFS) {
 		return err
@@ -59,21 +59,20 @@ func ExplainDir(err error, path string) error {
 		return Explain(ErrLog, err, log)
 	}
 	return store.Errorf(store.CodeInternal, "the data directory %s cannot be written: %v", path, err).
-		WithHint("a node writes its socket and its files there; the kernel's log may say why it is read-only; make it writable, then start the node again")
+		WithHint("the node needs it for its socket and files; check the kernel log for why it is read-only, make it writable, then restart the node")
 }
 
-// ExplainGroup explains why files could not be given to the group that is to read them:
-// only root may give files to a group that it is not in.
+// ExplainGroup adds a hint to an error from changing the group of the published files. Only root
+// may assign files to a group that it does not belong to.
 func ExplainGroup(err error, gid int) error {
 	if gid <= 0 || !errors.Is(err, unix.EPERM) {
 		return err
 	}
-	return store.Errorf(store.CodeInvalid, "this node may not give its files to the group %d of --files-group", gid).
-		WithHint("make the user that runs the node a member of the group, and start the node in a new session of that user")
+	return store.Errorf(store.CodeInvalid, "--files-group: not permitted to assign files to group %d", gid).
+		WithHint("add the user that runs the node to the group, then start the node from a new login session")
 }
 
-// Space returns the free and all bytes of the disk that a directory is on, and zero and
-// zero if the system does not say.
+// Space returns the free and total bytes of the disk that holds dir, or zeros if they are unknown.
 func Space(dir string) (free, total uint64) {
 	var s unix.Statfs_t
 	if unix.Statfs(dir, &s) != nil {

@@ -1,20 +1,19 @@
-// Package disks is about the room and the faults of a node's disks: it keeps the disks of the voters
-// from filling up with the log, chooses where a node publishes its files (ChooseFilesDir), and tells
-// an operator what to do about a disk that cannot be written (Explain).
+// Package disks manages a node's disk space and disk errors. It keeps the log from filling the
+// voters' disks ([Budget]), chooses where the node publishes its files ([ChooseFilesDir]), and adds
+// hints to write errors ([Explain]). Start reading at [Budget.Charge].
 //
-// The disk of the log is that of raft/, and may be another than that of data/. A full one
-// ends the process, so part of it is a reserve. A voter that uses its reserve counts as lost,
-// and the leader takes no changes while the others are no majority. Begin reading at
-// Budget.Charge.
+// The log's disk is the one that holds raft/, which may differ from the one that holds data/. A
+// full log disk stops the process, so part of it is reserved. A voter that is into its reserve
+// counts as unavailable, and the leader rejects changes unless the other voters form a majority.
 //
-// The reserve is for writes that cannot be refused: the first entries of a leader, entries that were on
-// their way, and changes that relieve the cluster, which may use half of it. The other half is the log's
-// alone, where data/ or raft's snapshots share its disk (HasRoom). The last quarter is for elections and
-// removals of nodes, so that a cluster whose disks are full can be helped (HasRoomForEntries). They leave
-// the lowest part free.
+// The reserve is for writes that cannot be rejected: a new leader's first entries, entries already
+// in flight, and deletions and revocations, which may use half of it. The other half is only for
+// the log, even if data/ or Raft snapshots share the disk ([Budget.HasRoom]). The last quarter is
+// for elections and node removals, so that a cluster with full disks can still be repaired
+// ([Budget.HasRoomForEntries]). Even those leave a small amount free.
 //
-// The reserve need not cover the steps in which bbolt makes raft.db longer (16 MiB): they
-// make a hole, and blocks are taken only as pages are written. What a burst may write
-// between two looks at a disk is not left to the reserve either, which may be small on a
-// small disk: every command is charged before it is proposed, with more than it can take.
+// The reserve need not cover bbolt's 16 MiB growth steps: they create a sparse region, and blocks
+// are allocated only as pages are written. Nor need it absorb a burst of writes between two
+// measurements, which matters on small disks: each command is charged its worst-case cost before
+// it is proposed.
 package disks

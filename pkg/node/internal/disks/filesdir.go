@@ -16,26 +16,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// record is the file in the data directory that names the other directory.
+// record is the file in the data directory that stores the path given with --files-dir.
 const record = "files-dir"
 
-// FilesOptions are what a node says of its files.
+// FilesOptions configures where and how a node publishes its files.
 type FilesOptions struct {
 	DataDir string
-	Wanted  string // where the files are to be; "" for the data directory
-	Group   int    // that may read them; 0 for none
+	Wanted  string // directory to publish in, or "" for the data directory
+	Group   int    // group that may read the files, or 0 for none
 	Budget  *Budget
 
-	Space func(dir string) (free, total uint64) // bytes of the disk that a directory is on; total 0: unknown
+	Space func(dir string) (free, total uint64) // size in bytes of dir's disk; total is 0 if unknown
 }
 
 // Place is where a node publishes its files.
 type Place struct {
 	Config publish.Config
-	lock   *os.File // keeps other nodes out of another directory than the data directory
+	lock   *os.File // lock on --files-dir, which keeps other nodes out; nil without that flag
 }
 
-// Close gives the place up, once nothing more is published.
+// Close releases the directory. Call it after publishing has stopped.
 func (p *Place) Close() {
 	if p != nil && p.lock != nil {
 		unlock(p.lock)
@@ -45,27 +45,27 @@ func (p *Place) Close() {
 // unlock unlocks and closes a directory. Closing is not enough, because a child process that has
 // just been started also has it open until it executes another program.
 func unlock(dir *os.File) {
-	unix.Flock(int(dir.Fd()), unix.LOCK_UN) // it is open
+	unix.Flock(int(dir.Fd()), unix.LOCK_UN) // cannot fail on an open descriptor
 	dir.Close()
 }
 
-// The files of a node are in one place at a time. Readers that were left at the old one would
-// take its files for the current state.
+// A node's published files exist in only one directory at a time. Otherwise readers of the old
+// directory would mistake its files for the current state.
 //
-// The publisher deletes unknown files in data/, so a node starts to publish only in an empty one, or
-// in one whose marker names its cluster. After that the place is the node's. The synced record
-// files-dir names it, or it is the data directory if there is no record. The marker in data/ is not
-// synced, and may be missing after a power failure.
+// The publisher deletes unknown files in data/, so a node only starts publishing in a data/ that is
+// empty or whose marker names its cluster. From then on the node owns that directory. The synced
+// file files-dir records its path; without that file, it is the data directory. The marker in data/
+// cannot serve this purpose, because it is not synced and may be missing after a power failure.
 
-// ChooseFilesDir completes the configuration of the publisher for a state, and removes the files from
-// the place where they were before.
+// ChooseFilesDir selects the directory in which to publish state and completes config for it. It
+// removes the published files from the previous directory.
 func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (place *Place, err error) {
 	config.Group = o.Group
 	if o.Group == 0 {
 		config.Group = -1
 	}
 	config.Dir = o.DataDir
-	before, err := lastPlace(o.DataDir)
+	before, err := lastFilesDir(o.DataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -79,7 +79,7 @@ func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (
 	if o.Wanted != "" {
 		config.Dir, err = filepath.Abs(o.Wanted)
 		if err == nil {
-			place.lock, err = take(config.Dir)
+			place.lock, err = lockFilesDir(config.Dir)
 		}
 		if err == nil {
 			err = o.checkRoom(config.Dir, state)
@@ -91,25 +91,25 @@ func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (
 	if !isSame(before, config.Dir) {
 		var known []string
 		if isSame(config.Dir, o.DataDir) {
-			known = published // by an older version, which does not know the record
+			known = published // may have been written by an older version that ignores files-dir
 		}
 		if err := checkUnused(config.Dir, o.DataDir, config.ClusterID, known); err != nil {
 			return place, err
 		}
 	}
 
-	if err := leave(disk.Or(config.Disk), o.DataDir, before, config.Dir); err != nil {
+	if err := switchFilesDir(disk.Or(config.Disk), o.DataDir, before, config.Dir); err != nil {
 		return place, err
 	}
-	if o.Budget.SharesDisk(config.Dir) { // the log has its part of the reserve
+	if o.Budget.SharesDisk(config.Dir) { // leave the log its part of the reserve
 		config.Spare = o.Budget.HasRoom
 	}
 	place.Config = config
 	return place, nil
 }
 
-// take makes a directory and keeps other nodes out of it.
-func take(dir string) (*os.File, error) {
+// lockFilesDir creates dir and locks it against other nodes.
+func lockFilesDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "--files-dir: %v", err)
 	}
@@ -119,21 +119,21 @@ func take(dir string) (*os.File, error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
-		return nil, store.Errorf(store.CodeConflict, "another node publishes its files in %s", dir).WithHint("each node needs a --files-dir of its own")
+		return nil, store.Errorf(store.CodeConflict, "another node publishes its files in %s", dir).WithHint("give each node its own --files-dir")
 	}
 	return f, nil
 }
 
-// What a file takes of memory: whole pages, and its name and inode.
+// A file on a memory file system uses whole pages, plus fileRoom for its name and inode.
 const (
 	page     = 4 << 10
 	fileRoom = 1 << 10
 )
 
-// checkRoom refuses a directory that cannot hold the files of a state.
+// checkRoom returns an error if dir has too little space for the published files of state.
 func (o FilesOptions) checkRoom(dir string, state *store.Image) error {
 	if _, err := os.Lstat(filepath.Join(dir, "data")); err == nil {
-		return nil // they are there, and the publisher says if they cannot grow
+		return nil // the files already exist; the publisher reports it if they cannot grow
 	}
 
 	need := uint64(0)
@@ -143,14 +143,14 @@ func (o FilesOptions) checkRoom(dir string, state *store.Image) error {
 		}
 	}
 	if free, total := o.Space(dir); total > 0 && free < need {
-		return store.Errorf(store.CodeRefused, "the files take %s, and --files-dir %s has %s", Mebibytes(need), dir, Mebibytes(free)).
-			WithHint("a file in memory takes a page of it at least; enlarge that file system, or leave out --files-dir")
+		return store.Errorf(store.CodeRefused, "the published files need %s, but --files-dir %s has only %s free", Mebibytes(need), dir, Mebibytes(free)).
+			WithHint("each file uses at least one memory page; enlarge that file system, or omit --files-dir")
 	}
 	return nil
 }
 
-// lastPlace returns the directory in which the node of a data directory has published last.
-func lastPlace(dataDir string) (string, error) {
+// lastFilesDir returns the directory in which the node last published its files.
+func lastFilesDir(dataDir string) (string, error) {
 	b, err := os.ReadFile(filepath.Join(dataDir, record))
 	if errors.Is(err, fs.ErrNotExist) {
 		return dataDir, nil
@@ -171,17 +171,17 @@ func isSame(a, b string) bool {
 	return err == nil && os.SameFile(first, second)
 }
 
-// CheckNewFilesDir refuses directories in which a new node would delete or replace the files of others.
-// It writes nothing. It accepts the data directory of an existing node, and one that has only lost
-// its node.json, which is reported later.
+// CheckNewFilesDir returns an error if a new node would delete or overwrite unrelated files in
+// dataDir or wanted. It writes nothing. It accepts an existing node's data directory, even if
+// node.json is missing, which is reported later.
 func CheckNewFilesDir(dataDir, wanted string) error {
 	for _, name := range []string{"node.json", "raft/raft.db", "raft/committed", "raft/tail"} {
-		if isThere(dataDir, name) {
+		if exists(dataDir, name) {
 			return nil
 		}
 	}
 
-	if !isThere(dataDir, "lock") { // else a first start was interrupted, and has left its own files
+	if !exists(dataDir, "lock") { // with a lock file, these are left over from an interrupted first start
 		for _, name := range []string{"raft", "raft.new", "tls", "tls.new", "tls.next"} {
 			if err := checkEmpty(filepath.Join(dataDir, name), []string{"lost+found"}); err != nil {
 				return err
@@ -194,18 +194,18 @@ func CheckNewFilesDir(dataDir, wanted string) error {
 	return checkUnused(wanted, dataDir, "", nil)
 }
 
-func isThere(dir, name string) bool {
+func exists(dir, name string) bool {
 	_, err := os.Lstat(filepath.Join(dir, name))
 	return err == nil
 }
 
-// checkUnused refuses a directory that has something in the two directories whose content the
-// publisher deletes, except for known names in data/. It accepts what a node of the cluster has
-// published: the directory was moved, or is mounted at another path.
+// checkUnused returns an error if dir's data/ or restore.tmp/ has contents that the publisher would
+// delete, other than the known names in data/. It accepts files published by the same cluster,
+// since the directory may have been moved or mounted at another path.
 func checkUnused(dir, dataDir, clusterID string, known []string) error {
-	if isThere(dir, "node.json") && !isSame(dir, dataDir) {
+	if exists(dir, "node.json") && !isSame(dir, dataDir) {
 		return store.Errorf(store.CodeRefused, "--files-dir %s is the data directory of another node", dir).
-			WithHint("each node needs a --files-dir of its own; nothing was changed")
+			WithHint("give each node its own --files-dir; nothing was changed")
 	}
 	files := filepath.Join(dir, "data")
 	if applied, err := publish.ReadApplied(files); err == nil && clusterID != "" && applied.ClusterID == clusterID {
@@ -217,9 +217,9 @@ func checkUnused(dir, dataDir, clusterID string, known []string) error {
 	return checkEmpty(filepath.Join(dir, "restore.tmp"), nil)
 }
 
-// checkEmpty refuses a directory with other names in it than the known ones.
+// checkEmpty returns an error if the directory at path has any entry that is not in known.
 func checkEmpty(path string, known []string) error {
-	if _, err := os.Lstat(path); err != nil { // a fault of its parent is reported where that is opened
+	if _, err := os.Lstat(path); err != nil { // problems with the parent are reported when it is opened
 		return nil
 	}
 	entries, err := os.ReadDir(path)
@@ -229,22 +229,22 @@ func checkEmpty(path string, known []string) error {
 
 	for _, e := range entries {
 		if !slices.Contains(known, e.Name()) {
-			return store.Errorf(store.CodeRefused, "%s has %s in it, which this node does not know as its own and would delete", path, e.Name()).
-				WithHint("name another directory, or move this one away: mv %s %s", store.ShellWord(path), store.ShellWord(path+".old"))
+			return store.Errorf(store.CodeRefused, "%s contains %s, which this node did not create and would delete", path, e.Name()).
+				WithHint("choose another directory, or move this one: mv %s %s", store.ShellWord(path), store.ShellWord(path+".old"))
 		}
 	}
 	return nil
 }
 
-// leave removes the files from where they were before, and notes where they are now.
-func leave(sys disk.FS, dataDir, before, now string) error {
-	// An older version, which does not know the record, publishes in the data directory.
+// switchFilesDir removes the published files from the previous directory and records the new one.
+func switchFilesDir(sys disk.FS, dataDir, before, now string) error {
+	// Older versions ignore files-dir and publish in the data directory, so clean that up too.
 	for _, dir := range []string{before, dataDir} {
 		if isSame(dir, now) {
 			continue
 		}
 		if err := remove(sys, dir); err != nil {
-			return store.Errorf(store.CodeRefused, "the files that this node published in %s before cannot be removed: %v", dir, err)
+			return store.Errorf(store.CodeRefused, "cannot remove the files previously published in %s: %v", dir, err)
 		}
 	}
 
@@ -258,15 +258,15 @@ func leave(sys disk.FS, dataDir, before, now string) error {
 	return disk.Save(sys, path, []byte(now+"\n"))
 }
 
-// published has the names in data/ that a publisher makes. The marker is removed first: its
+// published lists the names that the publisher creates in data/. The marker is removed first: its
 // absence tells readers that the files are no longer valid.
 var published = []string{".applied", "tenants", "keys"}
 
-// remove removes the published files from a directory, and leaves everything else there. It
-// leaves a directory alone that another node has taken since then.
+// remove deletes the published files from dir and nothing else. It does nothing if another node
+// has locked dir in the meantime.
 func remove(sys disk.FS, dir string) error {
 	f, err := os.Open(dir)
-	if errors.Is(err, fs.ErrNotExist) { // it was in memory, and the machine was started again
+	if errors.Is(err, fs.ErrNotExist) { // for example, a memory file system after a reboot
 		return nil
 	}
 	if err != nil {
@@ -284,20 +284,20 @@ func remove(sys disk.FS, dir string) error {
 	if err := sys.Unlink(int(f.Fd()), "data.changes"); err != nil && err != unix.ENOENT {
 		return err
 	}
-	if !isThere(dir, "data") {
+	if !exists(dir, "data") {
 		return nil
 	}
 	if err := removePublished(sys, int(f.Fd()), "data", ""); err != nil {
 		return err
 	}
-	return disk.SyncNames(sys, int(f.Fd())) // before the record names another place
+	return disk.SyncNames(sys, int(f.Fd())) // must be durable before files-dir changes
 }
 
-// removePublished removes the published files below a directory, and the directory if it is empty
-// then. path is its path in data/.
+// removePublished removes the published files under a directory, and then the directory itself if
+// it is empty. path is the directory's path relative to data/.
 func removePublished(sys disk.FS, parent int, name, path string) error {
 	fd, err := disk.OpenDir(parent, name)
-	if err == unix.ENOENT || err == unix.ENOTDIR || err == unix.ELOOP { // a publisher makes no such file or link
+	if err == unix.ENOENT || err == unix.ENOTDIR || err == unix.ELOOP { // missing, or not created by the publisher
 		return nil
 	}
 	if err != nil {
@@ -330,7 +330,7 @@ func removePublished(sys disk.FS, parent int, name, path string) error {
 	}
 
 	err = sys.Rmdir(parent, name)
-	if err == unix.ENOTEMPTY { // others have put something there
+	if err == unix.ENOTEMPTY { // it contains unrelated files
 		return nil
 	}
 	return err

@@ -47,10 +47,10 @@ func TestTheFilesAreInOnePlace(t *testing.T) {
 		if wanted != "" && now != wanted || wanted == "" && now != dataDir {
 			t.Errorf("wanted %q, got %s", wanted, now)
 		}
-		if now != before && isThere(before, "data") {
+		if now != before && exists(before, "data") {
 			t.Errorf("from %s to %s: the old files are there", before, now)
 		}
-		if now == before && !isThere(before, "data") {
+		if now == before && !exists(before, "data") {
 			t.Errorf("the files in %s are gone", before)
 		}
 		publishIn(t, now)
@@ -106,7 +106,7 @@ func TestADirectoryIsOfOneNode(t *testing.T) {
 	}
 	defer place.Close()
 	publishIn(t, shared)
-	if _, err := choose(first, ""); err != nil || !isThere(shared, "data") {
+	if _, err := choose(first, ""); err != nil || !exists(shared, "data") {
 		t.Errorf("the files of the second node are gone, %v", err)
 	}
 }
@@ -140,7 +140,7 @@ func TestFilesOfAnOlderVersionGo(t *testing.T) {
 			t.Fatal(err)
 		}
 		place.Close()
-		if isThere(dataDir, "data") {
+		if exists(dataDir, "data") {
 			t.Error("the files of the older version are there")
 		}
 		publishIn(t, elsewhere)
@@ -174,7 +174,7 @@ func TestAPlaceWithFilesOfOthersIsRefused(t *testing.T) {
 
 		put(t, filepath.Join(dataDir, "node.json"))
 		publishIn(t, dataDir)
-		if _, err := choose(dataDir, other); !errors.Is(err, store.ErrRefused) || !isThere(other, name) || !isThere(dataDir, "data") {
+		if _, err := choose(dataDir, other); !errors.Is(err, store.ErrRefused) || !exists(other, name) || !exists(dataDir, "data") {
 			t.Errorf("%s in the way of a node that moves: %v", name, err)
 		}
 	}
@@ -260,16 +260,16 @@ func TestOnlyPublishedFilesAreRemovedFromTheOldPlace(t *testing.T) {
 	}
 	place.Close()
 	for _, name := range theirs {
-		if !isThere(first, name) {
+		if !exists(first, name) {
 			t.Errorf("%s of others is gone", name)
 		}
 	}
 	for _, name := range ours {
-		if isThere(first, name) {
+		if exists(first, name) {
 			t.Errorf("%s of the node is still there", name)
 		}
 	}
-	if !isThere(linked, "tenants/acme/tenant.json") {
+	if !exists(linked, "tenants/acme/tenant.json") {
 		t.Error("files behind a link are gone")
 	}
 }

@@ -1,9 +1,9 @@
-// Package fence keeps a raft that was stopped away from the log, the snapshots and the
-// state machine, on which the next raft of this process works.
+// Package fence prevents a stopped Raft instance from changing the log, snapshots and state machine
+// that the next instance in the same process uses.
 //
-// A shutdown of raft does not wait for every goroutine. One may still install a
-// snapshot, apply entries or write a snapshot. So each raft gets its stores from a Fence
-// of its own, which is closed before the next raft starts.
+// Raft's shutdown does not wait for all of its goroutines, which may still install a snapshot,
+// apply entries or write a snapshot. Each instance therefore accesses its stores through its own
+// [Fence], which is closed before the next instance starts.
 package fence
 
 import (
@@ -23,15 +23,14 @@ type Fence struct {
 	closed bool
 }
 
-// Close refuses all further changes with raftlog.ErrClosed. It returns when the changes
-// under way have ended.
+// Close makes all further changes fail with [raftlog.ErrClosed] and waits for changes in progress.
 func (f *Fence) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.closed = true
 }
 
-// do makes a change, or refuses it if the fence is closed.
+// do runs change unless the fence is closed.
 func (f *Fence) do(change func() error) error {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -41,13 +40,13 @@ func (f *Fence) do(change func() error) error {
 	return change()
 }
 
-// Log is the log and the stable store of one raft.
+// Log is a fenced log store and stable store.
 type Log struct {
 	*raftlog.Store
 	fence *Fence
 }
 
-// Log returns the log as it is written through the fence.
+// Log wraps log so that its writes go through the fence.
 func (f *Fence) Log(log *raftlog.Store) *Log { return &Log{log, f} }
 
 // StoreLog implements raft.LogStore.
@@ -73,7 +72,7 @@ func (l *Log) SetUint64(key []byte, value uint64) error {
 	return l.fence.do(func() error { return l.Store.SetUint64(key, value) })
 }
 
-// Snapshots returns the snapshots as they are written through the fence.
+// Snapshots wraps a snapshot store so that its writes go through the fence.
 func (f *Fence) Snapshots(snapshots raft.SnapshotStore) raft.SnapshotStore {
 	return &snapshotStore{snapshots, f}
 }
@@ -107,7 +106,7 @@ func (s *snapshotSink) Write(b []byte) (written int, err error) {
 	return written, err
 }
 
-// Close gives the snapshot its name. If the fence is closed, it removes the snapshot.
+// Close finalizes the snapshot, or discards it if the fence is closed.
 func (s *snapshotSink) Close() error {
 	err := s.fence.do(s.SnapshotSink.Close)
 	if errors.Is(err, raftlog.ErrClosed) {
@@ -116,13 +115,13 @@ func (s *snapshotSink) Close() error {
 	return err
 }
 
-// Machine is the state machine as one raft changes it.
+// Machine is a fenced state machine.
 type Machine struct {
 	*fsm.FSM
 	fence *Fence
 }
 
-// Machine returns the state machine as it is changed through the fence.
+// Machine wraps machine so that its changes go through the fence.
 func (f *Fence) Machine(machine *fsm.FSM) *Machine { return &Machine{machine, f} }
 
 // Apply implements raft.FSM.

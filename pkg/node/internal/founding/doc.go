@@ -1,7 +1,6 @@
-// Package founding makes a new cluster of one node: its id, its authority, its keys, and
-// the first command of its log.
+// Package founding creates a new single-node cluster: its ID, CA, keys and first log command.
 //
-// A founding takes two steps, with an election between them. Begin writes who the node is
-// and a Record of the cluster into the data directory. The node puts the Record into the
-// log when it leads, and then calls End. Begin reading at NewCluster.
+// Creation has two steps, with an election between them. [Begin] writes the node's identity and a
+// [Record] of the cluster to the data directory. Once the node is leader, it commits the Record to
+// the log and calls [End]. Start reading at [NewCluster].
 package founding

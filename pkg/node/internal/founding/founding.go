@@ -16,20 +16,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// DefaultCertTTL is how long the certificate of a node is good if its operator does not
-// say. It bounds what a copy of it is worth, and a third of it is time to find out why it
-// is not renewed.
+// DefaultCertTTL is the default lifetime of a node certificate. It limits how long a stolen copy is
+// useful, and its last third leaves time to investigate a failing renewal.
 const DefaultCertTTL = 90 * 24 * time.Hour
 
-// File is the Record of a cluster in the data directory. It is there until the first
-// command of the cluster is applied, so that a founding that was cut short founds the
-// same cluster.
+// File stores the [Record] in the data directory until the cluster's first command is applied, so
+// that an interrupted first start resumes with the same cluster.
 const File = "founding.json"
 
-// Record is what the first command of a cluster says.
+// Record holds the contents of a cluster's first command.
 type Record struct {
 	Found       mutation.Found       `json:"found"`
-	Keep        *mutation.Rekey      `json:"keep,omitempty"` // a second key of the cluster.key that was there
+	Keep        *mutation.Rekey      `json:"keep,omitempty"` // second key of a preexisting cluster.key
 	Certificate mutation.Certificate `json:"certificate"`
 }
 
@@ -57,7 +55,7 @@ func (r *Record) Mutations() ([]mutation.Mutation, error) {
 	return append(mutations, certificate), nil
 }
 
-// Begin founds a cluster in a data directory. Everything is durable when it returns.
+// Begin creates a cluster in a data directory. All files are synced before it returns.
 func Begin(d *home.Dir, name string, certTTL time.Duration, now time.Time) (*home.Identity, *Record, error) {
 	ring, err := clusterKeys(d)
 	if err != nil {
@@ -69,7 +67,7 @@ func Begin(d *home.Dir, name string, certTTL time.Duration, now time.Time) (*hom
 		return nil, nil, err
 	}
 
-	// node.json comes last: without it the next start founds another cluster.
+	// Write node.json last. Without it, the next start begins again with a new cluster.
 	if err := d.SaveSecrets(ring, credentials); err != nil {
 		return nil, nil, err
 	}
@@ -79,19 +77,19 @@ func Begin(d *home.Dir, name string, certTTL time.Duration, now time.Time) (*hom
 	return id, record, d.Save(id)
 }
 
-// End notes in the data directory that the cluster is on record.
+// End records in the data directory that the cluster's first command has been applied.
 func End(d *home.Dir, id *home.Identity) error {
 	if err := d.SavePhase(id, home.PhaseMember); err != nil {
 		return err
 	}
-	// The next start needs the record unless node.json says otherwise, so it goes last.
+	// Remove the record last, because a restart needs it while node.json is in the founding phase.
 	return disk.Remove(d.Disk, d.File(File))
 }
 
-// clusterKeys returns the keys of the cluster.key that is there already, or a new key. A
-// file that is there may be the last copy, and is never written over: it is an
-// operator's, to restore an archive that is sealed under it, or that of a founding that
-// was cut short. With two keys the cluster is founded in the middle of a roll-over.
+// clusterKeys returns the keys in an existing cluster.key, or generates a new key. Existing keys are
+// never replaced, because the file may be the only copy: either an operator supplied it to restore
+// an archive, or an interrupted first start created it. If the file has two keys, the cluster starts
+// in the middle of a key rotation.
 func clusterKeys(d *home.Dir) (pki.Keyring, error) {
 	path := d.File("cluster.key")
 	b, err := os.ReadFile(path)
@@ -106,13 +104,13 @@ func clusterKeys(d *home.Dir) (pki.Keyring, error) {
 	ring, err := pki.ParseKeyring(b)
 	if err != nil {
 		return ring, store.Errorf(store.CodeIntegrity, "%s: %v", path, err).
-			WithHint("put a whole copy of it in its place, or move it away to found a cluster with a new key")
+			WithHint("replace it with an intact copy, or move it elsewhere to create a cluster with a new key")
 	}
 	return ring, nil
 }
 
-// NewCluster makes a cluster under cluster keys: its only node, the credentials of that node, and their
-// records. It writes nothing.
+// NewCluster returns the identity and credentials of a new cluster's only node, and the cluster's
+// Record, whose secrets are encrypted with ring. It writes nothing.
 func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.Time) (*home.Identity, pki.Credentials, *Record, error) {
 	id := &home.Identity{
 		FormatVersion: store.FormatVersion,
@@ -124,7 +122,7 @@ func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.T
 		Voter:         true,
 	}
 
-	// 1. The authority, and the certificate of the node.
+	// 1. Create the CA and the node's certificate.
 	ca, err := pki.NewAuthority(id.ClusterID, now)
 	if err != nil {
 		return nil, pki.Credentials{}, nil, err
@@ -135,16 +133,15 @@ func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.T
 		return nil, pki.Credentials{}, nil, err
 	}
 
-	// 2. The records, with the private keys sealed.
-	found, err := sealed(ca, ring.First(), id)
+	// 2. Build the record, with the private keys encrypted.
+	found, err := newClusterRecord(ca, ring.First(), id)
 	if err != nil {
 		return nil, pki.Credentials{}, nil, err
 	}
 
 	record := &Record{Found: found, Certificate: certificate}
 
-	// 3. A second key is there if the copy of cluster.key was made while the cluster
-	// changed its key.
+	// 3. Keep the second key, which exists if cluster.key was copied during a key rotation.
 	for _, old := range ring.Keys()[1:] {
 		record.Keep = &mutation.Rekey{
 			Step: mutation.RekeyKeep,
@@ -156,8 +153,8 @@ func NewCluster(ring pki.Keyring, name string, certTTL time.Duration, now time.T
 	return id, credentials, record, nil
 }
 
-// Certify makes the key of a node and has the authority sign its certificate. It also returns the record
-// of the certificate.
+// Certify generates a TLS key for a node and issues its certificate with ca. It also returns the
+// certificate's record for the replicated state.
 func Certify(ca *pki.Authority, id *home.Identity, ttl time.Duration, now time.Time) (c pki.Credentials, record mutation.Certificate, err error) {
 	csr, signer, err := pki.NewCSR(id.Name)
 	if err != nil {
@@ -187,9 +184,9 @@ func Certify(ca *pki.Authority, id *home.Identity, ttl time.Duration, now time.T
 	}, err
 }
 
-// sealed returns the record of the cluster itself: the authority and a new key for the
-// digests of requests, both sealed under the cluster key.
-func sealed(ca *pki.Authority, key pki.ClusterKey, id *home.Identity) (mutation.Found, error) {
+// newClusterRecord returns the record of the cluster itself. It contains the CA key and a new key
+// for request digests, both encrypted with the cluster key.
+func newClusterRecord(ca *pki.Authority, key pki.ClusterKey, id *home.Identity) (mutation.Found, error) {
 	private, err := ca.PrivateKey()
 	if err != nil {
 		return mutation.Found{}, err

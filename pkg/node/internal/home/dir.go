@@ -14,22 +14,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Dir is a data directory. OpenDir and OpenExisting lock it; a Dir that only names
-// a path reads and writes without a lock.
+// Dir is a node's data directory. [Open] and [OpenExisting] lock it. A Dir built directly from a
+// path reads and writes without a lock.
 type Dir struct {
 	Path string
 	Disk disk.FS
 
 	Warning string // a warning for the operator about the mode of the directory, "" if there is none
 
-	lock *os.File // nil: not locked
+	lock *os.File // nil if not locked
 
-	saving sync.Mutex // guards gone, and the order in which node.json is written
-	gone   bool       // node.json says that this node is no longer a member, and must not change any more
+	saving sync.Mutex // guards gone and serializes writes of node.json
+	gone   bool       // node.json records that the node left or was removed, and is final
 }
 
-// Open makes a data directory if it is not there, checks that no other user may write to it, and locks it
-// for this process. group allows others to pass through it to data/.
+// Open creates the data directory if necessary, checks that other users cannot write to it, and
+// locks it. If group is set, the directory's group may traverse it to reach data/.
 func Open(fs disk.FS, path string, group bool) (*Dir, error) {
 	d, err := open(fs, path, group)
 	if _, missing := os.Stat(path); err == nil || missing != nil {
@@ -65,8 +65,7 @@ func open(fs disk.FS, path string, group bool) (*Dir, error) {
 	return &Dir{Path: path, Disk: fs, Warning: warning, lock: lock}, nil
 }
 
-// checkPath refuses a path that is not a directory, or that leads through something
-// else.
+// checkPath returns an error if path or one of its parents exists and is not a directory.
 func checkPath(path string) error {
 	for at := path; ; at = filepath.Dir(at) {
 		info, err := os.Stat(at)
@@ -77,7 +76,7 @@ func checkPath(path string) error {
 			return err
 		}
 		if !info.IsDir() {
-			return store.Errorf(store.CodeInvalid, "%s is not a directory", at).WithHint("name one with --data-dir")
+			return store.Errorf(store.CodeInvalid, "%s is not a directory", at).WithHint("specify a directory with --data-dir")
 		}
 		return nil
 	}
@@ -97,8 +96,8 @@ func (d *Dir) Close() error {
 	return errors.Join(unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
 }
 
-// Tidy completes or removes what a crash has left: new credentials that are not all in
-// place, unfinished files, and the named entries of the directory.
+// Tidy cleans up after a crash. It completes an interrupted replacement of the credentials, and
+// removes temporary files and the entries named in unfinished.
 func (d *Dir) Tidy(unfinished ...string) error {
 	if err := d.finishTLS(); err != nil {
 		return err

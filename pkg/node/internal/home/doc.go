@@ -3,7 +3,7 @@
 //
 //	lock              locked by the running node
 //	node.json         the Identity
-//	cluster.key       the keys that seal values
+//	cluster.key       the cluster keys, which encrypt stored secrets
 //	tls/              the credentials: node.key, node.crt, ca.crt
 //	raft/, data/      belong to other packages
 //

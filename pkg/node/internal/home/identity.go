@@ -10,11 +10,11 @@ import (
 
 // Phases of a node's life, in node.json.
 const (
-	PhaseFounding = "founding" // the first node of a cluster whose first command is not committed yet
+	PhaseFounding = "founding" // first node of a new cluster, until the first command is committed
 	PhaseJoining  = "joining"  // it has a certificate but is not a member yet
 	PhaseMember   = "member"
-	PhaseLeft     = "left"    // it was a member and was told to leave
-	PhaseRemoved  = "removed" // it was a member and was removed by the others
+	PhaseLeft     = "left"    // former member that left on request
+	PhaseRemoved  = "removed" // former member that was removed by the cluster
 )
 
 // Identity is the content of node.json: the identity of the directory's node.
@@ -57,13 +57,13 @@ func (d *Dir) Load() (*Identity, error) {
 func (d *Dir) checkNoLog() error {
 	for _, name := range []string{"raft.db", "committed", "tail"} {
 		if _, err := os.Lstat(d.File("raft", name)); err == nil {
-			return store.Errorf(store.CodeIntegrity, "%s is missing, but there is a log: this is not the data directory it was", d.File("node.json"))
+			return store.Errorf(store.CodeIntegrity, "%s is missing, but a Raft log exists: the data directory is incomplete", d.File("node.json"))
 		}
 	}
 	return nil
 }
 
-// Save writes node.json, unless it says that the node is no longer a member.
+// Save writes node.json. It does nothing after [Dir.SaveGone].
 func (d *Dir) Save(id *Identity) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()

@@ -14,8 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// lockDir locks a data directory for the node of this process, and writes the id of
-// the process into the file.
+// lockDir locks a data directory and writes the process ID to the lock file.
 func lockDir(path string) (*os.File, error) {
 	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_RDWR|os.O_CREATE|unix.O_CLOEXEC, 0o600)
 	if err != nil {
@@ -30,9 +29,9 @@ func lockDir(path string) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
 
-	// Write the id first and then cut off the rest of the file, which needs no new disk
-	// block. The node also starts on a full or broken disk, because the lock works without
-	// the id. Other processes then read a wrong id or none.
+	// Write the PID before truncating, so that no new disk block is needed. Errors are ignored so
+	// that the node starts on a full or broken disk: the lock works without the PID, and other
+	// processes merely read a wrong or empty one.
 	pid := fmt.Sprint(os.Getpid())
 	if _, err := lock.WriteAt([]byte(pid), 0); err == nil {
 		lock.Truncate(int64(len(pid)))
@@ -40,8 +39,8 @@ func lockDir(path string) (*os.File, error) {
 	return lock, nil
 }
 
-// lockFile locks an open file, or closes it. If another process has the lock, it
-// returns EWOULDBLOCK and the id of that process.
+// lockFile locks an open file and closes it on failure. If another process holds the lock, it
+// returns that process's ID and EWOULDBLOCK.
 func lockFile(lock *os.File) (holder string, err error) {
 	err = unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if err == nil {
@@ -74,8 +73,7 @@ func OpenExisting(path string) (*Dir, error) {
 	return d, nil
 }
 
-// CheckFree refuses a path that cannot be a data directory, or on which a node is
-// running.
+// CheckFree returns an error if path cannot be a data directory or is in use by a running node.
 func CheckFree(path string) error {
 	if err := checkPath(path); err != nil {
 		return err
@@ -108,7 +106,7 @@ func lockExisting(path string) (*os.File, error) {
 	holder, err := lockFile(lock)
 	if errors.Is(err, unix.EWOULDBLOCK) {
 		return nil, store.Errorf(store.CodeRefused, "%s is in use by process %s", path, strings.TrimSpace(holder)).
-			WithHint("stop the node that runs on it first; how it is: cpctl cluster status -s %s", store.ShellWord("unix:"+filepath.Join(path, "cpctl.sock")))
+			WithHint("stop that node first; to see its status: cpctl cluster status -s %s", store.ShellWord("unix:"+filepath.Join(path, "cpctl.sock")))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)

@@ -8,9 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// privateFiles has the private files with the widest mode that each may have. Otherwise
-// other users who may enter the data directory could act as this node or open sealed
-// values.
+// privateFiles lists the most permissive mode allowed for each sensitive file. With a wider mode,
+// other users who can enter the data directory could impersonate the node or decrypt secrets.
 var privateFiles = []struct {
 	name string
 	most fs.FileMode
@@ -22,13 +21,13 @@ var privateFiles = []struct {
 	{"tls/ca.crt", 0o644},
 }
 
-// TooOpen calls each for every private file that other users can read or change. is is
-// the mode of the file, and want the mode that it should have.
+// TooOpen calls each for every private file that other users can read or change, passing the
+// file's actual and recommended modes.
 func (d *Dir) TooOpen(each func(name string, is, want fs.FileMode) error) error {
 	for _, p := range privateFiles {
 		info, err := os.Stat(d.File(p.name))
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // its reader reports that
+			continue // reported when the file is loaded
 		}
 		if err != nil {
 			return err
@@ -51,7 +50,7 @@ func (d *Dir) TooOpen(each func(name string, is, want fs.FileMode) error) error 
 // CheckModes returns an error if other users can read a private file.
 func (d *Dir) CheckModes() error {
 	return d.TooOpen(func(name string, is, want fs.FileMode) error {
-		return store.Errorf(store.CodeRefused, "%s has mode %04o: others could read or change it", d.File(name), is).
-			WithHint("if that has not happened: chmod %04o %s; if it may have, see \"cpctl cluster rekey --help\" and \"cpctl cert revoke --help\"", want, store.ShellWord(d.File(name)))
+		return store.Errorf(store.CodeRefused, "%s has mode %04o: other users could read or change it", d.File(name), is).
+			WithHint("if nobody has accessed it, run: chmod %04o %s; otherwise see \"cpctl cluster rekey --help\" and \"cpctl cert revoke --help\"", want, store.ShellWord(d.File(name)))
 	})
 }

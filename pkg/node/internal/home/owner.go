@@ -17,9 +17,8 @@ import (
 // anything is written, because the node of one user cannot read the files of another. A
 // missing directory is accepted.
 //
-// Two kinds of directories are accepted although they belong to another user: one on
-// which this user's node has already run, and a volume of root that was given to a
-// group of this user, as Kubernetes does with fsGroup.
+// There are two exceptions: a directory in which this user has already run a node, and a volume
+// owned by root and assigned to one of this user's groups, as Kubernetes does with fsGroup.
 func CheckOwner(path string) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,8 +30,8 @@ func CheckOwner(path string) error {
 
 	me, owner := os.Geteuid(), ownerOf(info)
 	if owner != me && !isGroupVolume(info) && !hasNodeOf(path, me) {
-		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, and this is user %d", path, owner, me).
-			WithHint("nothing was changed; run it as that user: sudo -u '#%d' cpctl ...\nor give the directory to this one: sudo chown -R %d %s", owner, me, store.ShellWord(path))
+		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
+			WithHint("nothing was changed; run cpctl as the owner: sudo -u '#%d' cpctl ...\nor change the owner: sudo chown -R %d %s", owner, me, store.ShellWord(path))
 	}
 	if me == 0 {
 		return nil // root may use everything in it
@@ -60,8 +59,8 @@ func checkContentOwner(path string, me int) error {
 		if err != nil || ownerOf(info) == me || canUse(name, e.IsDir()) {
 			return nil
 		}
-		return store.Errorf(store.CodeRefused, "%s belongs to user %d, and this is user %d, who cannot use it: was the node once started as another user?", name, ownerOf(info), me).
-			WithHint("nothing was changed; give the directory back to this user: sudo chown -R %d %s", me, store.ShellWord(path))
+		return store.Errorf(store.CodeRefused, "%s belongs to user %d and is not accessible to user %d; the node may have been started as another user before", name, ownerOf(info), me).
+			WithHint("nothing was changed; restore the ownership: sudo chown -R %d %s", me, store.ShellWord(path))
 	})
 }
 
@@ -76,14 +75,14 @@ func canUse(path string, isDir bool) bool {
 	return unix.Faccessat(unix.AT_FDCWD, path, need, unix.AT_EACCESS) == nil
 }
 
-// hasNodeOf reports whether a directory has the node.json of a user's node.
+// hasNodeOf reports whether the directory has a node.json owned by uid.
 func hasNodeOf(path string, uid int) bool {
 	info, err := os.Lstat(filepath.Join(path, "node.json"))
 	return err == nil && ownerOf(info) == uid
 }
 
-// isGroupVolume reports whether a directory is a volume of root that only a group of
-// this process may use.
+// isGroupVolume reports whether a directory is owned by root, fully accessible to one of this
+// process's groups, and not world-writable.
 func isGroupVolume(info fs.FileInfo) bool {
 	if ownerOf(info) != 0 || info.Mode().Perm()&0o072 != 0o070 {
 		return false

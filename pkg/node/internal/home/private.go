@@ -10,11 +10,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// makePrivate sets the mode of the data directory so that other users cannot read or
-// change its content. It changes the mode of a directory in use only to a stricter one.
-// If the mode of such a directory is too open, other users may already have read its
-// files: it then returns an error, or only a warning if just a group has access and the
-// files are private.
+// makePrivate sets the mode of the data directory so that other users cannot read or change its
+// contents. If the directory is not empty and its mode is too permissive, other users may already
+// have read its files. makePrivate then returns an error instead, or only a warning if access is
+// limited to a group and the files themselves are private.
 func makePrivate(path string, want os.FileMode) (warning string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -30,24 +29,23 @@ func makePrivate(path string, want os.FileMode) (warning string, err error) {
 		return "", os.Chmod(path, want)
 	}
 
-	volume := isGroupVolume(info) || info.Mode()&os.ModeSetgid != 0 && mode&0o007 == 0
+	volume := isGroupVolume(info) || (info.Mode()&os.ModeSetgid != 0 && mode&0o007 == 0)
 	open, err := openEntries(path, volume)
 	if err != nil {
 		return "", err
 	}
-	if open != "" || extra&0o007 != 0 && !volume {
-		return "", fmt.Errorf("the data directory %s has mode %04o: others could read or change what is in it; make it %04o with chmod", path, mode, want)
+	if open != "" || (extra&0o007 != 0 && !volume) {
+		return "", fmt.Errorf("the data directory %s has mode %04o: other users could read or change its contents; set it to %04o with chmod", path, mode, want)
 	}
-	return fmt.Sprintf("it has mode %04o: members of its group could replace what is in it", mode), nil
+	return fmt.Sprintf("it has mode %04o: members of its group could replace its contents", mode), nil
 }
 
-// OfflineFile exists while an archive is being turned into a cluster in this directory.
-// The other files are then incomplete, and no node starts.
+// OfflineFile exists while an offline restore is creating a cluster in this directory. The other
+// files are incomplete during that time, so a node refuses to start.
 const OfflineFile = "offline.json"
 
-// IsSpare reports whether a directory with an entry of this name still counts as empty.
-// That is the case for the lock, for what a new file system has, and for an unfinished
-// OfflineFile.
+// IsSpare reports whether a directory that contains name still counts as empty. This applies to
+// the lock file, lost+found and a partially written [OfflineFile].
 func IsSpare(name string) bool {
 	return name == "lock" || name == "lost+found" || strings.HasPrefix(name, disk.Unsaved+OfflineFile)
 }
@@ -63,11 +61,10 @@ func isEmptyDir(path string) bool {
 	return err == nil
 }
 
-// openEntries returns a file or directory in the data directory to which other users
-// have access, or "". If takeBack is true, it takes the access of the group away
-// instead: Kubernetes gives the files of a volume to its group at every mount. data/ is
-// not checked, because its modes are intended.
-func openEntries(path string, takeBack bool) (open string, err error) {
+// openEntries returns a file or directory in the data directory that other users can access, or "".
+// If fixGroup is true, it removes group access instead of reporting it, because Kubernetes grants
+// that access on every mount of a volume. It skips data/, which is meant to be shared.
+func openEntries(path string, fixGroup bool) (open string, err error) {
 	for _, dir := range []string{path, filepath.Join(path, "tls")} {
 		entries, err := os.ReadDir(dir)
 		if err != nil && !os.IsNotExist(err) {
@@ -81,11 +78,11 @@ func openEntries(path string, takeBack bool) (open string, err error) {
 			}
 
 			name := filepath.Join(dir, e.Name())
-			if !takeBack || info.Mode().Perm()&0o007 != 0 {
+			if !fixGroup || info.Mode().Perm()&0o007 != 0 {
 				return name, nil
 			}
 			if err := os.Chmod(name, info.Mode().Perm()&0o700); err != nil {
-				return "", store.Errorf(store.CodeRefused, "%s has mode %04o, and cannot be made private: %v", name, info.Mode().Perm(), err)
+				return "", store.Errorf(store.CodeRefused, "%s has mode %04o and cannot be made private: %v", name, info.Mode().Perm(), err)
 			}
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// crcTable is for the checksum at the end of a record, which is a JSON object. It covers
-// everything before it. All format versions must keep it in the same form.
+// crcTable is used for record checksums. A record is a JSON object whose last field is a checksum
+// of the preceding bytes. All format versions must keep this layout.
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
 
 // recordChecksum returns the last lines of a record, with the checksum.

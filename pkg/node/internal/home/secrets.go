@@ -18,9 +18,9 @@ func (d *Dir) SaveSecrets(ring pki.Keyring, c pki.Credentials) error {
 	return errors.Join(disk.Save(d.Disk, d.File("cluster.key"), ring.Encode()), d.saveTLS("tls", c))
 }
 
-// LoadSecrets reads the cluster keys and the credentials, and checks that they are
-// undamaged and belong to this node. Without the check, damage would show much later,
-// as a peer that refuses the connection or a value that cannot be opened.
+// LoadSecrets reads the cluster keys and the credentials, and checks that they are intact and
+// belong to this node. Otherwise corruption would surface much later, as a rejected connection or
+// a value that cannot be decrypted.
 func (d *Dir) LoadSecrets(self *Identity) (ring pki.Keyring, c pki.Credentials, err error) {
 	b, err := d.readRequired("cluster.key")
 	if err != nil {
@@ -36,8 +36,7 @@ func (d *Dir) LoadSecrets(self *Identity) (ring pki.Keyring, c pki.Credentials, 
 	return ring, c, err
 }
 
-// LoadTLS reads the certificate of a node, its key, and the certificates of the
-// authorities.
+// LoadTLS reads and validates the node's certificate, its TLS key and the CA certificates.
 func (d *Dir) LoadTLS(self *Identity) (c pki.Credentials, err error) {
 	for _, f := range []struct {
 		to   *[]byte
@@ -57,7 +56,7 @@ func (d *Dir) LoadTLS(self *Identity) (c pki.Credentials, err error) {
 	want := self.Certified()
 	same := id.NodeID == want.NodeID && id.Name == want.Name && id.ClusterID == want.ClusterID
 	if !same || id.Generation != want.Generation || id.Recovery != want.Recovery {
-		return c, store.Errorf(store.CodeIntegrity, "%s is the certificate of node %s (%s) of cluster %s, not that of the node in %s",
+		return c, store.Errorf(store.CodeIntegrity, "%s was issued to node %s (%s) of cluster %s and does not match %s",
 			d.File("tls", "node.crt"), id.NodeID, id.Name, id.ClusterID, d.File("node.json"))
 	}
 	return c, nil

@@ -22,7 +22,7 @@ const tlsNext = "tls.next"
 // disk. After a crash at any moment, either all three files are new or all are old. A
 // missing tls/ is created.
 func (d *Dir) ReplaceTLS(c pki.Credentials) error {
-	// 1. The new credentials, next to the old ones.
+	// 1. Write the new credentials next to the old ones.
 	if err := d.finishTLS(); err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (d *Dir) ReplaceTLS(c pki.Credentials) error {
 		return err
 	}
 
-	// 2. The exchange.
+	// 2. Exchange the two directories.
 	top, err := disk.Open(d.Path)
 	if err != nil {
 		return err
@@ -56,7 +56,7 @@ func (d *Dir) ReplaceTLS(c pki.Credentials) error {
 		return &os.LinkError{Op: "exchange", Old: d.File(tlsNew), New: d.File("tls"), Err: err}
 	}
 
-	// 3. The old credentials go.
+	// 3. Remove the old credentials.
 	if err := disk.SyncNames(d.Disk, top); err != nil {
 		return &os.PathError{Op: "sync", Path: d.Path, Err: err}
 	}

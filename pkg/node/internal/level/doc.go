@@ -1,6 +1,6 @@
-// Package level raises the level of the cluster's rules: which fields, values and kinds
-// of log entry there may be. A cluster starts at level 1, and every node of it has to know
-// a level before the leader raises to it, because a node that meets a newer entry stops.
+// Package level raises the cluster's feature level, which determines the fields, values and kinds of
+// log entries that are allowed. A cluster starts at level 1. The leader raises the level only when
+// every member supports the new one, because a node stops at an entry that it cannot read.
 //
-// Begin reading at Raiser.Raise. Package complete finds out which level a request needs.
+// Start reading at [Raiser.Raise]. Package complete determines which level a request needs.
 package level

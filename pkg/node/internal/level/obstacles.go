@@ -9,16 +9,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// obstacles are the members that keep the cluster from a level, by their names.
+// obstacles lists the names of the members that prevent raising the level.
 type obstacles struct {
-	old    []string // run a version that does not know the level
-	held   []string // know it and report less, because of --max-level
-	silent []string // have not answered
+	old    []string // run a version that does not support the level
+	held   []string // support the level but are limited by --max-level
+	silent []string // have not responded
 }
 
-// lookFor finds the members that keep the cluster from a level. An answer from before a time
-// does not count: the member may have been started with another version since.
-func (r *Raiser) lookFor(to uint32, since time.Time) (found obstacles, err error) {
+// findObstacles returns the members that are not ready for level to. It ignores responses from
+// before since, because the member may have restarted with another version.
+func (r *Raiser) findObstacles(to uint32, since time.Time) (found obstacles, err error) {
 	all, _, err := r.Members.Configuration()
 	if err != nil {
 		return found, err
@@ -31,7 +31,7 @@ func (r *Raiser) lookFor(to uint32, since time.Time) (found obstacles, err error
 		switch {
 		case !known, p.Seen.Before(since) && member.ID != r.Node.ID():
 			found.silent = append(found.silent, name)
-		case p.Level == 0, p.KnownLevel < to && to > 2: // versions that know level 1 alone say neither
+		case p.Level == 0, p.KnownLevel < to && to > 2: // versions that support only level 1 report neither field
 			found.old = append(found.old, name)
 		case p.Level < to:
 			found.held = append(found.held, name)
@@ -41,17 +41,17 @@ func (r *Raiser) lookFor(to uint32, since time.Time) (found obstacles, err error
 	return found, nil
 }
 
-// none reports whether nothing keeps the cluster from the level.
+// none reports whether all members are ready.
 func (o obstacles) none() bool { return len(o.old)+len(o.held)+len(o.silent) == 0 }
 
-// certain reports whether asking again would not help.
+// certain reports whether polling again would not help.
 func (o obstacles) certain() bool { return len(o.old)+len(o.held) > 0 }
 
-// refusal says what has to be done before the cluster can take the level.
+// refusal returns an error that names the members that are not ready and how to fix each.
 func (o obstacles) refusal(to uint32, because string) *store.Error {
 	var reasons, steps []string
 	if len(o.old) > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s: an older version", names(o.old)))
+		reasons = append(reasons, fmt.Sprintf("%s: older version", names(o.old)))
 		steps = append(steps, "upgrade "+names(o.old))
 	}
 	if len(o.held) > 0 {
@@ -59,15 +59,15 @@ func (o obstacles) refusal(to uint32, because string) *store.Error {
 		steps = append(steps, fmt.Sprintf("restart %s without --max-level", names(o.held)))
 	}
 	if len(o.silent) > 0 {
-		reasons = append(reasons, fmt.Sprintf("%s: no answer", names(o.silent)))
+		reasons = append(reasons, fmt.Sprintf("%s: not responding", names(o.silent)))
 		steps = append(steps, fmt.Sprintf("bring %s back or remove it from the cluster", names(o.silent)))
 	}
 
-	return store.Errorf(store.CodeRefused, "%s needs level %d of the cluster, for which not every node is ready (%s)", because, to, strings.Join(reasons, "; ")).
+	return store.Errorf(store.CodeRefused, "%s needs level %d of the cluster, but not all nodes are ready for it (%s)", because, to, strings.Join(reasons, "; ")).
 		WithHint("%s, then try again; nothing was changed", strings.Join(steps, ", "))
 }
 
-// names lists names for a sentence.
+// names joins names as in "a, b and c".
 func names(all []string) string {
 	if len(all) == 1 {
 		return all[0]

@@ -17,46 +17,45 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Members are those of the node's cluster.
+// Members provides the cluster's members and their status.
 type Members interface {
-	// Configuration returns the members of raft's newest configuration, with and without a
-	// vote, and the index of its log entry.
+	// Configuration returns the voters and non-voters in the latest Raft configuration, and the
+	// index of its log entry.
 	Configuration() (all []cluster.Member, index uint64, err error)
 
-	// AskAll asks every other member how it is, and returns when each has answered or has
-	// had its time.
+	// AskAll polls the status of all other members and waits until each responds or times out.
 	AskAll()
 
-	// LastHeard returns what a member, also this one, last said of itself, and when in
-	// Seen.
+	// LastHeard returns the latest status reported by a member, which may be this node. The Seen
+	// field holds the time of the report.
 	LastHeard(nodeID string) (cluster.Progress, bool)
 }
 
-// Options are what a Raiser needs of its node.
+// Options configures a [Raiser].
 type Options struct {
 	Node    core.Node
 	Members Members
 
-	// LockMembers keeps the members of the cluster as they are until unlock is called.
+	// LockMembers blocks membership changes until unlock is called.
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 
-	// Max is the newest level that this node takes part in: --max-level.
+	// Max is the highest level that this node agrees to (--max-level).
 	Max uint32
 
-	// Patience is how long a member that does not answer is asked, 3 s if zero.
+	// Patience is how long to keep polling an unresponsive member. The default is 3 seconds.
 	Patience time.Duration
 
 	Log    *slog.Logger
-	Record func(audit.Event) // is told of each step
+	Record func(audit.Event) // called each time the level is raised
 }
 
-// Raiser raises the level while its node leads.
+// Raiser raises the cluster's level. It works only on the leader.
 type Raiser struct {
 	Options
-	exceeded sync.Once // the log says that the cluster is above Max
+	exceeded sync.Once // logs once that the cluster is above Max
 }
 
-// defaultPatience is as long as a busy member may take to answer.
+// defaultPatience is long enough for a busy member to respond.
 const defaultPatience = 3 * time.Second
 
 // New returns the raiser of a node.
@@ -67,27 +66,28 @@ func New(o Options) *Raiser {
 	return &Raiser{Options: o}
 }
 
-// Ready returns the newest level that this node is ready for. Where the cluster is above Max,
-// that has no effect any more.
+// Ready returns the highest level that this node is ready for: Max, or the cluster's level if that
+// is already higher.
 func (r *Raiser) Ready() uint32 {
 	level := complete.Level(r.Node.Image())
 	if level > r.Max {
 		r.exceeded.Do(func() {
-			r.Log.Warn("--max-level has no effect: the level of the cluster is higher, and never falls", "level", level, "max_level", r.Max)
+			r.Log.Warn("--max-level has no effect: the cluster is already at a higher level, which cannot be lowered", "level", level, "max_level", r.Max)
 		})
 	}
 	return max(level, r.Max)
 }
 
-// Raise brings the cluster to at least a level, if every member has just said that it knows that level. Else
-// the error is of store.CodeRefused and names the nodes that do not. because is the value that needs the
-// level, such as "protected of tenant/acme"; it begins the message. No node joins during the call.
+// Raise raises the cluster to at least level to, after every member has confirmed that it is ready.
+// Otherwise it fails with [store.CodeRefused] and names the members that are not. because describes
+// what needs the level, such as "protected of tenant/acme", and starts the error message. No node
+// can join during the call.
 func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 	if complete.Level(r.Node.Image()) >= to {
 		return nil
 	}
 
-	// 1. Ask the members, who stay the same until the step is made.
+	// 1. Lock the membership and poll the members.
 	unlock, err := r.LockMembers(ctx)
 	if err != nil {
 		return err
@@ -97,34 +97,34 @@ func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 		return err
 	}
 
-	// 2. Another request may have needed the same.
+	// 2. A concurrent request may have raised the level already.
 	from := complete.Level(r.Node.Image())
 	if from >= to {
 		return nil
 	}
 
-	// 3. Make the step.
+	// 3. Propose the new level.
 	change, err := records.Change(mutation.SysLevel, mutation.Raise{Level: to})
 	if err != nil {
 		return err
 	}
 
 	_, index, err := r.Node.ProposeOwn(ctx, "", core.System, change)
-	if errors.Is(err, store.ErrUnknown) { // of the step, not of what needs it
-		return propose.NotProposed("it is not known yet whether the level of the cluster was raised")
+	if errors.Is(err, store.ErrUnknown) { // only the raise is uncertain; the caller's change was not proposed
+		return propose.NotProposed("it is not known yet whether the cluster level was raised")
 	}
 	if err != nil {
 		return err
 	}
 
-	r.Log.Info("raised the level of the cluster; versions that know only the level before cannot take part any more", "from", from, "to", to, "because", because)
+	r.Log.Info("raised the cluster level; versions that do not support it can no longer be members", "from", from, "to", to, "because", because)
 	r.Record(audit.Event{Actor: core.System, Type: string(mutation.SysLevel), Target: "cluster", Index: index, Revision: r.Node.Image().Revision(), Result: audit.OK})
 	return nil
 }
 
-// Check returns the error with which Raise would refuse now. It changes nothing.
+// Check is a dry run of [Raiser.Raise].
 func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
-	if err := r.Node.ConfirmLeadership(ctx); err != nil { // a refusal has to be of the newest members and state
+	if err := r.Node.ConfirmLeadership(ctx); err != nil { // decide on the latest members and state
 		return err
 	}
 	if complete.Level(r.Node.Image()) >= to {
@@ -134,7 +134,7 @@ func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
 	began := time.Now()
 	for {
 		r.Members.AskAll()
-		found, err := r.lookFor(to, began)
+		found, err := r.findObstacles(to, began)
 		if err != nil {
 			return err
 		}
@@ -154,5 +154,5 @@ func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
 	}
 }
 
-// askPause is the time between two questions to a member that does not answer.
+// askPause is the delay between polls of an unresponsive member.
 const askPause = 100 * time.Millisecond

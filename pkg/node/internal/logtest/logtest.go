@@ -1,4 +1,4 @@
-// Package logtest writes entries into the raft log of a node that does not run, for tests.
+// Package logtest lets tests append entries to the Raft log of a stopped node.
 package logtest
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 )
 
-// AppendEpoch writes the first command of a leader behind the log in a data directory, as
-// a leader does that reaches no other member. It returns the index of the entry.
+// AppendEpoch appends a new leader's first command to the log in a data directory, simulating a
+// leader that reached no other member. It returns the index of the entry.
 func AppendEpoch(t testing.TB, dir string, term uint64) (index uint64) {
 	t.Helper()
 	payload, err := json.Marshal(mutation.Epoch{Node: "n", Term: term})

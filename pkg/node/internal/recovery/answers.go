@@ -16,20 +16,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// Answer is a node of the cluster that runs during the recovery.
+// Answer identifies a node of the cluster that was found running during a recovery.
 type Answer struct {
-	Name       string // in its certificate
+	Name       string // from its certificate
 	NodeID     string
 	Address    string
 	Generation uint64
 }
 
-// askTimeout bounds the question to each address.
+// askTimeout limits the probe of each address.
 const askTimeout = 2 * time.Second
 
-// Ask finds the nodes that answer at the addresses of the last configurations, with the
-// credentials of a directory. A recovery would stop these nodes. The addresses of the
-// directories themselves are asked, too, because a directory may be a copy.
+// Ask probes every address in the directories' last configurations for running nodes, using the
+// credentials of s, and stores the results in o.Answers. A recovery would stop those nodes. Ask
+// also probes the directories' own addresses, because a directory may be a copy.
 func (o *Outlook) Ask(ctx context.Context, s *Survivor, dial func(ctx context.Context, address string) (net.Conn, error)) {
 	var addresses []string
 	for _, survivor := range o.All {
@@ -71,13 +71,12 @@ func (o *Outlook) Ask(ctx context.Context, s *Survivor, dial func(ctx context.Co
 	})
 }
 
-// errIdentified ends a handshake that has shown the certificate of the peer.
-var errIdentified = errors.New("the peer is known")
+// errIdentified aborts a handshake once the peer has presented its certificate.
+var errIdentified = errors.New("peer identified")
 
-// identifyPeer returns the identity of a peer, if it is a node of this generation of the
-// cluster or of a later one. A certificate counts even if it cannot be verified: the
-// authority may have been replaced since this directory was written. A false one can only
-// prevent a recovery.
+// identifyPeer returns the peer's identity if it is a node of this cluster, in this or a later
+// generation. It accepts unverifiable certificates, because the CA may have been replaced since
+// this directory was written. A forged certificate can only prevent a recovery.
 func (s *Survivor) identifyPeer(ctx context.Context, conn net.Conn) (id pki.Identity, ok bool) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{port.ProtocolRPC}, InsecureSkipVerify: true}
 	verify := func(tls.ConnectionState) error { return errIdentified }
@@ -97,14 +96,14 @@ func (s *Survivor) identifyPeer(ctx context.Context, conn net.Conn) (id pki.Iden
 			id, err = pki.IdentityOf(state.PeerCertificates[0])
 			ok = err == nil && id.ClusterID == s.ClusterID && id.Role == access.Node && id.Generation >= s.Generation
 		}
-		return verify(state) // this node shows its certificate to verified peers only
+		return verify(state) // present this node's certificate only to verified peers
 	}
-	tls.Client(conn, config).HandshakeContext(ctx) // its error says nothing more
+	tls.Client(conn, config).HandshakeContext(ctx) // only the peer's certificate matters
 	return id, ok
 }
 
-// Later returns an answer of a later generation: the cluster has gone on without these
-// directories. It returns nil if there is none.
+// Later returns a running node of a later generation, or nil. Such a node means that the cluster
+// was already recovered without these directories.
 func (o *Outlook) Later() *Answer {
 	for i, a := range o.Answers {
 		if a.Generation > o.Best.Generation {
@@ -114,9 +113,9 @@ func (o *Outlook) Later() *Answer {
 	return nil
 }
 
-// Lives reports whether the nodes that answer and those that could start on the
-// directories are a majority of the voters. A node that is not in the configuration was
-// let in by a majority after it, so it is proof enough.
+// Lives reports whether the running nodes and the startable directories together form a majority
+// of voters. A running node that is not in the configuration is proof enough, because a majority
+// must have admitted it later.
 func (o *Outlook) Lives() bool {
 	able := map[string]bool{}
 	for _, s := range o.All {

@@ -1,11 +1,10 @@
-// Package recovery makes a cluster of the remains of one, or of an archive. It works on data directories whose
-// nodes do not run.
+// Package recovery rebuilds a cluster from surviving data directories or from an archive. It works
+// only on the directories of stopped nodes.
 //
-// After the loss of a majority, Survey reads each directory that is left, Judge finds the
-// one that holds every acknowledged change, and Survivor.Recover makes its node the only
-// member of the next generation of the cluster. Offline founds a new cluster from an
-// archive in an empty directory.
+// After a quorum is lost, [Survey] reads each remaining directory, [Judge] picks the one with the
+// most complete log, and [Survivor.Recover] makes its node the only member of the cluster's next
+// generation. [Offline] creates a new cluster from an archive in an empty directory.
 //
-// The package does not start a node and does not decide for the operator: it says what
-// each choice would lose. Begin reading at Survivor and Outlook.
+// The package neither starts nodes nor decides for the operator: it reports what each choice would
+// lose. Start reading at [Survivor] and [Outlook].
 package recovery

@@ -18,21 +18,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// initialState is what the raft of a cluster of one begins with: a snapshot that knows one
-// member, and one entry behind it. The entry is committed, because a majority of one has
-// it.
+// initialState is the initial Raft state of a single-node cluster: a snapshot with one member,
+// followed by one log entry. The entry counts as committed, because the only member has it.
 type initialState struct {
 	clusterID string
 	image     *store.Image
 	self      raft.Server
-	command   *mutation.Command // of the entry
-	term      uint64            // of the entry; the node has voted for itself in it
+	command   *mutation.Command // the entry's command
+	term      uint64            // the entry's term, in which the node has voted for itself
 }
 
-// write writes the initial state as the directory raft/ of a node, and returns the state
-// behind the entry. Everything is durable when it returns, and was read back.
+// write stores the initial state in dir, which becomes the node's raft/, and returns the state after
+// the entry. All files are synced and verified before it returns.
 func (s *initialState) write(fs disk.FS, dir string) (*store.Image, error) {
-	// 1. Apply the command to know what comes of it.
+	// 1. Apply the command to compute the resulting state.
 	index := s.image.Index + 1
 	tx := s.image.Begin()
 	result := applier.Apply(tx, index, s.command)
@@ -42,14 +41,14 @@ func (s *initialState) write(fs disk.FS, dir string) (*store.Image, error) {
 
 	img, _ := tx.Freeze(index, s.term)
 
-	// 2. Write the three parts.
+	// 2. Write the snapshot, the log and the commit marker.
 	if err := s.writeSnapshot(fs, filepath.Join(dir, "snapshots")); err != nil {
 		return nil, err
 	}
 	if err := s.writeLog(fs, filepath.Join(dir, "raft.db"), img); err != nil {
 		return nil, err
 	}
-	if err := s.writeShown(fs, filepath.Join(dir, "committed"), img); err != nil {
+	if err := s.writeCommitted(fs, filepath.Join(dir, "committed"), img); err != nil {
 		return nil, err
 	}
 	if err := disk.SyncDir(fs, dir); err != nil {
@@ -65,7 +64,7 @@ func (s *initialState) write(fs disk.FS, dir string) (*store.Image, error) {
 		return nil, written.faults[0]
 	}
 	if written.image.Index != img.Index || written.image.StateDigest() != img.StateDigest() || len(written.members.Servers) != 1 {
-		return nil, store.Errorf(store.CodeIntegrity, "%s holds another state than was put into it", dir)
+		return nil, store.Errorf(store.CodeIntegrity, "the state read back from %s differs from the state written", dir)
 	}
 	return img, nil
 }
@@ -119,8 +118,8 @@ func (s *initialState) fillLog(log *raftlog.Store, img *store.Image) error {
 	})
 }
 
-// writeShown notes that the node has shown the state behind the entry.
-func (s *initialState) writeShown(fs disk.FS, path string, img *store.Image) error {
+// writeCommitted writes the commit marker for img.
+func (s *initialState) writeCommitted(fs disk.FS, path string, img *store.Image) error {
 	marker, _, _, err := publish.OpenCommitted(fs, path, s.clusterID)
 	if err != nil {
 		return err

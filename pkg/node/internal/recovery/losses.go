@@ -5,15 +5,15 @@ import (
 	"slices"
 )
 
-// Loss is a part of a log that a recovery would leave out.
+// Loss is a range of log entries that a recovery would discard.
 type Loss struct {
 	Of           *Survivor
 	From, To     uint64 // log indexes
 	Acknowledged bool   // these changes were acknowledged
-	Never        bool   // they never were committed; if both are false, it is unknown
+	Never        bool   // these changes were never committed; if both are false, it is unknown
 }
 
-// Choose continues from another directory than the best, and finds the losses.
+// Choose selects s instead of the best directory and recomputes the losses.
 func (o *Outlook) Choose(s *Survivor) {
 	if s == o.Best || s.Begun != 0 {
 		return
@@ -27,7 +27,7 @@ func (o *Outlook) Choose(s *Survivor) {
 // From returns the directory to continue from.
 func (o *Outlook) From() *Survivor { return cmp.Or(o.Chosen, o.Best) }
 
-// Costs reports whether a recovery would lose something that was acknowledged.
+// Costs reports whether a recovery would lose acknowledged changes.
 func (o *Outlook) Costs() bool {
 	return slices.ContainsFunc(o.Lost, func(l Loss) bool { return l.Acknowledged })
 }
@@ -41,13 +41,13 @@ func (o *Outlook) findLosses() {
 	}
 }
 
-// compare finds what a directory has and the chosen one has not. It also finds out how far the chosen log is
-// known to be committed.
+// compare records the entries of s that the chosen directory lacks. It also uses s to advance the
+// known commit index of the chosen log.
 func (o *Outlook) compare(s *Survivor) {
 	from := o.From()
 	missing, isMissing := from.firstMissing(s)
 
-	// 1. Entries whose effect the node has shown were acknowledged.
+	// 1. Entries that the node exposed to readers count as acknowledged.
 	shown := max(s.Shown, s.Snapshot)
 	acknowledged := uint64(0) // the last entry that is lost and was acknowledged
 	loseShown := func(first, last uint64) {
@@ -72,8 +72,8 @@ func (o *Outlook) compare(s *Survivor) {
 	from.committed = max(from.committed, min(s.Snapshot, from.LastIndex))
 	o.Unsure = from.unsure(from.committed)
 
-	// 2. The entries behind them may have been committed. A log that ends later has all
-	// that was committed before. If it lacks these entries, they never were.
+	// 2. Later entries may have been committed. A more up-to-date log has all earlier committed
+	// entries, so if such a log lacks them, they were never committed.
 	if !isMissing {
 		return
 	}
@@ -105,12 +105,12 @@ func (s *Survivor) firstMissing(other *Survivor) (first entry, found bool) {
 	return first, false
 }
 
-// endsLater reports whether the last entry of this log is later than that of another.
+// endsLater reports whether the log of s is more up to date than the other log, by term and index.
 func (s *Survivor) endsLater(than *Survivor) bool {
 	return cmp.Or(cmp.Compare(s.LastTerm, than.LastTerm), cmp.Compare(s.LastIndex, than.LastIndex)) > 0
 }
 
-// unsure counts the changes behind an index that is known to be committed.
+// unsure counts the commands after the index committed.
 func (s *Survivor) unsure(committed uint64) (count int) {
 	for _, e := range s.raft.entries {
 		if e.command && e.index > committed {

@@ -24,28 +24,27 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Offline founds a cluster from an archive, in a directory on which no node has run. The cluster gets the tenants
-// and keys of the archive, and an id, an authority and tokens of its own. Its revision continues that of the
-// archive.
+// Offline creates a new cluster from an archive, in an unused directory. The cluster gets the
+// archive's tenants and keys, but has its own ID, CA and tokens. Revisions continue from the
+// archive's revision.
 type Offline struct {
 	Dir     string
-	Name    string       // of the node; the host name if empty
-	Keys    *pki.Keyring // the archive is sealed under them; nil if there is no such file
+	Name    string       // node name; defaults to the host name
+	Keys    *pki.Keyring // cluster keys that decrypt the archive; nil if none were given
 	Archive *snapshot.Contents
 	Now     time.Time
 }
 
-// FoundedFrom is the cluster that was founded from an archive.
+// FoundedFrom describes a cluster created from an archive.
 type FoundedFrom struct {
 	ClusterID string // empty if nothing was done
 	NodeID    string
 	Name      string
 	Revision  uint64
-	KeyID     string // of the cluster key, empty if there is none yet
+	KeyID     string // ID of the cluster key, or empty if there is none yet
 }
 
-// Check returns what Found would make, or the reason why it would not. It changes nothing
-// on the disk.
+// Check is a dry run of [Offline.Found]. It changes nothing on disk.
 func (o *Offline) Check() (*FoundedFrom, error) {
 	if o.Name == "" {
 		o.Name, _ = os.Hostname()
@@ -70,7 +69,7 @@ func (o *Offline) Check() (*FoundedFrom, error) {
 	return f, nil
 }
 
-// CheckKeys opens every signing key of the archive.
+// CheckKeys verifies that o.Keys can decrypt every signing key in the archive.
 func (o *Offline) CheckKeys() error {
 	var ring pki.Keyring
 	if o.Keys != nil {
@@ -78,19 +77,19 @@ func (o *Offline) CheckKeys() error {
 	}
 	return records.CheckSealed(o.Archive.Image, ring, func(keyID string) error {
 		if o.Keys == nil {
-			return store.Errorf(store.CodeInvalid, "the signing keys in the archive are sealed under the cluster key %s", keyID).
-				WithHint("name a copy of the cluster.key of that id: --cluster-key-file FILE")
+			return store.Errorf(store.CodeInvalid, "the signing keys in the archive are encrypted with cluster key %s", keyID).
+				WithHint("pass a copy of the cluster.key that has this key: --cluster-key-file FILE")
 		}
 		if !slices.ContainsFunc(ring.Keys(), func(k pki.ClusterKey) bool { return k.ID() == keyID }) {
-			return store.Errorf(store.CodeIntegrity, "the signing keys in the archive are sealed under the cluster key %s, and the file has %s", keyID, ring.IDs()).
-				WithHint("the cluster.key of the cluster that the archive is of is needed, as it was when the archive was made")
+			return store.Errorf(store.CodeIntegrity, "the signing keys in the archive are encrypted with cluster key %s, but the key file has %s", keyID, ring.IDs()).
+				WithHint("use the cluster.key that the original cluster had when the archive was saved")
 		}
 		return nil
 	})
 }
 
-// checkEmpty refuses a directory in which there is something, unless an attempt has left
-// it that was cut short.
+// checkEmpty returns an error if the directory contains anything other than the leftovers of an
+// interrupted attempt.
 func (o *Offline) checkEmpty() error {
 	if err := home.CheckFree(o.Dir); err != nil {
 		return err
@@ -105,17 +104,17 @@ func (o *Offline) checkEmpty() error {
 	if len(names) > 5 {
 		more = fmt.Sprintf(" and %d more", len(names)-5)
 	}
-	hint := "choose another with --data-dir; nothing was changed"
+	hint := "choose another directory with --data-dir; nothing was changed"
 	if slices.Contains(names, "node.json") {
-		hint = "it is the directory of a node, and its cluster takes the archive with: cpctl restore FILE (without --offline);\n" + hint
+		hint = "this directory belongs to a node; to restore into its cluster, run: cpctl restore FILE (without --offline);\n" + hint
 	} else if slices.Contains(names, "cluster.key") {
-		hint = "move cluster.key to another place, and name it with --cluster-key-file; or " + hint
+		hint = "move cluster.key elsewhere and pass it with --cluster-key-file; or " + hint
 	}
-	return store.Errorf(store.CodeRefused, "%s is not empty: there is %s%s", o.Dir, strings.Join(names[:min(len(names), 5)], ", "), more).WithHint("%s", hint)
+	return store.Errorf(store.CodeRefused, "%s is not empty: it contains %s%s", o.Dir, strings.Join(names[:min(len(names), 5)], ", "), more).WithHint("%s", hint)
 }
 
-// entries returns the names in the directory, without those that an empty one may have and
-// those that an interrupted attempt has left.
+// entries lists the directory, omitting the names accepted by home.IsSpare and the leftovers of an
+// interrupted attempt.
 func (o *Offline) entries() (names []string, err error) {
 	entries, err := os.ReadDir(o.Dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -124,7 +123,7 @@ func (o *Offline) entries() (names []string, err error) {
 
 	_, missing := os.Lstat(filepath.Join(o.Dir, home.OfflineFile))
 	for _, e := range entries {
-		if !home.IsSpare(e.Name()) && (missing != nil || !isOfOffline(e.Name())) {
+		if !home.IsSpare(e.Name()) && (missing != nil || !isOfflineOutput(e.Name())) {
 			names = append(names, e.Name())
 		}
 	}
@@ -132,18 +131,18 @@ func (o *Offline) entries() (names []string, err error) {
 	return names, err
 }
 
-// isOfOffline reports whether Found makes a file or directory of this name.
-func isOfOffline(name string) bool {
+// isOfflineOutput reports whether Found creates a file or directory with this name.
+func isOfflineOutput(name string) bool {
 	made := []string{home.OfflineFile, "cluster.key", "tls", "raft", "node.json"}
 	return slices.Contains(made, name) || strings.HasPrefix(name, disk.Unsaved)
 }
 
-// Found makes the archive a cluster. If it is cut short, it can be done again.
+// Found creates the cluster. If it is interrupted, it can be run again.
 func (o *Offline) Found() (*FoundedFrom, error) { return FoundOn(disk.Real{}, o) }
 
-// FoundOn is Offline.Found on a disk of the caller's.
+// FoundOn is like [Offline.Found] but writes through fs.
 func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
-	// 1. Lock the directory, and look again whether it is empty.
+	// 1. Lock the directory and check that it is still empty.
 	f, err := o.Check()
 	if err != nil {
 		return nil, err
@@ -159,17 +158,17 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 		return nil, err
 	}
 	if len(names) > 0 {
-		return nil, store.Errorf(store.CodeRefused, "%s is not empty any more: there is %s", o.Dir, names[0])
+		return nil, store.Errorf(store.CodeRefused, "%s is no longer empty: it contains %s", o.Dir, names[0])
 	}
 
-	// 2. Fill it. While OfflineFile is there, no node starts on the directory.
+	// 2. Write the files. OfflineFile keeps a node from starting until they are complete.
 	mark := struct {
 		Archive string `json:"archive_sha256"`
 	}{o.Archive.SHA256}
 	if err := d.SaveRecord(home.OfflineFile, mark); err != nil {
 		return nil, err
 	}
-	if err := sweep(d); err != nil {
+	if err := removeLeftovers(d); err != nil {
 		return nil, err
 	}
 
@@ -178,7 +177,7 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 		return nil, err
 	}
 
-	// 3. It is whole.
+	// 3. Mark the directory as complete.
 	if err := disk.Remove(d.Disk, d.File(home.OfflineFile)); err != nil {
 		return nil, err
 	}
@@ -192,8 +191,8 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 	return f, nil
 }
 
-// sweep removes what an attempt has left that was cut short.
-func sweep(d *home.Dir) error {
+// removeLeftovers deletes the files of an interrupted attempt.
+func removeLeftovers(d *home.Dir) error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
 		return err
@@ -211,9 +210,9 @@ func sweep(d *home.Dir) error {
 	return disk.SyncDir(d.Disk, d.Path)
 }
 
-// fill writes everything that the directory of a node has.
+// fill writes all files of a node's data directory.
 func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
-	// 1. The keys, and a new cluster under them.
+	// 1. Write the keys and credentials of a new cluster.
 	if o.Keys == nil {
 		key, err := pki.NewClusterKey()
 		if err != nil {
@@ -234,7 +233,7 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 		return nil, err
 	}
 
-	// 2. The state.
+	// 2. Write the state.
 	initial, err := o.initialState(id, record)
 	if err != nil {
 		return nil, err
@@ -248,21 +247,21 @@ func (o *Offline) fill(d *home.Dir) (*home.Identity, error) {
 		return nil, err
 	}
 	if img.DataDigest() != o.Archive.Manifest.Digest {
-		return nil, store.Errorf(store.CodeIntegrity, "the state comes to digest %.12s, that of the archive is %.12s", img.DataDigest(), o.Archive.Manifest.Digest)
+		return nil, store.Errorf(store.CodeIntegrity, "the restored state has digest %.12s, but the archive has %.12s", img.DataDigest(), o.Archive.Manifest.Digest)
 	}
 
-	// 3. Who the node is.
+	// 3. Write node.json.
 	id.Phase = home.PhaseMember
 	return id, d.Save(id)
 }
 
-// keepRequestKey gives the new cluster the request key of the archive, with which the marks of
-// client secrets are made: without it every secret that a manifest names would count as a new one.
-// A key that the given cluster keys do not open is replaced.
+// keepRequestKey carries the archive's request key over to the new cluster. Fingerprints of client
+// secrets are derived from that key, so with a new key every secret in a manifest would look
+// changed. If the given cluster keys cannot decrypt the old key, the new key stays.
 func (o *Offline) keepRequestKey(found *mutation.Found) error {
 	archived := records.Found(o.Archive.Image)
 	var key pki.RequestKey
-	if archived.RequestKey == nil { // it was made of the cluster key
+	if archived.RequestKey == nil { // the request key was derived from the cluster key
 		i := slices.IndexFunc(o.Keys.Keys(), func(k pki.ClusterKey) bool { return k.ID() == archived.KeyID })
 		if i < 0 {
 			return nil
@@ -288,7 +287,7 @@ func (o *Offline) keepRequestKey(found *mutation.Found) error {
 	return nil
 }
 
-// initialState returns the state of the archive, and the command that founds the cluster.
+// initialState returns the archive's state and the command that creates the cluster.
 func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*initialState, error) {
 	// The cluster starts at the level of the archive, whose documents may need it.
 	level := max(o.Archive.Manifest.Level, mutation.FoundingLevel)
@@ -300,7 +299,7 @@ func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*ini
 
 	img := o.image()
 
-	// The first start of the node knows where it listens, and corrects the address.
+	// This is a placeholder. The node corrects the address when it first starts.
 	const address = "127.0.0.1:7700"
 	return &initialState{
 		clusterID: id.ClusterID,
@@ -321,8 +320,8 @@ func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*ini
 	}, nil
 }
 
-// image returns the tenants, keys and revocation record of the archive. Requests from before the archive
-// count as too old to be known: it may hold what became of them.
+// image returns a state with the archive's tenants, keys and revocation record. Requests that
+// predate the archive are treated as too old to retry, because it may already contain their effects.
 func (o *Offline) image() *store.Image {
 	tx := store.NewImage().Begin()
 	for _, prefix := range []string{"tenants/", "keys/"} {
@@ -331,10 +330,10 @@ func (o *Offline) image() *store.Image {
 		}
 	}
 	for doc := range o.Archive.Image.Scan(revocation.Prefix) {
-		_ = tx.Load(doc.Path, doc.Bytes) // reading the archive has loaded it in the same way
+		_ = tx.Load(doc.Path, doc.Bytes) // the same call succeeded when the archive was read
 	}
 
-	// Its time may be ahead, because a clock was wrong.
+	// The archive's time may be in the future if a clock was wrong.
 	counters := o.Archive.Image.Counters()
 	begin := min(counters.Time, store.TimeOf(o.Now))
 	initial := store.Counters{

@@ -9,30 +9,29 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Outlook is what can be made of the directories that are left of a cluster.
+// Outlook describes the options for recovering a cluster from its surviving directories.
 //
-// An acknowledged change is in the logs of a majority. A leader has every committed entry,
-// or it would not have been elected, and a follower has what its leader had. So of all
-// logs that are left, the one that ends latest holds every committed entry that any of
-// them holds: the one whose last entry has the highest term, and of these the longest. Its
-// directory is the best if it is whole. How far a node has shown its state says less,
-// because that lags behind the log.
+// An acknowledged change is in the logs of a majority. An elected leader has every committed entry,
+// and a follower has a prefix of its leader's log. So the most up-to-date surviving log (highest
+// last term, then highest index) holds every committed entry that any survivor holds. Its directory
+// is the best choice, provided it is intact. The index that a node has exposed to readers is weaker
+// evidence, because it lags behind the log.
 type Outlook struct {
 	All      []*Survivor
-	Best     *Survivor // nil if none of them is whole
-	Chosen   *Survivor // what the operator took instead of the best, nil if nothing
-	Why      string    // why the best is the best
-	Voters   int       // of the last configuration that is known
+	Best     *Survivor // nil if no directory is intact
+	Chosen   *Survivor // the operator's choice instead of Best, or nil
+	Why      string    // why Best was selected
+	Voters   int       // number of voters in the last known configuration
 	Missing  []cluster.Member
 	Majority bool // a majority of the voters could start as they are: nothing needs to be recovered
 	Lost     []Loss
-	Unsure   int            // changes that would be kept and were perhaps never acknowledged
-	Differ   [][2]*Survivor // pairs that are whole and end at the same entry with different states: one of each is wrong
-	Answers  []Answer       // nodes that run, of those that Ask has asked
+	Unsure   int            // number of kept changes that may never have been acknowledged
+	Differ   [][2]*Survivor // intact pairs with the same last entry but different states; one of each is wrong
+	Answers  []Answer       // running nodes found by Ask
 }
 
-// Judge finds the best of the directories. It refuses directories that are not of one
-// generation of one cluster.
+// Judge selects the best directory to recover from. All directories must belong to the same
+// generation of the same cluster.
 func Judge(all []*Survivor) (*Outlook, error) {
 	if err := checkBegunOnce(all); err != nil {
 		return nil, err
@@ -41,17 +40,17 @@ func Judge(all []*Survivor) (*Outlook, error) {
 		return nil, err
 	}
 
-	// 1. A recovery that was begun has decided already.
+	// 1. An interrupted recovery takes precedence.
 	o := &Outlook{All: all}
 	for _, s := range all {
 		if s.Begun != 0 {
 			o.Best = s
-			o.Why = fmt.Sprintf("its recovery as generation %d was begun and has to be finished", s.Begun)
+			o.Why = fmt.Sprintf("its recovery as generation %d was interrupted and must be finished", s.Begun)
 			return o, nil
 		}
 	}
 
-	// 2. The best is the first that is whole, by the end of its log.
+	// 2. Pick the intact directory with the most up-to-date log.
 	ranked := slices.SortedStableFunc(slices.Values(all), compareEnds)
 	best := slices.IndexFunc(ranked, (*Survivor).Whole)
 	if best < 0 {
@@ -60,7 +59,7 @@ func Judge(all []*Survivor) (*Outlook, error) {
 
 	o.Best = ranked[best]
 
-	// 3. What that means for the others.
+	// 3. Compare the other directories with it.
 	o.countVoters()
 	o.Differ = differing(ranked)
 	o.findLosses()
@@ -68,8 +67,8 @@ func Judge(all []*Survivor) (*Outlook, error) {
 	return o, nil
 }
 
-// compareEnds sorts the directory whose log ends latest to the front. Where logs end at
-// the same entry, a voter comes first, and then who has shown more of its state.
+// compareEnds sorts the most up-to-date log first. Ties go to voters, and then to the node that
+// has exposed the higher index to readers.
 func compareEnds(a, b *Survivor) int {
 	votes := 0
 	if a.Votes() != b.Votes() {
@@ -109,12 +108,12 @@ func (o *Outlook) countVoters() {
 	o.Majority = able > o.Voters/2
 }
 
-// reason says why the best is the best.
+// reason explains why o.Best was selected.
 func (o *Outlook) reason() string {
 	best := o.Best
 	end := fmt.Sprintf("(term %d, index %d)", best.LastTerm, best.LastIndex)
 
-	// 1. Compare it with the others.
+	// 1. Compare the best directory with the others.
 	var damaged []string
 	alone := true
 	sameEnd := true
@@ -133,9 +132,9 @@ func (o *Outlook) reason() string {
 		}
 	}
 
-	// 2. Say it.
+	// 2. Build the explanation.
 	if alone && len(damaged) == 0 {
-		return "it is the only one"
+		return "it is the only directory"
 	}
 
 	unusable := ""
@@ -144,14 +143,14 @@ func (o *Outlook) reason() string {
 	}
 	switch {
 	case alone:
-		return "it is the only one that is whole" + unusable
+		return "it is the only intact directory" + unusable
 	case sameEnd && len(o.Differ) > 0:
-		return "all that are whole end at the same entry " + end + ", and their states differ: it may be the wrong one" + unusable
+		return "all intact directories end at the same entry " + end + ", but their states differ, so this one may be wrong" + unusable
 	case sameEnd:
-		return "all that are whole end at the same entry " + end + unusable
+		return "all intact directories end at the same entry " + end + unusable
 	case slices.ContainsFunc(o.All, func(s *Survivor) bool { return s.endsLater(best) }):
-		return "of those that are whole its last entry is the latest " + end + unusable
+		return "it has the latest log entry among the intact directories " + end + unusable
 	}
 
-	return "its last entry is the latest " + end + ", so it holds every acknowledged change that any of them holds" + unusable
+	return "it has the latest log entry " + end + ", so it holds every acknowledged change found in any of the directories" + unusable
 }

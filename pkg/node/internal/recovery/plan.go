@@ -11,33 +11,32 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A recovery changes three things in a data directory that only mean something together:
-// raft/, tls/ and node.json. It first makes the next ones next to them: raft/ as UnfinishedRaft, and the rest in
-// File, which is written last. Before File is there, nothing has happened, and the next start removes
-// UnfinishedRaft. With File everything is decided. The next start of the node, or of the same command, does the
-// remaining steps.
+// A recovery must change raft/, tls/ and node.json atomically. It first writes the new raft/ as
+// UnfinishedRaft, and then everything else into File. Writing File is the commit point. Before it,
+// nothing has changed, and the next start removes UnfinishedRaft. After it, the next start of the
+// node or the next run of the command completes the remaining steps.
+//
 // raft.RecoverCluster is not used, because it leaves an unusable directory if it is interrupted.
 const (
 	File           = "recovering.json"
 	UnfinishedRaft = "raft.new"
 )
 
-// plan is the content of File: what the directory is about to become.
+// plan is the content of File. It describes the directory after the recovery.
 type plan struct {
 	Self    *home.Identity `json:"self"`
 	KeyPEM  string         `json:"key"`
 	CertPEM string         `json:"certificate"`
 	CAPEM   string         `json:"ca"`
 	Aside   string         `json:"aside"`  // the name under which the old raft/ is kept
-	Behind  []string       `json:"behind"` // names of the members that are left behind
+	Behind  []string       `json:"behind"` // names of the members that are dropped
 
-	Revision uint64 `json:"revision"` // of the state that the cluster starts from
-	Index    uint64 `json:"index"`    // of that state
-	Unsure   int    `json:"unsure"`   // changes in it that were perhaps never acknowledged
+	Revision uint64 `json:"revision"` // revision of the recovered state
+	Index    uint64 `json:"index"`    // log index of the recovered state
+	Unsure   int    `json:"unsure"`   // number of kept changes that may never have been acknowledged
 }
 
-// loadPlan returns the plan of a recovery that was begun in a data directory, nil if none
-// was.
+// loadPlan returns the plan of an unfinished recovery in d, or nil if there is none.
 func loadPlan(d *home.Dir) (*plan, error) {
 	p := new(plan)
 	found, err := d.LoadRecord(File, p)
@@ -48,27 +47,26 @@ func loadPlan(d *home.Dir) (*plan, error) {
 		return nil, err
 	}
 	if p.Self == nil || p.Aside == "" {
-		return nil, store.Errorf(store.CodeIntegrity, "%s says nothing", d.File(File))
+		return nil, store.Errorf(store.CodeIntegrity, "%s is incomplete", d.File(File))
 	}
 	return p, nil
 }
 
-// Finish finishes the recovery that was begun in a data directory. It returns nil if none
-// was.
+// Finish completes an interrupted recovery in d. It returns nil if there is none.
 func Finish(d *home.Dir) (*Recovered, error) {
 	p, err := loadPlan(d)
 	if p == nil || err != nil {
 		return nil, err
 	}
 	if err := p.finish(d); err != nil {
-		return nil, fmt.Errorf("finish the recovery that was begun in %s: %w", d.Path, err)
+		return nil, fmt.Errorf("finish the interrupted recovery in %s: %w", d.Path, err)
 	}
 	return p.outcome(d, true), nil
 }
 
-// finish does the remaining steps. The machine may stop at each step, and each may be done twice.
+// finish performs the remaining steps. Each is idempotent, so a crash at any point is safe.
 func (p *plan) finish(d *home.Dir) error {
-	// 1. The next raft/ takes the place of the old one.
+	// 1. Replace raft/.
 	_, err := os.Lstat(d.File(UnfinishedRaft))
 	if err == nil {
 		if err := keepRaft(d, p.Aside); err != nil {
@@ -81,7 +79,7 @@ func (p *plan) finish(d *home.Dir) error {
 		return err
 	}
 
-	// 2. So do the credentials and node.json.
+	// 2. Replace the credentials and node.json.
 	credentials := pki.Credentials{CertPEM: []byte(p.CertPEM), KeyPEM: []byte(p.KeyPEM), CAPEM: []byte(p.CAPEM)}
 	if err := d.ReplaceTLS(credentials); err != nil {
 		return err
@@ -90,19 +88,19 @@ func (p *plan) finish(d *home.Dir) error {
 		return err
 	}
 
-	// 3. The plan is done. If it came back after a power cut, it would replace a later
-	// certificate.
+	// 3. Remove the plan durably. If it reappeared after a power failure, it would overwrite a
+	// newer certificate.
 	if err := disk.Remove(d.Disk, d.File(File)); err != nil {
 		return err
 	}
 	return disk.SyncDir(d.Disk, d.Path)
 }
 
-// keepRaft keeps the old raft/ under another name. Where the file system cannot move it, the copy gets its name
-// when it is whole. The rest of raft/ is useless then.
+// keepRaft renames the old raft/ to name. If the file system cannot rename it, disk.Move copies it
+// and names the copy only when complete. So if name exists, what remains of raft/ can be deleted.
 func keepRaft(d *home.Dir, name string) error {
 	if _, err := os.Lstat(d.File("raft")); err != nil {
-		return nil // it was done before
+		return nil // already moved
 	}
 	if _, err := os.Lstat(d.File(name)); err == nil {
 		return disk.Remove(d.Disk, d.File("raft"))
@@ -110,7 +108,7 @@ func keepRaft(d *home.Dir, name string) error {
 	return disk.Move(d.Disk, d.File("raft"), d.File(name))
 }
 
-// outcome says what becomes of the directory by the plan.
+// outcome returns the result of carrying out the plan in d.
 func (p *plan) outcome(d *home.Dir, resumed bool) *Recovered {
 	return &Recovered{
 		Name:       p.Self.Name,

@@ -15,23 +15,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// raftState is what the directory raft/ of a node holds. The image is the state at the
-// end of the log, whether the last entries were committed or not.
+// raftState is the content of a node's raft/ directory. The image is the state after all log
+// entries, including any that were not committed.
 type raftState struct {
-	image    *store.Image // nil if it cannot be made
+	image    *store.Image // nil if the state cannot be rebuilt
 	members  raft.Configuration
-	snapshot raftlog.SnapshotMark // the image began with it
-	entries  []entry              // of the log, behind the snapshot
-	last     entry                // the last entry, or that of the snapshot if there is none behind it
+	snapshot raftlog.SnapshotMark // snapshot from which the replay started
+	entries  []entry              // log entries after the snapshot
+	last     entry                // last log entry, or the snapshot's if no entry follows it
 	term     uint64               // the newest term that raft knows
 
-	shown      publish.Committed // how far the node has shown its state
-	shownKnown bool              // false if the record of that is missing or damaged
+	shown      publish.Committed // commit marker: the last index exposed to readers
+	shownKnown bool              // false if the commit marker is missing or damaged
 
-	faults []error // the damage; there may still be an image
+	faults []error // damage found; image may still be valid
 }
 
-// entry is what tells an entry of the log from another one with the same index.
+// entry identifies a log entry.
 type entry struct {
 	index   uint64
 	term    uint64
@@ -50,12 +50,12 @@ func (r *raftState) has(index, term uint64) bool {
 	return at < uint64(len(r.entries)) && r.entries[at].term == term
 }
 
-// readRaft reads the directory raft/ of a node that does not run, and changes nothing in
-// it. Damage is among the faults. The error is of a disk that cannot be read, or of an
-// entry or a snapshot of a newer version.
+// readRaft reads the raft/ directory of a stopped node without changing it. Damage is recorded in
+// the result's faults. It returns an error only if the disk is unreadable, or if an entry or
+// snapshot was written by a newer version.
 func readRaft(dir, clusterID string) (*raftState, error) {
 	r := &raftState{image: store.NewImage()}
-	if err := r.readShown(filepath.Join(dir, "committed"), clusterID); err != nil {
+	if err := r.readCommitted(filepath.Join(dir, "committed"), clusterID); err != nil {
 		return nil, err
 	}
 
@@ -89,8 +89,8 @@ func readRaft(dir, clusterID string) (*raftState, error) {
 	return r, nil
 }
 
-// readShown reads how far the node has shown its state.
-func (r *raftState) readShown(path, clusterID string) error {
+// readCommitted reads the commit marker.
+func (r *raftState) readCommitted(path, clusterID string) error {
 	whole, err := publish.ReadMarker(path, &r.shown)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -109,7 +109,7 @@ func (r *raftState) readShown(path, clusterID string) error {
 	return nil
 }
 
-// readSnapshot reads the newest snapshot that is whole.
+// readSnapshot reads the newest intact snapshot.
 func (r *raftState) readSnapshot(dir, clusterID string) error {
 	snapshots := raftsnap.OpenReadOnly(dir)
 	metas, damaged, err := snapshots.Scan()
@@ -156,7 +156,7 @@ func (r *raftState) replay(log *raftlog.Store, snapshotDamaged bool) error {
 		r.term = term
 	}
 
-	// 1. Find the first entry behind the snapshot.
+	// 1. Find the first entry after the snapshot.
 	first, last, err := log.Bounds()
 	if err != nil {
 		return err
@@ -169,14 +169,14 @@ func (r *raftState) replay(log *raftlog.Store, snapshotDamaged bool) error {
 	if next > r.snapshot.Index+1 {
 		why := ""
 		if snapshotDamaged {
-			why = ", and the newer ones are damaged"
+			why = " (newer snapshots are damaged)"
 		}
-		return store.Errorf(store.CodeIntegrity, "%s begins at entry %d, and no snapshot goes that far%s: what was before it is lost", log.Path(), first, why)
+		return store.Errorf(store.CodeIntegrity, "%s starts at entry %d, but no snapshot reaches that index%s: the earlier entries are lost", log.Path(), first, why)
 	}
 
 	// 2. Apply the entries one at a time: a log may be larger than the memory.
 	state := fsm.New(fsm.Config{Image: r.image})
-	if err := r.checkShown(state.Image(), log.Path()); err != nil {
+	if err := r.checkCommitted(state.Image(), log.Path()); err != nil {
 		return err
 	}
 	if next > 0 {
@@ -189,14 +189,14 @@ func (r *raftState) replay(log *raftlog.Store, snapshotDamaged bool) error {
 	r.image = state.Image()
 	r.term = max(r.term, r.last.term)
 
-	// 3. The log must go as far as the state that the node has shown.
+	// 3. The log must reach the index in the commit marker.
 	if r.shownKnown && r.shown.Index > r.last.index {
-		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has shown entry %d: it is not the log it was", log.Path(), r.last.index, r.shown.Index)
+		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node had applied entry %d: the log was truncated or replaced", log.Path(), r.last.index, r.shown.Index)
 	}
 	return nil
 }
 
-// apply applies one entry of the log, if it is not one that raft keeps for itself.
+// apply records one log entry and applies it, unless it is internal to Raft.
 func (r *raftState) apply(state *fsm.FSM, log *raftlog.Store, index uint64) error {
 	e, err := log.Entry(index)
 	if err != nil {
@@ -214,25 +214,24 @@ func (r *raftState) apply(state *fsm.FSM, log *raftlog.Store, index uint64) erro
 	if err := state.Replay([]*raft.Log{e}); err != nil {
 		return err
 	}
-	return r.checkShown(state.Image(), log.Path())
+	return r.checkCommitted(state.Image(), log.Path())
 }
 
-// checkShown refuses a state that is not the one which the node has shown at the same
-// index.
-func (r *raftState) checkShown(img *store.Image, logPath string) error {
+// checkCommitted returns an error if img is at the commit marker's index but does not match it.
+func (r *raftState) checkCommitted(img *store.Image, logPath string) error {
 	if !r.shownKnown || r.shown.Index != img.Index {
 		return nil
 	}
 	if img.Term == r.shown.Term && img.StateDigest() == r.shown.Digest {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "%s comes to digest %.12s in term %d at entry %d; this node has shown %.12s in term %d",
+	return store.Errorf(store.CodeIntegrity, "replaying %s gives digest %.12s in term %d at entry %d, but this node had recorded %.12s in term %d",
 		logPath, img.StateDigest(), img.Term, img.Index, r.shown.Digest, r.shown.Term)
 }
 
-// nextEntry returns the index of the first entry behind the snapshot, 0 if there is none.
-// The log may hold entries of a leader that was deposed, if the machine stopped right
-// after the snapshot was installed. They were never committed, and do not count.
+// nextEntry returns the index of the first entry after the snapshot, or 0 if there is none. If the
+// machine stopped right after installing the snapshot, the log may still hold a deposed leader's
+// entries. Those were never committed and are ignored.
 func (r *raftState) nextEntry(log *raftlog.Store, first, last uint64) (uint64, error) {
 	if first == 0 || last <= r.snapshot.Index {
 		return 0, nil

@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Recovered is what a recovery has made of a directory.
+// Recovered is the result of a recovery.
 type Recovered struct {
 	Name       string
 	NodeID     string
@@ -27,21 +27,21 @@ type Recovered struct {
 	Generation uint64
 	Recovery   string
 	Aside      string   // path of the old raft/
-	Behind     []string // names of the members that were left behind
-	Revision   uint64   // of the state that the cluster starts from
-	Index      uint64   // of that state
-	Unsure     int      // changes in it that were perhaps never acknowledged
-	Resumed    bool     // the recovery had been begun before
+	Behind     []string // names of the members that were dropped
+	Revision   uint64   // revision of the recovered state
+	Index      uint64   // log index of the recovered state
+	Unsure     int      // number of kept changes that may never have been acknowledged
+	Resumed    bool     // whether an interrupted recovery was completed
 }
 
-// Recover makes the node of this directory the only member of the next generation of its
-// cluster. All entries of its log count from now on. If it is cut short, it can be done
-// again. The directory stays what it was until everything is decided (see File).
+// Recover makes this directory's node the only member of the cluster's next generation. All entries
+// in its log become committed. If Recover is interrupted, it can be run again. The directory is
+// unchanged until the commit point (see [File]).
 func (s *Survivor) Recover(now time.Time) (*Recovered, error) {
 	return RecoverOn(disk.Real{}, s, now)
 }
 
-// RecoverOn is Survivor.Recover on a disk of the caller's.
+// RecoverOn is like [Survivor.Recover] but writes through fs.
 func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
 	d := &home.Dir{Path: s.dir.Path, Disk: fs}
 	if err := home.CheckOwner(d.Path); err != nil {
@@ -54,11 +54,11 @@ func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
 		return nil, err
 	}
 
-	// 1. Decide what the directory is to become.
+	// 1. Plan the recovery.
 	aside := fmt.Sprintf("raft.before-%d", s.Generation+1)
 	if _, err := os.Lstat(d.File(aside)); !errors.Is(err, os.ErrNotExist) {
-		return nil, store.Errorf(store.CodeRefused, "%s is there already: this directory was recovered before, or is a copy of one that was", d.File(aside)).
-			WithHint("nothing was changed; if it is of no use any more, move it away")
+		return nil, store.Errorf(store.CodeRefused, "%s already exists: this directory was recovered before, or is a copy of a recovered directory", d.File(aside)).
+			WithHint("nothing was changed; if you no longer need it, move it elsewhere")
 	}
 
 	p, certificate, err := s.plan(aside, now)
@@ -71,7 +71,7 @@ func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
 		return nil, err
 	}
 
-	// 2. Write the next raft/ next to the old one, in place of the remains of an attempt that was cut short.
+	// 2. Write the new raft/ next to the old one, replacing leftovers of an interrupted attempt.
 	if err := disk.Remove(fs, d.File(UnfinishedRaft)); err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
 		return nil, errors.Join(err, disk.Remove(fs, d.File(UnfinishedRaft)))
 	}
 
-	// 3. From here on the recovery is decided.
+	// 3. Commit by saving the plan, then carry it out.
 	if err := d.SaveRecord(File, p); err != nil {
 		return nil, err
 	}
@@ -91,18 +91,17 @@ func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
 
 func (s *Survivor) checkRecoverable() error {
 	if s.Gone != "" {
-		return store.Errorf(store.CodeRefused, "the cluster cannot continue from %s: %s", s.Dir, s.Gone)
+		return store.Errorf(store.CodeRefused, "cannot recover the cluster from %s: %s", s.Dir, s.Gone)
 	}
 	if !s.Whole() {
-		return store.Errorf(store.CodeIntegrity, "the cluster cannot continue from %s: it is damaged", s.Dir).WithHint("see: cpctl recover plan --dir %s", store.ShellWord(s.Dir))
+		return store.Errorf(store.CodeIntegrity, "cannot recover the cluster from %s: it is damaged", s.Dir).WithHint("see: cpctl recover plan --dir %s", store.ShellWord(s.Dir))
 	}
 	return nil
 }
 
-// plan returns what the directory is to become, and the record of the node's next
-// certificate.
+// plan returns the recovery plan and the record of the node's new certificate.
 func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificate, error) {
-	// 1. The node as the only member of the next generation.
+	// 1. Create the node's identity in the next generation.
 	recovery, err := pki.NewRecovery()
 	if err != nil {
 		return nil, mutation.Certificate{}, err
@@ -115,7 +114,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 	self.Gone = ""
 	self.Voter = true
 
-	// 2. Its certificate, by the authority of the cluster.
+	// 2. Issue its certificate with the cluster's CA.
 	ca, err := records.Authority(s.Image, *s.keys)
 	if err != nil {
 		return nil, mutation.Certificate{}, err
@@ -128,7 +127,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 
 	certificate.Voter = true
 
-	// 3. The members that do not come along.
+	// 3. List the members that are dropped.
 	behind := []string{}
 	for _, m := range s.Members {
 		if m.ID != s.NodeID {
@@ -150,8 +149,8 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 	}, certificate, nil
 }
 
-// nextState returns what the raft of the next generation begins with: the state at the end
-// of the log, and a command that puts the recovery on record.
+// nextState returns the initial Raft state of the next generation: the state at the end of the
+// log, followed by a command that records the recovery.
 func (s *Survivor) nextState(p *plan, certificate mutation.Certificate, now time.Time) (*initialState, error) {
 	change, err := records.Change(mutation.SysRecover, mutation.Recover{
 		Generation:  p.Self.Generation,

@@ -2,8 +2,8 @@ package recovery
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// checkBegunOnce refuses two directories of one cluster in which a recovery was begun:
-// each would become a cluster of its own.
+// checkBegunOnce returns an error if two directories of one cluster have unfinished recoveries,
+// because each would become a separate cluster.
 func checkBegunOnce(all []*Survivor) error {
 	begun := map[string]*Survivor{}
 	for _, s := range all {
@@ -11,8 +11,8 @@ func checkBegunOnce(all []*Survivor) error {
 			continue
 		}
 		if first := begun[s.ClusterID]; first != nil {
-			return store.Errorf(store.CodeRefused, "recoveries of one cluster were begun in both %s (generation %d) and %s (generation %d)", first.Dir, first.Begun, s.Dir, s.Begun).
-				WithHint("only one of them can be the cluster: finish that one alone, with --dir for it only;\nnever start the other: empty it and join it to the first")
+			return store.Errorf(store.CodeRefused, "recoveries of the same cluster were started in both %s (generation %d) and %s (generation %d)", first.Dir, first.Begun, s.Dir, s.Begun).
+				WithHint("only one can become the cluster: finish its recovery by passing only that --dir;\nnever start the other as it is: empty it and join it to the recovered cluster")
 		}
 		begun[s.ClusterID] = s
 	}
@@ -20,8 +20,8 @@ func checkBegunOnce(all []*Survivor) error {
 	return nil
 }
 
-// checkOneCluster refuses directories that are not of one generation of one cluster. A
-// directory whose node.json cannot be read may be of any.
+// checkOneCluster returns an error unless all directories belong to the same generation of the same
+// cluster. It skips directories whose node.json is unreadable.
 func checkOneCluster(all []*Survivor) error {
 	var first *Survivor
 	for _, s := range all {
@@ -35,26 +35,26 @@ func checkOneCluster(all []*Survivor) error {
 
 		switch {
 		case s.ClusterID != first.ClusterID:
-			return store.Errorf(store.CodeInvalid, "%s is of cluster %s, %s of cluster %s", s.Dir, s.ClusterID, first.Dir, first.ClusterID).
-				WithHint("look at the directories of one cluster at a time")
+			return store.Errorf(store.CodeInvalid, "%s belongs to cluster %s, but %s belongs to cluster %s", s.Dir, s.ClusterID, first.Dir, first.ClusterID).
+				WithHint("pass the directories of only one cluster at a time")
 		case s.Generation != first.Generation:
 			older, newer := s, first
 			if older.Generation > newer.Generation {
 				older, newer = newer, older
 			}
-			return store.Errorf(store.CodeInvalid, "%s is of generation %d of the cluster, %s of generation %d", older.Dir, older.Generation, newer.Dir, newer.Generation).
-				WithHint("%s was left behind when the cluster was recovered; leave it out, and never start it again", older.Dir)
+			return store.Errorf(store.CodeInvalid, "%s belongs to generation %d of the cluster, but %s belongs to generation %d", older.Dir, older.Generation, newer.Dir, newer.Generation).
+				WithHint("%s was dropped when the cluster was recovered; omit it, and never start it again", older.Dir)
 		case s.Recovery != first.Recovery:
-			return store.Errorf(store.CodeInvalid, "%s and %s were both recovered as generation %d, independently", first.Dir, s.Dir, s.Generation).
-				WithHint("only one of them can be the cluster: keep one, stop the other for good, empty it and join it to the first")
+			return store.Errorf(store.CodeInvalid, "%s and %s were recovered independently as generation %d", first.Dir, s.Dir, s.Generation).
+				WithHint("only one can be the cluster: keep one, then stop the other, empty it and join it to the first")
 		}
 	}
 
 	return nil
 }
 
-// differing returns pairs of whole directories whose logs end at the same entry, and whose
-// states are not the same. Directories with the same last entry stand together in ranked.
+// differing returns pairs of intact directories that have the same last entry but different states.
+// Directories with the same last entry must be adjacent in ranked.
 func differing(ranked []*Survivor) (pairs [][2]*Survivor) {
 	var first *Survivor
 	for _, s := range ranked {

@@ -16,44 +16,43 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Survivor is the data directory of a node that does not run, as an operator sees it who
-// has lost the other members. It is locked until Close, so that no node starts on it.
-// Only Recover changes it.
+// Survivor describes the data directory of a stopped node that is a candidate for recovery. The
+// directory is locked until Close, so that no node starts on it. Only [Survivor.Recover] changes it.
 type Survivor struct {
 	Dir        string
 	Name       string
 	NodeID     string
 	ClusterID  string
 	Generation uint64
-	Recovery   string // id of the recovery that made the generation
+	Recovery   string // ID of the recovery that created this generation
 	Listen     string // the address that the node listened on
-	Address    string // the address by which the others reached it
+	Address    string // the node's advertised address
 
-	LastIndex uint64 // of the log, committed or not
+	LastIndex uint64 // index of the last log entry, committed or not
 	LastTerm  uint64
-	Snapshot  uint64           // index of the snapshot below the log
-	Shown     uint64           // index up to which the node has shown its state to anybody, 0 if that is not known
+	Snapshot  uint64           // index of the snapshot that precedes the log
+	Shown     uint64           // last index that the node exposed to readers, or 0 if unknown
 	Image     *store.Image     // the state at the end of the log, nil if it cannot be read
-	Members   []cluster.Member // of the last configuration in the log
-	Faults    []string         // damage, and other reasons why the cluster cannot continue from here
+	Members   []cluster.Member // members in the log's last configuration
+	Faults    []string         // damage and other obstacles to a recovery from this directory
 
-	// Each of these is empty if all is well.
-	Sealed string         // why the cluster key does not open the state
-	Nobody string         // fault of the node's credentials, without which it does not start
-	Drift  *cluster.Drift // the state was found not to be the majority's
-	Gone   string         // why the node is no longer a member, as far as it knows
-	Begun  uint64         // the generation of a recovery that was begun here and cut short
+	// These fields are zero for a healthy directory.
+	Sealed string         // why the cluster key cannot decrypt the state
+	Nobody string         // problem with the node's credentials that prevents it from starting
+	Drift  *cluster.Drift // set if the state was found to differ from the majority
+	Gone   string         // why the node is no longer a member, if it knows
+	Begun  uint64         // generation of an interrupted recovery in this directory
 
 	self      *home.Identity
 	dir       *home.Dir
 	raft      *raftState
-	keys      *pki.Keyring // a pointer, so that no print shows the keys
+	keys      *pki.Keyring // a pointer, so that printing a Survivor does not reveal the keys
 	begun     *plan
-	committed uint64 // index up to which the log is known to be committed, by all directories that were compared
+	committed uint64 // highest index known to be committed, based on all compared directories
 }
 
-// Survey reads the data directory of a node and locks it. The directory of a running node
-// is refused, and one that is of no node is invalid. Damage is among the Faults.
+// Survey locks and reads a node's data directory. It fails if the node is running or if dir is not
+// a data directory. Damage is reported in the result's Faults.
 func Survey(dir string) (*Survivor, error) {
 	locked, err := home.OpenExisting(dir)
 	if err != nil {
@@ -70,7 +69,7 @@ func Survey(dir string) (*Survivor, error) {
 // Close unlocks the directory.
 func (s *Survivor) Close() error { return s.dir.Close() }
 
-// Whole reports whether the cluster can continue from this directory.
+// Whole reports whether the directory is intact, so that the cluster can be recovered from it.
 func (s *Survivor) Whole() bool {
 	return s.Image != nil && s.Sealed == "" && s.Begun == 0 && s.Drift == nil && s.Gone == ""
 }
@@ -83,10 +82,9 @@ func (s *Survivor) Votes() bool {
 	return slices.ContainsFunc(s.Members, func(m cluster.Member) bool { return m.ID == s.NodeID && m.Voter })
 }
 
-// read fills in what the directory says. It returns an error if that cannot be known;
-// damage is a fault.
+// read fills in s from the directory. Damage is added to s.Faults; other failures are returned.
 func (s *Survivor) read() error {
-	// 1. Who the node is.
+	// 1. Read the node's identity.
 	self, err := s.dir.Load()
 	if errors.Is(err, store.ErrIntegrity) {
 		s.addFault(err)
@@ -101,7 +99,7 @@ func (s *Survivor) read() error {
 
 	s.identify(self)
 
-	// 2. What the node has noted about its state.
+	// 2. Read the drift marker and any recovery plan.
 	if err := s.readDrift(); err != nil {
 		return err
 	}
@@ -109,10 +107,10 @@ func (s *Survivor) read() error {
 		return err
 	}
 	if s.begun != nil {
-		return nil // raft/ may be on its way to another place
+		return nil // raft/ may be partially moved
 	}
 
-	// 3. The log and the snapshots.
+	// 3. Read the log and the snapshots.
 	s.raft, err = readRaft(s.dir.File("raft"), s.ClusterID)
 	if err != nil {
 		return err
@@ -129,18 +127,18 @@ func (s *Survivor) read() error {
 	}
 	s.committed = max(s.Shown, s.Snapshot)
 
-	// 4. The state, and whether the node can use it.
+	// 4. Check that the node can use the state.
 	if s.raft.image != nil && s.isOwnState(s.raft.image) {
 		s.Image = s.raft.image
 		s.Members = records.Members(s.raft.members, s.Image)
-		s.Sealed = s.openAuthority()
+		s.Sealed = s.decryptCA()
 		s.checkCredentials()
 	}
 
 	return nil
 }
 
-// identify takes over what node.json says.
+// identify copies the fields of node.json into s.
 func (s *Survivor) identify(self *home.Identity) {
 	s.self = self
 	s.Name = self.Name
@@ -163,8 +161,7 @@ func (s *Survivor) identify(self *home.Identity) {
 	}
 }
 
-// readDrift looks for the mark of a state that is not the majority's. A damaged mark
-// counts as one.
+// readDrift reads the drift marker. A damaged marker also counts as drift.
 func (s *Survivor) readDrift() (err error) {
 	s.Drift, err = check.Load(s.dir)
 	switch {
@@ -173,13 +170,13 @@ func (s *Survivor) readDrift() (err error) {
 	case err != nil:
 		return err
 	case s.Drift != nil:
-		s.Faults = append(s.Faults, fmt.Sprintf("its state was found not to be that of the majority, at index %d: it is not to be gone on with", s.Drift.Index))
+		s.Faults = append(s.Faults, fmt.Sprintf("its state differed from the majority at index %d and must not be used for recovery", s.Drift.Index))
 	}
 
 	return nil
 }
 
-// readPlan looks for a recovery that was begun here and cut short.
+// readPlan reads the plan of an interrupted recovery, if there is one.
 func (s *Survivor) readPlan() (err error) {
 	s.begun, err = loadPlan(s.dir)
 	if errors.Is(err, store.ErrIntegrity) {
@@ -195,24 +192,24 @@ func (s *Survivor) readPlan() (err error) {
 	return nil
 }
 
-// isOwnState reports whether the state is of the cluster and the generation that node.json
-// names.
+// isOwnState reports whether img is consistent with the generation and recovery in node.json. If
+// not, it adds a fault.
 func (s *Survivor) isOwnState(img *store.Image) bool {
 	f := records.Found(img)
 	if f.ClusterID == "" {
-		s.Faults = append(s.Faults, "it holds no state of a cluster yet: it was on its way into one")
+		s.Faults = append(s.Faults, "it has no cluster state yet: the node had not finished creating or joining a cluster")
 		return false
 	}
-	if f.Generation > s.Generation || f.Generation == s.Generation && f.Recovery != s.Recovery {
-		s.Faults = append(s.Faults, fmt.Sprintf("raft is of generation %d, node.json of generation %d, or of another recovery: they are not of one directory", f.Generation, s.Generation))
+	if f.Generation > s.Generation || (f.Generation == s.Generation && f.Recovery != s.Recovery) {
+		s.Faults = append(s.Faults, fmt.Sprintf("raft/ (generation %d) and node.json (generation %d) come from different generations or recoveries", f.Generation, s.Generation))
 		return false
 	}
 	return true
 }
 
-// openAuthority opens the private key of the cluster's authority, which certifies the node
-// of the next generation. It returns why that fails, "" if it does not.
-func (s *Survivor) openAuthority() string {
+// decryptCA checks that the CA's private key can be decrypted, since a recovery needs it to issue
+// the node's new certificate. It returns the reason for a failure, or "".
+func (s *Survivor) decryptCA() string {
 	b, err := os.ReadFile(s.dir.File("cluster.key"))
 	if errors.Is(err, os.ErrNotExist) {
 		return "cluster.key is missing"
@@ -234,14 +231,14 @@ func (s *Survivor) openAuthority() string {
 	return ""
 }
 
-// checkCredentials looks whether the node could start with the certificate in tls/.
+// checkCredentials adds a fault if the node could not start with the certificate in tls/.
 func (s *Survivor) checkCredentials() {
 	_, err := s.dir.LoadTLS(s.self)
 	if err == nil {
 		return
 	}
 	s.Nobody = s.relative(err)
-	s.Faults = append(s.Faults, s.Nobody+": put it back from a copy of this directory and start the node, or a recovery replaces it")
+	s.Faults = append(s.Faults, s.Nobody+": restore it from a copy of this directory and start the node, or run a recovery to replace it")
 }
 
 func (s *Survivor) addFault(err error) { s.Faults = append(s.Faults, s.relative(err)) }

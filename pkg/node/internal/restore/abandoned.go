@@ -5,10 +5,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/staging"
 )
 
-// DropAbandoned drops an abandoned stage: its upload has ended and could not drop it. The leader calls it from
-// time to time.
+// DropAbandoned aborts a stage that was left open by an upload that has ended. The leader calls it
+// periodically.
 func (r *Restorer) DropAbandoned() {
-	// The state comes first: a stage that is opened after this look is another one.
+	// Read the state before checking the turn, so that a newly opened stage is never aborted.
 	open := r.Node.Image().OpenStage()
 	if open == nil || !r.Turn.Idle() {
 		return

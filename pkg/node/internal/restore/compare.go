@@ -53,16 +53,16 @@ func (g *goal) bindings(live *store.Image, now store.Time) records.Bindings {
 	})
 }
 
-// report lists what stays revoked and whose access ends.
+// report fills in the credentials that stay revoked and the certificates and tokens to be revoked.
 func (g *goal) report(effects *cluster.SideEffects, bindings records.Bindings) {
 	stillRevoked, reinstated := g.revoked.report()
 	effects.SetLists(stillRevoked, reinstated, bindings.Fields())
 	effects.RevocationsChecked = true
 }
 
-// compare finds out what a restore would change in the live state, and what it needs.
+// compare computes the changes that a restore would make to live, and the disk space they need.
 func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req Request, actor string) (d *difference, err error) {
-	// 1. The state to be.
+	// 1. Compute the target state.
 	d = &difference{goal: &goal{archived: contents.Image}, need: room{archive: contents.Size}}
 	if req.WithoutKeys {
 		d.kept, err = r.keepKeys(contents.Image, live, actor)
@@ -87,7 +87,7 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 		Revision: live.Revision(),
 	}
 
-	// 2. The documents that differ, and the keys that are lost with them.
+	// 2. List the documents that differ and the signing keys that would be lost.
 	for change := range snapshot.Diff(live, d.target) {
 		was := live.Get(change.Path)
 		is := d.target.Get(change.Path)
@@ -106,7 +106,7 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 		d.result.LostKeys = append(d.result.LostKeys, lost...)
 	}
 
-	// 3. The keysets that have to be generated.
+	// 3. Account for the keysets that must be generated.
 	if d.kept != nil {
 		d.addMissingKeysets()
 		d.result.LostSettings = d.kept.lost
@@ -152,8 +152,8 @@ func (d *difference) lowersMaxAge(live *store.Image) bool {
 	return false
 }
 
-// level returns the lowest level of rules at which the state can have what the restore
-// brings, and what needs it.
+// level returns the lowest cluster level that supports the restored documents, and a description
+// of the document or field that requires it.
 func (d *difference) level() (level uint32, because string) {
 	level = mutation.FoundingLevel
 	for _, change := range d.result.Changes {
@@ -165,7 +165,7 @@ func (d *difference) level() (level uint32, because string) {
 		doc, err := store.DecodeDoc(change.Path, is.Bytes)
 		if err != nil {
 			level = max(level, complete.StoredLevel)
-			because = fmt.Sprintf("%s of the archive, which no request could bring in,", change.Path)
+			because = fmt.Sprintf("%s of the archive, which would fail validation in a request,", change.Path)
 			continue
 		}
 		needed, member := store.LevelOf(doc)
@@ -199,8 +199,8 @@ func (d *difference) addMissingKeysets() {
 	slices.SortFunc(d.result.Changes, func(a, b snapshot.Change) int { return strings.Compare(a.Path, b.Path) })
 }
 
-// lostKeys names the keys that a keyset has now and not afterwards. What they have signed
-// can no longer be verified then.
+// lostKeys lists the unrevoked keys of keyset was that are missing or revoked in keyset is. Tokens
+// signed with them can no longer be verified.
 func lostKeys(was, is *store.Doc) ([]string, error) {
 	before, err := store.Stored[store.Keyset](was)
 	if err != nil {

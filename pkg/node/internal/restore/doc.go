@@ -1,18 +1,19 @@
-// Package restore has an archive take the place of the state of a running cluster.
+// Package restore replaces the state of a running cluster with the contents of an archive.
 //
-// Tenants, clients, scopes and keys become those of the archive, on all nodes at one revision or on none. The
-// documents that differ go through the log into a stage, while others keep writing. Then writers wait for a
-// moment, and one command switches the stage in. Begin reading at Restorer.Restore; upload has the second half.
+// Tenants, clients, scopes and keys are replaced atomically, at one revision on all nodes. The
+// documents that differ are uploaded through the log into a stage while other writes continue. Then
+// writes pause briefly, and a single command commits the stage. Start reading at
+// [Restorer.Restore]; upload.go has the staging and the commit.
 //
 // Keys, secrets and registration tokens that were revoked since the archive was saved stay revoked:
 // revokedFilter edits the archived documents, and keeps doing so for revocations during the upload.
 //
-// raft.Restore is never called: it changes the leader first, and a leader that is cut off then can end with
-// another state than its followers.
+// raft.Restore is never used: it changes the leader's state first, so a leader that is partitioned
+// at that moment can diverge from its followers.
 //
-// A Keeper saves the state as it was before the last restores, in before/ of the data directory: an
-// operator who restored the wrong archive restores one of these. Deletions does the same in deleted/
-// for requests that delete tenants.
+// Before each restore, a [Keeper] saves the state to before/ in the data directory, so that an
+// operator can undo a mistaken restore. [Deletions] does the same in deleted/ for requests that
+// delete tenants.
 //
-// A new cluster from an archive, and the repair of one node, are not done here.
+// Package recovery creates a new cluster from an archive, and package check repairs a single node.
 package restore

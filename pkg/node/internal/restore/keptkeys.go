@@ -14,15 +14,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A generated keyset has about this many keys, and this many bytes with the published set.
+// These are the number of keys in a generated keyset and its approximate size, including the JWKS.
 const (
 	keysInNewKeyset = 2
 	newKeysetBytes  = 8 << 10
 )
 
-// keptKeys is the aim of a restore without keys: the tenants, clients and scopes of an
-// archive with the keysets, and the secrets in settings, that this cluster has. A tenant that the cluster does not have,
-// and that had keys in the archive, gets a new keyset, as its first rotation would make it.
+// keptKeys builds the target state of a restore with --without-keys: the archive's tenants, clients
+// and scopes, combined with the live keysets and the live secrets in settings. A tenant that has
+// keys in the archive but does not exist in the cluster gets a new keyset, as on its first rotation.
 type keptKeys struct {
 	restorer *Restorer
 	actor    string
@@ -35,7 +35,7 @@ type keptKeys struct {
 func (r *Restorer) keepKeys(archive, live *store.Image, actor string) (*keptKeys, error) {
 	k := &keptKeys{restorer: r, actor: actor, target: archive.Begin()}
 
-	// 1. Take those of the archive out.
+	// 1. Remove the archive's keysets.
 	var owners []string
 	for owner := range keysets(archive) {
 		owners = append(owners, owner)
@@ -46,7 +46,7 @@ func (r *Restorer) keepKeys(archive, live *store.Image, actor string) (*keptKeys
 		}
 	}
 
-	// 2. Put the live ones in.
+	// 2. Add the live keysets.
 	for owner, doc := range keysets(live) {
 		if !k.hasOwner(owner) {
 			continue
@@ -56,12 +56,12 @@ func (r *Restorer) keepKeys(archive, live *store.Image, actor string) (*keptKeys
 		}
 	}
 
-	// 3. The secrets in settings are those of this cluster, too.
+	// 3. Use the live secrets in settings too.
 	if err := k.keepSecrets(archive, live); err != nil {
 		return nil, err
 	}
 
-	// 4. Note who has no keyset now.
+	// 4. Record the owners that need a new keyset.
 	for _, owner := range owners {
 		stays := owner != store.GlobalOwner && live.Get(store.TenantPath(owner)) != nil
 		if !stays && k.target.Get(store.KeysetPath(owner)) == nil {
@@ -72,7 +72,7 @@ func (r *Restorer) keepKeys(archive, live *store.Image, actor string) (*keptKeys
 	return k, nil
 }
 
-// keepSecrets puts the live secrets in the place of those in the settings of an archive.
+// keepSecrets replaces the secrets in the archive's settings with the live ones.
 func (k *keptKeys) keepSecrets(archive, live *store.Image) error {
 	for doc := range archive.Scan("tenants/") {
 		if len(store.SettingSecrets(doc.Bytes)) == 0 {
@@ -126,26 +126,26 @@ func keysets(img *store.Image) iter.Seq2[string, *store.Doc] {
 	}
 }
 
-// hasOwner reports whether an owner of keys is there after the restore.
+// hasOwner reports whether a keyset's owner exists after the restore.
 func (k *keptKeys) hasOwner(owner string) bool {
 	return owner == store.GlobalOwner || k.target.Get(store.TenantPath(owner)) != nil
 }
 
-// image returns the state to be, as it is now.
+// image returns the current target state.
 func (k *keptKeys) image() *store.Image {
 	img, _ := k.target.Freeze(0, 0)
 	return img
 }
 
-// generate makes the keysets that are missing. An RSA key takes a tenth of a second, so
-// half of the processors work on them while the rest serves.
+// generate creates the missing keysets. An RSA key takes about 100 ms, so generate uses half of the
+// processors and leaves the rest for serving requests.
 func (k *keptKeys) generate(ctx context.Context, live *store.Image, revision uint64) error {
 	sealingKey, err := k.restorer.Keys.SealingKey(live)
 	if err != nil {
 		return err
 	}
 
-	// 1. Generate them side by side.
+	// 1. Generate the keysets in parallel.
 	docs := make([]*store.Doc, len(k.missing))
 	errs := make([]error, len(k.missing))
 	free := make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
@@ -164,10 +164,10 @@ func (k *keptKeys) generate(ctx context.Context, live *store.Image, revision uin
 
 	working.Wait()
 	if ctx.Err() != nil {
-		return propose.NotProposed("the time was over while new signing keys were made").WithHint("give it more with --timeout, at most 1h")
+		return propose.NotProposed("timed out while generating new signing keys").WithHint("increase --timeout, up to 1h")
 	}
 
-	// 2. Put them into the state to be.
+	// 2. Add them to the target state.
 	for i, doc := range docs {
 		if errs[i] != nil {
 			return errs[i]
@@ -180,8 +180,8 @@ func (k *keptKeys) generate(ctx context.Context, live *store.Image, revision uin
 	return nil
 }
 
-// newKeyset makes a keyset as a document of an archive: with its revisions, which
-// applying leaves as they are.
+// newKeyset generates a keyset document. Like an archived document, it carries its own revisions,
+// which the applier does not change.
 func (k *keptKeys) newKeyset(owner, alg string, sealingKey pki.ClusterKey, revision uint64) (*store.Doc, error) {
 	keyset, err := complete.NewKeyset(owner, alg, sealingKey, k.actor, k.restorer.Node.Now())
 	if err != nil {
@@ -192,9 +192,9 @@ func (k *keptKeys) newKeyset(owner, alg string, sealingKey pki.ClusterKey, revis
 	return store.NewDoc(store.KeysetPath(owner), store.Encode(keyset))
 }
 
-// follow takes over the change of a keyset that was made while the restore was under way,
-// such as a rotation. It reports whether it did. A nil k keeps no keys.
-func (k *keptKeys) follow(path string, live *store.Image) (bool, error) {
+// adoptChange copies a keyset change made during the restore, such as a rotation, into the target
+// state, and reports whether it did. It does nothing if k is nil.
+func (k *keptKeys) adoptChange(path string, live *store.Image) (bool, error) {
 	if k == nil || !strings.HasPrefix(path, "keys/") {
 		return false, nil
 	}
@@ -206,7 +206,7 @@ func (k *keptKeys) follow(path string, live *store.Image) (bool, error) {
 
 	now := live.Get(path)
 	if now == nil || !k.hasOwner(ref.Tenant) {
-		return false, nil // it goes, or its tenant comes back with what it had
+		return false, nil // the restore removes the keyset, or restores its tenant with the earlier keys
 	}
 	return true, k.target.Load(path, now.Bytes)
 }

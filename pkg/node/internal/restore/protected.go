@@ -22,6 +22,6 @@ func checkProtected(live *store.Image, changes []snapshot.Change) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return store.Errorf(store.CodeRefused, "the archive does not have what is protected: tenant %s; nothing was changed", strings.Join(names, ", ")).
-		WithHint("to let it go: cpctl tenant update %s --set protected=false", names[0])
+	return store.Errorf(store.CodeRefused, "the restore would delete protected tenant %s; nothing was changed", strings.Join(names, ", ")).
+		WithHint("to allow the deletion: cpctl tenant update %s --set protected=false", names[0])
 }

@@ -2,27 +2,26 @@ package restore
 
 import "fmt"
 
-// Operation is the name by which the state remembers that a restore was carried out.
+// Operation is the operation name under which a restore is recorded in the request table.
 const Operation = "restore"
 
-// Request is about the call of a restore; the archive is the change. It has the fields
-// of cluster.RestoreRequest. The type is separate because programs know ID and Expect by
-// these names here, and as RequestID and ExpectRevision there.
+// Request holds the options of a restore. It mirrors cluster.RestoreRequest, but is a separate type
+// for API compatibility: ID and Expect are named RequestID and ExpectRevision there.
 type Request struct {
 	ID     string
-	AgeUS  int64 // since the caller first made it, microseconds
-	NoTime bool  // the id tells nothing of its age
+	AgeUS  int64 // microseconds since the caller's first attempt
+	NoTime bool  // the age of the request is unknown
 	DryRun bool
-	Expect *uint64 // the revision that the archive is to replace; nil: any
+	Expect *uint64 // revision that the state must have, or nil for any
 
-	WithoutKeys bool // the keysets of this cluster stay, and those of the archive are not looked at
+	WithoutKeys bool // keep the cluster's keysets and ignore those in the archive
 
 	// ReinstateRevoked restores the archive exactly, including credentials that were revoked since.
 	ReinstateRevoked bool
 }
 
-// change returns what the digest of the request covers. Two restores of one request id
-// are the same if it is. archive is the checksum of the archive.
+// change returns the input of the request digest, which tells a retry from a different restore
+// with the same request ID. archive is the archive's checksum. The text must not be reworded.
 func (r Request) change(archive string) []byte {
 	if r.Expect != nil {
 		archive += fmt.Sprintf(" over revision %d", *r.Expect)

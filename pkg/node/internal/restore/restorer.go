@@ -20,38 +20,37 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Keys are the cluster keys.
+// Keys provides access to the cluster keys.
 type Keys interface {
 	complete.Keys
 
-	// CheckArchive returns an error unless the signing keys of an archive open with a
-	// cluster key of this cluster.
+	// CheckArchive returns an error unless the cluster keys can decrypt the archive's signing keys.
 	CheckArchive(archive *store.Image) error
 
 	// Authenticate checks the origin of an archive with the current cluster keys.
 	Authenticate(snapshot.Proof) snapshot.Authenticity
 }
 
-// Options are what a restorer needs.
+// Options configures a [Restorer].
 type Options struct {
 	Node      core.Node
 	Keys      Keys
 	Levels    core.Levels
-	Turn      *staging.Turn                              // to use the stage
-	HasRoom   func() error                               // whether a majority has disk space for a change
-	LeastRoom func() (disks.Voter, bool)                 // the voter with the least disk space, of those that have any
-	Save      func(*store.Image) (*cluster.Saved, error) // keeps the state as it is before a restore
+	Turn      *staging.Turn                              // serializes use of the stage
+	HasRoom   func() error                               // fails unless a majority has disk space for a change
+	LeastRoom func() (disks.Voter, bool)                 // returns the voter with the least space, ignoring full ones
+	Save      func(*store.Image) (*cluster.Saved, error) // archives the state before a restore
 	Clock     func() time.Time
 	Log       *slog.Logger
 }
 
-// patience is how long a restore waits for another one. It is as long as a restore takes
-// to end when its caller has gone.
-const patience = 2 * time.Second
+// turnTimeout is how long a restore waits for another to finish. It is long enough for a restore to
+// abort after its caller disconnects.
+const turnTimeout = 2 * time.Second
 
 // Restorer carries out restores, one at a time.
 type Restorer struct {
-	// Writers is shut while a restore commits. Every change of tenants/ or keys/ has to enter it.
+	// Writers is closed while a restore commits. Every change to tenants/ or keys/ must pass through it.
 	Writers propose.WriterGate
 
 	Options
@@ -60,14 +59,13 @@ type Restorer struct {
 // New returns a restorer for a node.
 func New(o Options) *Restorer { return &Restorer{Options: o} }
 
-// Restore brings tenants/ and keys/ to what an archive holds, on all nodes at one
-// revision or on none. Only the leader does it. Revoked credentials stay revoked, and the
-// certificates and tokens of removed or replaced tenants are revoked.
+// Restore atomically replaces tenants/ and keys/ with the contents of an archive. It runs only on
+// the leader. Revoked credentials stay revoked, and the certificates and tokens of removed or
+// replaced tenants are revoked.
 //
-// From the first byte of the archive on there is one restore at a time, because each
-// takes as much memory as the state.
+// Only one restore at a time reads its archive, because each needs as much memory as the state.
 func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, by access.Actor) (*cluster.Restored, error) {
-	// 1. Who may restore, and when.
+	// 1. Authorize the caller and wait for any other restore.
 	if err := core.MayDo(ctx, r.Node, by, access.Restore, ""); err != nil {
 		return nil, err
 	}
@@ -75,13 +73,13 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
-	end, err := r.Turn.Take(ctx, staging.Caller{What: "restore", Request: req.ID, Actor: by.String(), Since: store.TimeOf(r.Clock())}, patience)
+	end, err := r.Turn.Take(ctx, staging.Caller{What: "restore", Request: req.ID, Actor: by.String(), Since: store.TimeOf(r.Clock())}, turnTimeout)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
 
-	// 2. An archive that is whole, and of this cluster.
+	// 2. Read and validate the archive.
 	contents, err := snapshot.Read(archive, snapshot.Limits{})
 	if err != nil {
 		return nil, err
@@ -95,7 +93,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 		}
 	}
 
-	// 3. It is compared with the newest state.
+	// 3. Confirm leadership, so that the archive is compared with the latest state.
 	if err := r.Node.ConfirmLeadership(ctx); err != nil {
 		return nil, err
 	}
@@ -114,7 +112,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 
 	result := diff.result
 
-	// 2. The request may have been carried out before.
+	// 2. If this is a retry of a completed request, return the recorded result.
 	command, err := r.command(live, req, contents.SHA256, actor)
 	if err != nil {
 		return nil, err
@@ -133,11 +131,11 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		result.SideEffects = cluster.SideEffects{RevocationsChecked: true}
 		return result, nil
 	}
-	// No other attempt can be carried out while this one is uploaded: the stage would be
-	// gone. So the upload may take longer than requests are remembered.
+	// Another attempt cannot complete during this upload without destroying the stage. It is
+	// therefore safe for the upload to outlast the retention of request records.
 	command.Asked = 0
 
-	// 3. Refuse now what would be refused in the end.
+	// 3. Fail early if the commit would be rejected.
 	if err := checkExpected(live, req); err != nil {
 		return nil, err
 	}
@@ -157,7 +155,7 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		return nil, err
 	}
 
-	// 4. Keep the state as it is, for the way back.
+	// 4. Archive the current state, so that the restore can be undone.
 	result.Saved, err = r.Save(live)
 	if err != nil {
 		return nil, err
@@ -173,8 +171,8 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		}
 	}
 
-	// 6. Bring the changes into the state.
-	r.Log.Info("restore begins", "changes", len(result.Changes), "bytes", diff.need.staged, "archive", contents.SHA256, "actor", actor)
+	// 6. Upload and commit the changes.
+	r.Log.Info("restore started", "changes", len(result.Changes), "bytes", diff.need.staged, "archive", contents.SHA256, "actor", actor)
 	begun := time.Now()
 	u := &upload{
 		restorer: r,
@@ -194,12 +192,12 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 	result.Revision = outcome.Result.Revision
 	result.Digest = u.target.DataDigest()
 	u.report(&result.SideEffects, u.revokedAccess)
-	r.Log.Info("restore is done", "index", result.Index, "revision", result.Revision, "took", time.Since(begun), "held", u.held)
+	r.Log.Info("restore finished", "index", result.Index, "revision", result.Revision, "took", time.Since(begun), "held", u.held)
 	return result, nil
 }
 
-// command makes the command that commits the restore, without its mutation. archive is
-// the checksum of the archive.
+// command builds the command that commits the restore, without its mutation. archive is the
+// archive's checksum.
 func (r *Restorer) command(live *store.Image, req Request, archive, actor string) (*mutation.Command, error) {
 	key, err := r.Keys.RequestKey(live)
 	if err != nil {
@@ -253,7 +251,7 @@ func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *differe
 	return nil
 }
 
-// now returns the time by which secrets expire.
+// now returns the time used to decide whether secrets have expired.
 func (r *Restorer) now() store.Time { return complete.Real(r.Node.Now(), store.TimeOf(r.Clock())) }
 
 // checkExpected compares the revision that the caller expects with that of the state.
@@ -263,7 +261,7 @@ func checkExpected(live *store.Image, req Request) error {
 	}
 	err := applier.Expected(live.Revision(), *req.Expect)
 	if err != nil && req.DryRun {
-		return err.(*store.Error).WithHint("without --expect-revision it is compared with that one")
+		return err.(*store.Error).WithHint("omit --expect-revision to compare the archive with the current revision")
 	}
 	return err
 }

@@ -148,7 +148,7 @@ func TestAStageIsDroppedOnceNobodyFinishesIt(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, "acme")
 	w.PutRecord(mutation.SysStageBegin, mutation.StageBegin{Stage: "left"})
-	end, err := w.restorer.Turn.Take(t.Context(), staging.Caller{Request: "r"}, patience)
+	end, err := w.restorer.Turn.Take(t.Context(), staging.Caller{Request: "r"}, turnTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}

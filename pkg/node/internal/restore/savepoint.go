@@ -55,7 +55,7 @@ type retention struct {
 func (k *Keeper) Save(img *store.Image) (path string, err error) {
 	path, err = k.save(img, "", retention{count: keptRestores})
 	if err != nil {
-		return "", store.Errorf(store.CodeRefused, "the state cannot be saved before the restore: %v; nothing was changed", shortCause(err)).
+		return "", store.Errorf(store.CodeRefused, "cannot save an archive of the current state before the restore: %v; nothing was changed", shortCause(err)).
 			WithHint("free some space on the disk of the leader's data directory, then try again")
 	}
 	return path, nil
@@ -69,7 +69,7 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 
 	// 1. An earlier attempt at the same request may have saved the state already.
 	name := archiveName(img.Revision(), label)
-	path, err = filepath.Abs(filepath.Join(k.Dir, name)) // it is shown elsewhere
+	path, err = filepath.Abs(filepath.Join(k.Dir, name)) // absolute, because it is reported to the caller
 	if err != nil {
 		return "", err
 	}
@@ -77,7 +77,7 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 		return path, nil
 	}
 
-	// 2. The archive gets its name once it is complete and synced.
+	// 2. Write and sync a temporary file, then rename it.
 	if err := disk.MakeAll(k.FS, k.Dir); err != nil {
 		return "", err
 	}
@@ -104,8 +104,8 @@ func (k *Keeper) save(img *store.Image, label string, keep retention) (path stri
 	return path, k.prune(dir, name, label, keep)
 }
 
-// link gives the archive of a revision a further name with another label, and returns its path.
-// Names of one archive count once for the retention.
+// link creates a hard link with a new label to an existing archive and returns its path. All links
+// to an archive count as one toward the retention limits.
 func (k *Keeper) link(revision uint64, label, newLabel string) (path string, err error) {
 	k.saving.Lock()
 	defer k.saving.Unlock()
@@ -125,10 +125,10 @@ func (k *Keeper) link(revision uint64, label, newLabel string) (path string, err
 	return filepath.Abs(filepath.Join(k.Dir, name))
 }
 
-// errNoRoom ends an archive that would take the room of the log.
-var errNoRoom = errors.New("the rest of the disk is kept for the log")
+// errNoRoom aborts an archive that would use the space reserved for the log.
+var errNoRoom = errors.New("the remaining disk space is reserved for the log")
 
-// shortCause reduces the errors of a full disk to one.
+// shortCause replaces any disk-full error with plain ENOSPC.
 func shortCause(err error) error {
 	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
 		return unix.ENOSPC
@@ -154,7 +154,7 @@ func (k *Keeper) write(dir int, img *store.Image) error {
 	return k.FS.Sync(fd)
 }
 
-// file writes while the disk has room.
+// file is a writer that fails when the disk is low on space.
 type file struct {
 	keeper *Keeper
 	fd     int
@@ -214,7 +214,7 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 	var size int64
 	counted := map[uint64]bool{} // by revision
 	for _, f := range files {
-		if (f.label == "") != (label == "") { // somebody else's, such as revision-9-copy.tgz
+		if (f.label == "") != (label == "") { // not created by this Keeper, such as revision-9-copy.tgz
 			continue
 		}
 		superseded := label != "" && f.label == label && f.Name() != newest
@@ -223,8 +223,8 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 			count++
 			size += f.Size()
 		}
-		excess := count > keep.count || keep.bytes > 0 && size > keep.bytes
-		if superseded || excess && f.Name() != newest {
+		excess := count > keep.count || (keep.bytes > 0 && size > keep.bytes)
+		if superseded || (excess && f.Name() != newest) {
 			if err := k.FS.Unlink(dir, f.Name()); err != nil {
 				return err
 			}

@@ -19,35 +19,34 @@ import (
 )
 
 const (
-	// catchUps is how often an upload stages the changes of others before it holds them back. With fewer than
-	// fewChanges it does so at once.
+	// An upload stages concurrent changes for up to catchUps rounds before it blocks writers. It
+	// blocks them as soon as a round has fewer than fewChanges changes.
 	catchUps   = 3
 	fewChanges = 64
 
-	// maxComparisons bounds how often the state is compared again before the commit. It
-	// may still change while writers are held back: by commands whose callers had given
-	// up.
+	// maxComparisons limits the commit attempts. The state can change even while writers are
+	// blocked, through commands whose callers have already timed out.
 	maxComparisons = 8
 )
 
-// upload brings the documents of one restore into the state.
+// upload stages and commits the documents of one restore.
 type upload struct {
 	*goal
 	restorer *Restorer
-	command  mutation.Command // that commits, without its mutation
+	command  mutation.Command // the commit command, without its mutation
 	archive  uint64           // revision of the archive
 	expect   *uint64          // revision that the caller expects
-	stage    *staging.Stage   // nil: it is not open yet
+	stage    *staging.Stage   // nil until the stage is opened
 
-	whole int64         // bytes of the documents that have to be in the stage
-	held  time.Duration // how long writers were held back
+	whole int64         // total bytes of documents to stage
+	held  time.Duration // how long writers were blocked
 
 	revokedAccess records.Bindings // as of the commit
 }
 
-// run stages the documents that differ from the live state while others keep writing. Then it holds writers
-// back, stages their last changes, and commits. Until the commit is proposed nothing has changed, even after
-// an error.
+// run stages the documents that differ from the live state while other writes continue. It then
+// blocks writers, stages their last changes, and commits. An error before the commit is proposed
+// leaves the state unchanged.
 func (u *upload) run(ctx context.Context, live *store.Image) propose.Outcome {
 	outcome, err := u.stageAndCommit(ctx, live)
 	if err != nil {
@@ -57,40 +56,39 @@ func (u *upload) run(ctx context.Context, live *store.Image) propose.Outcome {
 		outcome.Err = outcome.Result.Refusal
 	}
 
-	// If the outcome is unknown the stage may have been committed. Then it is gone, and
-	// this does nothing.
+	// If the outcome is unknown, the stage may have been committed, in which case Abort is a no-op.
 	if u.stage != nil && (outcome.Err != nil || outcome.Result.Replayed != nil) {
 		u.stage.Abort()
 	}
 	return outcome
 }
 
-// explain says why an upload ended before its commit. Nothing was changed, whatever
-// became of its last command.
+// explain returns the error for an upload that failed before its commit. The state is unchanged,
+// regardless of the outcome of the last staging command.
 func (u *upload) explain(ctx context.Context, err error) error {
 	sent := int64(0)
 	if u.stage != nil {
 		sent = u.stage.Sent()
 	}
-	at := fmt.Sprintf("when %s of %s were uploaded", disks.Mebibytes(sent), disks.Mebibytes(u.whole))
+	at := fmt.Sprintf("after uploading %s of %s", disks.Mebibytes(sent), disks.Mebibytes(u.whole))
 	switch {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return propose.NotProposed("the time was over " + at).WithHint("give it more with --timeout, at most 1h")
+		return propose.NotProposed("timed out " + at).WithHint("increase --timeout, up to 1h")
 	case ctx.Err() != nil:
-		return propose.NotProposed("the caller left " + at)
+		return propose.NotProposed("the caller disconnected " + at)
 	case errors.Is(err, store.ErrUnknown):
-		return propose.NotProposed("this node lost the lead " + at)
+		return propose.NotProposed("this node lost leadership " + at)
 	}
 
 	return err
 }
 
-// stageAndCommit returns the outcome of the commit, or the error that came before it.
+// stageAndCommit returns the outcome of the commit, or an error if it failed before the commit.
 func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome
 	node := u.restorer.Node
 
-	// 1. Stage the difference, and then the changes of others.
+	// 1. Stage the differences, then catch up with concurrent changes.
 	stage, err := staging.Open(ctx, node, u.command.Actor)
 	u.stage = stage
 	if err != nil {
@@ -112,7 +110,7 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 		}
 	}
 
-	// 2. Hold writers back.
+	// 2. Block writers.
 	if err := u.restorer.Writers.Close(ctx); err != nil {
 		return none, err
 	}
@@ -123,8 +121,8 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 		u.held = time.Since(closed)
 	}()
 
-	// 3. Stage the last changes, and commit. What was proposed before is applied, unless
-	// its caller gave up. Then the commit is stale, and there is one more change.
+	// 3. Stage the last changes and commit. Earlier proposals have been applied by now, unless their
+	// callers timed out. Such a late change makes the commit stale, so stage it and retry.
 	for range maxComparisons {
 		was := live
 		live = node.Image()
@@ -141,10 +139,10 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 		}
 	}
 
-	return none, propose.NotProposed(fmt.Sprintf("the state changed %d times while the restore was to take its place", maxComparisons))
+	return none, propose.NotProposed(fmt.Sprintf("the state changed %d times while the restore was trying to commit", maxComparisons))
 }
 
-// commit switches the stage in, if the state is still the live one.
+// commit proposes the commit of the stage, which succeeds only if the state still equals live.
 func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
 	level := complete.Level(live) // a revocation may have raised it during the upload
 	change, err := records.Change(mutation.SysStageCommit, mutation.StageCommit{
@@ -189,14 +187,14 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 	var changed []string
 	for change := range snapshot.Diff(was, live) {
 		changed = append(changed, change.Path)
-		followed, err := u.kept.follow(change.Path, live)
+		adopted, err := u.kept.adoptChange(change.Path, live)
 		if err != nil {
 			return 0, err
 		}
 		want := u.target.Get(change.Path)
 		staged := !same(was.Get(change.Path), want)
-		if followed || staged || same(live.Get(change.Path), want) {
-			continue // step 2 handles what was followed
+		if adopted || staged || same(live.Get(change.Path), want) {
+			continue // step 2 handles adopted keysets
 		}
 		if err := u.put(ctx, change.Path); err != nil {
 			return 0, err
@@ -225,7 +223,7 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 	return len(changed), u.stage.Flush(ctx)
 }
 
-// same reports whether two documents are equal, nil standing for none.
+// same reports whether two documents are equal. Either may be nil.
 func same(a, b *store.Doc) bool {
 	if a == nil || b == nil {
 		return a == b

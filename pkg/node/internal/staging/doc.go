@@ -1,6 +1,7 @@
-// Package staging brings many documents into the open stage of the state, in commands of their own between those
-// of other callers, so that one command can switch them in.
+// Package staging uploads a large set of documents into a staging area of the replicated state, so
+// that one command can commit them atomically. The upload uses many small commands, interleaved
+// with other writes.
 //
-// The state has one stage. A caller takes a Turn, opens a Stage, puts the documents in, and proposes the command
-// that commits them.
+// The state has only one stage. A caller takes the [Turn], opens a [Stage], puts the documents, and
+// proposes the command that commits them.
 package staging

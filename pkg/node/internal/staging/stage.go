@@ -17,11 +17,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// putsInFlight makes the next put while the last one is committed. It is fewer than the
-// entries that may be in flight, so that other writers find a place.
+// putsInFlight lets the next put be prepared while the previous one commits. It is below the limit
+// on in-flight entries, which leaves room for other writers.
 const putsInFlight = 2
 
-// packedSize is how many bytes of documents a packed put has. Other writers wait while it is
+// packedSize is the uncompressed size limit of a packed put. Other writers wait while a put is
 // applied.
 const packedSize = 512 << 10
 
@@ -32,25 +32,25 @@ const abortTimeout = 10 * time.Second
 type Stage struct {
 	ID string
 
-	// Complete says that this node has made the documents (mutation.StagePut).
+	// Complete means that this node generated the documents (see [mutation.StagePut]).
 	Complete bool
 
 	node  core.Node
 	actor string
 	packs bool // every node can read packed documents
 
-	// The next put.
+	// The batch for the next put.
 	docs []mutation.StageDoc
-	size int // of docs, as they count in a put
+	size int // size of docs, including per-document overhead
 
-	// Puts that are on their way.
-	slots  chan struct{} // holds a token for each
+	// Puts in flight.
+	slots  chan struct{} // semaphore that limits the puts in flight
 	puts   parallel.Group
-	failed atomic.Pointer[error] // the first error of one
+	failed atomic.Pointer[error] // first error from any put
 	sent   atomic.Int64
 }
 
-// Open starts a stage. The caller holds the Turn. An abandoned stage is dropped first.
+// Open starts a stage, after aborting any abandoned one. The caller must hold the [Turn].
 func Open(ctx context.Context, node core.Node, actor string) (*Stage, error) {
 	if open := node.Image().OpenStage(); open != nil {
 		Abort(node, actor, open.ID)
@@ -61,7 +61,7 @@ func Open(ctx context.Context, node core.Node, actor string) (*Stage, error) {
 	return s, s.send(ctx, mutation.SysStageBegin, mutation.StageBegin{Stage: s.ID})
 }
 
-// Put adds a document to the next put, and sends that one first if it is full.
+// Put adds a document to the current batch. If the batch is full, Put sends it first.
 func (s *Stage) Put(ctx context.Context, doc mutation.StageDoc) error {
 	most := store.MaxStagePut
 	if s.packs {
@@ -78,7 +78,7 @@ func (s *Stage) Put(ctx context.Context, doc mutation.StageDoc) error {
 	return nil
 }
 
-// Flush sends the last put, and waits until all of them are in the stage.
+// Flush sends the current batch and waits for all puts to complete.
 func (s *Stage) Flush(ctx context.Context) error {
 	err := s.sendPut(ctx)
 	s.puts.Wait()
@@ -91,8 +91,8 @@ func (s *Stage) Flush(ctx context.Context) error {
 // Sent returns how many bytes of documents are in the stage.
 func (s *Stage) Sent() int64 { return s.sent.Load() }
 
-// Abort drops the stage once no put is on its way, so that the next turn need not wait for
-// an election. It does nothing to a stage that was committed.
+// Abort waits for puts in flight and then drops the stage, which would otherwise block the next
+// caller until an election. It has no effect on a committed stage.
 func (s *Stage) Abort() {
 	s.puts.Wait()
 	Abort(s.node, s.actor, s.ID)
@@ -105,11 +105,11 @@ func Abort(node core.Node, actor, id string) {
 
 	change, err := records.Change(mutation.SysStageAbort, mutation.StageAbort{Stage: id})
 	if err == nil {
-		_, _, _ = node.ProposeOwn(ctx, "", actor, change) // else the next leader does it
+		_, _, _ = node.ProposeOwn(ctx, "", actor, change) // on failure, the next leader drops the stage
 	}
 }
 
-// sendPut sends the next put, and does not wait for it.
+// sendPut sends the current batch in the background.
 func (s *Stage) sendPut(ctx context.Context) error {
 	if err := s.failed.Load(); err != nil {
 		return *err
@@ -139,8 +139,8 @@ func (s *Stage) sendPut(ctx context.Context) error {
 	return nil
 }
 
-// sendDocs sends documents, packed if every node can read that. Those that are still too
-// large for one command go in two.
+// sendDocs sends docs, compressed if every node supports that. It splits a batch that is still too
+// large for one command.
 func (s *Stage) sendDocs(ctx context.Context, docs []mutation.StageDoc) error {
 	put := mutation.StagePut{Stage: s.ID, Docs: docs}
 	if s.packs {
@@ -170,8 +170,8 @@ func (s *Stage) send(ctx context.Context, kind mutation.Kind, step any) error {
 	}).Err
 }
 
-// UntilTaken proposes a command again while raft is too busy to take it. The staged documents are too many to
-// begin again for that.
+// UntilTaken retries a proposal while Raft is too busy to accept it, because restarting a whole
+// upload would be too expensive.
 func UntilTaken(ctx context.Context, try func() propose.Outcome) propose.Outcome {
 	outcome := try()
 	for outcome.Err == propose.ErrNotTaken && ctx.Err() == nil {

@@ -11,8 +11,8 @@ import (
 
 // Caller is the holder of the turn.
 type Caller struct {
-	What    string // that is under way: restore or apply
-	Request string // id
+	What    string // the operation: "restore" or "apply"
+	Request string // request ID
 	Actor   string
 	Since   store.Time
 }
@@ -21,12 +21,12 @@ type Caller struct {
 type Turn struct {
 	mu   sync.Mutex // guards the fields below
 	by   Caller
-	done chan struct{} // closed when the turn ends; nil: it is free
+	done chan struct{} // closed when the turn ends; nil if the turn is free
 }
 
-// Take waits until the turn is free. A second call with the same request id waits for the first to end, and will
-// find its answer. A call with another id waits no longer than patience, in case the other caller has gone, and
-// is then refused.
+// Take waits for the turn and returns a function that releases it. A retry with the holder's request
+// ID waits until the holder finishes, and can then find its result. Any other request waits at most
+// patience, in case the holder is aborting, and then fails with CodeConflict.
 func (t *Turn) Take(ctx context.Context, by Caller, patience time.Duration) (end func(), err error) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -51,10 +51,10 @@ func (t *Turn) Take(ctx context.Context, by Caller, patience time.Duration) (end
 		select {
 		case <-done:
 		case <-tooLong:
-			return nil, store.Errorf(store.CodeConflict, "another %s is under way: request %s of %s, since %s", other.What, other.Request, other.Actor, other.Since).
-				WithHint("wait for it to end, then look at the state and try again")
+			return nil, store.Errorf(store.CodeConflict, "another %s is in progress: request %s by %s, since %s", other.What, other.Request, other.Actor, other.Since).
+				WithHint("wait for it to finish, then check the state and try again")
 		case <-ctx.Done():
-			return nil, propose.UnknownOutcome("the " + other.What + " is still under way")
+			return nil, propose.UnknownOutcome("the " + other.What + " is still in progress")
 		}
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 // Fence lets changes through until it is closed. The zero value is open.
 type Fence struct {
-	mu     sync.RWMutex // held for reading by each change under way
+	mu     sync.RWMutex // held for reading by each change in progress
 	closed bool
 }
 

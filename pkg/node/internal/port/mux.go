@@ -97,7 +97,7 @@ func (m *Mux) Listener(alpn string) net.Listener {
 	return l
 }
 
-// Close stops accepting, ends the handshakes under way and closes all listeners.
+// Close stops accepting, aborts the handshakes in progress and closes all listeners.
 // Accepted connections stay open: they belong to the callers of Accept.
 func (m *Mux) Close() error {
 	err := ignoreClosed(m.ln.Close())

@@ -81,7 +81,7 @@ func (s *Store) Close() error {
 		return s.db.Close()
 	}
 
-	s.writing.Lock() // an append may still be under way
+	s.writing.Lock() // an append may still be in progress
 	defer s.writing.Unlock()
 	s.moving.Wait()
 	var err error

@@ -199,15 +199,15 @@ func (d *difference) addMissingKeysets() {
 	slices.SortFunc(d.result.Changes, func(a, b snapshot.Change) int { return strings.Compare(a.Path, b.Path) })
 }
 
-// lostKeys lists the unrevoked keys of keyset was that are missing or revoked in keyset is. Tokens
+// lostKeys lists the unrevoked keys of current that are missing or revoked in restored. Tokens
 // signed with them can no longer be verified.
-func lostKeys(was, is *store.Doc) ([]string, error) {
-	before, err := store.Stored[store.Keyset](was)
+func lostKeys(current, restored *store.Doc) ([]string, error) {
+	before, err := store.Stored[store.Keyset](current)
 	if err != nil {
 		return nil, err
 	}
 
-	after, err := store.Stored[store.Keyset](is)
+	after, err := store.Stored[store.Keyset](restored)
 	if err != nil {
 		return nil, err
 	}

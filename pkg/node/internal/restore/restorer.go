@@ -100,8 +100,7 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 	return r.restore(ctx, contents, req, by.String())
 }
 
-// restore replaces the state by the contents of an archive. No other restore is under
-// way on this node.
+// restore replaces the state with the contents of an archive. The caller holds the turn.
 func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (*cluster.Restored, error) {
 	// 1. Find out what would change.
 	live := r.Node.Image()

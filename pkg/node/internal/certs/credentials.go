@@ -10,37 +10,36 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// Credentials are the certificate of this node, its private key, and the authorities that it trusts.
-// They never change: a renewal replaces them, and open connections stay open.
+// Credentials are this node's certificate, TLS key and trusted CAs. They are immutable: a renewal
+// replaces them without affecting open connections.
 type Credentials struct {
-	pki.Credentials // as they are in tls/
+	pki.Credentials // as stored in tls/
 
 	ID     pki.Identity
-	Begins time.Time // shortly before issued, since clocks differ
+	Begins time.Time // shortly before issued, to allow for clock skew
 	issued time.Time
 	Ends   time.Time
 
-	cross string // the signing authority, certified by the one before; empty without a roll-over
+	cross string // the active CA, cross-signed by its predecessor; empty unless the CA was rotated
 
-	// How the port answers. A peer whose certificate was revoked is refused by raft. Calls
-	// let it in, to tell it why it is refused. Newcomers have no certificate yet.
+	// Server configurations by protocol. Raft rejects revoked certificates in the handshake. RPC
+	// accepts them so that it can return the reason. Enrollment needs no client certificate.
 	raftTLS      *tls.Config
 	callsTLS     *tls.Config
 	newcomersTLS *tls.Config
 }
 
-// Shown returns the credentials as the other end of a connection sees them.
+// shown returns the credentials with the certificate chain that is presented to peers.
 func (c *Credentials) shown() pki.Credentials {
 	shown := c.Credentials
 	shown.CertPEM = pki.Bundle(c.CertPEM, []byte(c.cross))
 	return shown
 }
 
-// newCredentials reads a certificate, and makes the configurations of the port.
+// newCredentials parses a certificate and builds its TLS server configurations.
 func (h *Holder) newCredentials(c pki.Credentials) (*Credentials, error) {
 	next := &Credentials{Credentials: c, cross: records.Found(h.Node.Image()).CrossCA}
 
-	// 1. What the certificate says.
 	var err error
 	next.ID, err = c.Identity()
 	if err != nil {
@@ -59,14 +58,13 @@ func (h *Holder) newCredentials(c pki.Credentials) (*Credentials, error) {
 
 	next.Begins = leaf.NotBefore
 
-	// 2. How the port answers with it.
 	next.raftTLS, err = h.tlsFor(next, h.isRevoked, port.ProtocolRaft)
 	if err != nil {
 		return nil, err
 	}
 
 	none := func(string) bool { return false }
-	const unnamed = "" // by some clients of HTTP
+	const unnamed = "" // some HTTP clients do not use ALPN
 	next.callsTLS, err = h.tlsFor(next, none, port.ProtocolRPC, port.ProtocolStream, port.ProtocolHTTP, unnamed)
 	if err != nil {
 		return nil, err
@@ -88,8 +86,8 @@ func (h *Holder) tlsFor(c *Credentials, revoked func(serial string) bool, protoc
 	return config, nil
 }
 
-// ServerTLS returns the configuration of the port. Each connection gets the certificate that
-// is in use when it comes.
+// ServerTLS returns the TLS configuration for the node's port. Each new connection uses the current
+// certificate.
 func (h *Holder) ServerTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -107,8 +105,8 @@ func (h *Holder) ServerTLS() *tls.Config {
 	}
 }
 
-// ClientTLS returns the configuration that connects to one node only, by one of the port's
-// protocols. With an empty id any node of the cluster will do.
+// ClientTLS returns a TLS configuration for connecting to one node with the given protocol. If
+// nodeID is empty, it accepts any node of the cluster.
 func (h *Holder) ClientTLS(nodeID, protocol string) (*tls.Config, error) {
 	config, err := pki.ClientTLS(h.Shown(), h.Identity.ClusterID, h.Identity.Generation, h.isRevoked, protocol, nodeID)
 	if err != nil {

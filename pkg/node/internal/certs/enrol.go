@@ -18,10 +18,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Enrol signs the certificate of a newcomer and puts it on record. Either the newcomer
-// shows a token, or the actor who asks may admit members.
+// Enrol signs and records the first certificate of a node or user. The request must carry a token,
+// or the actor must be allowed to admit members.
 func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
-	// 1. What holds for every newcomer.
+	// 1. Run the checks that apply to every request.
 	if _, err := i.Node.Lead(ctx); err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.
 		return i.useToken(ctx, req, by)
 	}
 
-	// 2. Without a token the newcomer is a node.
+	// 2. Only nodes can enroll without a token.
 	if err := i.Node.Authorize(by, access.Members, ""); err != nil {
 		return nil, err
 	}
@@ -65,19 +65,19 @@ func (i *Issuer) checkLevel(name string, known uint32) error {
 	return level.CheckNewcomer(i.Node.Image(), name, known, self.Version)
 }
 
-// checkNewID refuses a newcomer under the id of a member. It would have the votes of that
-// member, and nothing of what the member has promised to keep.
+// checkNewID rejects a new node that uses a member's ID. It would vote as that member without
+// having the log entries that the member has acknowledged.
 func (i *Issuer) checkNewID(nodeID string) error {
 	for _, m := range i.Node.Members() {
 		if nodeID != "" && m.ID == nodeID {
-			return store.Errorf(store.CodeExists, "the node id %s is taken by node %q, which is a member", nodeID, m.Name).
-				WithHint("a node that has lost its disk comes back with an empty data directory, under another id; remove the member first: cpctl cluster remove %s", m.Name)
+			return store.Errorf(store.CodeExists, "node id %s is already used by member %q", nodeID, m.Name).
+				WithHint("a node that has lost its disk must rejoin with an empty data directory and a new id; remove the member first: cpctl cluster remove %s", m.Name)
 		}
 	}
 	return nil
 }
 
-// certify signs the certificate of a newcomer.
+// certify signs the certificate for an enrollment request.
 func (i *Issuer) certify(req cluster.EnrolRequest, role access.Role, name, tenant string) (*cluster.Enrolment, mutation.Certificate, error) {
 	e, record, err := i.sign(req.CSR, pki.Identity{
 		Role:       role,
@@ -89,13 +89,13 @@ func (i *Issuer) certify(req cluster.EnrolRequest, role access.Role, name, tenan
 		Recovery:   i.Identity.Recovery,
 	})
 	if errors.Is(err, store.ErrInvalid) {
-		err = store.Errorf(store.CodeInvalid, "no certificate for %s %q: %v", role, name, err)
+		err = store.Errorf(store.CodeInvalid, "cannot issue a certificate for %s %q: %v", role, name, err)
 	}
 	record.Voter = req.Voter
 	return e, record, err
 }
 
-// withKey adds the cluster keys to the answer to a newcomer, if it is a node.
+// withKey adds the cluster keys to the response if the role is node.
 func (i *Issuer) withKey(e *cluster.Enrolment, role access.Role) *cluster.Enrolment {
 	if role == access.Node {
 		e.ClusterKey = i.ClusterKeys().Encode()
@@ -103,16 +103,16 @@ func (i *Issuer) withKey(e *cluster.Enrolment, role access.Role) *cluster.Enrolm
 	return e
 }
 
-// useToken gives the holder of a token its certificate. The secret of the token goes no
-// further: the log says which token was used, and for which key.
+// useToken exchanges a token for a certificate. The log records the token's ID and the public key,
+// but never the token's secret.
 func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
 	key, err := pki.CSRKey(req.CSR)
 	if err != nil {
 		return nil, err
 	}
 
-	// 1. Whether the token is good. An answer that comes from the state, be it a refusal or
-	// a certificate of before, needs a state that is no older than the question.
+	// 1. Validate the token. Rejecting it or returning an earlier certificate requires a state that
+	// is no older than the request.
 	now := i.now()
 	t, again, err := checkTokenUse(i.Node.Image(), req, key, now)
 	if again || err != nil {
@@ -131,8 +131,8 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 		}
 	}
 
-	// 2. A new certificate. Another attempt with this key may have been faster, so the answer is the
-	// certificate on record.
+	// 2. Issue a certificate. A concurrent attempt with the same key may have won, so return the
+	// certificate that was recorded.
 	role := access.Role(t.Role)
 	if !again {
 		if err := i.enrolWith(ctx, &t, req, key, by); err != nil {
@@ -154,7 +154,7 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 	}, role), nil
 }
 
-// enrolWith signs the certificate that a token is for, and puts both on record.
+// enrolWith signs the certificate for a token, and records the certificate and the token's use.
 func (i *Issuer) enrolWith(ctx context.Context, t *mutation.TokenRecord, req cluster.EnrolRequest, key string, by access.Actor) error {
 	e, record, err := i.certify(req, access.Role(t.Role), t.Name, t.Tenant)
 	if err != nil {
@@ -175,13 +175,13 @@ func (i *Issuer) enrolWith(ctx context.Context, t *mutation.TokenRecord, req clu
 	return err
 }
 
-// now returns the time of a command about tokens, which end by the clock.
+// now returns the timestamp for token commands. Tokens expire by wall-clock time.
 func (i *Issuer) now() store.Time {
 	return complete.Real(i.Node.Now(), store.TimeOf(i.Clock().Add(-i.ClockOffset())))
 }
 
-// checkBeforeLog refuses what applying would refuse, before it is in the log: newcomers must
-// not be able to fill the log.
+// checkBeforeLog rejects a change that the applier would reject, so that unauthenticated callers
+// cannot fill the log.
 func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, by access.Actor) error {
 	refusal := func() *store.Error {
 		img := i.Node.Image()
@@ -197,7 +197,7 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 		return nil
 	}
 
-	// The state may be older than the question.
+	// The state may be older than the request.
 	if err := i.Node.ConfirmLeadership(ctx); err != nil {
 		return err
 	}
@@ -207,9 +207,9 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 	return nil
 }
 
-// checkTokenUse judges a token that is shown for a public key: whether it is one of this
-// cluster, with this secret, for such a newcomer, and still good. again means that the
-// token has given this key its certificate before, which is in the record.
+// checkTokenUse checks that a token exists, has the given secret, suits the request and is still
+// valid. again reports that the token was already used for this public key, in which case t holds
+// the certificate.
 func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now store.Time) (t mutation.TokenRecord, again bool, err error) {
 	if !pki.TokenID(req.Token) || !img.System(applier.TokenPath(req.Token), &t) || !pki.TokenMatches(t.Hash, req.Secret) {
 		return t, false, applier.UnknownToken(req.Token)
@@ -223,29 +223,29 @@ func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now s
 		return t, again, err
 	}
 
-	// A node that was removed does not get the cluster key once more.
+	// A removed node must not get the cluster key again.
 	if c := records.Certificate(img, t.Serial); c.Serial == "" || c.Revoked {
-		return t, false, store.Errorf(store.CodeDenied, "token %s was used already, and the certificate %s that it gave is no longer good", t.ID, t.Serial).
-			WithHint("another token is made by: cpctl token create")
+		return t, false, store.Errorf(store.CodeDenied, "token %s was already used, and its certificate %s is no longer valid", t.ID, t.Serial).
+			WithHint("create a new token: cpctl token create")
 	}
 	return t, true, nil
 }
 
-// checkTokenPurpose compares what a newcomer says of itself with what its token is for.
+// checkTokenPurpose checks that the request matches the token's role and name.
 func checkTokenPurpose(t *mutation.TokenRecord, req cluster.EnrolRequest) error {
 	switch forNode := t.Role == string(access.Node); {
 	case t.Role == string(access.Registrar):
-		return store.Errorf(store.CodeDenied, "token %s is for registering clients over HTTP, and gives no certificate", t.ID).
-			WithHint("make one for a person: cpctl token create --role operator --name NAME")
+		return store.Errorf(store.CodeDenied, "token %s is for registering clients over HTTP and cannot be used to log in or join", t.ID).
+			WithHint("create a login token: cpctl token create --role operator --name NAME")
 	case forNode && req.NodeID == "":
-		return store.Errorf(store.CodeDenied, "token %s is for the node %q, and not for logins", t.ID, t.Name).
+		return store.Errorf(store.CodeDenied, "token %s is a join token for node %q and cannot be used to log in", t.ID, t.Name).
 			WithHint("on the new node: cpctl node --name %s --join HOST:PORT --token-file FILE", t.Name)
 	case !forNode && req.NodeID != "":
-		return store.Errorf(store.CodeDenied, "token %s is for the %s %q, and no node joins with it", t.ID, t.Role, t.Name).
-			WithHint("make one for the node: cpctl token create --role node --name %s", req.Name)
+		return store.Errorf(store.CodeDenied, "token %s is a login token for %s %q and cannot be used to join", t.ID, t.Role, t.Name).
+			WithHint("create a join token: cpctl token create --role node --name %s", req.Name)
 	case forNode && req.Name != t.Name:
 		return store.Errorf(store.CodeDenied, "token %s is for a node named %q, not %q", t.ID, t.Name, req.Name).
-			WithHint("start the node with --name %s, or make another token", t.Name)
+			WithHint("start the node with --name %s, or create another token", t.Name)
 	case forNode:
 		return checkNodeID(req.NodeID)
 	}
@@ -253,11 +253,11 @@ func checkTokenPurpose(t *mutation.TokenRecord, req cluster.EnrolRequest) error 
 	return nil
 }
 
-// checkNodeID refuses an id of a node that is not a UUID. The id stands in raft's
-// addresses, and an "@" or a "/" in it would make the address that of another node.
+// checkNodeID rejects a node ID that is not a UUID. The ID is part of the Raft address, where an
+// "@" or "/" could make the address refer to another node.
 func checkNodeID(s string) error {
 	if id, err := uuid.Parse(s); err != nil || id.String() != s {
-		return store.Errorf(store.CodeInvalid, "%q cannot be the id of a node", s)
+		return store.Errorf(store.CodeInvalid, "invalid node id %q: must be a UUID", s)
 	}
 	return nil
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// An authority that was made by a wrong clock is invalid once the clock is right, and so are all
-// certificates that it signs: no login or join is possible. The only node of a cluster replaces the
-// authority automatically. Where there are several nodes an operator decides, since people and nodes
-// that are away may have to log in and join again.
+// A CA that was created while the clock was wrong becomes invalid once the clock is corrected, and
+// so do all its certificates, which blocks logins and joins. A single-node cluster replaces the CA
+// automatically. In a larger cluster an operator decides, because users and offline nodes may have
+// to log in or join again.
 
-// authorityFault says when an authority is good that is not good now.
+// authorityFault describes a CA that is outside its validity period.
 type authorityFault struct {
 	reason string // for status
 	from   time.Time
@@ -27,11 +27,11 @@ type authorityFault struct {
 }
 
 func (f *authorityFault) Error() string {
-	return fmt.Sprintf("the authority of the cluster is good from %s to %s: a clock was wrong when it was made, or the clock of this node is wrong now",
+	return fmt.Sprintf("the cluster's CA is only valid from %s to %s: either the clock was wrong when it was created, or this node's clock is wrong now",
 		f.from.UTC().Format(time.RFC3339), f.until.UTC().Format(time.RFC3339))
 }
 
-// faultAt returns why the certificate of an authority is invalid at a time, nil if it is valid.
+// faultAt returns the reason why a CA certificate is invalid at the given time, or nil.
 func faultAt(certPEM string, now time.Time) *authorityFault {
 	if certPEM == "" { // the node has no state yet
 		return nil
@@ -40,7 +40,7 @@ func faultAt(certPEM string, now time.Time) *authorityFault {
 	from, until, err := pki.AuthorityTerm([]byte(certPEM))
 	switch {
 	case err != nil:
-		return nil // the caller that opens it reports the damage
+		return nil // corruption is reported when the CA is loaded
 	case now.Before(from):
 		return &authorityFault{"authority_not_good_yet", from, until}
 	case !now.Before(until):
@@ -50,26 +50,26 @@ func faultAt(certPEM string, now time.Time) *authorityFault {
 	return nil
 }
 
-// authorityAdvice is what an operator does about an authority that is not good now.
-const authorityAdvice = "set the clock; if it is right: cpctl cluster rotate-ca; if the cluster has no leader: cpctl recover plan --help"
+// authorityAdvice is the hint for a CA that is outside its validity period.
+const authorityAdvice = "check the clock; if it is correct: cpctl cluster rotate-ca; if the cluster has no leader: cpctl recover plan --help"
 
-// authorityFault returns why the signing authority is invalid, nil if it is valid.
+// authorityFault returns the reason why the active CA is invalid, or nil.
 func (h *Holder) authorityFault() *authorityFault {
 	return faultAt(records.Found(h.Node.Image()).CA, h.Clock())
 }
 
-// logAuthorityFault logs the fault of the authority, and the command that helps.
+// logAuthorityFault logs an invalid CA that needs an operator's attention.
 func (h *Holder) logAuthorityFault() {
 	fault := h.authorityFault()
 	if fault == nil || h.replacesAuthority(fault) || !h.faults.Changed(fault) {
 		return
 	}
-	h.Log.Error("no login or join is possible: "+fault.Error(), "clock", h.Clock(), "hint", authorityAdvice)
+	h.Log.Error("logins and joins are unavailable: "+fault.Error(), "clock", h.Clock(), "hint", authorityAdvice)
 }
 
-// replacesAuthority reports whether this node replaces a faulty authority automatically: it is the only
-// node. If the next authority would have ended before this one began, the clock is not set yet, as on
-// a machine without a battery.
+// replacesAuthority reports whether this node replaces an invalid CA automatically, which requires
+// it to be the only member. If a new CA would expire before the current one starts, the clock is
+// assumed to be unset, as on a machine without a battery, and the CA is kept.
 func (h *Holder) replacesAuthority(fault *authorityFault) bool {
 	if len(h.Node.Members()) != 1 || records.Found(h.Node.Image()).OldCA != "" {
 		return false
@@ -77,33 +77,33 @@ func (h *Holder) replacesAuthority(fault *authorityFault) bool {
 	return h.Clock().Add(pki.AuthorityLife).After(fault.from)
 }
 
-// CheckSigning refuses tokens and certificates that would be useless. The error is of
-// store.CodeUnavailable if this node is about to replace the authority, or its own certificate.
+// CheckSigning returns an error if new tokens and certificates would be unusable. The code is
+// [store.CodeUnavailable] if this node is about to replace the CA or its own certificate.
 func (i *Issuer) CheckSigning() error {
 	f := records.Found(i.Node.Image())
 	fault := faultAt(f.CA, i.Clock())
 	if fault == nil {
 		if faultAt(f.OldCA, i.Clock()) != nil && !i.holder.signedBy(f.CA) {
-			return store.Errorf(store.CodeUnavailable, "this node is getting a certificate of the new authority")
+			return store.Errorf(store.CodeUnavailable, "this node is waiting for a certificate from the new CA")
 		}
 		return nil
 	}
 
 	if i.holder.replacesAuthority(fault) {
-		return store.Errorf(store.CodeUnavailable, "the authority of the cluster is being replaced: it was made by a clock that was wrong")
+		return store.Errorf(store.CodeUnavailable, "the cluster's CA is being replaced because the clock was wrong when it was created")
 	}
-	return store.Errorf(store.CodeRefused, "no login or join is possible: %v", fault).WithHint(authorityAdvice)
+	return store.Errorf(store.CodeRefused, "logins and joins are unavailable: %v", fault).WithHint(authorityAdvice)
 }
 
-// replaceFaulty begins a roll-over from an authority that is not good now, if this is the
-// only node. switchAuthority continues it. Once this node has a certificate of the next
-// authority, replaceFaulty ends it.
+// replaceFaulty starts rotating an invalid CA in a single-node cluster, and switchAuthority
+// continues the rotation. A later call retires the old CA once this node has a new certificate.
 func (i *Issuer) replaceFaulty(ctx context.Context) {
 	now := i.Clock()
 	f := records.Found(i.Node.Image())
 	fault := faultAt(f.CA, now)
 	faultBefore := faultAt(f.OldCA, now)
-	if fault == nil && faultBefore == nil || f.NextCA != "" || len(i.Node.Members()) != 1 {
+	bothValid := fault == nil && faultBefore == nil
+	if bothValid || f.NextCA != "" || len(i.Node.Members()) != 1 {
 		return
 	}
 
@@ -117,17 +117,17 @@ func (i *Issuer) replaceFaulty(ctx context.Context) {
 	case f.OldCA != "":
 		err = i.retireFaulty(ctx, f)
 	case i.holder.replacesAuthority(fault):
-		i.Log.Warn("this node replaces the authority of its cluster: "+fault.Error(), "clock", now,
-			"hint", "tokens that were made before are no longer good: cpctl token create")
+		i.Log.Warn("replacing the CA: "+fault.Error(), "clock", now,
+			"hint", "existing tokens are no longer valid; create new ones: cpctl token create")
 		err = i.announce(ctx, f, core.System)
 	}
 	if err != nil && i.failures.Changed(err) {
-		i.Log.Warn("the authority of the cluster was not replaced yet", "error", err)
+		i.Log.Warn("failed to replace the cluster's CA; retrying", "error", err)
 	}
 }
 
-// retireFaulty ends the roll-over from an authority that is invalid now, unless one of its certificates
-// will be valid later.
+// retireFaulty retires the invalid previous CA, unless it signed an unexpired certificate of
+// another holder.
 func (i *Issuer) retireFaulty(ctx context.Context, f mutation.Found) error {
 	if !i.holder.signedBy(f.CA) {
 		return nil

@@ -9,21 +9,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// Holder keeps the certificate of this node: it renews it in time, trusts the
-// authorities that the cluster trusts, and closes connections whose certificate was
-// revoked.
+// Holder manages this node's certificate. It renews the certificate, keeps the trusted CAs in sync
+// with the cluster, and closes connections from revoked certificates.
 type Holder struct {
 	Options
 
 	current    atomic.Pointer[Credentials]
-	selfSigned atomic.Pointer[Credentials] // those that this node has signed; see SignOwn
+	selfSigned atomic.Pointer[Credentials] // the latest credentials from SignOwn
 	files      sync.Mutex                  // held while tls/ is changed, or compared with current
 
-	look  chan struct{} // makes KeepValid look at once
-	sweep chan struct{} // makes CloseRevoked look at once
+	look  chan struct{} // wakes KeepValid
+	sweep chan struct{} // wakes CloseRevoked
 
 	unknown unknownAuthority
-	faults  limit.Once // what was logged of an authority that is not good now
+	faults  limit.Once // suppresses repeated log lines about an invalid CA
 }
 
 // NewHolder returns a Holder that has no certificate before Use is called.
@@ -40,7 +39,7 @@ func (h *Holder) Shown() pki.Credentials { return h.current.Load().shown() }
 // IsSelfSigned reports whether this node has signed its certificate itself.
 func (h *Holder) IsSelfSigned() bool { return h.selfSigned.Load() == h.current.Load() }
 
-// Use makes credentials those of this node. They are in the files already.
+// Use activates credentials that are already saved in tls/.
 func (h *Holder) Use(c pki.Credentials) error {
 	next, err := h.newCredentials(c)
 	if err != nil {
@@ -50,12 +49,11 @@ func (h *Holder) Use(c pki.Credentials) error {
 	return nil
 }
 
-// replace puts other credentials into the files, and then uses them. If it fails, the
-// files may hold the new credentials or the old ones. Both are good, and the caller tries
-// again.
+// replace saves new credentials and activates them. After a failure, the files hold either the old
+// or the new credentials. Both are valid, and the caller retries.
 func (h *Holder) replace(c pki.Credentials) error {
 	if _, part, err := c.Check(); err != nil {
-		return errors.Join(errors.New("the credentials do not fit together: "+part), err)
+		return errors.Join(errors.New("inconsistent credentials: "+part), err)
 	}
 
 	h.files.Lock()
@@ -66,31 +64,31 @@ func (h *Holder) replace(c pki.Credentials) error {
 	return h.Use(c)
 }
 
-// CompareFiles calls a function with the credentials that are in tls/, which do not change
-// until it returns.
+// CompareFiles calls compare with the credentials that tls/ should contain, and blocks changes to
+// the files until it returns.
 func (h *Holder) CompareFiles(compare func(c pki.Credentials)) {
 	h.files.Lock()
 	defer h.files.Unlock()
 	compare(h.current.Load().Credentials)
 }
 
-// Prepare makes the certificate fit for the port. It is called before the port opens and
-// after the state is loaded, which names the authorities.
+// Prepare updates the trusted CAs and replaces an expired certificate. Call it after the state is
+// loaded and before the port opens.
 func (h *Holder) Prepare() {
 	if err := h.trustCluster(); err != nil {
-		h.Log.Error("the certificate of this node", "error", err)
+		h.Log.Error("failed to update the trusted CAs", "error", err)
 	}
 	if err := h.SignOwn(); err != nil {
-		h.Log.Error("the certificate of this node", "error", err)
+		h.Log.Error("failed to replace this node's certificate", "error", err)
 	}
 }
 
-// signedBy reports whether an authority has signed the certificate of this node.
+// signedBy reports whether ca signed this node's certificate.
 func (h *Holder) signedBy(ca string) bool {
 	return h.current.Load().SignedBy([]byte(ca))
 }
 
-// Standing returns what status says of the certificate of this node: "" if it is good.
+// Standing returns the status code for a problem with this node's certificate, or "" if it is valid.
 func (h *Holder) Standing() string {
 	fault := h.authorityFault()
 	switch {

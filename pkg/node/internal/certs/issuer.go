@@ -12,27 +12,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// MinTTL is the shortest life of a certificate. It leaves a renewal the time that an
-// election may take.
+// MinTTL is the shortest certificate lifetime. It leaves time for an election during a renewal.
 const MinTTL = 5 * time.Second
 
-// Issuer signs certificates, keeps tokens, and replaces the authority of the cluster,
-// while this node leads.
+// Issuer signs certificates, manages tokens and rotates the CA while this node is the leader.
 type Issuer struct {
 	Options
 	holder *Holder
 
-	renewals core.SlowMutex // one renewal of a person at a time: they are counted
-	rollover core.SlowMutex // one step of a roll-over of the authority at a time
-	failures limit.Once     // what was logged of a roll-over that failed
+	renewals core.SlowMutex // serializes user renewals, so that the rate limit is exact
+	rollover core.SlowMutex // serializes the steps of a CA rotation
+	failures limit.Once     // suppresses repeated log lines about a failed rotation
 }
 
 func NewIssuer(o Options, h *Holder) *Issuer {
 	return &Issuer{Options: o, holder: h}
 }
 
-// sign certifies the key of a request as that of an identity. It returns the certificate, and the record
-// that has to be written before the certificate is handed out.
+// sign issues a certificate for a CSR and an identity. The caller must commit the returned record
+// before it hands out the certificate.
 func (i *Issuer) sign(csr []byte, id pki.Identity) (*cluster.Enrolment, mutation.Certificate, error) {
 	img := i.Node.Image()
 	ca, err := records.Authority(img, i.ClusterKeys())

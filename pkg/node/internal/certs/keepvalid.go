@@ -11,11 +11,10 @@ import (
 )
 
 const (
-	// renewLook is how often the node looks whether its certificate is due.
-	renewLook = 200 * time.Millisecond
+	// renewPoll is the delay between checks for a due renewal.
+	renewPoll = 200 * time.Millisecond
 
-	// After a failure the next attempt comes soon, then less and less often. There are at least
-	// renewAttempts until the certificate ends.
+	// Retries back off up to renewPause, but leave room for at least renewAttempts before expiry.
 	renewAttempts = 20
 	renewPause    = 5 * time.Minute
 
@@ -25,13 +24,13 @@ const (
 // renewal gets a certificate for the key of a request, from the leader.
 type renewal func(ctx context.Context, csr []byte) (*cluster.Enrolment, error)
 
-// KeepValid renews the certificate of this node in time, and trusts the authorities that the
-// cluster trusts, until the context ends. A failure never ends the node.
+// KeepValid renews this node's certificate and keeps the trusted CAs in sync with the cluster until
+// ctx is done. Failures are retried and never stop the node.
 func (h *Holder) KeepValid(ctx context.Context, ask renewal) {
-	tick := time.NewTicker(renewLook)
+	tick := time.NewTicker(renewPoll)
 	defer tick.Stop()
-	var next time.Time // no attempt before, after a failure
-	pause := renewLook
+	var next time.Time // earliest retry after a failure
+	pause := renewPoll
 	for {
 		select {
 		case <-ctx.Done():
@@ -47,14 +46,14 @@ func (h *Holder) KeepValid(ctx context.Context, ask renewal) {
 		h.logAuthorityFault()
 		err := h.renewIfDue(ask)
 		if err == nil {
-			pause = renewLook
+			pause = renewPoll
 			continue
 		}
 
 		left := h.current.Load().Ends.Sub(h.Clock())
 		h.logFailure(err, left)
 		next = time.Now().Add(pause)
-		pause = min(2*pause, max(left/renewAttempts, renewLook), renewPause)
+		pause = min(2*pause, max(left/renewAttempts, renewPoll), renewPause)
 	}
 }
 
@@ -71,22 +70,22 @@ func (h *Holder) renewIfDue(ask renewal) error {
 	return h.Renew(ask)
 }
 
-// logFailure says that a renewal failed, the louder the less time is left.
+// logFailure logs a failed renewal, with a severity that rises as expiry approaches.
 func (h *Holder) logFailure(err error, left time.Duration) {
 	c := h.current.Load()
 	life := c.Ends.Sub(c.issued)
 	switch {
 	case left <= 0:
-		h.Log.Error("the certificate of this node has expired: the other members do not talk to it", "expired", c.Ends, "error", err)
+		h.Log.Error("this node's certificate has expired: the other members reject its connections", "expired", c.Ends, "error", err)
 	case left < life/6:
-		h.Log.Error("the certificate of this node expires soon and cannot be renewed", "expires", c.Ends, "left", left.Round(time.Second), "error", err)
+		h.Log.Error("this node's certificate expires soon and cannot be renewed", "expires", c.Ends, "left", left.Round(time.Second), "error", err)
 	default:
-		h.Log.Warn("the certificate of this node was not renewed yet", "expires", c.Ends, "error", err)
+		h.Log.Warn("failed to renew this node's certificate; retrying", "expires", c.Ends, "error", err)
 	}
 }
 
-// IsDue reports whether it is time for another certificate: two thirds of the life of this
-// one are over, another authority signs now, or the node has signed it itself.
+// IsDue reports whether the certificate needs renewal: two thirds of its lifetime have passed, the
+// CA was rotated, or the node signed the certificate itself.
 func (h *Holder) IsDue() bool {
 	if h.IsSelfSigned() {
 		return true
@@ -102,9 +101,9 @@ func (h *Holder) IsDue() bool {
 	return f.OldCA != "" && c.SignedBy([]byte(f.OldCA))
 }
 
-// Renew gets the next certificate of this node, for a new key, and uses it.
+// Renew obtains and activates a certificate for a new TLS key.
 func (h *Holder) Renew(ask renewal) error {
-	// 1. A new key.
+	// 1. Generate a key.
 	csr, signer, err := pki.NewCSR(h.Identity.Name)
 	if err != nil {
 		return err
@@ -115,7 +114,7 @@ func (h *Holder) Renew(ask renewal) error {
 		return err
 	}
 
-	// 2. Its certificate.
+	// 2. Request its certificate.
 	ctx, cancel := context.WithTimeout(context.Background(), renewTimeout)
 	defer cancel()
 	e, err := ask(ctx, csr)
@@ -131,12 +130,12 @@ func (h *Holder) Renew(ask renewal) error {
 
 	id.Serial = ""
 	if id != h.Identity.Certified() {
-		return fmt.Errorf("the leader answered with the certificate of %s, node %s", id, id.NodeID)
+		return fmt.Errorf("the leader returned a certificate for the wrong identity: %s, node %s", id, id.NodeID)
 	}
 
-	// 3. Both take the place of those in use.
+	// 3. Save and activate both.
 	if err := h.replace(next); err != nil {
-		return fmt.Errorf("the new certificate could not be put into %s: %w", h.Dir.File("tls"), err)
+		return fmt.Errorf("save the new certificate in %s: %w", h.Dir.File("tls"), err)
 	}
 
 	c := h.current.Load()

@@ -14,34 +14,33 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Options are what a Holder and an Issuer need of their node.
+// Options configure a [Holder] and an [Issuer].
 type Options struct {
 	Node     core.Node
 	Identity *home.Identity
 	Dir      *home.Dir
-	Conns    *port.Conns // connections that end when the certificates of their peers do
+	Conns    *port.Conns // open connections, closed when the peer's certificate becomes invalid
 	Log      *slog.Logger
 
-	// TTL is how long the certificates are good that this node signs.
+	// TTL is the lifetime of the certificates that this node signs.
 	TTL time.Duration
-	// Clock is that of this node. ClockOffset returns how far it is ahead of the cluster's, 0 if it is right
-	// or the offset is unknown.
+	// Clock returns this node's time. ClockOffset returns how far it is ahead of the cluster time,
+	// or 0 if it is correct or the offset is unknown.
 	Clock       func() time.Time
 	ClockOffset func() time.Duration
 
-	// ClusterKeys returns the cluster keys that this node has, and SealingKey the one that
-	// seals by a state.
+	// ClusterKeys returns this node's cluster keys. SealingKey returns the active one in a state.
 	ClusterKeys func() pki.Keyring
 	SealingKey  func(*store.Image) (pki.ClusterKey, error)
 
-	// Heard returns what a member said of itself a moment ago, also this one.
+	// Heard returns the recent status of a member, which may be this node.
 	Heard func(nodeID string) (cluster.Progress, bool)
-	// LockMembers keeps the members as they are until unlock is called.
+	// LockMembers blocks membership changes until unlock is called.
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 	// Leader returns the member that leads, if this node knows it.
 	Leader func() (cluster.Member, bool)
 	// AskLeader has the leader renew the certificate of this node. It may be nil.
 	AskLeader func(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error)
-	// Record puts this node's own changes on record.
+	// Record writes this node's automatic changes to the audit log.
 	Record func(audit.Event)
 }

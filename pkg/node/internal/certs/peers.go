@@ -16,8 +16,8 @@ func (h *Holder) CheckPeer(c *port.Conn) error {
 	return nil
 }
 
-// TrustChanged is called when a new state is visible that may trust other certificates
-// than the one before. It does not block.
+// TrustChanged signals that a new state may have changed the CAs or revoked certificates. It does
+// not block.
 func (h *Holder) TrustChanged() {
 	core.Wake(h.look)
 	core.Wake(h.sweep)
@@ -36,9 +36,9 @@ func (h *Holder) CloseRevoked(ctx context.Context) {
 	}
 }
 
-// closeConns closes the connections whose certificate is bad, and logs them.
+// closeConns closes and logs the connections for which bad returns true.
 func (h *Holder) closeConns(bad func(*port.Conn) bool) {
 	for _, peer := range h.Conns.CloseIf(bad) {
-		h.Log.Warn("ended a connection: its certificate is no longer good", "peer", peer.String(), "serial", peer.Serial)
+		h.Log.Warn("closed a connection: its certificate is no longer valid", "peer", peer.String(), "serial", peer.Serial)
 	}
 }

@@ -8,9 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Refusal returns why a state refuses the holder of a certificate: it was revoked, its
-// tenant was replaced, or its node was removed from the cluster. Nil: the certificate is valid, as
-// far as the state knows. nodeID is empty for a person.
+// Refusal returns an error if, in state img, a certificate is revoked, its tenant was replaced, or
+// its node was removed. nodeID is empty for a user's certificate.
 func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed bool) {
 	record := records.Certificate(img, serial)
 	if record.Serial == "" && nodeID != "" { // newer than the state, or signed by the node itself
@@ -25,18 +24,17 @@ func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed
 
 	hint := "log in again with a new token"
 	if nodeID != "" {
-		hint = "a node whose certificate was taken back comes back with an empty data directory, as a new member; if it is a member still, remove it first"
+		hint = "a node with a revoked certificate must rejoin as a new member with an empty data directory; if it is still a member, remove it first"
 	}
 	if record.Removed() {
-		hint = "it comes back with an empty data directory, as a new member"
+		hint = "the node must rejoin as a new member with an empty data directory"
 	}
 	return store.Errorf(store.CodeDenied, "certificate %s %s", serial, record.Fate()).WithHint("%s", hint), record.Removed()
 }
 
-// CheckActor returns why the certificate of an actor is not accepted, by a state that has to be the
-// newest. It is nil for an actor without a certificate, who uses a socket or a token. The certificate
-// of a person is on record until after its end. That of a node may not be, if the node has signed it
-// itself.
+// CheckActor validates an actor's certificate against img, which must be the latest state. Actors
+// that use a socket or a token have no certificate and always pass. A user's certificate must be
+// recorded, since records outlive expiry. A node's certificate is unrecorded if the node signed it.
 func CheckActor(img *store.Image, by access.Actor) error {
 	if by.Serial == "" {
 		return nil
@@ -47,10 +45,10 @@ func CheckActor(img *store.Image, by access.Actor) error {
 
 	record := records.Certificate(img, by.Serial)
 	if record.Serial == "" && by.Role != access.Node {
-		return store.Errorf(store.CodeDenied, "certificate %s of %s is not on record in this cluster", by.Serial, by).
+		return store.Errorf(store.CodeDenied, "certificate %s of %s is unknown to this cluster", by.Serial, by).
 			WithHint("log in again with a new token")
 	}
-	if record.Authority == "" { // signed by the node itself, or on record since before authorities had names
+	if record.Authority == "" { // signed by the node itself, or recorded before CAs had IDs
 		return nil
 	}
 
@@ -61,6 +59,6 @@ func CheckActor(img *store.Image, by access.Actor) error {
 		}
 	}
 
-	return store.Errorf(store.CodeDenied, "the authority that signed certificate %s of %s was retired", by.Serial, by).
+	return store.Errorf(store.CodeDenied, "the CA that signed certificate %s of %s was retired", by.Serial, by).
 		WithHint("log in again with a new token")
 }

@@ -16,20 +16,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Every reader may renew, and each certificate stays on record until it has ended. So an identity gets at
-// most renewalsAtOnce certificates in 1/renewalsSpan of their life. One is enough, but answers get lost,
-// and disks full, now and then.
+// Renewals are rate limited because even readers may renew, and each certificate stays in the state
+// until it expires. An identity gets at most renewalsAtOnce certificates per TTL/renewalsSpan. The
+// limit is above one to allow for lost responses and full disks.
 const (
 	renewalsAtOnce = 8
 	renewalsSpan   = 10
 )
 
-// RenewOwn gets the next certificate of this node: from itself if it leads, else from the
-// leader.
+// RenewOwn requests this node's next certificate from the leader, which may be this node.
 func (i *Issuer) RenewOwn(ctx context.Context, csr []byte) (*cluster.Enrolment, error) {
 	self := access.Actor{Role: access.Node, Name: i.Identity.Name, Serial: i.holder.current.Load().ID.Serial, Source: i.Identity.Advertise}
 	e, err := i.Renew(ctx, csr, self)
-	if err == nil { // a leader that is asked records the call
+	if err == nil { // a remote leader would write the audit event itself
 		id, _ := pki.Credentials{CertPEM: e.CertPEM}.Identity()
 		i.Record(audit.Event{
 			Actor:   self.String(),
@@ -53,14 +52,14 @@ func (i *Issuer) RenewOwn(ctx context.Context, csr []byte) (*cluster.Enrolment, 
 	return i.AskLeader(ctx, leader, csr)
 }
 
-// Renew signs the next certificate of an actor who has one, for another key.
+// Renew signs a certificate with a new key for an actor that already has one.
 func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*cluster.Enrolment, error) {
-	// 1. Who asks, and for which certificate.
+	// 1. Authorize the actor and find its current certificate.
 	if _, err := i.Node.Lead(ctx); err != nil {
 		return nil, err
 	}
 	if by.Serial == "" {
-		return nil, store.Errorf(store.CodeInvalid, "%s has no certificate that could be renewed", by)
+		return nil, store.Errorf(store.CodeInvalid, "%s has no certificate to renew", by)
 	}
 	if err := i.Node.Authorize(by, access.Renew, by.Tenant); err != nil {
 		return nil, err
@@ -71,7 +70,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 		return nil, err
 	}
 
-	// 2. How often. People may ask many times at once; a node does not.
+	// 2. Apply the rate limit. Only users can send concurrent requests.
 	if by.Role != access.Node {
 		i.renewals.Lock()
 		defer i.renewals.Unlock()
@@ -83,7 +82,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 		return nil, err
 	}
 
-	// 3. The certificate, which is on record before anybody gets it.
+	// 3. Sign the certificate, and record it before returning it.
 	id := pki.Identity{
 		Role:       by.Role,
 		Name:       old.Name,
@@ -106,8 +105,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 	return e, nil
 }
 
-// renewable returns the record of the certificate that an actor shows, or an error if it
-// cannot be renewed.
+// renewable returns the record of an actor's certificate, or an error if it cannot be renewed.
 func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 	old := records.Certificate(i.Node.Image(), by.Serial)
 	if old.Serial == "" && by.Role == access.Node { // the node has signed it itself
@@ -120,19 +118,19 @@ func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 
 	switch {
 	case old.Serial == "":
-		return old, store.Errorf(store.CodeDenied, "certificate %s is not on record", by.Serial)
+		return old, store.Errorf(store.CodeDenied, "certificate %s is unknown to this cluster", by.Serial)
 	case old.Revoked:
 		return old, store.Errorf(store.CodeDenied, "certificate %s %s", by.Serial, old.Fate())
 	case old.Role != string(by.Role) || old.Name != by.Name || old.Tenant != by.Tenant:
-		return old, store.Errorf(store.CodeDenied, "certificate %s is not that of %s", by.Serial, by)
-	case old.NotAfter <= store.TimeOf(i.Clock()) && by.Role != access.Node: // a node may ask on a connection that is older
-		return old, store.Errorf(store.CodeDenied, "certificate %s has expired at %s", by.Serial, old.NotAfter)
+		return old, store.Errorf(store.CodeDenied, "certificate %s does not belong to %s", by.Serial, by)
+	case old.NotAfter <= store.TimeOf(i.Clock()) && by.Role != access.Node: // a node may use a connection opened before expiry
+		return old, store.Errorf(store.CodeDenied, "certificate %s expired at %s", by.Serial, old.NotAfter)
 	}
 
 	return old, nil
 }
 
-// checkRenewals refuses the renewal of a line that was renewed many times just now.
+// checkRenewals enforces the rate limit on the renewal chain of old.
 func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	span := i.TTL / renewalsSpan
 	since := store.TimeOf(i.Clock().Add(-span))
@@ -149,5 +147,5 @@ func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 		return nil
 	}
 	return store.Errorf(store.CodeDenied, "the certificate of %s/%s was renewed %d times in the last %s", old.Role, old.Name, count, store.Duration(span)).
-		WithHint("the last one is good: use that, or wait; if it is lost, an admin revokes it and makes a token: cpctl cert list")
+		WithHint("use the latest certificate, or wait; if it is lost, ask an admin to revoke it and create a token: cpctl cert list")
 }

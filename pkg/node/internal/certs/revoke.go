@@ -11,34 +11,34 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Revoke takes a certificate back, and with it all of its line: the one that it was
-// renewed from, and those that were renewed from it. It returns once the state of this node
-// says so, with the index. Every node closes the holder's connections when it gets there.
+// Revoke revokes a certificate and all earlier and later ones in its renewal chain. It returns the
+// log index once this node has applied the revocation. Each node closes the holder's connections
+// when it applies that entry.
 //
-// The certificate of a voter is not revoked alone: its vote would still count for the quorum and could
-// not be heard. A removal does both.
+// A voter's certificate can be revoked only by removing the voter. Otherwise the voter would be
+// unreachable but still count toward the quorum size.
 func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mutation.Certificate, uint64, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Certs, ""); err != nil {
 		return mutation.Certificate{}, 0, err
 	}
 
-	unlock, err := i.LockMembers(ctx) // no node is admitted or promoted until the end
+	unlock, err := i.LockMembers(ctx) // blocks admissions and promotions
 	if err != nil {
 		return mutation.Certificate{}, 0, err
 	}
 	defer unlock()
 
-	// 1. Its record.
+	// 1. Find the certificate.
 	img := i.Node.Image()
 	c := records.Certificate(img, serial)
 	if c.Serial == "" {
-		return c, 0, store.Errorf(store.CodeNotFound, "certificate %q is not on record", serial).WithHint("see: cpctl cert list")
+		return c, 0, store.Errorf(store.CodeNotFound, "certificate %q not found", serial).WithHint("see: cpctl cert list")
 	}
 
 	for _, m := range i.Node.Members() {
 		if c.NodeID != "" && m.ID == c.NodeID && m.Voter {
-			return c, 0, store.Errorf(store.CodeRefused, "certificate %s is that of node %q, which votes: without it the vote is lost and still counts", serial, m.Name).
-				WithHint("remove the node, which takes its certificates back: cpctl cluster remove %s", m.Name)
+			return c, 0, store.Errorf(store.CodeRefused, "certificate %s belongs to voter %q: revoking it would leave the cluster with an unreachable voter", serial, m.Name).
+				WithHint("remove the node, which also revokes its certificates: cpctl cluster remove %s", m.Name)
 		}
 	}
 
@@ -46,7 +46,7 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 		return c, img.Index, nil
 	}
 
-	// 2. The revocation.
+	// 2. Commit the revocation.
 	index, err := core.Record(ctx, i.Node, by.String(), mutation.SysRevoke, mutation.Revoke{
 		NodeID: c.NodeID,
 		Name:   c.Name,

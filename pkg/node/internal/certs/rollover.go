@@ -17,14 +17,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A roll-over of the authority has three steps. announce makes the next authority, which the members
-// trust in addition to the present one. switchAuthority lets the next one sign once all members trust
-// it. retire ends the trust in the one before.
+// A CA rotation has three steps. announce creates the next CA, which the members trust in addition
+// to the current one. switchAuthority activates the next CA once all members trust it. retire stops
+// trusting the previous CA.
 
 // rolloverTimeout bounds one automatic step.
 const rolloverTimeout = 10 * time.Second
 
-// Rotate begins a roll-over of the authority, tells how far it is, or ends it.
+// Rotate starts a CA rotation, reports its progress, or finishes it.
 func (i *Issuer) Rotate(ctx context.Context, req cluster.RotateRequest, by access.Actor) (*cluster.Authorities, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Rotate, ""); err != nil {
 		return nil, err
@@ -39,8 +39,8 @@ func (i *Issuer) Rotate(ctx context.Context, req cluster.RotateRequest, by acces
 	case req.Retire:
 		err = i.retire(ctx, f, req.Force, by)
 	case f.OldCA != "":
-		err = store.Errorf(store.CodeRefused, "the authority before is still trusted: a roll-over begins when the one before it is over").
-			WithHint("end that one first: cpctl cluster rotate-ca --retire")
+		err = store.Errorf(store.CodeRefused, "a CA rotation is in progress: the previous CA is still trusted").
+			WithHint("finish it first: cpctl cluster rotate-ca --retire")
 	case f.NextCA == "":
 		err = i.announce(ctx, f, by.String())
 	}
@@ -50,7 +50,7 @@ func (i *Issuer) Rotate(ctx context.Context, req cluster.RotateRequest, by acces
 	return i.authorities(), nil
 }
 
-// authorities tells how far a roll-over is.
+// authorities returns the progress of the CA rotation.
 func (i *Issuer) authorities() *cluster.Authorities {
 	f := records.Found(i.Node.Image())
 	a := &cluster.Authorities{Phase: cluster.CAOne, Signs: pki.AuthorityID([]byte(f.CA)), Waiting: []string{}}
@@ -67,9 +67,9 @@ func (i *Issuer) authorities() *cluster.Authorities {
 	return a
 }
 
-// announce makes the next authority and lets the members know it.
+// announce creates the next CA and commits it to the log.
 func (i *Issuer) announce(ctx context.Context, f mutation.Found, by string) error {
-	// 1. The next authority, certified by the present one.
+	// 1. Create the next CA and cross-sign it with the current one.
 	img := i.Node.Image()
 	now := i.Clock()
 	before, err := records.Authority(img, i.ClusterKeys())
@@ -87,7 +87,7 @@ func (i *Issuer) announce(ctx context.Context, f mutation.Found, by string) erro
 		return err
 	}
 
-	// 2. Its private key, sealed under the cluster key.
+	// 2. Encrypt its private key with the cluster key.
 	private, err := next.PrivateKey()
 	if err != nil {
 		return err
@@ -104,7 +104,7 @@ func (i *Issuer) announce(ctx context.Context, f mutation.Found, by string) erro
 	}
 
 	// 3. Record both.
-	i.Log.Info("a roll-over of the authority begins", "from", before.ID(), "to", next.ID(), "by", by)
+	i.Log.Info("starting a CA rotation", "from", before.ID(), "to", next.ID(), "by", by)
 	return i.changeAuthority(ctx, by, mutation.Succession{
 		Step:  mutation.CAAnnounce,
 		CA:    string(next.CertPEM()),
@@ -113,14 +113,14 @@ func (i *Issuer) announce(ctx context.Context, f mutation.Found, by string) erro
 	})
 }
 
-// AdvanceRollover does what a leader has to do about the authority without being asked.
+// AdvanceRollover performs the automatic steps of a CA rotation on the leader.
 func (i *Issuer) AdvanceRollover(ctx context.Context) {
 	i.switchAuthority(ctx)
 	i.replaceFaulty(ctx)
 }
 
-// switchAuthority lets the next authority sign once every member trusts it. A member that
-// does not would refuse the next certificates of all others.
+// switchAuthority activates the next CA once every member trusts it. Any member that did not would
+// reject the others' new certificates.
 func (i *Issuer) switchAuthority(ctx context.Context) {
 	f := records.Found(i.Node.Image())
 	if f.NextCA == "" || len(i.distrustful(f)) > 0 {
@@ -130,12 +130,12 @@ func (i *Issuer) switchAuthority(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, rolloverTimeout)
 	defer cancel()
 	if err := i.changeAuthority(ctx, core.System, mutation.Succession{Step: mutation.CASwitch, CA: f.NextCA}); err != nil {
-		i.Log.Warn("the next authority does not sign yet", "error", err)
+		i.Log.Warn("failed to activate the new CA; retrying", "error", err)
 		return
 	}
 
 	id := pki.AuthorityID([]byte(f.NextCA))
-	i.Log.Info("the next authority signs from now on", "authority", id)
+	i.Log.Info("activated the new CA", "authority", id)
 	i.Record(audit.Event{
 		Actor:   core.System,
 		Type:    "authority.switch",
@@ -145,8 +145,7 @@ func (i *Issuer) switchAuthority(ctx context.Context) {
 	})
 }
 
-// distrustful returns the names of the members that have not said that they trust both
-// authorities.
+// distrustful returns the names of the members that have not confirmed that they trust both CAs.
 func (i *Issuer) distrustful(f mutation.Found) []string {
 	want := pki.BundleID([]byte(f.Bundle()))
 	names := []string{}
@@ -160,12 +159,13 @@ func (i *Issuer) distrustful(f mutation.Found) []string {
 	return names
 }
 
-// retire ends the trust in the previous authority, unless one of its certificates is still in use.
+// retire stops trusting the previous CA. Without force, it fails if any of that CA's certificates
+// is still in use.
 func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by access.Actor) error {
 	switch {
 	case f.NextCA != "":
-		return store.Errorf(store.CodeRefused, "the next authority does not sign yet; nothing can be retired").
-			WithHint("it waits for every member to trust both; see: cpctl cluster rotate-ca")
+		return store.Errorf(store.CodeRefused, "cannot retire the current CA: the new CA is not active yet").
+			WithHint("every member must first trust both CAs; see: cpctl cluster rotate-ca")
 	case f.OldCA == "":
 		return nil
 	}
@@ -177,16 +177,16 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 			left = left[:most]
 			more = " and others"
 		}
-		return store.Errorf(store.CodeRefused, "the authority before has signed certificates that are in use: %s%s", strings.Join(left, ", "), more).
-			WithHint("they are renewed when two thirds of their life are over, a node's at once; revoke those that are not needed\n(cpctl cert list), or pass --force: their owners then have to log in again")
+		return store.Errorf(store.CodeRefused, "certificates from the previous CA are still in use: %s%s", strings.Join(left, ", "), more).
+			WithHint("nodes renew immediately, and users after two thirds of the certificate's lifetime; revoke unneeded certificates\n(cpctl cert list), or pass --force, which requires their holders to log in again")
 	}
 
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
 }
 
-// signedBefore returns the names of the holders of certificates that the authority before
-// has signed, sorted. It looks at the newest certificate of each line, if that is good, and
-// at the one that each member says it uses.
+// signedBefore returns the sorted names of those who still hold a certificate from the previous CA.
+// It checks the newest certificate of each renewal chain, if valid, and the certificate that each
+// member reports using.
 func (i *Issuer) signedBefore(f mutation.Found) (holders []string) {
 	add := func(role, name, tenant string) {
 		holder := access.Actor{Role: access.Role(role), Name: name, Tenant: tenant}.String()
@@ -204,7 +204,7 @@ func (i *Issuer) signedBefore(f mutation.Found) (holders []string) {
 		}
 	}
 
-	for _, m := range i.Node.Members() { // one may not have got its newest certificate yet
+	for _, m := range i.Node.Members() { // a member may not have received its newest certificate
 		p, ok := i.Heard(m.ID)
 		if !ok || records.Certificate(img, p.Serial).Authority != signs {
 			add(string(access.Node), m.Name, "")
@@ -215,7 +215,7 @@ func (i *Issuer) signedBefore(f mutation.Found) (holders []string) {
 	return holders
 }
 
-// newestOfLines returns the newest certificate of each line.
+// newestOfLines returns the newest certificate of each renewal chain.
 func newestOfLines(img *store.Image) map[string]mutation.Certificate {
 	newest := map[string]mutation.Certificate{}
 	for doc := range img.Scan(applier.CertsPrefix) {

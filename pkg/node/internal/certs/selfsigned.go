@@ -10,39 +10,39 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// selfSignedTTL is how long a certificate is good that a node signs for itself. That is
-// long enough to find a leader, which gives the node a certificate that is on record.
+// selfSignedTTL is the lifetime of a certificate that a node signs for itself. It is long enough to
+// find a leader and obtain a recorded certificate.
 const selfSignedTTL = time.Hour
 
-// SignOwn has this node sign a certificate for itself if its own has expired. That happens
-// to a node that was off, or saw no leader, for longer than its certificate was good.
+// SignOwn signs a temporary certificate for this node if its certificate expired while the node was
+// down or had no leader.
 //
-// Every node already has the key of the authority in its state, and the cluster key that opens it. So
-// this gives away nothing, and a cluster that was off for months starts again. A node that was removed
-// in the meantime is told so by the first member that it reaches, since the record of a node is kept.
+// This grants no new power, because every node has the CA's encrypted key and the cluster key. It
+// lets a cluster restart after months of downtime. A node that was removed in the meantime learns
+// that from the first member that it reaches, because node records are kept.
 //
-// A certificate that is not good yet is replaced, too: a clock was ahead when it was
-// signed. It is kept if the clock of this node is behind.
+// SignOwn also replaces a certificate that is not yet valid because the signer's clock was ahead,
+// unless this node's own clock is behind.
 func (h *Holder) SignOwn() error {
 	c := h.current.Load()
 	now := h.Clock()
 	expired := !now.Before(c.Ends)
-	early := now.Before(c.Begins) && h.ClockOffset() >= 0 // a clock that is behind would sign another early one
+	early := now.Before(c.Begins) && h.ClockOffset() >= 0 // with a slow clock, the replacement would be wrong too
 	if !expired && !early {
 		return nil
 	}
-	if h.authorityFault() != nil { // what it signs is not good either; see replaceFaulty
+	if h.authorityFault() != nil { // an invalid CA cannot sign a valid certificate; see replaceFaulty
 		return nil
 	}
 
 	record := records.Nodes(h.Node.Image())[h.Identity.NodeID]
 	if record.Serial == "" || record.Revoked {
-		return store.Errorf(store.CodeDenied, "the certificate of this node is good from %s to %s, and it is not known to be a member", c.Begins.UTC().Format(time.RFC3339), c.Ends.UTC().Format(time.RFC3339)).
-			WithHint("remove it at another member (cpctl cluster remove %s), empty its data directory and join it again", h.Identity.Name)
+		return store.Errorf(store.CodeDenied, "this node's certificate is only valid from %s to %s, and the node is not a known member", c.Begins.UTC().Format(time.RFC3339), c.Ends.UTC().Format(time.RFC3339)).
+			WithHint("run cpctl cluster remove %s on another member, then empty this node's data directory and join again", h.Identity.Name)
 	}
 
 	ttl := min(h.TTL, selfSignedTTL)
-	if early { // it has to be good by the clocks of the others, too, if this one is wrong
+	if early { // keep it valid for the other members in case this node's clock is wrong
 		ttl = c.Ends.Sub(now)
 	}
 	next, err := h.signFor(ttl, now)
@@ -50,20 +50,20 @@ func (h *Holder) SignOwn() error {
 		return err
 	}
 	if err := h.replace(next); err != nil {
-		return fmt.Errorf("a certificate to find back could not be put into %s: %w", h.Dir.File("tls"), err)
+		return fmt.Errorf("save a temporary certificate in %s: %w", h.Dir.File("tls"), err)
 	}
 
 	h.selfSigned.Store(h.current.Load())
 
-	what := "the certificate of this node had expired"
+	problem := "this node's certificate had expired"
 	if !expired {
-		what = "the certificate of this node was not good yet, since it was signed by a clock that was ahead"
+		problem = "this node's certificate was not yet valid because the signer's clock was ahead"
 	}
-	h.Log.Warn(what+"; it has made one for itself, until the leader gives it another", "good_from", c.Begins, "expired", c.Ends)
+	h.Log.Warn(problem+"; using a temporary certificate until the leader issues a new one", "good_from", c.Begins, "expired", c.Ends)
 	return nil
 }
 
-// signFor makes a key of this node and signs a certificate for it.
+// signFor generates a TLS key for this node and signs a certificate for it.
 func (h *Holder) signFor(ttl time.Duration, now time.Time) (pki.Credentials, error) {
 	img := h.Node.Image()
 	ca, err := records.Authority(img, h.ClusterKeys())

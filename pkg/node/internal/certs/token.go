@@ -15,14 +15,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxTokenLife bounds how long a token is good. A token that is older than a week is a forgotten
-// password.
+// maxTokenLife limits the lifetime of a token. An older token is likely a forgotten credential.
 const maxTokenLife = 7 * 24 * time.Hour
 
-// maxRegistrarLife bounds how long the token of a registrar is good, which is used many times.
+// maxRegistrarLife limits the lifetime of a registration token, which is reusable.
 const maxRegistrarLife = 366 * 24 * time.Hour
 
-// CreateToken puts a token on record, with which one newcomer gets a certificate.
+// CreateToken records a new join, login or registration token.
 func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err
@@ -44,13 +43,13 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 	})
 }
 
-// RevokeToken ends a token that was not used.
+// RevokeToken revokes an unused token.
 func (i *Issuer) RevokeToken(ctx context.Context, id string, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err
 	}
 	if !pki.TokenID(id) {
-		return nil, store.Errorf(store.CodeInvalid, "%q cannot be the id of a token", id).WithHint("see: cpctl token list")
+		return nil, store.Errorf(store.CodeInvalid, "invalid token id %q", id).WithHint("see: cpctl token list")
 	}
 	return i.changeToken(ctx, id, by, mutation.SysTokenRevoke, mutation.TokenRevoke{ID: id})
 }
@@ -66,42 +65,42 @@ func (i *Issuer) changeToken(ctx context.Context, id string, by access.Actor, ki
 	f := records.Found(img)
 	a := &cluster.TokenAnswer{Index: index, CA: f.CA}
 	if !img.System(applier.TokenPath(id), &a.Record) || f.ClusterID == "" {
-		return nil, store.Errorf(store.CodeConflict, "token %s was forgotten in the meantime", id)
+		return nil, store.Errorf(store.CodeConflict, "token %s was deleted in the meantime", id)
 	}
 	return a, nil
 }
 
-// checkToken refuses a request that is not well formed. Names are words also for people:
-// they stand in every message and log as they are.
+// checkToken validates a token request. User names follow the same rules as node names, because
+// they appear unescaped in messages and logs.
 func checkToken(req cluster.TokenRequest) error {
 	hash, err := hex.DecodeString(req.Hash)
 	if !pki.TokenID(req.ID) || err != nil || len(hash) != 32 || hex.EncodeToString(hash) != req.Hash {
-		return store.Errorf(store.CodeInvalid, "a token has an id of 16 hex digits and a hash of 64")
+		return store.Errorf(store.CodeInvalid, "a token's id must have 16 hex digits, and its hash 64")
 	}
 
 	most := maxTokenLife
 	switch role := access.Role(req.Role); role {
 	case access.Node, access.Admin:
 		if req.Tenant != "" {
-			return store.Errorf(store.CodeInvalid, "the role %s is not bound to a tenant", role).WithHint("leave --tenant away, or take operator, reader or verifier")
+			return store.Errorf(store.CodeInvalid, "role %s cannot be bound to a tenant", role).WithHint("omit --tenant, or use the role operator, reader or verifier")
 		}
 	case access.Operator, access.Reader, access.Verifier:
 	case access.Registrar:
 		if req.Tenant == "" {
-			return store.Errorf(store.CodeInvalid, "a registrar is bound to a tenant").WithHint("name it: -t SLUG")
+			return store.Errorf(store.CodeInvalid, "role registrar requires a tenant").WithHint("use -t SLUG")
 		}
 		most = maxRegistrarLife
 	default:
 		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader and registrar; see: cpctl help roles")
 	}
 
-	if err := records.CheckName("a name of the role "+req.Role, req.Name); err != nil {
+	if err := records.CheckName(req.Role+" name", req.Name); err != nil {
 		return err
 	}
 
 	ttl := time.Duration(req.TTL)
 	if ttl <= 0 || ttl > most {
-		return store.Errorf(store.CodeInvalid, "a token is good for more than no time and at most %s, not %s", store.Duration(most), req.TTL)
+		return store.Errorf(store.CodeInvalid, "--ttl must be greater than 0 and at most %s, not %s", store.Duration(most), time.Duration(req.TTL))
 	}
 	return nil
 }

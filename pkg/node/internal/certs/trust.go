@@ -7,10 +7,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckCluster compares the credentials of this node with what a state has on record of
-// the cluster. A roll-over of the authority may have gone on without this node, or have
-// gone further than the part of the log that is known to be committed. One common
-// authority is therefore enough.
+// CheckCluster verifies that this node's credentials belong to the cluster in img. One CA in common
+// is enough, because the credentials may be behind or ahead of img during a CA rotation.
 func (h *Holder) CheckCluster(img *store.Image) error {
 	f := records.Found(img)
 	if f.ClusterID == "" {
@@ -19,22 +17,23 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 
 	c := h.current.Load()
 	if !pki.Share([]byte(f.Bundle()), c.CAPEM) {
-		return store.Errorf(store.CodeIntegrity, "%s is not the certificate of this cluster's authority", h.Dir.File("tls", "ca.crt"))
+		return store.Errorf(store.CodeIntegrity, "%s is not this cluster's CA certificate", h.Dir.File("tls", "ca.crt"))
 	}
 
-	// The state may be that of an earlier generation: a newcomer goes through it.
+	// An earlier generation is allowed, because a new node replays it.
 	later := f.Generation > c.ID.Generation
-	if later || f.Generation == c.ID.Generation && f.Recovery != c.ID.Recovery {
-		return store.Errorf(store.CodeIntegrity, "%s is of generation %d of this cluster, and %s of generation %d, or of another recovery: they are not of one directory",
+	otherRecovery := f.Generation == c.ID.Generation && f.Recovery != c.ID.Recovery
+	if later || otherRecovery {
+		return store.Errorf(store.CodeIntegrity, "%s (generation %d) and %s (generation %d) come from different data directories: their generations or recoveries differ",
 			h.Dir.File("raft"), f.Generation, h.Dir.File("tls", "node.crt"), c.ID.Generation)
 	}
 	return nil
 }
 
-// trustCluster trusts the authorities that the state names.
+// trustCluster updates the trusted CAs from the state.
 //
-// A node that has just joined goes through earlier states of the cluster, which do not
-// know the authority of its certificate yet. It does not adopt the authorities of those.
+// A newly joined node replays earlier states that may predate the CA of its own certificate. It
+// ignores the CAs of those states.
 func (h *Holder) trustCluster() error {
 	c := h.current.Load()
 	f := records.Found(h.Node.Image())
@@ -61,7 +60,7 @@ func (h *Holder) trustCluster() error {
 		return err
 	}
 
-	h.Log.Info("this node trusts other authorities than before", "bundle", pki.BundleID(bundle))
+	h.Log.Info("updated the trusted CAs", "bundle", pki.BundleID(bundle))
 
 	h.closeConns(func(conn *port.Conn) bool {
 		return pki.Trusts(c.CAPEM, conn.Cert) && !pki.Trusts(bundle, conn.Cert)

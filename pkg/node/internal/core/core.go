@@ -1,6 +1,5 @@
-// Package core is what the parts of a node see of it: one small interface, which
-// pkg/node implements. A part that needs less asks for less, with an interface of its
-// own.
+// Package core defines the interface through which the components of a node use the node.
+// Package node implements it. A component that needs less declares a smaller interface.
 package core
 
 import (
@@ -20,62 +19,59 @@ import (
 // System is the actor of commands that no operator asked for.
 const System = "system"
 
-// ErrNotLeader is the answer of a node that cannot decide. Nothing was proposed, and
-// another node may be asked.
+// ErrNotLeader is returned by a node that is not the leader. Nothing was proposed, so the caller
+// may retry on another node.
 var ErrNotLeader = store.Errorf(store.CodeUnavailable, "this node is not the leader")
 
-// Node is the running member that a part belongs to.
+// Node is the running node that a component belongs to.
 type Node interface {
 	// ID returns the node's id, and Name its name in the cluster.
 	ID() string
 	Name() string
 
-	// Image returns the newest state of this node. It never changes.
+	// Image returns this node's latest state. The image is immutable.
 	Image() *store.Image
 
 	// Members returns the members of the cluster, sorted by name.
 	Members() []cluster.Member
 
-	// Lead waits until this node may decide: it leads, and has applied everything that
-	// earlier leaders committed. over is closed when it leads no longer. A node that
-	// does not lead returns ErrNotLeader.
+	// Lead waits until this leader has applied everything that earlier leaders committed. over is
+	// closed when it loses leadership. On any other node, Lead returns [ErrNotLeader].
 	Lead(ctx context.Context) (over <-chan struct{}, err error)
 
 	// ConfirmLeadership waits until a majority has confirmed that this node leads, and
 	// until this node has applied everything that was committed before the call.
 	ConfirmLeadership(ctx context.Context) error
 
-	// Authorize checks, by the state of the leader, whether an actor may do something
-	// in a tenant, "" for the cluster. The error is of store.CodeDenied.
+	// Authorize checks against the leader's state that an actor may perform an action in a tenant,
+	// or in the cluster if tenant is empty. A denial has the code [store.CodeDenied].
 	Authorize(by access.Actor, do access.Action, tenant string) error
 
-	// Propose puts a command into the log and waits for its outcome. build completes
-	// the command for a time, and may be called again for a later one.
+	// Propose appends a command to the log and waits for its outcome. build creates the command
+	// for a timestamp, and may be called again with a later one.
 	Propose(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
 
-	// ProposeOwn proposes mutations of the cluster's own bookkeeping as one command, and
-	// returns its result and log index. A refusal is an error. An id makes the command
-	// take effect once, however often it is proposed; it may be empty.
+	// ProposeOwn proposes system mutations as one command and returns its result and log index. A
+	// rejection is returned as an error. A non-empty id makes the command idempotent.
 	ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error)
 
-	// Now returns a time for a command: later than that of every command before.
+	// Now returns a command timestamp that is later than all previous ones.
 	Now() store.Time
 
-	// Go runs a function in a goroutine for which a stop of the node waits. Its context
-	// ends when the node stops.
+	// Go runs a function in a goroutine. On shutdown, the node cancels ctx and waits for it.
 	Go(run func(ctx context.Context))
 
-	// Fail ends the process: this node has to stop.
+	// Fail stops the process because of a fatal error.
 	Fail(err error)
 }
 
-// Levels raises the level of the cluster's rules.
+// Levels raises the cluster's feature level.
 type Levels interface {
-	// Raise brings the cluster to a level at least, or returns a refusal that names the
-	// nodes which are not ready for it. because is what needs the level.
+	// Raise raises the cluster to at least the given level, or returns an error that lists the
+	// nodes that do not support it. because names the feature that needs the level.
 	Raise(ctx context.Context, to uint32, because string) error
 
-	// Check returns the error with which Raise would refuse. It changes nothing.
+	// Check returns the error that Raise would return, without changing anything.
 	Check(ctx context.Context, to uint32, because string) error
 }
 
@@ -106,7 +102,7 @@ func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool
 	return true
 }
 
-// Record puts one value on record, and returns the index of its log entry.
+// Record commits a single system mutation and returns its log index.
 func Record(ctx context.Context, node Node, actor string, kind mutation.Kind, value any) (index uint64, err error) {
 	change, err := records.Change(kind, value)
 	if err != nil {
@@ -116,15 +112,16 @@ func Record(ctx context.Context, node Node, actor string, kind mutation.Kind, va
 	return index, err
 }
 
-// Wake has the reader of a channel, which has room for one value, look at once. It does not block.
-func Wake(look chan<- struct{}) {
+// Wake signals the receiver of a channel with capacity 1. It does not block.
+func Wake(wake chan<- struct{}) {
 	select {
-	case look <- struct{}{}:
-	default: // the reader has not looked since the last time
+	case wake <- struct{}{}:
+	default: // a signal is already pending
 	}
 }
 
-// MayDo returns an error unless a node leads and an actor may do something in a tenant, "" for the cluster.
+// MayDo returns an error unless node is the leader and the actor may perform the action in the
+// tenant. An empty tenant means the cluster.
 func MayDo(ctx context.Context, node Node, by access.Actor, do access.Action, tenant string) error {
 	if _, err := node.Lead(ctx); err != nil {
 		return err
@@ -132,12 +129,11 @@ func MayDo(ctx context.Context, node Node, by access.Actor, do access.Action, te
 	return node.Authorize(by, do, tenant)
 }
 
-// Peers is what a node knows of the other members.
+// Peers provides the status of the other members.
 type Peers interface {
-	// AskAll asks every other member how it is, and returns when each has answered or
-	// has had its time.
+	// AskAll polls every other member and returns when each has responded or timed out.
 	AskAll()
 
-	// LastHeard returns what a member last said of itself, and when in Seen.
+	// LastHeard returns a member's latest status. Its Seen field is the time of receipt.
 	LastHeard(nodeID string) (cluster.Progress, bool)
 }

@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	moveWait  = 3 * time.Second // for one attempt to tell the leader
+	moveWait  = 3 * time.Second // timeout for one attempt to notify the leader
 	movePause = time.Second     // between attempts
 )
 
-// KeepAddress tells the leader where this node is if the configuration has another
-// address: the node was started with another one than before. The leader looks whether
-// the node is there, and changes the configuration. A node that gets no heartbeats,
-// because they go to the old address, knows of no leader: any member passes it on.
+// KeepAddress notifies the leader if this node's address differs from the one in the Raft
+// configuration. The leader verifies the new address and updates the configuration. A node that has
+// moved may know no leader, because heartbeats go to its old address, so any member can forward the
+// request.
 //
-// It is called again and again, and does not block.
+// KeepAddress is called periodically and does not block.
 func (m *Membership) KeepAddress() {
 	all, _, err := m.Raft.Configuration()
 	if err != nil {
@@ -29,7 +29,7 @@ func (m *Membership) KeepAddress() {
 	m.findMembers(all)
 
 	if len(all) == 1 && !m.Raft.Leads() {
-		return // there is no leader to tell; this node will lead in a moment, and tell itself
+		return // this node is about to become the leader and will update the address itself
 	}
 	self, ok := Find(all, m.Identity.NodeID)
 	if !ok || self.Address == m.Identity.Advertise || !m.telling.CompareAndSwap(false, true) {
@@ -46,11 +46,11 @@ func (m *Membership) KeepAddress() {
 	})
 }
 
-// tellAddress makes one attempt to tell the leader, and logs what comes of it.
+// tellAddress makes one attempt to notify the leader and logs any new failure.
 func (m *Membership) tellAddress(all []cluster.Member, known string) {
 	if m.movedAt.IsZero() {
 		m.movedAt = time.Now()
-		m.Log.Info("this node is at another address than the cluster knows; telling the leader", "known", known, "now", m.Identity.Advertise)
+		m.Log.Info("this node's address has changed; notifying the leader", "known", known, "now", m.Identity.Advertise)
 	}
 
 	err := m.tellLeader(all)
@@ -62,18 +62,18 @@ func (m *Membership) tellAddress(all []cluster.Member, known string) {
 		return
 	}
 
-	hint := "it keeps trying; if the others have moved, too, start this node with --join HOST:PORT[,HOST:PORT], where they are now"
+	hint := "retrying; if the other members have moved too, start this node with their new addresses: --join HOST:PORT[,HOST:PORT]"
 	var typed *store.Error
-	if errors.As(err, &typed) && typed.Hint != "" && !errors.Is(err, store.ErrUnavailable) { // the leader's, which knows better
+	if errors.As(err, &typed) && typed.Hint != "" && !errors.Is(err, store.ErrUnavailable) { // prefer the leader's hint
 		hint = typed.Hint
 	}
-	m.Log.Warn("the cluster still looks for this node where it was", "known", known, "now", m.Identity.Advertise, "error", err, "hint", hint)
+	m.Log.Warn("the cluster still uses this node's old address", "known", known, "now", m.Identity.Advertise, "error", err, "hint", hint)
 }
 
-var errNobodyThere = errors.New("no other member answers where this node knows it to be")
+var errNobodyThere = errors.New("no other member responds at its known address")
 
-// tellLeader tells the leader, which may be this node, or everybody if the leader is not
-// known. It returns nil once a member has passed it on.
+// tellLeader sends this node's address to the leader, which may be this node, and falls back to the
+// other members. It returns nil once a member has forwarded the address.
 func (m *Membership) tellLeader(all []cluster.Member) error {
 	ctx, cancel := context.WithTimeout(context.Background(), moveWait)
 	defer cancel()
@@ -106,7 +106,7 @@ func (m *Membership) tellLeader(all []cluster.Member) error {
 	return err
 }
 
-// movedRequest says where this node is now.
+// movedRequest returns a request that announces this node's current address.
 func (m *Membership) movedRequest() cluster.AdmitRequest {
 	return cluster.AdmitRequest{NodeID: m.Identity.NodeID, Address: m.Identity.Advertise, Moved: true}
 }

@@ -10,11 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Admit makes an enrolled node a member without a vote, if it answers at its address: a wrong
-// address must not cost the cluster its majority.
-// The vote follows once the node has caught up (PromoteReady). If a member is at another
-// address than before, the address is corrected. The member stays what it is: it is never
-// taken out and put in again.
+// Admit adds an enrolled node as a non-voter. The node must be reachable at its address, so that a
+// wrong address cannot cost the cluster its quorum. [Members.PromoteReady] promotes it once it has
+// caught up. For an existing member, Admit updates the address in place.
 func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 	if _, err := m.Node.Lead(ctx); err != nil {
 		if req.Moved {
@@ -23,23 +21,23 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 		return err
 	}
 
-	// 1. The node has a good certificate, and answers at the address.
+	// 1. Check that the node has a valid certificate and is reachable.
 	record, ok := records.Nodes(m.Node.Image())[req.NodeID]
 	if !ok || record.Revoked { // checked again below, with the members locked
-		return store.Errorf(store.CodeDenied, "node %s has no good certificate of this cluster", req.NodeID).
+		return store.Errorf(store.CodeDenied, "node %s has no valid certificate for this cluster", req.NodeID).
 			WithHint("start it with an empty data directory and --join")
 	}
 
 	node := cluster.Member{ID: req.NodeID, Name: record.Name, Address: req.Address}
 	if err := m.Moved.reach(ctx, node.ID, node.Address); err != nil {
-		return store.Errorf(store.CodeUnavailable, "node %q does not answer at %s: %v", node.Name, node.Address, err).
+		return store.Errorf(store.CodeUnavailable, "node %q is unreachable at %s: %v", node.Name, node.Address, err).
 			WithHint("check its --listen and --advertise; nothing was changed")
 	}
 	if err := m.checkNoCopy(ctx, node); err != nil {
 		return err
 	}
 
-	// 2. It is not being removed, and not there already.
+	// 2. Check that it is not being removed and is not already a member at this address.
 	if err := m.Lock(ctx); err != nil {
 		return err
 	}
@@ -66,25 +64,25 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 		}
 	}
 
-	// 3. Put it into raft's configuration.
+	// 3. Add it to the Raft configuration.
 	if err := m.Raft.AddNonvoter(node, index); err != nil {
 		return err
 	}
 	if known {
-		m.Log.Info("a member is at another address now", "name", node.Name, "address", node.Address, "before", before.Address)
+		m.Log.Info("updated a member's address", "name", node.Name, "address", node.Address, "before", before.Address)
 		return nil
 	}
 
-	m.Log.Info("admitted a node without a vote", "name", node.Name, "address", node.Address)
+	m.Log.Info("admitted a node as a non-voter", "name", node.Name, "address", node.Address)
 	return nil
 }
 
-// copyWait bounds the question whether a member is still where it was.
+// copyWait is the timeout for probing a member's old address.
 const copyWait = time.Second
 
-// checkNoCopy refuses to move a member that still answers where it was. Then the node
-// that asks runs on a copy of the member's data directory, and both would be moved back
-// and forth. A node that can be reached at either address says which one it means.
+// checkNoCopy rejects an address change if the member still runs at its old address. The requester
+// then runs on a copy of the member's data directory, and the address would flip between the two.
+// A single node that is reachable at both addresses passes, because it advertises only the new one.
 func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {
 	all, _, err := m.Raft.Configuration()
 	member, known := Find(all, node.ID)
@@ -99,10 +97,10 @@ func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {
 		return nil
 	}
 
-	refusal := store.Errorf(store.CodeRefused, "node %q runs at %s and at %s: one of them on a copy of the other's data directory", nameOf(member), member.Address, node.Address).
-		WithHint("stop one of them for good, and empty its directory; the cluster continues with the one at %s", member.Address)
+	refusal := store.Errorf(store.CodeRefused, "node %q is running at both %s and %s: one uses a copy of the other's data directory", nameOf(member), member.Address, node.Address).
+		WithHint("stop one of them permanently and empty its data directory; the cluster keeps using the node at %s", member.Address)
 	if m.copied.Changed(refusal) {
-		m.Log.Warn("a member runs twice; it is not moved", "name", nameOf(member), "at", member.Address, "and_at", node.Address, "hint", refusal.Hint)
+		m.Log.Warn("a member is running twice; keeping its old address", "name", nameOf(member), "at", member.Address, "and_at", node.Address, "hint", refusal.Hint)
 	}
 	return refusal
 }

@@ -16,29 +16,27 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Applicant is a node that has an empty directory, and wants to join a cluster.
+// Applicant is a node with an empty data directory that is joining a cluster.
 type Applicant struct {
 	Name   string
-	Voter  bool // it wants a vote
+	Voter  bool // join as a voter
 	Dir    *home.Dir
 	Joiner Joiner
 	Log    *slog.Logger
 }
 
-// ApplicantFile holds the identity that an applicant asks for.
+// ApplicantFile stores the identity that an applicant requests.
 const ApplicantFile = "joining.json"
 
-// wantedIdentity is the identity that an applicant asks for. It is kept until the
-// cluster's answer is durable: a token is good for one key, so that after a crash the node
-// has to ask with the same one.
+// wantedIdentity is the identity that an applicant requests. It is kept on disk until the cluster's
+// response is saved: a join token is valid for only one key, so a retry after a crash needs that key.
 type wantedIdentity struct {
 	NodeID string `json:"node_id"`
 	Name   string `json:"name"`
 	Key    string `json:"key"` // private, PEM
 }
 
-// ApplicantName returns the name under which a directory was on its way into a cluster, ""
-// if it was not.
+// ApplicantName returns the node name of an unfinished join in dir, or "" if there is none.
 func ApplicantName(dir *home.Dir) string {
 	var wanted wantedIdentity
 	found, err := dir.LoadRecord(ApplicantFile, &wanted)
@@ -48,10 +46,10 @@ func ApplicantName(dir *home.Dir) string {
 	return wanted.Name
 }
 
-// Enrol gets the node a certificate of the cluster, and saves it with the cluster key and
-// the identity. The node is no member yet.
+// Enrol obtains a certificate from the cluster and saves it with the cluster key and the node's
+// identity. It does not make the node a member.
 func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
-	// 1. Ask for a certificate.
+	// 1. Request a certificate.
 	wanted, csr, err := a.wantedIdentity()
 	if err != nil {
 		return nil, err
@@ -62,7 +60,7 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 		return nil, fmt.Errorf("join the cluster: %w", err)
 	}
 
-	// 2. Save what the answer has, the secrets first.
+	// 2. Save the response, starting with the secrets.
 	certified, err := pki.Credentials{CertPEM: answer.CertPEM}.Identity()
 	if err != nil {
 		return nil, fmt.Errorf("join the cluster: %w", err)
@@ -91,12 +89,12 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 		return nil, err
 	}
 
-	// 3. Forget what was asked for. The next start would need it if there were no node.json.
+	// 3. Delete the requested identity. It was needed only until node.json existed.
 	return id, disk.Remove(a.Dir.Disk, a.Dir.File(ApplicantFile))
 }
 
-// wantedIdentity returns the identity to ask for, and its certificate request. It is that
-// of an earlier attempt, if there was one under the same name.
+// wantedIdentity returns the identity to request and its CSR. It reuses the identity of an earlier
+// attempt with the same name.
 func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err error) {
 	found, err := a.Dir.LoadRecord(ApplicantFile, &wanted)
 	if found && err == nil && wanted.Name == a.Name {
@@ -109,7 +107,7 @@ func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err erro
 	}
 
 	if found && err != nil { // no member knows that identity yet
-		a.Log.Warn("asking as another newcomer than before", "error", err)
+		a.Log.Warn("cannot read the previous join attempt; joining with a new identity", "error", err)
 	}
 
 	csr, signer, err := pki.NewCSR(a.Name)
@@ -126,15 +124,16 @@ func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err erro
 	return wanted, csr, a.Dir.SaveRecord(ApplicantFile, wanted)
 }
 
-// askToEnrol asks until the cluster answers or the context ends.
+// askToEnrol retries the request until the cluster responds or ctx is done.
 func (a Applicant) askToEnrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, joinWait)
 		answer, err := a.Joiner.Enrol(attempt, req)
 		cancel()
-		if err == nil || ctx.Err() != nil || !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
+		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
+		if !retryable || ctx.Err() != nil {
 			return answer, err
 		}
-		a.Log.Warn("the cluster does not answer yet", "error", err)
+		a.Log.Warn("the cluster is not responding yet", "error", err)
 	}
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// MinAutoremove is the least time after which a lost member may be removed automatically.
-// A process that only restarts takes less.
+// MinAutoremove is the shortest delay before an unresponsive member is removed automatically. It is
+// longer than a restart takes.
 const MinAutoremove = 10 * time.Second
 
-// Autoremove returns when lost members are removed automatically; nil: never, which is
-// how a cluster begins. It is for operators who have lost machines replaced automatically.
+// Autoremove returns the setting for removing lost members, or nil if it is off, which is the
+// default. It is meant for deployments that replace failed machines automatically.
 func (m *Members) Autoremove() *mutation.Autoremove {
 	var a mutation.Autoremove
 	if !m.Node.Image().System(applier.AutoremovePath, &a) {
@@ -29,9 +29,8 @@ func (m *Members) Autoremove() *mutation.Autoremove {
 	return &a
 }
 
-// SetAutoremove changes when lost members are removed; with no time they never are. It is
-// refused if the setting is no longer what the caller has seen; nil: anything. It returns
-// the log index of the change.
+// SetAutoremove changes the autoremove setting and returns the log index of the change. A zero delay
+// turns it off. If seen is not nil, the call fails when the setting matches neither seen nor a.
 func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return 0, err
@@ -40,7 +39,7 @@ func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen
 		return 0, err
 	}
 
-	if err := m.Lock(ctx); err != nil { // it does not change between the check and the change
+	if err := m.Lock(ctx); err != nil { // makes the check and the update atomic
 		return 0, err
 	}
 	defer m.Unlock()
@@ -53,14 +52,14 @@ func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen
 		current = *set
 	}
 	if seen != nil && current != *seen && current != a {
-		return 0, store.Errorf(store.CodeConflict, "autoremove was set by another admin in the meantime; nothing was changed").
+		return 0, store.Errorf(store.CodeConflict, "another admin changed the autoremove setting in the meantime; nothing was changed").
 			WithHint("see: cpctl cluster autoremove")
 	}
 
 	return core.Record(ctx, m.Node, by.String(), mutation.SysAutoremove, a)
 }
 
-// checkAutoremove refuses values that would remove members which are not lost, or all members.
+// checkAutoremove rejects settings that could remove restarting members, or all members.
 func checkAutoremove(a mutation.Autoremove) error {
 	const example = "for example: cpctl cluster autoremove --after 10m --min-voters 3"
 	after := time.Duration(a.After)
@@ -68,18 +67,17 @@ func checkAutoremove(a mutation.Autoremove) error {
 	case after == 0:
 		return nil
 	case after < MinAutoremove:
-		return store.Errorf(store.CodeInvalid, "%s is too short to call a member lost that only restarts: it is %s at least", after, MinAutoremove).WithHint(example)
+		return store.Errorf(store.CodeInvalid, "%s is too short: --after must be at least %s, so that a restart does not remove a member", after, MinAutoremove).WithHint(example)
 	case a.MinVoters < 1:
-		return store.Errorf(store.CodeInvalid, "at least one voter has to answer, not %d", a.MinVoters).WithHint(example)
+		return store.Errorf(store.CodeInvalid, "--min-voters must be at least 1, not %d", a.MinVoters).WithHint(example)
 	}
 
 	return nil
 }
 
-// RemoveLost removes one member that has not answered for as long as is set. It is a
-// chore of the leader, whose leadership ends with over. Only what this leader has seen
-// itself counts. A voter is removed only while the voters that answer without it are as
-// many as is set, and a majority.
+// RemoveLost removes at most one member that has been unresponsive for the configured time, as
+// observed by this leader in the term that ends when over is closed. A voter is removed only if the
+// remaining responsive voters are a majority and meet the configured minimum.
 func (m *Members) RemoveLost(over <-chan struct{}) {
 	a := m.Autoremove()
 	if a == nil {
@@ -100,19 +98,18 @@ func (m *Members) RemoveLost(over <-chan struct{}) {
 
 		err := m.RemoveOneLost(a, all, index, member)
 		if err == nil {
-			m.Log.Warn("removed a member that was lost", "name", member.Name, "lost", lost.Round(time.Second))
+			m.Log.Warn("removed a lost member", "name", member.Name, "lost", lost.Round(time.Second))
 			m.Record(audit.Event{Actor: core.System, Type: "member.remove", Target: "node/" + nameOf(member), Result: audit.OK,
 				Message: fmt.Sprintf("lost for %s", lost.Round(time.Second))})
-			return // the index is that of an old configuration now
+			return // index is stale after a configuration change
 		}
 		if m.unremoved.Changed(err) {
-			m.Log.Warn("a member that is lost is not removed", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
+			m.Log.Warn("cannot remove a lost member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
 		}
 	}
 }
 
-// RemoveOneLost removes a lost member, unless it answers after all or the others are too
-// few.
+// RemoveOneLost removes a lost member, unless it responds again or too few voters would remain.
 func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, index uint64, member cluster.Member) error {
 	ctx, cancel := context.WithTimeout(context.Background(), choreTimeout)
 	defer cancel()
@@ -124,18 +121,18 @@ func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, in
 		return err
 	}
 
-	// 1. Look once more.
+	// 1. Poll the members again.
 	q := m.quorumWithout(all, member)
 	if q.answers {
-		return store.Errorf(store.CodeRefused, "node %q answers again", nameOf(member))
+		return store.Errorf(store.CodeRefused, "node %q is responding again", nameOf(member))
 	}
 	if member.Voter && (!q.holds() || len(q.answering) < a.MinVoters) {
-		return store.Errorf(store.CodeRefused, "%s; %s set as the least that have to answer", q, countOf(a.MinVoters, "1 is", "%d are"))
+		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d to respond", q, a.MinVoters)
 	}
 
 	_, current, err := m.Raft.Configuration()
 	if err != nil || current != index {
-		return store.Errorf(store.CodeUnavailable, "the members have changed in the meantime")
+		return store.Errorf(store.CodeUnavailable, "the membership changed in the meantime")
 	}
 
 	// 2. Remove it.

@@ -12,24 +12,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// dismissals are the members that have told this node that it was removed. One of them
-// may be wrong, and nothing brings a node back that has noted its removal. So a second
-// one has to say the same, where there is one.
+// dismissals tracks the members that report that this node was removed. A single member may be
+// wrong, and recording the removal is irreversible, so a second member must confirm it if possible.
 type dismissals struct {
 	mu     sync.Mutex           // guards the rest
-	since  time.Time            // of the first of those in saidAt
-	saidAt map[string]time.Time // id of a member -> when it last said so
+	since  time.Time            // time of the first report
+	saidAt map[string]time.Time // time of the latest report, by member ID
 
-	contradicted limit.Once // what was logged
+	contradicted limit.Once // suppresses repeated log lines
 }
 
 const (
-	dismissalWait = 5 * time.Second  // for a second member to say so
-	dismissalLast = 15 * time.Second // how long a dismissal counts that is not repeated
+	dismissalWait = 5 * time.Second  // how long to wait for a second report
+	dismissalLast = 15 * time.Second // a report expires unless it is repeated within this time
 )
 
-// note takes the dismissal by a member. It returns how many members say so, and when the
-// first of them did.
+// note records a member's report. It returns the number of reporting members and the time of the
+// first report.
 func (d *dismissals) note(by string, now time.Time) (count int, since time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -48,10 +47,10 @@ func (d *dismissals) note(by string, now time.Time) (count int, since time.Time)
 	return len(d.saidAt), d.since
 }
 
-// handleDismissal decides what to do when a member says that this node was removed. It is true when two
-// members say it, when there is no other member, or when this node's own state says the same. Otherwise
-// the node keeps running while another member answers it. If none does, it stops, and asks again at its
-// next start.
+// handleDismissal handles a member's report that this node was removed. The removal is accepted if
+// two members report it, if there is no third member, or if this node's own state confirms it.
+// Otherwise the node keeps running as long as another member responds. If none does, it stops
+// without recording the removal, and checks again at its next start.
 func (m *Membership) handleDismissal(by cluster.Member, err error) {
 	now := time.Now()
 	count, since := m.dismissals.note(by.ID, now)
@@ -65,8 +64,8 @@ func (m *Membership) handleDismissal(by cluster.Member, err error) {
 
 	if other := m.answeredBy(by, since); other != "" {
 		if m.dismissals.contradicted.Changed(err) {
-			m.Log.Error("one member says that this node was removed, and another one does not; it continues", "says", nameOf(by), "does_not", other, "error", err,
-				"hint", "see: cpctl cluster members at both; the one that differs from the others is wrong: cpctl cluster check")
+			m.Log.Error("members disagree on whether this node was removed; continuing to run", "says", nameOf(by), "does_not", other, "error", err,
+				"hint", "compare the output of cpctl cluster members on both; to find the member that has diverged: cpctl cluster check")
 		}
 		return
 	}
@@ -75,11 +74,11 @@ func (m *Membership) handleDismissal(by cluster.Member, err error) {
 	if !errors.As(err, &reason) {
 		reason = store.Errorf(store.CodeDenied, "%v", err)
 	}
-	m.Node.Fail(fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "%s; node %q says so, and no other member answers", reason.Message, nameOf(by)).
-		WithHint("a start asks again; if it was removed, %s", howToRejoin(m.Dir))))
+	m.Node.Fail(fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "%s; reported by node %q, and no other member responds", reason.Message, nameOf(by)).
+		WithHint("restart the node to check again; if it was removed, %s", howToRejoin(m.Dir))))
 }
 
-// isOnlyOther reports whether there is no member but this node and another one.
+// isOnlyOther reports whether other is the only member besides this node.
 func (m *Membership) isOnlyOther(other cluster.Member) bool {
 	for _, member := range m.Node.Members() {
 		if member.ID != other.ID && member.ID != m.Identity.NodeID {
@@ -89,14 +88,14 @@ func (m *Membership) isOnlyOther(other cluster.Member) bool {
 	return true
 }
 
-// knowsRemoved reports whether this node's own state says that it is no member any more.
+// knowsRemoved reports whether this node's own state shows that it is no longer a member.
 func (m *Membership) knowsRemoved() bool {
 	record := records.Nodes(m.Node.Image())[m.Identity.NodeID]
 	return record.Removed() || !isMember(m.Node.Members(), m.Identity.NodeID)
 }
 
-// answeredBy returns the name of a member that has answered this node since a time, other
-// than the one that dismisses it; "" if there is none.
+// answeredBy returns the name of a member other than dismisses that has responded since the given
+// time, or "" if there is none.
 func (m *Membership) answeredBy(dismisses cluster.Member, since time.Time) string {
 	for _, member := range m.Node.Members() {
 		if member.ID == dismisses.ID || member.ID == m.Identity.NodeID {

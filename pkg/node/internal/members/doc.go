@@ -1,23 +1,23 @@
-// Package members decides which nodes belong to the cluster, and keeps a node among them.
+// Package members manages cluster membership.
 //
-// Members is the side of the leader. It admits a node, gives it a vote, and removes it, by
-// request or because the node is lost. Membership is the side of one node. It asks for
-// admission, tells the leader when it has moved, and ends when it was removed.
+// [Members] runs on the leader. It admits and promotes nodes, and removes them on request or when
+// they are lost. [Membership] runs on every node. It requests admission, reports address changes to
+// the leader, and stops the node after its removal.
 //
-// How a node joins, step by step:
+// A node joins in three steps:
 //
-//  1. Applicant.Enrol gets it a certificate and the cluster key.
-//  2. Membership.Join asks for admission, and Members.Admit grants it, without a vote.
-//  3. Members.PromoteReady gives it a vote once it has caught up.
+//  1. [Applicant.Enrol] obtains a certificate and the cluster key.
+//  2. [Membership.Join] requests admission, and [Members.Admit] adds the node as a non-voter.
+//  3. [Members.PromoteReady] promotes it to voter once it has caught up.
 //
-// A removal begins in Members.Remove. The three steps of it stand at the top of remove.go.
+// A removal starts in [Members.Remove]. Its three steps are described at the top of remove.go.
 //
-// Table remembers what the members last said of themselves.
+// [Table] holds the latest status of each member.
 //
-// The package does not sign certificates (see certs) and does not choose leaders (see
-// leadership). It changes raft's configuration only through the interface Raft.
+// Package certs signs certificates, and package leadership chooses leaders. This package changes
+// the Raft configuration only through the [Raft] interface.
 //
-// It does not use hashicorp/raft-autopilot, which keeps its own list of servers and changes
-// raft's configuration without naming the one that it has seen. Cluster keys, disk space and
-// removals that are decided in the log would have to be built around it.
+// It does not use hashicorp/raft-autopilot, which keeps its own server list and changes the
+// configuration without checking the previous index. Cluster keys, disk space and removals that are
+// committed to the log would all have to be built around it.
 package members

@@ -15,9 +15,8 @@ const (
 	searchPause = 2 * time.Second // between two searches
 )
 
-// findMembers looks for other members at the addresses of --join when this node has had
-// no leader for a while: all members may have moved at once. A member that answers there
-// proves by its certificate which one it is.
+// findMembers searches the --join addresses for other members when this node has had no leader for
+// a while, because all members may have moved at once. Members are identified by their certificates.
 func (m *Membership) findMembers(all []cluster.Member) {
 	if len(m.Seek) == 0 || len(all) < 2 || m.Raft.Leads() {
 		return
@@ -42,12 +41,12 @@ func (m *Membership) findMembers(all []cluster.Member) {
 	})
 }
 
-// search looks at each address of each name once.
+// search resolves each name in m.Seek and tries each of its addresses once.
 func (m *Membership) search(ctx context.Context, all []cluster.Member) {
 	for _, name := range m.Seek {
 		addresses, err := hosts.Addresses(ctx, m.Lookup, name)
 		if err != nil {
-			m.Log.Debug("no member is found", "address", name, "error", err)
+			m.Log.Debug("no member found", "address", name, "error", err)
 		}
 		for _, address := range addresses {
 			m.searchAt(all, address)
@@ -55,11 +54,11 @@ func (m *Membership) search(ctx context.Context, all []cluster.Member) {
 	}
 }
 
-// searchAt notes which member answers at an address, and tells it where this node is.
+// searchAt records which member responds at an address, and sends it this node's address.
 func (m *Membership) searchAt(all []cluster.Member, address string) {
 	conn, err := m.Members.Moved.connect(context.Background(), "", address)
 	if err != nil {
-		m.Log.Debug("no member is found", "address", address, "error", err)
+		m.Log.Debug("no member found", "address", address, "error", err)
 		return
 	}
 	defer conn.Close()
@@ -78,8 +77,8 @@ func (m *Membership) searchAt(all []cluster.Member, address string) {
 	}
 }
 
-// introduce tells a member that was just found where this node is. That member may know no other one, and the
-// leader may not know where to find it.
+// introduce sends this node's address to a newly found member. That member may be unable to reach
+// any other, and the leader may not know its address.
 func (m *Membership) introduce(member cluster.Member) {
 	if m.TellMoved == nil {
 		return
@@ -87,6 +86,6 @@ func (m *Membership) introduce(member cluster.Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), moveWait)
 	defer cancel()
 	if err := m.TellMoved(ctx, member, m.movedRequest()); err != nil {
-		m.Log.Debug("a member was told where this node is, and knows of no leader yet", "name", member.Name, "error", err)
+		m.Log.Debug("sent this node's address to a member that has no leader yet", "name", member.Name, "error", err)
 	}
 }

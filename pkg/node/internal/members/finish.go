@@ -11,11 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// What follows the decision to remove a member.
-
-// carryOutLocked continues a requested removal. A node that leaves is answered before its certificates are
-// revoked, because the answer goes over a connection that ends with them. FinishRemovals revokes them a
-// moment later.
+// carryOutLocked continues a requested removal. A node that is leaving at its own request must get
+// the response first, because revoking its certificates closes its connection. FinishRemovals
+// revokes them shortly afterward.
 func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest, leaving mutation.Leaving) (*cluster.Removal, error) {
 	if req.Left {
 		return m.takeOutLocked(leaving)
@@ -23,7 +21,8 @@ func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest,
 	return m.finishLocked(ctx, leaving)
 }
 
-// finishLocked continues a decided removal: the configuration, then the certificates.
+// finishLocked completes a committed removal: it updates the Raft configuration and then revokes
+// the node's certificates.
 func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*cluster.Removal, error) {
 	removal, err := m.takeOutLocked(leaving)
 	if err != nil {
@@ -34,11 +33,11 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 		return nil, err
 	}
 
-	m.Log.Info("a node is no longer a member", "name", leaving.Name, "node", leaving.NodeID, "why", leaving.Why)
+	m.Log.Info("removed a member", "name", leaving.Name, "node", leaving.NodeID, "why", leaving.Why)
 	return removal, m.Step("revoked")
 }
 
-// takeOutLocked takes a member out of raft's configuration, if it is there.
+// takeOutLocked removes a member from the Raft configuration, if it is still in it.
 func (m *Members) takeOutLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
 	all, index, err := m.Raft.Configuration()
 	if err != nil {
@@ -51,26 +50,26 @@ func (m *Members) takeOutLocked(leaving mutation.Leaving) (*cluster.Removal, err
 		return m.removal(all, gone), nil
 	}
 
-	// 1. The others can decide without it.
+	// 1. Check that the remaining voters have a quorum.
 	q := m.quorumWithout(all, member)
 	if member.Voter && !q.holds() { // others were lost in the meantime
-		return nil, store.Errorf(store.CodeUnavailable, "that needs more of the others: %s", q).
-			WithHint("bring the others back, or remove those that will not come back; see: cpctl cluster status")
+		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
+			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	}
 
-	// 2. A leader does not take itself out.
+	// 2. A leader does not remove itself. It transfers leadership instead.
 	if member.ID == m.Node.ID() {
 		next, err := m.Handover.Choose("")
 		if err == nil {
 			err = m.Handover.HandTo(next)
 		}
 		if err != nil {
-			return nil, store.Errorf(store.CodeUnavailable, "it leads until leadership can be handed over: %v", err)
+			return nil, store.Errorf(store.CodeUnavailable, "the node remains the leader until leadership can be transferred: %v", err)
 		}
-		return nil, store.Errorf(store.CodeUnavailable, "leadership is being handed over, and the next leader does it")
+		return nil, store.Errorf(store.CodeUnavailable, "leadership is being transferred; the next leader will finish the removal")
 	}
 
-	// 3. Take it out.
+	// 3. Remove the member.
 	if err := m.Raft.RemoveMember(member, index); err != nil {
 		return nil, err
 	}
@@ -80,12 +79,13 @@ func (m *Members) takeOutLocked(leaving mutation.Leaving) (*cluster.Removal, err
 	return &cluster.Removal{Gone: member, Voters: q.left(), CanLose: q.canLose()}, nil
 }
 
-// removal is the answer for a node that is no member any more.
+// removal returns the response for a node that is no longer a member.
 func (m *Members) removal(all []cluster.Member, gone cluster.Member) *cluster.Removal {
 	return &cluster.Removal{Gone: gone, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose()}
 }
 
-// FinishRemovals finishes what an earlier leader has decided. It is a chore of the leader.
+// FinishRemovals completes the removals that are committed but unfinished. The leader calls it
+// periodically.
 func (m *Members) FinishRemovals() {
 	if len(records.Leaving(m.Node.Image()).Nodes) == 0 {
 		return
@@ -101,7 +101,7 @@ func (m *Members) FinishRemovals() {
 	for _, leaving := range records.Leaving(m.Node.Image()).Nodes {
 		_, err := m.finishLocked(ctx, leaving)
 		if err != nil && !errors.Is(err, core.ErrNotLeader) && m.unfinished.Changed(err) {
-			m.Log.Warn("a removal that was decided is not finished yet", "name", leaving.Name, "error", err)
+			m.Log.Warn("a committed removal is not finished yet", "name", leaving.Name, "error", err)
 		}
 	}
 }

@@ -7,25 +7,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// memberHealth is for how long, without a break, members have kept up or been silent.
-// Only a leader looks often enough to say, and only what it has seen itself counts: a
-// leader that was elected a moment ago, or did not run for a while, knows nothing yet.
+// memberHealth tracks how long each member has been continuously caught up or unresponsive. Only
+// the leader polls often enough to know, and only its own observations count, so tracking restarts
+// after an election or a pause of the process.
 type memberHealth struct {
 	mu      sync.Mutex      // guards the rest
-	term    <-chan struct{} // of the leadership that looked, closed when that is over
-	began   time.Time       // when it began to look
-	looked  time.Time       // when it last did
+	term    <-chan struct{} // identifies the leadership term, and is closed at its end
+	began   time.Time       // time of the first poll
+	looked  time.Time       // time of the latest poll
 	members map[string]healthSince
 }
 
-// healthSince is of one member. At most one of the two is set.
+// healthSince is the health of one member. At most one field is set.
 type healthSince struct {
-	well   time.Time // since when it has kept up
-	silent time.Time // since when it has not answered
+	well   time.Time // caught up since
+	silent time.Time // unresponsive since
 }
 
-// NoteHealth takes what this leader has just seen of the members, by their ids: who
-// answered, and who of them keeps up.
+// NoteHealth records the result of a poll. answered and well hold the IDs of the members that
+// responded and of those that are caught up.
 func (h *memberHealth) NoteHealth(term <-chan struct{}, now time.Time, all []cluster.Member, answered, well map[string]bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,7 +53,7 @@ func (h *memberHealth) NoteHealth(term <-chan struct{}, now time.Time, all []clu
 	h.members = next
 }
 
-// firstOf returns when something began that is so now.
+// firstOf returns begun, or now if begun is zero.
 func firstOf(begun, now time.Time) time.Time {
 	if begun.IsZero() {
 		return now
@@ -61,8 +61,7 @@ func firstOf(begun, now time.Time) time.Time {
 	return begun
 }
 
-// KeptUpFor returns for how long a member has kept up, without a break, as far as this
-// leader has seen.
+// KeptUpFor returns how long this leader has seen a member continuously caught up.
 func (h *memberHealth) KeptUpFor(term <-chan struct{}, nodeID string) time.Duration {
 	return h.span(term, func() time.Time { return h.members[nodeID].well })
 }
@@ -72,13 +71,12 @@ func (h *memberHealth) SilentFor(term <-chan struct{}, nodeID string) time.Durat
 	return h.span(term, func() time.Time { return h.members[nodeID].silent })
 }
 
-// watched returns for how long this leader has looked without a break.
+// watched returns how long this leader has been polling without interruption.
 func (h *memberHealth) watched(term <-chan struct{}) time.Duration {
 	return h.span(term, func() time.Time { return h.began })
 }
 
-// span returns the time from a beginning to the last look: what came after that was not
-// seen. begun is called with the lock held.
+// span returns the time from begun to the latest poll. It calls begun with the lock held.
 func (h *memberHealth) span(term <-chan struct{}, begun func() time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()

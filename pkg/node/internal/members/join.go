@@ -15,21 +15,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Joiner reaches a member of the cluster that a new node wants to join.
+// Joiner sends a new node's requests to the cluster that it is joining.
 type Joiner interface {
-	// Enrol asks for a certificate, and gets the cluster key with it.
+	// Enrol requests a certificate and the cluster key.
 	Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error)
 
-	// Admit asks for membership, with the credentials of the enrolled node.
+	// Admit requests membership, using the enrolled node's credentials.
 	Admit(ctx context.Context, req cluster.AdmitRequest, own pki.Credentials) error
 }
 
 const (
-	joinWait  = 10 * time.Second // for one attempt, before the log says that the cluster does not answer
+	joinWait  = 10 * time.Second // timeout for one attempt
 	joinPause = 500 * time.Millisecond
 )
 
-// Join asks for membership until the cluster grants it or the node stops.
+// Join requests membership until the cluster grants it or the node stops.
 func (m *Membership) Join(ctx context.Context) {
 	var logged limit.Once
 	for {
@@ -55,7 +55,7 @@ func (m *Membership) Join(ctx context.Context) {
 	}
 
 	if err := m.Dir.SavePhase(m.Identity, home.PhaseMember); err != nil {
-		m.Log.Error("the membership could not be noted", "error", err)
+		m.Log.Error("failed to save this node's membership", "error", err)
 	}
 	m.Log.Info("admitted to the cluster", "cluster", m.Identity.ClusterID)
 }
@@ -67,9 +67,8 @@ func (m *Membership) askToBeAdmitted(ctx context.Context) error {
 	return m.Joiner.Admit(ctx, cluster.AdmitRequest{NodeID: m.Identity.NodeID, Address: m.Identity.Advertise, Level: mutation.Level}, m.Credentials())
 }
 
-// firstHint returns the first line of an error's hint, or the error if it has none. When
-// the time of an attempt is over, the message only counts the seconds, and the hint begins
-// with what each server has said.
+// firstHint returns the first line of an error's hint, or the error if it has none. After a timeout,
+// the message has only the elapsed time, while the hint starts with the servers' errors.
 func firstHint(err error) error {
 	var e *store.Error
 	if !errors.As(err, &e) || e.Hint == "" {

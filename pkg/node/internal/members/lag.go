@@ -7,12 +7,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
-// DefaultLagPatience is how long a member may lag without improving. A call to a follower has CallTimeout, and
-// its entries count after that.
+// DefaultLagPatience is how long a member may lag without improving. It includes CallTimeout,
+// because a follower's progress shows only after the call that carries the entries.
 const DefaultLagPatience = transport.CallTimeout + LostAfter
 
-// lagWatch finds the members that answer and do not catch up: the line to them, or their disk, is too slow for
-// the changes.
+// lagWatch detects members that respond but do not catch up, because their network or disk is too
+// slow for the write rate.
 type lagWatch struct {
 	patience time.Duration
 
@@ -20,17 +20,17 @@ type lagWatch struct {
 	marks map[string]lagMark // by node id
 }
 
-// lagMark is when a member last came closer to the others, and where all were then.
+// lagMark records the last time that a member gained on the others.
 type lagMark struct {
 	at      time.Time
 	looked  time.Time
-	highest uint64 // index that any member had applied
+	highest uint64 // highest index applied by any member
 	lag     uint64 // of this member, in entries
 }
 
-// stays takes note of how far a member has come, and reports whether it stays behind.
-// A member comes closer when its lag falls, and when it reaches what the others had
-// before: while much is changed, the lag of a member that keeps up goes up and down.
+// stays records a member's progress and reports whether it is persistently behind. The member gains
+// when its lag falls or when it reaches the previous mark's highest index. The second test is
+// needed because a healthy member's lag fluctuates under load.
 func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) bool {
 	lag := max(highest, applied) - applied
 
@@ -40,7 +40,7 @@ func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) 
 		w.marks = map[string]lagMark{}
 	}
 	mark, known := w.marks[nodeID]
-	seen := known && now.Sub(mark.looked) <= 2*LostAfter // or it was away, and has only begun to catch up
+	seen := known && now.Sub(mark.looked) <= 2*LostAfter // otherwise it was down and is just starting to catch up
 	if !seen || lag < mark.lag || applied >= mark.highest {
 		mark = lagMark{at: now, highest: highest, lag: lag}
 	}

@@ -10,29 +10,28 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ErrLeft is the error of a node that has left the cluster, as it was told to.
+// ErrLeft means that this node has left the cluster on request.
 var ErrLeft = errors.New("this node has left the cluster")
 
-// Depart ends this node, which has left the cluster because an actor told it to. The
-// cluster has decided so already.
+// Depart stops this node after the cluster has committed its departure. by is the requesting actor.
 func (m *Membership) Depart(by string) { m.end(fmt.Errorf("%w: as %s asked", ErrLeft, by)) }
 
-// HoldDeparture holds back the end of a node that is about to leave until the caller who
-// told it to has an answer. That is when release is called.
+// HoldDeparture delays the shutdown of a leaving node until release is called, so that the
+// requester can receive its response.
 func (m *Membership) HoldDeparture() (release func()) {
 	m.departing.Add(1)
 	return func() { m.departing.Add(-1) }
 }
 
-// end stops a node that is no longer a member, and notes the reason in its directory, where a later start
-// finds it: the node's data is old, and the others do not talk to it.
+// end stops a node that is no longer a member. It saves the reason in the data directory to prevent
+// a restart, because the node's data is stale and the members reject it.
 func (m *Membership) end(reason error) {
 	phase := home.PhaseRemoved
 	text := strings.TrimPrefix(reason.Error(), ErrRemoved.Error()+": ")
 	if wasToldToLeave(reason) {
 		phase = home.PhaseLeft
 		text = strings.TrimPrefix(text, ErrLeft.Error()+": ")
-		if who, ok := errtext.CutNodeLeft(text); ok { // the rest says the same as ErrLeft
+		if who, ok := errtext.CutNodeLeft(text); ok { // the rest repeats ErrLeft
 			text = "as " + who
 		}
 		reason = fmt.Errorf("%w: %s", ErrLeft, text)
@@ -40,13 +39,13 @@ func (m *Membership) end(reason error) {
 
 	m.ending.Do(func() {
 		if err := m.Dir.SaveGone(m.Identity, phase, text); err != nil {
-			m.Log.Warn("that this node is no longer a member could not be noted", "error", err)
+			m.Log.Warn("failed to record that this node is no longer a member", "error", err)
 		}
 		m.Node.Fail(reason)
 	})
 }
 
-// wasToldToLeave reports whether a node is gone because it was told to leave.
+// wasToldToLeave reports whether reason is a requested departure rather than a removal.
 func wasToldToLeave(reason error) bool {
 	if errors.Is(reason, ErrRemoved) {
 		if _, left := errtext.CutNodeLeft(reason.Error()); left {
@@ -56,10 +55,10 @@ func wasToldToLeave(reason error) bool {
 	return errors.Is(reason, ErrLeft)
 }
 
-// howToRejoin says how a node comes back into a cluster that it is no member of.
+// howToRejoin returns the hint for a node that is no longer a member.
 func howToRejoin(d *home.Dir) string {
-	return "what it has is of the past. To join again, as a new member of any name that is free, empty " + d.Path + "\n" +
-		"and start it with --join (over the network with --token-file too; see: cpctl token create --help)"
+	return "its data is out of date. To rejoin as a new member with any unused name, empty " + d.Path + "\n" +
+		"and start the node with --join (over the network, add --token-file; see: cpctl token create --help)"
 }
 
 // CheckNotGone refuses to start a node that is no longer a member. id is nil in an empty

@@ -20,25 +20,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// choreTimeout bounds one automatic change of the members.
+// choreTimeout is the timeout for an automatic membership change.
 const choreTimeout = 10 * time.Second
 
 // LostAfter is how long a member may be silent before it counts as lost.
 const LostAfter = 5 * time.Second
 
-// Raft is the raft of the node. A change names the index of the configuration that it is
-// for. If that is not the newest any more, nothing is changed, and the error is of
-// propose.NotProposed.
+// Raft gives access to the node's Raft configuration. Each change takes the index of the
+// configuration that it is based on, and fails with [propose.NotProposed] if that index is stale.
 type Raft interface {
 	// Configuration returns the members of the newest configuration, sorted by name, and
 	// the index of its log entry.
 	Configuration() (all []cluster.Member, index uint64, err error)
 
-	// AddVoter gives a member a vote.
+	// AddVoter promotes a member to voter.
 	AddVoter(m cluster.Member, index uint64) error
 
-	// AddNonvoter adds a member without a vote. Of one that is there already it changes
-	// the address, and nothing else.
+	// AddNonvoter adds a non-voter. For an existing member, it only updates the address.
 	AddNonvoter(m cluster.Member, index uint64) error
 
 	// RemoveMember takes a member out of the configuration.
@@ -48,7 +46,7 @@ type Raft interface {
 	CommitIndex() uint64
 }
 
-// Options are what Members needs of its node.
+// Options configure [Members].
 type Options struct {
 	Node     core.Node
 	Raft     Raft
@@ -57,30 +55,29 @@ type Options struct {
 	Moved    *MovedMembers
 	Log      *slog.Logger
 
-	// Record puts the leader's own changes on record.
+	// Record writes the leader's automatic changes to the audit log.
 	Record func(audit.Event)
-	// Probe asks a member how it is, at its address. It may be nil.
+	// Probe requests a member's status at the given address. It may be nil.
 	Probe func(ctx context.Context, m cluster.Member) (cluster.Progress, error)
-	// SteadyFor is how long a member has to keep up before it gets a vote, 2 s if zero.
+	// SteadyFor is how long a member must stay caught up before promotion. The default is 2s.
 	SteadyFor time.Duration
-	// Step is called after each step of a removal, which ends with its error. Nil, but in
-	// tests.
+	// Step is a test hook that is called after each step of a removal. An error aborts the removal.
 	Step func(at string) error
 }
 
-// Members changes the members of the cluster while this node leads.
+// Members changes the cluster's membership while this node is the leader.
 type Members struct {
 	Options
 	memberHealth
 	changes propose.Mutex // held while the members are changed
 
-	// What was logged of the leader's chores.
-	unfinished limit.Once // removals that were decided
+	// These suppress repeated log lines.
+	unfinished limit.Once // unfinished removals
 	unremoved  limit.Once // lost members that cannot be removed
 	copied     limit.Once // members that run twice
 }
 
-// New returns the members of a node's cluster. The node may not lead.
+// New returns a [Members]. The node need not be the leader.
 func New(o Options) *Members {
 	o.SteadyFor = cmp.Or(o.SteadyFor, defaultSteadyFor)
 	if o.Step == nil {
@@ -89,8 +86,7 @@ func New(o Options) *Members {
 	return &Members{Options: o, changes: propose.NewMutex()}
 }
 
-// Lock waits for other changes of the members, and holds new ones back until Unlock.
-// The error says that the caller gave up.
+// Lock blocks other membership changes until Unlock. It fails if ctx is done first.
 func (m *Members) Lock(ctx context.Context) error {
 	return m.changes.Lock(ctx, propose.MembersBusy)
 }
@@ -107,7 +103,7 @@ func (m *Members) mayChange(ctx context.Context, by access.Actor) (over <-chan s
 	return over, m.Node.Authorize(by, access.Members, "")
 }
 
-// unknown says that there is no such member, and what became of it if there was one.
+// unknown returns the error for a name that is not a member, with the reason if it was removed.
 func (m *Members) unknown(name string) *store.Error {
 	e := store.Errorf(store.CodeNotFound, "node %q is not a member of this cluster", name).WithHint("see: cpctl cluster members")
 
@@ -119,12 +115,12 @@ func (m *Members) unknown(name string) *store.Error {
 	}
 
 	if last.Serial != "" {
-		e.Message += " any more: " + last.Why
+		e.Message += " anymore: " + last.Why
 	}
 	return e
 }
 
-// Find returns the member of a name or id.
+// Find returns the member with the given name or ID.
 func Find(all []cluster.Member, name string) (cluster.Member, bool) {
 	for _, member := range all {
 		if member.Name == name || member.ID == name {
@@ -139,7 +135,7 @@ func isMember(all []cluster.Member, nodeID string) bool {
 	return slices.ContainsFunc(all, func(member cluster.Member) bool { return member.ID == nodeID })
 }
 
-// CountVoters returns how many members have a vote.
+// CountVoters returns the number of voters.
 func CountVoters(all []cluster.Member) (count int) {
 	for _, member := range all {
 		if member.Voter {
@@ -149,8 +145,7 @@ func CountVoters(all []cluster.Member) (count int) {
 	return count
 }
 
-// nameOf is how an operator knows a member: by its name, or by its id if none is on
-// record yet.
+// nameOf returns a member's name, or its ID if no name is recorded yet.
 func nameOf(member cluster.Member) string {
 	return cmp.Or(member.Name, member.ID)
 }

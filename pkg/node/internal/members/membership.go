@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// RaftState is what raft knows of the members and their leader.
+// RaftState is a read-only view of the Raft configuration and leader.
 type RaftState interface {
 	// Configuration is as in Raft.
 	Configuration() (all []cluster.Member, index uint64, err error)
@@ -22,15 +22,15 @@ type RaftState interface {
 	// Leads reports whether this node believes that it leads.
 	Leads() bool
 
-	// Leader returns the member that leads, without its name, as far as this node knows.
+	// Leader returns the current leader, if known. Its Name is not set.
 	Leader() (leader cluster.Member, known bool)
 
-	// SinceContact is how long ago this node last heard of a leader: 0 while it leads,
-	// negative if it never did.
+	// SinceContact returns the time since this node last heard from a leader. It is 0 on the
+	// leader, and negative if there has been no contact.
 	SinceContact() time.Duration
 }
 
-// MembershipOptions are what a Membership needs of its node.
+// MembershipOptions configure a [Membership].
 type MembershipOptions struct {
 	Node     core.Node
 	Raft     RaftState
@@ -40,28 +40,27 @@ type MembershipOptions struct {
 	Identity *home.Identity
 	Log      *slog.Logger
 
-	// Joiner asks a member of the cluster. It is needed while the node joins.
+	// Joiner is required only while the node is joining.
 	Joiner Joiner
-	// Credentials returns what the node shows of itself now.
+	// Credentials returns the node's current TLS credentials.
 	Credentials func() pki.Credentials
-	// TellMoved asks another member to tell the leader that this node is at another
-	// address now. Nil: a node that does not lead cannot say so.
+	// TellMoved asks another member to forward this node's new address to the leader. If it is
+	// nil, only a leader can change its address.
 	TellMoved func(ctx context.Context, to cluster.Member, req cluster.AdmitRequest) error
-	// Seek are addresses, HOST:PORT, where members may be found when none is where this
-	// node knows it to be.
+	// Seek lists HOST:PORT addresses to search when no member responds at its known address.
 	Seek []string
-	// Lookup returns the addresses of a host name. Nil: the system is asked.
+	// Lookup resolves a host name. If it is nil, the system resolver is used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
-// Membership is that of this node. The node joins, says where it is, and leaves.
+// Membership manages this node's own membership: joining, address changes and leaving.
 type Membership struct {
 	MembershipOptions
 
 	// When the node has moved.
-	telling atomic.Bool // a goroutine tells the leader; the next two fields belong to it
-	movedAt time.Time   // when it began to; zero if the leader knows
-	untold  limit.Once  // what was logged of failures
+	telling atomic.Bool // a goroutine is notifying the leader, and owns the next two fields
+	movedAt time.Time   // time of the first attempt; zero once the leader has the address
+	untold  limit.Once  // suppresses repeated log lines
 
 	// When the node looks for other members.
 	searchMu  sync.Mutex // guards searching and searched
@@ -70,11 +69,11 @@ type Membership struct {
 
 	// When other members refuse to talk to the node.
 	dismissals dismissals
-	revoked    atomic.Pointer[error] // by which a member said that the node's certificate was revoked
+	revoked    atomic.Pointer[error] // a member's report that this node's certificate was revoked
 
 	// When the node leaves.
 	ending    sync.Once
-	departing atomic.Int32 // callers who have told the node to leave, and wait for an answer
+	departing atomic.Int32 // leave requests that still await their response
 }
 
 // NewMembership returns the membership of a node, which may not have joined yet.

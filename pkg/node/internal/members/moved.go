@@ -16,17 +16,17 @@ type MovedMembers struct {
 	node core.Node
 	log  *slog.Logger
 
-	// connect connects to the port for calls at an address. The peer is the node of the
-	// id, or any member if that is "".
+	// connect opens an RPC connection to an address. The peer must have the given node ID, or be
+	// any member if nodeID is empty.
 	connect func(ctx context.Context, nodeID, address string) (net.Conn, error)
 
 	mu    sync.Mutex // guards found
 	found map[string]newAddress
 }
 
-// newAddress is where a member is.
+// newAddress is the address at which a moved member was found.
 type newAddress struct {
-	outdated string // address in the configuration; if that has another one, this is out of date itself
+	outdated string // the configured address; the entry is obsolete once that changes
 	address  string
 }
 
@@ -34,7 +34,7 @@ func NewMovedMembers(node core.Node, log *slog.Logger, connect func(ctx context.
 	return &MovedMembers{node: node, log: log, connect: connect, found: map[string]newAddress{}}
 }
 
-// At returns where to dial a member that has an address in the configuration.
+// At returns the address to dial for a member, given its address in the Raft configuration.
 func (m *MovedMembers) At(nodeID, configured string) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,9 +45,9 @@ func (m *MovedMembers) At(nodeID, configured string) string {
 	return configured
 }
 
-// Dial tries the address where a member was found, and then the one in the configuration.
-// The old address is kept until the member is at the new one again: a node that is slow or restarts must not be
-// lost, since perhaps no other member knows where it is.
+// Dial tries the address where a member was found, and then the configured address. The found
+// address is dropped only if the configured one works: the member may just be slow or restarting,
+// and no other member may know where it is.
 func (m *MovedMembers) Dial(nodeID, configured string, dial func(address string) (net.Conn, error)) (net.Conn, error) {
 	at := m.At(nodeID, configured)
 	conn, err := dial(at)
@@ -76,18 +76,18 @@ func (m *MovedMembers) reach(ctx context.Context, nodeID, address string) error 
 	return nil
 }
 
-// heardOf notes where a member says that it is, if it answers there. This node may be
-// the one that has to lead.
+// heardOf records the address that a member announces, if it is reachable there. A follower needs
+// the address too, because it may have to become the leader.
 func (m *MovedMembers) heardOf(ctx context.Context, req cluster.AdmitRequest) {
 	if err := m.reach(ctx, req.NodeID, req.Address); err != nil {
-		m.log.Debug("a member is not where it says", "node", req.NodeID, "address", req.Address, "error", err)
+		m.log.Debug("a member is unreachable at its announced address", "node", req.NodeID, "address", req.Address, "error", err)
 		return
 	}
 	m.note(m.node.Members(), req.NodeID, req.Address)
 }
 
-// note notes the address of a node that has proved who it is. It reports which member
-// that is, if the address is news.
+// note records the address of an authenticated node. If the address is new, it returns the member
+// and true.
 func (m *MovedMembers) note(all []cluster.Member, nodeID, address string) (member cluster.Member, news bool) {
 	member, ok := Find(all, nodeID)
 	if !ok || nodeID == m.node.ID() || m.At(member.ID, member.Address) == address {

@@ -15,14 +15,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A vote that does not answer still counts, so only a member that keeps up gets one.
+// An unresponsive voter still counts toward the quorum size, so only caught-up members are promoted.
 const (
-	MaxBehind        = 64              // entries that the member may be behind
-	defaultSteadyFor = 2 * time.Second // for which it has answered, and was not further behind
+	MaxBehind        = 64              // maximum lag, in log entries
+	defaultSteadyFor = 2 * time.Second // how long the member must respond and stay within MaxBehind
 )
 
-// PromoteReady gives a vote to a member that wants one, answers, and has caught up. It is
-// a chore of the leader, whose leadership ends with over.
+// PromoteReady promotes at most one non-voter that should be a voter and has caught up. The leader
+// calls it periodically. over is closed at the end of the leadership term.
 func (m *Members) PromoteReady(over <-chan struct{}) {
 	all, index, err := m.Raft.Configuration()
 	if err != nil {
@@ -38,30 +38,29 @@ func (m *Members) PromoteReady(over <-chan struct{}) {
 		err := m.giveVote(ctx, over, member, index)
 		cancel()
 		if err != nil {
-			m.Log.Warn("a member that has caught up did not get its vote", "name", member.Name, "error", err)
+			m.Log.Warn("failed to promote a member that has caught up", "name", member.Name, "error", err)
 			continue
 		}
 
-		m.Log.Info("a member has caught up and votes now", "name", member.Name)
+		m.Log.Info("promoted a member that has caught up", "name", member.Name)
 		m.Record(audit.Event{Actor: core.System, Type: "member.promote", Target: "node/" + member.Name, Result: audit.OK})
-		return // the index is that of an old configuration now
+		return // index is stale after a configuration change
 	}
 }
 
-// wantsVote reports whether it is on record that a member shall have a vote.
+// wantsVote reports whether a member is recorded as an intended voter.
 func (m *Members) wantsVote(member cluster.Member) bool {
 	return records.Nodes(m.Node.Image())[member.ID].Voter
 }
 
-// Obstacle is what keeps a member from voting.
+// Obstacle is the reason why a member cannot be promoted.
 type Obstacle struct {
-	Reason string // a clause about the member: "it does not answer"
-	Soon   bool   // nothing but time is missing
+	Reason string // a clause about the member, such as "it is being removed"
+	Soon   bool   // the member only has to stay caught up a little longer
 }
 
-// NotReady returns what keeps a member from voting, nil if nothing does. The member
-// answers, is hardly behind, and has been so for a while; it could lead; and it has the
-// cluster key that seals, and the one that will.
+// NotReady returns the reason why a member cannot be promoted, or nil. The member must have been
+// responsive and caught up for a while, be fit to lead, and have the active and next cluster keys.
 func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacle {
 	img := m.Node.Image()
 	commit := m.Raft.CommitIndex()
@@ -72,13 +71,13 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 	case records.Nodes(img)[member.ID].Revoked:
 		return &Obstacle{Reason: "its certificate was revoked"}
 	case leaving.Of(member.ID) != nil:
-		return &Obstacle{Reason: "it is about to be removed"}
+		return &Obstacle{Reason: "it is being removed"}
 	case !known || p.Seen.IsZero():
-		return &Obstacle{Reason: "it does not answer at " + member.Address}
+		return &Obstacle{Reason: "it is not responding at " + member.Address}
 	case !IsFresh(p):
-		return &Obstacle{Reason: fmt.Sprintf("it has not answered for %s at %s", time.Since(p.Seen).Round(time.Second), member.Address)}
+		return &Obstacle{Reason: fmt.Sprintf("it has not responded for %s at %s", time.Since(p.Seen).Round(time.Second), member.Address)}
 	case p.Applied+MaxBehind < commit:
-		return &Obstacle{Reason: fmt.Sprintf("it is %d entries behind (at %d of %d), and may be %d", commit-p.Applied, p.Applied, commit, MaxBehind)}
+		return &Obstacle{Reason: fmt.Sprintf("it is %d entries behind (at %d of %d); the limit is %d", commit-p.Applied, p.Applied, commit, MaxBehind)}
 	}
 
 	if reason := missingKey(img, p); reason != "" {
@@ -87,23 +86,23 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 
 	switch {
 	case p.Drifted:
-		return &Obstacle{Reason: "its state is not that of the majority"}
+		return &Obstacle{Reason: "its state differs from the majority's"}
 	case p.Degraded:
 		return &Obstacle{Reason: fmt.Sprintf("its files cannot be written (%s)", p.Reason)}
 	case p.Short:
 		return &Obstacle{Reason: fmt.Sprintf("too little disk space is left for its log (%.1f MiB free at %s)", float64(p.LogFree)/(1<<20), p.LogDir)}
 	case p.Standing != "":
-		return &Obstacle{Reason: "its certificate is not good (" + p.Standing + ")"}
+		return &Obstacle{Reason: "its certificate is invalid (" + p.Standing + ")"}
 	}
 
 	if well := m.KeptUpFor(over, member.ID); well < m.SteadyFor {
-		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it has kept up for %s, and has to for %s", well.Round(100*time.Millisecond), m.SteadyFor)}
+		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it has been caught up for only %s of the required %s", well.Round(100*time.Millisecond), m.SteadyFor)}
 	}
 	return nil
 }
 
-// missingKey names the cluster key that a member needs and does not have, "" if there is
-// none. The next key of a roll-over counts as soon as the roll-over has begun.
+// missingKey describes a required cluster key that a member lacks, or returns "". The next key is
+// required from the start of a rotation.
 func missingKey(img *store.Image, p cluster.Progress) string {
 	keys := records.ClusterKeys(img)
 	if len(keys) == 0 {
@@ -121,18 +120,17 @@ func missingKey(img *store.Image, p cluster.Progress) string {
 	return ""
 }
 
-// KeepsUp reports whether a member that has just answered is hardly behind.
+// KeepsUp reports whether a member is within [MaxBehind] entries of the commit index.
 func (m *Members) KeepsUp(p cluster.Progress) bool {
 	return p.Applied+MaxBehind >= m.Raft.CommitIndex()
 }
 
-// promotePoll is how often Promote looks whether a member is ready.
+// promotePoll is the delay between Promote's readiness checks.
 const promotePoll = 100 * time.Millisecond
 
-// Promote gives a vote to a member that has none, also to one that joined without wanting
-// it. It is put on record first that the member wants a vote, so that the next leader
-// gives it if this one dies. It needs no request id: a call that arrives late can only give
-// the vote that was asked for.
+// Promote makes a member a voter, even if it joined as a non-voter. The intent is committed first,
+// so that the next leader finishes the promotion if this one fails. No request ID is needed,
+// because a delayed call can only make the promotion that was requested.
 func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
 	over, err := m.mayChange(ctx, by)
 	if err != nil {
@@ -142,7 +140,7 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 		return nil, err
 	}
 
-	m.Peers.AskAll() // a new leader has no answers yet
+	m.Peers.AskAll() // a new leader has not polled the members yet
 
 	for {
 		all, index, err := m.Raft.Configuration()
@@ -163,13 +161,13 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 			return m.promoteNow(ctx, over, member, index, by)
 		}
 		if !missing.Soon && m.watched(over) > 0 {
-			return nil, store.Errorf(store.CodeRefused, "node %q cannot have a vote yet: %s", nameOf(member), missing.Reason).
+			return nil, store.Errorf(store.CodeRefused, "node %q cannot be promoted yet: %s", nameOf(member), missing.Reason).
 				WithHint("nothing was changed; see: cpctl cluster status")
 		}
 
 		select {
 		case <-ctx.Done():
-			return nil, store.Errorf(store.CodeUnavailable, "node %q has no vote yet: %s; nothing was changed", nameOf(member), missing.Reason)
+			return nil, store.Errorf(store.CodeUnavailable, "node %q is not a voter yet: %s; nothing was changed", nameOf(member), missing.Reason)
 		case <-over:
 			return nil, core.ErrNotLeader
 		case <-time.After(promotePoll):
@@ -177,7 +175,7 @@ func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*c
 	}
 }
 
-// promoteNow gives a vote to a member that is ready.
+// promoteNow promotes a member that is ready.
 func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64, by access.Actor) (*cluster.Promotion, error) {
 	if !m.wantsVote(member) {
 		if _, err := core.Record(ctx, m.Node, by.String(), mutation.SysVote, mutation.Vote{NodeID: member.ID}); err != nil {
@@ -189,7 +187,7 @@ func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member c
 		return nil, err
 	}
 
-	m.Log.Info("a member votes now", "name", member.Name, "by", by.String())
+	m.Log.Info("promoted a member to voter", "name", member.Name, "by", by.String())
 
 	member.Voter = true
 	all, _, err := m.Raft.Configuration()
@@ -199,13 +197,13 @@ func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member c
 	return m.promotion(all, member, true), nil
 }
 
-// promotion is the answer for a member that has a vote.
+// promotion returns the response for a member that is a voter.
 func (m *Members) promotion(all []cluster.Member, member cluster.Member, changed bool) *cluster.Promotion {
 	return &cluster.Promotion{Member: member, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose(), Changed: changed}
 }
 
-// giveVote makes a member a voter. It looks once more whether the member is ready, since
-// a removal may have come between.
+// giveVote makes a member a voter. It checks readiness again under the lock, because a removal may
+// have started in the meantime.
 func (m *Members) giveVote(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64) error {
 	if err := m.Lock(ctx); err != nil {
 		return err

@@ -9,28 +9,27 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/disks"
 )
 
-// quorum is the arithmetic of a removal: which voters would be left, and which of them
-// answer.
+// quorum describes the voters that would remain after a removal.
 type quorum struct {
-	without   string // name of the member that would be gone
-	answers   bool   // whether that member answers
-	voters    int    // today
+	without   string // name of the member to remove
+	answers   bool   // whether that member responds
+	voters    int    // before the removal
 	answering []string
-	full      []string // answer, and have no disk space for changes
+	full      []string // responsive, but without disk space for changes
 	silent    []string
 
-	helps   bool // the member that would be gone stores changes
-	storing int  // how many of the full ones have space for the removal itself
+	helps   bool // the member to remove responds and has disk space
+	storing int  // number of full voters with enough space for the removal itself
 }
 
-// left is how many voters there would be.
+// left returns the number of remaining voters.
 func (q *quorum) left() int { return len(q.answering) + len(q.full) + len(q.silent) }
 
-// needed is how many of them decide.
+// needed returns the size of a majority of the remaining voters.
 func (q *quorum) needed() int { return q.left()/2 + 1 }
 
-// holds reports whether those that are left could decide. The full ones count if the cluster
-// is no worse off without the member.
+// holds reports whether the remaining voters would have a quorum. Voters with full disks count if
+// the cluster is no worse off without the removed member.
 func (q *quorum) holds() bool {
 	able := len(q.answering)
 	if !q.helps {
@@ -39,16 +38,16 @@ func (q *quorum) holds() bool {
 	return able >= q.needed()
 }
 
-// canLose is how many more of them may fail.
+// canLose returns how many more voters may fail without losing the quorum.
 func (q *quorum) canLose() int { return max(len(q.answering)-q.needed(), 0) }
 
-// String is the arithmetic in words: "there are 3 voters; without node "n3" there
-// would be 2, of which 1 answers (n1) and 1 does not (n2), and 2 are needed to decide".
+// String describes the quorum, for example: there are 3 voters; without node "n3" there would be 2,
+// of which 1 responds (n1) and 1 does not (n2), and 2 are needed for a quorum.
 func (q *quorum) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "there %s; without node %q there would be %d", countOf(q.voters, "is 1 voter", "are %d voters"), q.without, q.left())
 
-	fmt.Fprintf(&b, ", of which %s", countOf(len(q.answering), "1 answers", "%d answer"))
+	fmt.Fprintf(&b, ", of which %s", countOf(len(q.answering), "1 responds", "%d respond"))
 	if len(q.answering) > 0 {
 		fmt.Fprintf(&b, " (%s)", strings.Join(q.answering, ", "))
 	}
@@ -59,11 +58,11 @@ func (q *quorum) String() string {
 		fmt.Fprintf(&b, " and %s (%s)", countOf(len(q.silent), "1 does not", "%d do not"), strings.Join(q.silent, ", "))
 	}
 
-	fmt.Fprintf(&b, ", and %s needed to decide", countOf(q.needed(), "1 is", "%d are"))
+	fmt.Fprintf(&b, ", and %s needed for a quorum", countOf(q.needed(), "1 is", "%d are"))
 	return b.String()
 }
 
-// countOf writes a number of things, with the form for one or for many.
+// countOf returns one if n is 1, and otherwise formats n with many.
 func countOf(n int, one, many string) string {
 	if n == 1 {
 		return one
@@ -71,9 +70,8 @@ func countOf(n int, one, many string) string {
 	return fmt.Sprintf(many, n)
 }
 
-// quorumWithout counts the voters that would remain without a member; the zero value of cluster.Member is no
-// member. It asks them all: a new leader has no answers yet, and a member that answered a moment ago may be
-// gone.
+// quorumWithout counts the voters that would remain without gone, which may be the zero value. It
+// polls all members, because a new leader has no status yet and a recent status may be outdated.
 func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quorum {
 	answered := m.askWhoAnswers(all, gone)
 
@@ -103,8 +101,8 @@ func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quor
 	return q
 }
 
-// askWhoAnswers returns the ids of the members that answer now. A voter that was heard a
-// moment ago may only be slow, and is asked again.
+// askWhoAnswers polls the members and returns the IDs of those that respond. It retries for a voter
+// that was seen recently, which may only be slow.
 func (m *Members) askWhoAnswers(all []cluster.Member, gone cluster.Member) map[string]bool {
 	const rounds = 3
 	answered := map[string]bool{m.Node.ID(): true}
@@ -131,6 +129,5 @@ func (m *Members) askWhoAnswers(all []cluster.Member, gone cluster.Member) map[s
 	return answered
 }
 
-// IsFresh reports whether a member said this a moment ago. An older answer says nothing about the member any
-// more.
+// IsFresh reports whether a member's status is recent enough to rely on.
 func IsFresh(p cluster.Progress) bool { return time.Since(p.Seen) < LostAfter }

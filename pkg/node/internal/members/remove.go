@@ -17,19 +17,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A removal has three steps: it is decided, by an entry of the log; the member is taken
-// out of raft's configuration; its certificates are revoked. Any leader completes a removal
-// that was decided.
+// A removal has three steps: commit the decision to the log, remove the member from the Raft
+// configuration, and revoke its certificates. Any leader completes a committed removal.
 //
-// Other orders fail. If the certificates were revoked first, an unreachable voter would count: of four voters
-// with one dead, no majority would remain. If the configuration came first, a crash would leave valid
-// certificates.
+// The order matters. If the certificates were revoked first, the unreachable voter would still
+// count, and four voters with one already dead would lose their quorum. If the configuration
+// changed before the decision, a crash would leave the certificates valid.
 //
-// A decided removal cannot be withdrawn. An unreachable leader may have begun it, and a node that was told of
-// its removal stops for good, while the others would still count on it.
+// A committed removal cannot be canceled. An unreachable leader may have started it, and a node
+// that learns of its removal stops permanently, while the others would still rely on it.
 
-// Remove takes a member out of the cluster and revokes its certificates. It is refused
-// when the members that are left could not decide anything.
+// Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
+// members would have no quorum.
 func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return nil, err
@@ -38,7 +37,7 @@ func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by acce
 		return nil, err
 	}
 	defer m.Unlock()
-	if err := m.Node.ConfirmLeadership(ctx); err != nil { // a refusal, too, has to be of the newest state
+	if err := m.Node.ConfirmLeadership(ctx); err != nil { // rejections must be based on the latest state too
 		return nil, err
 	}
 
@@ -51,12 +50,12 @@ func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by acce
 	return removal, m.recordRefusal(ctx, req, by, err)
 }
 
-// removeLocked is the work of Remove.
+// removeLocked implements Remove for a request that is not a retry.
 func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, by access.Actor) (*cluster.Removal, error) {
-	// 1. What was decided before comes first.
+	// 1. Finish earlier removals.
 	for _, leaving := range records.Leaving(m.Node.Image()).Nodes {
 		if _, err := m.finishLocked(ctx, leaving); err != nil {
-			m.Log.Warn("a removal that was decided is not finished yet", "name", leaving.Name, "error", err)
+			m.Log.Warn("a committed removal is not finished yet", "name", leaving.Name, "error", err)
 		}
 	}
 
@@ -86,7 +85,7 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 		return removal, notFinished(member, err)
 	}
 
-	// 3. It may be a node that was enrolled and never came.
+	// 3. The name may belong to a node that enrolled but never became a member.
 	for id, record := range records.Nodes(m.Node.Image()) {
 		if (record.Name == req.Name || id == req.Name) && !record.Removed() {
 			leave := mutation.Leave{NodeID: id, Name: record.Name, Why: why}
@@ -98,26 +97,26 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 	return nil, m.unknown(req.Name)
 }
 
-// checkRemovable refuses a removal that would leave a cluster which cannot decide, and
-// one that was asked for when the members were others.
+// checkRemovable rejects a removal that would lose the quorum, or that was requested before the
+// latest membership change.
 func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluster.Member, req cluster.RemoveRequest) error {
 	q := m.quorumWithout(all, gone)
 
 	decidedLater := func(l mutation.Leaving) bool { return l.At > req.Decided }
 	if req.Members != 0 && (req.Members != index || slices.ContainsFunc(records.Leaving(m.Node.Image()).Nodes, decidedLater)) {
-		return store.Errorf(store.CodeRefused, "node %q was not removed: the members have changed since that was asked; now %s", nameOf(gone), q).
-			WithHint("see: cpctl cluster members; to remove it anyway, ask again")
+		return store.Errorf(store.CodeRefused, "node %q was not removed: the membership has changed since the request; now %s", nameOf(gone), q).
+			WithHint("see: cpctl cluster members; to remove it anyway, run the command again")
 	}
 
 	switch {
 	case !gone.Voter:
 		return nil
 	case q.left() == 0:
-		return store.Errorf(store.CodeRefused, "node %q is the only voter; without it there is no cluster", nameOf(gone)).
-			WithHint("to end the cluster, stop its node and keep or delete the data directory")
+		return store.Errorf(store.CodeRefused, "node %q is the only voter and cannot be removed", nameOf(gone)).
+			WithHint("to shut down the cluster, stop the node and keep or delete its data directory")
 	case !q.holds():
 		return store.Errorf(store.CodeRefused, "node %q was not removed: %s", nameOf(gone), q).
-			WithHint("bring the others back first, or remove those that will not come back; see: cpctl cluster status")
+			WithHint("first restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	case gone.ID == m.Node.ID():
 		_, err := m.Handover.Choose("")
 		return err
@@ -126,8 +125,8 @@ func (m *Members) checkRemovable(all []cluster.Member, index uint64, gone cluste
 	return nil
 }
 
-// decide puts a removal into the log. A node that is not in raft's configuration needs
-// nothing else, and is gone with the same entry.
+// decide commits a removal to the log. If the node is not in the Raft configuration, the same entry
+// revokes its certificates and so completes the removal.
 func (m *Members) decide(ctx context.Context, req cluster.RemoveRequest, actor string, leave mutation.Leave) error {
 	change, err := records.Change(mutation.SysLeave, leave)
 	if err != nil {
@@ -153,7 +152,7 @@ func (m *Members) decide(ctx context.Context, req cluster.RemoveRequest, actor s
 	return notFinished(cluster.Member{ID: leave.NodeID, Name: leave.Name}, m.Step("decided"))
 }
 
-// revocation revokes the certificates of a node that leaves.
+// revocation returns the payload that revokes a leaving node's certificates.
 func revocation(leave mutation.Leave) mutation.Revoke {
 	return mutation.Revoke{NodeID: leave.NodeID, Name: leave.Name, Why: leave.Why}
 }
@@ -169,9 +168,8 @@ func (m *Members) proposeRemoval(ctx context.Context, req cluster.RemoveRequest,
 	})
 }
 
-// recordRefusal puts a refusal on record if an earlier attempt of the request may still be
-// on its way. That attempt must not be carried out after its caller was told otherwise.
-// It returns the answer to the request.
+// recordRefusal commits the rejection of a retried request, so that a delayed earlier attempt cannot
+// take effect after the caller was told that it failed. It returns the error for the caller.
 func (m *Members) recordRefusal(ctx context.Context, req cluster.RemoveRequest, by access.Actor, err error) error {
 	var refusal *store.Error
 	if !req.Again || req.RequestID == "" || !errors.As(err, &refusal) || !propose.IsFinal(refusal) {
@@ -188,24 +186,24 @@ func (m *Members) recordRefusal(ctx context.Context, req cluster.RemoveRequest, 
 	case outcome.Err != nil:
 		return outcome.Err
 	case outcome.Result.Replayed != nil:
-		return propose.UnknownOutcome("the same request was answered at the same time")
-	case outcome.Result.Refusal != nil: // as a rule the refusal that was just put there
+		return propose.UnknownOutcome("another attempt of this request was processed concurrently")
+	case outcome.Result.Refusal != nil: // usually the rejection that was just committed
 		return outcome.Result.Refusal
 	}
 
 	return err
 }
 
-// notFinished is the answer to a request whose removal was decided and then met an error.
-// The removal is neither done nor refused: the next leader continues it.
+// notFinished wraps an error that occurred after a removal was committed. The removal is neither
+// complete nor rejected: the next leader continues it.
 func notFinished(member cluster.Member, err error) error {
 	if err == nil || errors.Is(err, store.ErrUnknown) {
 		return err
 	}
 
-	out := store.Errorf(store.CodeUnknown, "%s node %q is removed, and it is not done yet: %s",
+	out := store.Errorf(store.CodeUnknown, "%s node %q will be removed, but the removal is not finished yet: %s",
 		errtext.OutcomeDecided, nameOf(member), strings.TrimPrefix(err.Error(), propose.NothingChanged)).
-		WithHint("the leader continues it; see: cpctl cluster status")
+		WithHint("the leader will finish it; see: cpctl cluster status")
 	var typed *store.Error
 	switch {
 	case !errors.As(err, &typed):
@@ -217,8 +215,7 @@ func notFinished(member cluster.Member, err error) error {
 	return out
 }
 
-// answerRepeatedLocked answers a request that was here before. It returns nil for a new
-// one.
+// answerRepeatedLocked responds to a retry. It returns nil, nil for a new request.
 func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRequest) (*cluster.Removal, error) {
 	img := m.Node.Image()
 	known := img.Request(req.RequestID)
@@ -226,7 +223,7 @@ func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRe
 		return nil, nil
 	}
 
-	// 1. It may be the id of another request, or of one that was refused.
+	// 1. The ID may belong to a different request, or to a rejected one.
 	reused := store.Errorf(store.CodeRequestReused, "request id %s was already used for another change (%s)", req.RequestID, known.Op).
 		WithHint("nothing was changed; use a new request id")
 	if known.Op != string(mutation.SysLeave) {
@@ -242,7 +239,7 @@ func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRe
 		return nil, reused
 	}
 
-	// 2. The removal was decided. It may not be finished.
+	// 2. The removal is committed, but may be unfinished.
 	decided := records.Leaving(img)
 	if leaving := decided.Of(id); leaving != nil {
 		removal, err := m.carryOutLocked(ctx, req, *leaving)

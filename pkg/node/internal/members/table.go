@@ -7,42 +7,41 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Table is what each member last said of itself, this node included.
+// Table holds the latest status of each member, including this node.
 type Table struct {
 	lags lagWatch
 
-	mu     sync.Mutex // guards members
+	mu     sync.Mutex // guards byNode
 	byNode map[string]State
 }
 
-// State is what a member said of itself.
+// State is the status that a member reported.
 type State struct {
 	cluster.Progress
-	Released uint64 // of the disk budget, before the member was asked
+	Released uint64 // the disk budget's released total just before the poll
 }
 
-// NewTable returns an empty table. A member lags when it has stayed behind for longer than
-// the patience.
+// NewTable returns an empty table. A member that stays behind for longer than patience is lagging.
 func NewTable(patience time.Duration) *Table {
 	return &Table{lags: lagWatch{patience: patience}, byNode: map[string]State{}}
 }
 
-// Note remembers what a member has just said, and whether it lags. applied is the highest
-// log index that this node knows to be applied.
+// Note stores a newly received status and determines whether the member is lagging. applied is the
+// highest log index that this node knows to be applied.
 func (t *Table) Note(s State, applied uint64) {
 	s.Seen = time.Now()
 	s.Lagging = t.lags.stays(s.ID, s.Seen, s.Applied, max(applied, t.highestApplied()))
 	t.Set(s)
 }
 
-// Set remembers a state as it is.
+// Set stores a status unchanged.
 func (t *Table) Set(s State) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.byNode[s.ID] = s
 }
 
-// Of returns what a member last said.
+// Of returns a member's latest status.
 func (t *Table) Of(nodeID string) (State, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,7 +49,7 @@ func (t *Table) Of(nodeID string) (State, bool) {
 	return s, known
 }
 
-// Others returns what all members but one last said.
+// Others returns the latest status of every member except self.
 func (t *Table) Others(self string) (all []cluster.Progress) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

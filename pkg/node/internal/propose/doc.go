@@ -1,9 +1,8 @@
-// Package propose puts commands into raft's log and returns what became of them.
+// Package propose appends commands to the Raft log and returns their outcomes.
 //
-// Callers complete their commands side by side, each for a time that the queue gives
-// out. Commands enter the log in the order of these times, many in one entry. Begin
-// reading at Proposer.Propose; Run is the other end of the queue.
+// Callers build their commands concurrently, each with a timestamp from the queue. Commands enter
+// the log in timestamp order, batched into entries. Start reading at [Proposer.Propose], which
+// fills the queue, and [Proposer.Run], which drains it.
 //
-// The package does not know what a command means, and it does not decide who may
-// propose one.
+// The package neither interprets nor authorizes commands.
 package propose

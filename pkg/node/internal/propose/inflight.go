@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// InFlight is since when entries are on their way through the log.
+// InFlight tracks the start times of pending log entries.
 type InFlight struct {
 	mu    sync.Mutex
 	begun map[uint64]time.Time
 	next  uint64
 }
 
-// Begin notes an entry that goes to raft. The function says that it is answered.
+// Begin records that an entry was submitted to Raft. Call end when Raft has resolved it.
 func (f *InFlight) Begin() (end func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -30,7 +30,7 @@ func (f *InFlight) Begin() (end func()) {
 	}
 }
 
-// Oldest is how long the oldest of them has been on its way, 0 if there is none.
+// Oldest returns the age of the oldest pending entry, or 0 if there is none.
 func (f *InFlight) Oldest() (waited time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

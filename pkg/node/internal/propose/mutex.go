@@ -2,14 +2,13 @@ package propose
 
 import "context"
 
-// Mutex is a lock for callers who wait for it only as long as their context lasts.
+// Mutex is a lock whose waiters can be canceled with a context.
 type Mutex chan struct{}
 
 // NewMutex returns an unlocked mutex.
 func NewMutex() Mutex { return make(Mutex, 1) }
 
-// Lock waits for the mutex. The error says that the caller gave up; busy is the reason
-// that it names.
+// Lock acquires the mutex. If ctx is done while it waits, it returns NotProposed(busy).
 func (m Mutex) Lock(ctx context.Context, busy string) error {
 	if ctx.Err() != nil {
 		return NotProposed(CallerGone)
@@ -22,5 +21,5 @@ func (m Mutex) Lock(ctx context.Context, busy string) error {
 	}
 }
 
-// Unlock gives the mutex back.
+// Unlock releases the mutex.
 func (m Mutex) Unlock() { <-m }

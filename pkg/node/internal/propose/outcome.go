@@ -11,46 +11,45 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Reasons of NotProposed.
+// Common reasons for [NotProposed].
 const (
-	CallerGone  = "the caller has given up"
-	MembersBusy = "another change of the members was under way all the time"
+	CallerGone  = "the request was canceled"
+	MembersBusy = "timed out waiting for another membership change"
 )
 
-// NothingChanged begins the message of every error of NotProposed.
+// NothingChanged is the prefix of every [NotProposed] message.
 const NothingChanged = "nothing was changed: "
 
-// ErrNotTaken is the answer when raft was too busy to take an entry. The command may
-// be proposed again at once.
+// ErrNotTaken means that Raft was too busy to accept an entry. The caller may retry immediately.
 var ErrNotTaken = NotProposed(raft.ErrEnqueueTimeout.Error())
 
-// errNotLeading is the answer to a command that came when this node led no longer.
-var errNotLeading = NotProposed("this node leads no longer")
+// errNotLeading is returned for a command that arrives after this node has lost leadership.
+var errNotLeading = NotProposed("this node is no longer the leader")
 
 // NotProposed returns the error of a command that certainly did not enter the log.
 func NotProposed(why string) *store.Error {
 	return store.Errorf(store.CodeUnavailable, "%s%s", NothingChanged, why)
 }
 
-// UnknownOutcome returns the error of a command that may or may not be carried out.
+// UnknownOutcome returns the error for a command that may or may not take effect.
 func UnknownOutcome(why string) *store.Error {
 	return store.Errorf(store.CodeUnknown, "%s the change was made: %s", errtext.OutcomeUnknown, why)
 }
 
-// Outcome is what became of a command.
+// Outcome is the result of proposing a command.
 type Outcome struct {
-	Index  uint64 // of its log entry
+	Index  uint64 // log index
 	Result applier.Result
-	Err    error // of NotProposed or UnknownOutcome; a refusal is in Result
+	Err    error // from NotProposed or UnknownOutcome; a rejection is in Result
 }
 
-// answer waits for an entry and tells each of its callers what became of it.
+// answer waits for an entry to be applied and sends each of its proposals the outcome.
 func answer(batch []*proposal, wait func() (any, error)) {
 	response, err := wait()
 	err = Classify(err)
 	outcome, ok := response.(*fsm.Outcome)
 	if err == nil && (!ok || len(outcome.Results) != len(batch)) {
-		err = UnknownOutcome("the entry was committed, but this node has stopped before applying it")
+		err = UnknownOutcome("the entry was committed, but this node stopped before applying it")
 	}
 
 	for i, pr := range batch {
@@ -62,7 +61,7 @@ func answer(batch []*proposal, wait func() (any, error)) {
 	}
 }
 
-// Classify translates raft's error for an entry: certainly not proposed, or unknown.
+// Classify converts a Raft error to a [NotProposed] or an [UnknownOutcome] error.
 func Classify(err error) error {
 	switch {
 	case err == nil:
@@ -76,8 +75,8 @@ func Classify(err error) error {
 	return UnknownOutcome(err.Error())
 }
 
-// IsFinal reports whether an error is what the state says of a request. Other errors are
-// of this node: what it cannot do another may, and the caller must not be told for good.
+// IsFinal reports whether err follows from the replicated state. Other errors are specific to this
+// node, so a retry elsewhere may succeed and they must not be recorded as the request's result.
 func IsFinal(err *store.Error) bool {
 	switch err.Code {
 	case store.CodeInvalid, store.CodeNotFound, store.CodeExists, store.CodeConflict, store.CodeRequestReused, store.CodeRefused:

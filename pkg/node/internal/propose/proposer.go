@@ -8,98 +8,95 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// An entry costs each node a write of its log and a sync, for one command as for many.
-// So commands that arrive while earlier ones are on their way share the next entry. No
-// timer holds a command back. With few callers up to four entries are under way, so that
-// none of them waits for another's sync; with many callers only one, because the
-// processors are the limit then.
+// Each entry costs every node a log write and an fsync, however many commands it holds. Commands
+// that arrive while others are in flight therefore share the next entry. No timer delays a command.
+// With few callers, up to four entries are in flight, so that no caller waits for another's fsync.
+// With many callers there is only one, because the CPU is then the bottleneck.
 //
-// An entry does not take the commands of hundreds of callers: a caller that just missed it would wait for all
-// of them, twice. From 64 commands on its own costs hardly count.
+// Batches are limited because a caller that just misses a huge batch would wait for two of them.
+// At 64 commands, the overhead per entry is already negligible.
 const (
 	entriesInFlight = 4
-	manyCommands    = 16 // under way: no further entry leaves
+	manyCommands    = 16 // with this many in flight, no further entry is submitted
 	entryCommands   = 64
 	batchBytes      = 256 << 10
 	waitingCommands = 4096 // callers beyond these wait in Go's scheduler
 )
 
-// lateTries is how often a command is completed again in parallel with others. After that the others wait for
-// it.
+// lateTries is how often a late command is rebuilt concurrently with other commands. After that,
+// it is rebuilt with the queue locked.
 const lateTries = 2
 
-// proposal is one command on its way into the log.
+// proposal is a command that is queued or in flight.
 type proposal struct {
-	command []byte // in memory of rooms, until it is in an entry
+	command []byte // borrowed from commandBuffers until it is copied into an entry
 	time    store.Time
-	charged uint64       // what Options.Charge said
-	done    chan Outcome // gets one value
+	charged uint64       // the cost from Options.Charge
+	done    chan Outcome // receives one value
 }
 
-// rooms are buffers for commands.
-var rooms = sync.Pool{New: func() any { return new([]byte) }}
+var commandBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// discard gives the command's buffer to the next one.
+// discard returns the command's buffer to the pool.
 func (pr *proposal) discard() {
-	room := pr.command
+	buffer := pr.command
 	pr.command = nil
-	rooms.Put(&room)
+	commandBuffers.Put(&buffer)
 }
 
-// Options are what a proposer needs of its node.
+// Options configure a [Proposer].
 type Options struct {
-	// Clock is the time of the cluster.
+	// Clock returns the cluster time.
 	Clock func() store.Time
-	// Append gives an entry to raft, in the order of the calls. The function that it
-	// returns waits until the entry is applied, and returns the state machine's answer.
+	// Append submits entries to Raft in call order. wait blocks until the entry is applied and
+	// returns the state machine's response.
 	Append func(entry []byte) (wait func() (any, error))
-	// Level is the level of the cluster's rules. A command of a higher one is not proposed:
-	// it would stop the members that do not know that level. Nil: any level goes.
+	// Level returns the cluster's level. Commands of a higher level are rejected, because they would
+	// stop members that do not support them. If Level is nil, any level is allowed.
 	Level func() uint32
-	// Charge says what a command takes of the voters' disks, or refuses it for want of room.
+	// Charge reserves disk space for a command on the voters, or fails if there is not enough.
 	Charge func(c *mutation.Command, size int) (cost uint64, err error)
-	// Release is told of a cost when its command is in the log, or never will be.
+	// Release frees the reservation once the command is in the log or has failed.
 	Release func(cost uint64)
-	// Before is told of each command before it is proposed. It may be nil.
+	// Before, if not nil, is called with each command before it is proposed.
 	Before func(c *mutation.Command)
 }
 
-// Proposer joins commands to log entries and hands them to raft, in the order of
-// their times.
+// Proposer batches commands into log entries and submits them to Raft in timestamp order.
 type Proposer struct {
 	*queue
 	options Options
 
 	quit    chan struct{}  // closed by Close
-	ended   chan struct{}  // closed when every command that was taken is answered
-	pending sync.WaitGroup // entries that raft has not answered
+	ended   chan struct{}  // closed when every dequeued command has its outcome
+	pending sync.WaitGroup // entries that Raft has not resolved
 
 	InFlight InFlight
 }
 
-// New returns a proposer that takes no command before Resume. Its Run has to be
-// called.
+// New returns a suspended Proposer. The caller must call Run, and Resume to accept commands.
 func New(o Options) *Proposer {
 	return &Proposer{queue: newQueue(o.Clock), options: o, quit: make(chan struct{}), ended: make(chan struct{})}
 }
 
-// Suspend refuses the commands that wait, and all later ones until Resume. The node
-// calls it when it leads no longer.
+// Suspend rejects all queued commands, and new ones until Resume. The node calls it when it loses
+// leadership.
 func (p *Proposer) Suspend() { p.refuse(p.hold(), errNotLeading) }
 
-// SetBack puts a command into the log that sets the time of the cluster back. Other commands wait: a command of
-// a later time would bring that time back. newest returns the time of the state, from which times continue.
+// SetBack commits a command that sets the cluster time back. Other commands are rejected meanwhile,
+// because a later timestamp would undo the change. Timestamps then continue from newest, which
+// returns the time of the state.
 func (p *Proposer) SetBack(ctx context.Context, c *mutation.Command, newest func() store.Time) Outcome {
 	waited, hold, idle, err := p.drain()
 	if err != nil {
 		return Outcome{Err: err}
 	}
-	p.refuse(waited, NotProposed("the time of the cluster is being set back"))
+	p.refuse(waited, NotProposed("the cluster time is being set back"))
 	defer func() { p.resumeAfter(hold, newest()) }()
 	select {
 	case <-idle:
 	case <-ctx.Done():
-		return Outcome{Err: NotProposed("earlier changes are not answered yet")}
+		return Outcome{Err: NotProposed("earlier changes are still in progress")}
 	}
 
 	pr := &proposal{done: make(chan Outcome, 1)}
@@ -110,12 +107,11 @@ func (p *Proposer) SetBack(ctx context.Context, c *mutation.Command, newest func
 	return <-pr.done
 }
 
-// Close ends Run. Commands that wait are refused.
+// Close stops Run and rejects the queued commands.
 func (p *Proposer) Close() { close(p.quit) }
 
-// Propose puts a command into the log and waits for its result. build completes it
-// for the time given; it is called again when a later command was faster into the
-// log.
+// Propose appends a command to the log and waits for its outcome. build creates the command for a
+// timestamp. It is called again if a command with a later timestamp reaches the log first.
 func (p *Proposer) Propose(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) Outcome {
 	pr := &proposal{done: make(chan Outcome, 1)}
 	if err := p.enqueue(ctx, pr, build); err != nil {
@@ -138,13 +134,13 @@ func (p *Proposer) Propose(ctx context.Context, build func(now store.Time) (*mut
 	}
 }
 
-// enqueue completes a command and puts it into the queue, in the order of its time.
+// enqueue builds a command and adds it to the queue.
 func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.Time) (*mutation.Command, error)) error {
 	if ctx.Err() != nil {
 		return NotProposed(CallerGone)
 	}
 
-	// 1. Complete the command for a time.
+	// 1. Build the command with a timestamp.
 	var c *mutation.Command
 	complete := func(now store.Time) (err error) {
 		c, err = build(now)
@@ -152,10 +148,10 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 			return err
 		}
 		if p.options.Level != nil && c.Level > p.options.Level() {
-			return store.Errorf(store.CodeInternal, "a command of level %d, and the cluster is at level %d", c.Level, p.options.Level())
+			return store.Errorf(store.CodeInternal, "the command requires level %d, but the cluster is at level %d", c.Level, p.options.Level())
 		}
 		pr.time = c.Time
-		if c.ID == "" { // it leaves no record, and its time may be earlier: see complete.Real
+		if c.ID == "" { // without a request record, c.Time may be earlier: see complete.Real
 			pr.time = now
 		}
 		return pr.carry(c)
@@ -182,8 +178,8 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 		}
 	}()
 
-	// 3. Take a place in it. If a command with a later time has left the queue in the meantime, this one is
-	// completed again, for a new time.
+	// 3. Enqueue the command. If one with a later timestamp was dequeued in the meantime, rebuild
+	// this one with a new timestamp.
 	admit := func() (err error) {
 		pr.charged, err = p.options.Charge(c, len(pr.command))
 		return err
@@ -203,23 +199,22 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 	return err
 }
 
-// carry takes the bytes of a completed command, if the log can carry them.
+// carry encodes c into the proposal and checks that it is fit for the log.
 func (pr *proposal) carry(c *mutation.Command) error {
 	if pr.command == nil {
-		pr.command = *rooms.Get().(*[]byte)
+		pr.command = *commandBuffers.Get().(*[]byte)
 	}
 	pr.command = mutation.AppendCommand(pr.command[:0], c)
 	if size := len(pr.command); size > mutation.MaxCommand {
-		return store.Errorf(store.CodeInvalid, "the change is %d KiB, at most %d KiB fit into one command", size>>10, mutation.MaxCommand>>10)
+		return store.Errorf(store.CodeInvalid, "the change is too large: %d KiB exceeds the limit of %d KiB", size>>10, mutation.MaxCommand>>10)
 	}
-	if err := mutation.Readable(pr.command); err != nil { // committed, it would stop every node
-		return store.Errorf(store.CodeInvalid, "the change cannot be carried by the log: %v", err)
+	if err := mutation.Readable(pr.command); err != nil { // committing it would stop every node
+		return store.Errorf(store.CodeInvalid, "the change cannot be encoded as a log entry: %v", err)
 	}
 	return nil
 }
 
-// Run takes commands from the queue until the proposer is closed. Then every command
-// that waits is answered: it was not proposed.
+// Run submits queued commands to Raft until Close is called, and then rejects the remaining ones.
 func (p *Proposer) Run() {
 	inFlight := make(chan struct{}, entriesInFlight)
 	defer close(p.ended)
@@ -254,7 +249,7 @@ func (p *Proposer) Run() {
 	p.pending.Wait()
 }
 
-// refuse answers commands that were not proposed.
+// refuse fails proposals that were never submitted to Raft.
 func (p *Proposer) refuse(waited []*proposal, err error) {
 	for _, pr := range waited {
 		pr.done <- Outcome{Err: err}
@@ -262,8 +257,8 @@ func (p *Proposer) refuse(waited []*proposal, err error) {
 	}
 }
 
-// batch waits for room in the log and for the first command, and takes with it
-// those that are there already. Nil when the proposer is closed.
+// batch waits for a free in-flight slot and at least one command, and returns the next batch. It
+// returns nil after Close.
 func (p *Proposer) batch(inFlight chan struct{}) []*proposal {
 	select {
 	case inFlight <- struct{}{}:
@@ -283,7 +278,7 @@ func (p *Proposer) batch(inFlight chan struct{}) []*proposal {
 	}
 }
 
-// release tells the node that commands which were charged are in the log, or never will be.
+// release frees the disk space that was reserved for the proposals.
 func (p *Proposer) release(batch ...*proposal) {
 	for _, pr := range batch {
 		p.options.Release(pr.charged)

@@ -8,32 +8,31 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// queue is the commands that wait for an entry, and the clock that gives them their
-// times. Commands are completed by their callers side by side and come in any order;
-// they leave in the order of their times. One whose time is not after that of every
-// command that left has come too late, and needs a new one.
+// queue issues timestamps and holds the commands that wait for a log entry. Commands are built
+// concurrently and arrive in any order, but are dequeued in timestamp order. A command is late,
+// and needs a new timestamp, if one with the same or a later timestamp was already dequeued.
 type queue struct {
 	clock func() store.Time
-	room  chan struct{} // one token for each command that waits
-	some  chan struct{} // holds a token if there is something to take
+	room  chan struct{} // semaphore with one token per waiting command
+	some  chan struct{} // signals that commands are ready to be dequeued
 
 	mu      sync.Mutex
-	held    bool       // this node does not lead: nothing comes in
-	given   store.Time // the latest time that was given out
-	left    store.Time // that of the newest command that left
+	held    bool       // new commands are rejected, usually because this node is not the leader
+	given   store.Time // the latest timestamp issued
+	left    store.Time // the latest timestamp dequeued
 	waiting []*proposal
 
-	underWay int           // commands that left and are not answered
-	holds    int           // how often hold was called
-	idle     chan struct{} // closed when no command is under way; nil if there is no waiter
+	underWay int           // dequeued commands that have no outcome yet
+	holds    int           // number of times the queue was suspended
+	idle     chan struct{} // closed when no command is in flight; nil if there is no waiter
 }
 
 func newQueue(clock func() store.Time) *queue {
 	return &queue{clock: clock, held: true, room: make(chan struct{}, waitingCommands), some: make(chan struct{}, 1)}
 }
 
-// Now gives out a time: the clock's, or just after the last one. Command time never
-// falls, whatever the clock does, and no two commands have the same.
+// Now returns a unique, increasing timestamp. It is the clock's time unless the clock has not
+// advanced past the previous timestamp.
 func (q *queue) Now() store.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -45,9 +44,9 @@ func (q *queue) next() store.Time {
 	return q.given
 }
 
-// Resume lets commands in, for a node that leads and has applied everything before: t
-// is the time of the state, and all times from now on are after it. It may be before times that
-// were given out earlier: these are not good any more.
+// Resume starts accepting commands, once this node is the leader and has applied all earlier
+// entries. t is the time of the state, and new timestamps are later than t. Timestamps that were
+// issued earlier become invalid, even if they are later than t.
 func (q *queue) Resume(t store.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -69,8 +68,8 @@ func (q *queue) resumeAfter(hold int, t store.Time) {
 	}
 }
 
-// drain is hold for a node that leads on. The channel is closed when every command that had left
-// the queue is answered.
+// drain is like hold, for a node that remains the leader. idle is closed when every dequeued
+// command has its outcome.
 func (q *queue) drain() (waited []*proposal, hold int, idle <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -84,7 +83,7 @@ func (q *queue) drain() (waited []*proposal, hold int, idle <-chan struct{}, err
 	return waited, q.holds, idle, nil
 }
 
-// noteIdle tells drain that nothing is under way, if that is so.
+// noteIdle closes the channel returned by drain if no command is in flight.
 func (q *queue) noteIdle() {
 	if q.underWay == 0 && q.idle != nil {
 		close(q.idle)
@@ -92,8 +91,8 @@ func (q *queue) noteIdle() {
 	}
 }
 
-// hold lets no command in until Resume, and returns those that waited: their times may
-// be before those of the next leader's.
+// hold suspends the queue until Resume. It removes and returns the waiting commands, because their
+// timestamps may precede those of the next leader.
 func (q *queue) hold() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -111,9 +110,9 @@ func (q *queue) holdBack() []*proposal {
 	return waited
 }
 
-// put adds a command, for which the caller holds a token of room, unless it is too
-// late, or of a time that was given out before the time of the cluster was set back. admit has
-// the last word, in the order in which commands are added.
+// put enqueues a command, for which the caller holds a token from q.room. It reports late instead
+// if the timestamp is too old or was issued before the cluster time was set back. admit may reject
+// the command, and is called in enqueue order.
 func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -127,15 +126,14 @@ func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 	return false, q.add(pr, admit)
 }
 
-// putLast adds a command that make completes for a time which cannot be too late:
-// all others wait.
-func (q *queue) putLast(pr *proposal, make func(store.Time) error, admit func() error) error {
+// putLast builds and enqueues a command with the queue locked, so that it cannot be late.
+func (q *queue) putLast(pr *proposal, build func(store.Time) error, admit func() error) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.held {
 		return errNotLeading
 	}
-	if err := make(q.next()); err != nil {
+	if err := build(q.next()); err != nil {
 		return err
 	}
 	return q.add(pr, admit)
@@ -157,9 +155,9 @@ func (q *queue) wake() {
 	}
 }
 
-// take removes the oldest commands for an entry, as many as it holds: the first one
-// whatever its size. Nothing if there is none, or while many are under way: answered says
-// when to ask again.
+// take dequeues the oldest commands that fit into one entry, or a single oversized command. It
+// returns nil if the queue is empty or too many commands are in flight. In the latter case,
+// answered signals when to try again.
 func (q *queue) take() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -200,7 +198,7 @@ func (q *queue) take() []*proposal {
 	return batch
 }
 
-// answered says that the commands of an entry are under way no longer.
+// answered records that the commands of an entry are no longer in flight.
 func (q *queue) answered(commands int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

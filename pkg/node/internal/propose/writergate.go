@@ -5,19 +5,19 @@ import (
 	"sync"
 )
 
-// WriterGate lets many writers in, until a restore closes it to have the state for
-// itself. Both sides wait only as long as their context lasts. The zero value is open.
+// WriterGate admits concurrent writers until a restore closes it for exclusive access to the state.
+// All waits can be canceled with a context. The zero value is open.
 type WriterGate struct {
 	mu     sync.Mutex    // guards the fields below
 	inside int           // writers
-	shut   chan struct{} // closed when it is opened; nil: it is open
+	shut   chan struct{} // nil while the gate is open; closed when the gate reopens
 	empty  chan struct{} // closed when the last writer leaves; nil if there is no waiter
 
 	// reserved maps each key that a writer holds to a channel that is closed on release.
 	reserved map[string]chan struct{}
 }
 
-// Enter waits until the gate is open. Who has entered must leave.
+// Enter waits until the gate is open. If it succeeds, the caller must call Leave.
 func (g *WriterGate) Enter(ctx context.Context) error {
 	for {
 		g.mu.Lock()
@@ -32,12 +32,12 @@ func (g *WriterGate) Enter(ctx context.Context) error {
 		select {
 		case <-shut:
 		case <-ctx.Done():
-			return NotProposed("a restore is about to take the place of the state")
+			return NotProposed("a restore is about to replace the state")
 		}
 	}
 }
 
-// Leave says that a writer is done.
+// Leave releases the gate after a successful Enter.
 func (g *WriterGate) Leave() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -129,7 +129,7 @@ func (g *WriterGate) Close(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		g.Open()
-		return NotProposed("others were changing the state all the time")
+		return NotProposed("timed out waiting for other writes to finish")
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 // Bindings are the valid certificates and tokens that are bound to some tenants.
 type Bindings struct {
-	certificates []mutation.Certificate // one for each line of renewals
+	certificates []mutation.Certificate // one per renewal chain
 	tokens       []mutation.TokenRecord
 }
 

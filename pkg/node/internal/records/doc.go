@@ -1,6 +1,6 @@
-// Package records reads what a cluster has on record of itself in a state: the
-// cluster's id and authority, its certificates, its members, and what its keys seal.
+// Package records reads the cluster's own metadata from a state: its ID, CA, certificates, members
+// and encrypted secrets.
 //
-// Everything here is a function of a state. The package changes nothing, and it does not
-// know whether a state is the newest. Begin reading at Found and Nodes.
+// All functions are read-only, and none checks that the state is current. Start reading at [Found]
+// and [Nodes].
 package records

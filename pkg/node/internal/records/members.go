@@ -13,8 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Members returns the members of a configuration of raft's, with the names that a
-// state has on record. They are sorted by name.
+// Members returns the members of a Raft configuration, sorted by the names recorded in img.
 func Members(configuration raft.Configuration, img *store.Image) []cluster.Member {
 	nodes := Nodes(img)
 	members := make([]cluster.Member, 0, len(configuration.Servers))
@@ -33,8 +32,7 @@ func Members(configuration raft.Configuration, img *store.Image) []cluster.Membe
 	return members
 }
 
-// JoinAddress makes the address that raft knows a node by: its id and its HOST:PORT.
-// The id has no "@".
+// JoinAddress returns a node's Raft address, ID@HOST:PORT. The ID must not contain "@".
 func JoinAddress(nodeID, hostport string) raft.ServerAddress {
 	return raft.ServerAddress(nodeID + "@" + hostport)
 }

@@ -5,22 +5,23 @@ import "github.com/cpctl/cpctl/pkg/store"
 // maxName is the limit of X.520 for a common name.
 const maxName = 64
 
-// CheckNodeName refuses a name that a node cannot have.
-func CheckNodeName(name string) error { return CheckName("the name of a node", name) }
+// CheckNodeName validates the name of a node.
+func CheckNodeName(name string) error { return CheckName("node name", name) }
 
-// CheckName refuses a name that is not one word: letters, digits, and . _ - inside. A word
-// can be typed, and stands in every message as it is. what tells the user what the name
-// is for.
+// CheckName checks that name consists of letters, digits and, after the first character, ".", "_"
+// and "-". Such names are easy to type and need no escaping in messages. what describes the name
+// in errors.
 func CheckName(what, name string) error {
 	for i, r := range name {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		if !letter && (i == 0 || r != '.' && r != '_' && r != '-') {
-			return store.Errorf(store.CodeInvalid, "%q cannot be %s: letters, digits, and . _ - inside", name, what).WithHint("choose another with --name")
+		alphanumeric := (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || (r >= '0' && r <= '9')
+		separator := i > 0 && (r == '.' || r == '_' || r == '-')
+		if !alphanumeric && !separator {
+			return store.Errorf(store.CodeInvalid, "invalid %s %q: must start with a letter or digit and contain only letters, digits and . _ -", what, name).WithHint("choose another with --name")
 		}
 	}
 
 	if name == "" || len(name) > maxName {
-		return store.Errorf(store.CodeInvalid, "%s has 1 to %d characters", what, maxName).WithHint("give one with --name")
+		return store.Errorf(store.CodeInvalid, "%s must be 1 to %d characters long", what, maxName).WithHint("set it with --name")
 	}
 	return nil
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Found returns the id, the authority and the keys of the cluster, the zero value if
-// the state is of no cluster yet.
+// Found returns the cluster's ID, CA and keys, or the zero value before the cluster is initialized.
 func Found(img *store.Image) (f mutation.Found) {
 	img.System(applier.ClusterPath, &f)
 	return f
@@ -40,14 +39,14 @@ func Nodes(img *store.Image) map[string]mutation.Certificate {
 	return nodes
 }
 
-// Leaving returns the removals of members that were decided and are not finished.
+// Leaving returns the member removals that are committed but not yet complete.
 func Leaving(img *store.Image) (l mutation.LeavingNodes) {
 	img.System(applier.LeavingPath, &l)
 	return l
 }
 
-// ClusterKeys returns the cluster keys that a state names: the one that seals, then the
-// other one of a roll-over. There is none before the cluster is on record.
+// ClusterKeys returns the active cluster key, followed during a rotation by the next or previous
+// key. It returns nil before the cluster is initialized.
 func ClusterKeys(img *store.Image) (keys []mutation.KeyName) {
 	found := Found(img)
 	if found.ClusterID == "" {
@@ -66,13 +65,13 @@ func ClusterKeys(img *store.Image) (keys []mutation.KeyName) {
 	return keys
 }
 
-// Rollover returns how far the roll-over of the cluster key is.
+// Rollover returns the progress of the cluster key rotation.
 func Rollover(img *store.Image) (r mutation.Rollover) {
 	img.System(applier.RekeyPath, &r)
 	return r
 }
 
-// Change returns the mutation that puts something on record.
+// Change returns a mutation whose payload is value encoded as JSON.
 func Change(kind mutation.Kind, value any) (mutation.Mutation, error) {
 	b, err := json.Marshal(value)
 	if err != nil {

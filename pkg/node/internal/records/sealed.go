@@ -10,30 +10,28 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Values that the cluster keys seal in addition to signing keys are bound to their use by one of these labels,
-// and to the cluster by its id.
+// These labels, together with the cluster ID, bind the cluster's encrypted secrets to their purpose.
 const (
 	AuthorityLabel  = "cpctl ca private key"
 	RequestKeyLabel = "cpctl request key"
 )
 
-// Authority opens the private key of the cluster's authority with the cluster keys.
+// Authority decrypts the CA's private key with the cluster keys and returns the CA.
 func Authority(img *store.Image, ring pki.Keyring) (*pki.Authority, error) {
 	f := Found(img)
 	if f.ClusterID == "" {
-		return nil, errors.New("the cluster is not founded yet")
+		return nil, errors.New("the cluster is not initialized yet")
 	}
 
 	private, err := ring.Open(f.CAKey, AuthorityLabel, f.ClusterID)
 	if err != nil {
-		return nil, fmt.Errorf("open the CA's private key: %w", err)
+		return nil, fmt.Errorf("decrypt the CA's private key: %w", err)
 	}
 	return pki.LoadAuthority([]byte(f.CA), private)
 }
 
-// CheckSealed opens every signing key and every secret in the settings of an archive with
-// the cluster keys. Before each it asks usable, which returns an error if the cluster key
-// of that id cannot be used.
+// CheckSealed verifies that ring can decrypt every signing key and secret setting in an archive.
+// It first calls usable with the ID of each value's cluster key, and stops at any error.
 func CheckSealed(archive *store.Image, ring pki.Keyring, usable func(keyID string) error) error {
 	check := func(what string, value store.Sealed, label []string) error {
 		if err := usable(value.KeyID); err != nil {
@@ -41,8 +39,8 @@ func CheckSealed(archive *store.Image, ring pki.Keyring, usable func(keyID strin
 		}
 		plain, err := ring.Open(value, label...)
 		if err != nil {
-			return store.Errorf(store.CodeIntegrity, "%s in the archive does not open with this cluster's key (%s): %v", what, value.KeyID, err).
-				WithHint("the archive was changed, or made by hand; nothing was changed")
+			return store.Errorf(store.CodeIntegrity, "cannot decrypt %s in the archive with this cluster's key (%s): %v", what, value.KeyID, err).
+				WithHint("the archive was modified or created by hand; nothing was changed")
 		}
 		clear(plain)
 		return nil

@@ -12,18 +12,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// answerUnproposed answers a request whose command need not or must not enter the log: it
-// is refused, a dry run, or changes nothing. Such an answer depends on the state, so it is
-// given only from a state that is confirmed to be no older than the request.
+// answerUnproposed responds to a request that proposes no command: a rejection, a dry run or a
+// no-op. The response depends on the state, so it uses a state that is confirmed to be no older
+// than the request.
 func (w *Writer) answerUnproposed(ctx context.Context, pending *complete.PendingRequest) (*mutation.Answer, error) {
 	answer, err := w.answerFromState(ctx, pending)
-	if pending.Request.DryRun || answer != nil && answer.Replayed {
+	if pending.Request.DryRun || (answer != nil && answer.Replayed) {
 		return answer, err
 	}
 	return w.recordAnswer(ctx, pending, answer, err)
 }
 
-// answerFromState returns what a confirmed state says of a request.
+// answerFromState confirms leadership and evaluates a request against the current state.
 func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingRequest) (*mutation.Answer, error) {
 	if err := w.Node.ConfirmLeadership(ctx); err != nil {
 		return nil, err
@@ -47,8 +47,8 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 	if result.Refusal != nil && !result.Stale {
 		return nil, pending.Advise(img, completed, result.Refusal)
 	}
-	if !pending.Request.DryRun { // what stood in the way is gone by now
-		return nil, propose.NotProposed("the state changed while the request was checked")
+	if !pending.Request.DryRun { // the reason for not proposing it no longer applies
+		return nil, propose.NotProposed("the state changed while the request was being validated")
 	}
 
 	again, err := w.reachLevel(ctx, pending, completed, img)
@@ -70,13 +70,13 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 	return answer, nil
 }
 
-// recordAnswer makes an answer that is not in the log the last one to a request. An
-// earlier attempt that is still on a slow line would find another state when it arrives. It
-// must not be carried out after its caller was told otherwise. A request that was sent once
-// has no such attempt.
+// recordAnswer commits a no-op or a rejection as the final result of a retried request. Otherwise a
+// delayed earlier attempt could find a different state and take effect after the caller was told
+// that nothing changed. A request that was sent only once needs no record.
 func (w *Writer) recordAnswer(ctx context.Context, pending *complete.PendingRequest, answer *mutation.Answer, err error) (*mutation.Answer, error) {
 	var refusal *store.Error
-	if !pending.Request.Again || err != nil && (!errors.As(err, &refusal) || !ofTheState(refusal)) {
+	isFinal := err == nil || (errors.As(err, &refusal) && followsFromState(refusal))
+	if !pending.Request.Again || !isFinal {
 		return answer, err
 	}
 
@@ -98,9 +98,9 @@ func (w *Writer) recordAnswer(ctx context.Context, pending *complete.PendingRequ
 	return answer, err
 }
 
-// ofTheState reports whether an error is what the state says of a request. Others are of
-// this node: another node may do what this one cannot, so they must not be the last answer.
-func ofTheState(e *store.Error) bool {
+// followsFromState reports whether e follows from the replicated state. Other errors are specific
+// to this node, so a retry elsewhere may succeed and they must not be recorded as final.
+func followsFromState(e *store.Error) bool {
 	switch e.Code {
 	case store.CodeInvalid, store.CodeNotFound, store.CodeExists, store.CodeConflict, store.CodeRequestReused, store.CodeRefused:
 		return true
@@ -108,7 +108,7 @@ func ofTheState(e *store.Error) bool {
 	return false
 }
 
-// answerRepeated answers a request that was carried out before.
+// answerRepeated responds to a retry from the record of the original request.
 func (w *Writer) answerRepeated(img *store.Image, pending *complete.PendingRequest, known *applier.Result) (*mutation.Answer, error) {
 	if known.Refusal != nil {
 		return nil, known.Refusal
@@ -143,7 +143,7 @@ func (w *Writer) answerRepeated(img *store.Image, pending *complete.PendingReque
 		return answer, nil
 	}
 
-	// 3. A document was written. It is shown if it is still the same.
+	// 3. A document was written. Include it unless it has changed since.
 	ref, err := store.ParseRef(answer.Name)
 	if err != nil {
 		return answer, nil

@@ -1,7 +1,7 @@
-// Package write carries out the requests of operators: it completes a request, proposes
-// its command, and answers what became of it.
+// Package write executes write requests on the leader: it turns a request into a command, proposes
+// the command and returns the result.
 //
-// Begin reading at Writer.Write. Completing is done by package complete, and the way into
-// the log by package propose. RetireKeys is the one change that the leader makes here of
-// its own accord.
+// Start reading at [Writer.Write]. Package complete builds the commands, and package propose
+// appends them to the log. [Writer.RetireKeys] and [KeyKeeper] make the leader's automatic changes
+// to keysets.
 package write

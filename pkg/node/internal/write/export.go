@@ -10,10 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RecordExport puts into the log that the private part of a key is about to be
-// given to an actor at the socket of a node, and returns which key it is and
-// the index of the record. Without a kid it is the active one. Only the leader
-// records. Every call is a record of its own: a retry is another export.
+// RecordExport commits a record that a private signing key is about to be exported through a node's
+// socket, and returns the key ID and the log index. An empty kid selects the active key. It runs
+// only on the leader. It is not idempotent: a retry counts as another export.
 func (w *Writer) RecordExport(ctx context.Context, tenant, kid, node string, by access.Actor) (exported string, index uint64, err error) {
 	if err := core.MayDo(ctx, w.Node, by, access.Export, tenant); err != nil {
 		return "", 0, err
@@ -37,6 +36,6 @@ func (w *Writer) RecordExport(ctx context.Context, tenant, kid, node string, by 
 		return "", 0, err
 	}
 
-	w.Log.Warn("a private key is exported", "tenant", tenant, "kid", ref.Name, "actor", by.String(), "node", node, "index", index)
+	w.Log.Warn("exporting a private key", "tenant", tenant, "kid", ref.Name, "actor", by.String(), "node", node, "index", index)
 	return ref.Name, index, nil
 }

@@ -50,7 +50,7 @@ func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.P
 		}
 
 		err := w.recordMaxAges(ctx, unrecorded)
-		if errors.Is(err, store.ErrUnknown) { // of the record; the change itself was not proposed
+		if errors.Is(err, store.ErrUnknown) { // only the record is in doubt; the change was not proposed
 			err = propose.NotProposed("the current jwks_max_age could not be recorded")
 		}
 		if err != nil {
@@ -77,7 +77,7 @@ func (w *Writer) recordMaxAges(ctx context.Context, added complete.CachedKeySets
 	return err
 }
 
-// unrecordedMaxAges returns the entries that the record lacks for a command.
+// unrecordedMaxAges returns the entries that must be recorded before command is proposed.
 func unrecordedMaxAges(img *store.Image, command *mutation.Command) complete.CachedKeySets {
 	// The request has tried to raise the level. If that failed, no rotation can wait either.
 	if complete.Level(img) < complete.SettingsLevel {
@@ -107,7 +107,7 @@ func unrecordedMaxAges(img *store.Image, command *mutation.Command) complete.Cac
 	return unrecorded
 }
 
-// tenantDocuments returns the documents with which a command may replace those of tenants.
+// tenantDocuments returns the tenant documents that command may write.
 func tenantDocuments(img *store.Image, command *mutation.Command) (documents [][]byte) {
 	add := func(path string, document []byte) {
 		ref, err := store.ParsePath(path)

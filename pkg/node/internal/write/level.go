@@ -48,7 +48,7 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	return true, nil
 }
 
-// noteLevel adds to an answer's note what the request has done to the level of the cluster.
+// noteLevel adds the request's effect on the cluster's level to the response's note.
 func noteLevel(answer *mutation.Answer, pending *complete.PendingRequest) {
 	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
 	notes := effects.LevelNotes(answer.DryRun)

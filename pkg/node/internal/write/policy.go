@@ -36,7 +36,7 @@ func checkPolicy(img *store.Image, req *mutation.Request, by access.Actor) error
 	if req.Op != mutation.OpKeyImport || by.Role == access.Admin || policyOf(img).KeyImport == cluster.KeyImportOperators {
 		return nil
 	}
-	return store.Errorf(store.CodeDenied, "%s may not import signing keys: the policy of this cluster allows that only to admins", by).
+	return store.Errorf(store.CodeDenied, "%s may not import signing keys: the cluster's policy restricts imports to admins", by).
 		WithHint("ask an admin to import the key, or generate one: cpctl key rotate -t %s", req.Tenant)
 }
 

@@ -9,29 +9,28 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// The changes of one identity that come over the network fill a bucket: each
-// counts as one, and as one more for each changeBytes of it.
+// Writes over the network are rate limited with one leaky bucket per identity. A write costs 1,
+// plus 1 for each changeBytes of its size.
 const (
-	// changesPerSecond is how fast a bucket empties: as fast as one caller can
-	// make changes that waits for each answer, and a small part of what the log takes.
+	// changesPerSecond is the drain rate. It is about what one sequential caller can achieve, and a
+	// small fraction of the log's throughput.
 	changesPerSecond = 500
 
-	// changesAtOnce is what a bucket holds. A file of a thousand documents goes
-	// through at once.
+	// changesAtOnce is the burst size. It lets a manifest of a thousand objects pass without delay.
 	changesAtOnce = 1000
 
 	changeBytes = 4 << 10
 
-	// maxBuckets is how many identities have a bucket of their own. A bucket that is empty again is forgotten, so
-	// only busy identities can fill the table.
+	// maxBuckets limits the identities with their own bucket. Empty buckets are dropped, so only
+	// busy identities count.
 	maxBuckets = 1024
 )
 
-// callerQuota bounds the changes that each identity may ask this leader for, independent of the others. A new
-// leader begins with full quotas.
+// callerQuota limits the write rate of each identity on this leader. A new leader starts with full
+// quotas.
 //
-// Callers at the socket of a node are not counted: root and the node's own user could stop the node as well, and
-// imports and restores are theirs. Automatic changes of the cluster are not counted either.
+// Callers on a node's socket are exempt: root and the node's user could stop the node anyway, and
+// they run imports and restores. The cluster's automatic changes are exempt too.
 type callerQuota struct{ buckets limit.Buckets }
 
 func newCallerQuota() *callerQuota {
@@ -39,9 +38,8 @@ func newCallerQuota() *callerQuota {
 	return &callerQuota{buckets: limit.Buckets{Rate: rate, Most: maxBuckets}}
 }
 
-// take charges the cost of a change, or reports that there have been too many. That is unavailable: nothing was
-// proposed, and clients ask again automatically. A cost may exceed the rest of the quota: the next change waits
-// longer.
+// take charges the cost of a write. Over the limit, it returns an "unavailable" error, which clients
+// retry automatically. A cost may exceed the remaining quota, which delays the next write longer.
 func (a *callerQuota) take(by access.Actor, cost int, now time.Time) error {
 	if by.Source == access.Unix {
 		return nil
@@ -49,17 +47,16 @@ func (a *callerQuota) take(by access.Actor, cost int, now time.Time) error {
 	if ok, _ := a.buckets.Take(by.String(), float64(cost), now); ok {
 		return nil
 	}
-	return store.Errorf(store.CodeUnavailable, "too many changes at once by %s", by).
-		WithHint("at most %d a second; the same command goes through a little later", changesPerSecond)
+	return store.Errorf(store.CodeUnavailable, "too many changes by %s", by).
+		WithHint("the limit is %d per second; try again shortly", changesPerSecond)
 }
 
-// Exhausted reports whether an identity could change nothing now, because it has changed
-// too much at once.
+// Exhausted reports whether an identity has used up its write quota.
 func (w *Writer) Exhausted(by access.Actor) bool {
 	return by.Source != access.Unix && w.quota.buckets.Full(by.String(), time.Now())
 }
 
-// costOf is what a request takes out of a bucket.
+// costOf returns the quota that a request consumes.
 func costOf(req *mutation.Request) int {
 	size := len(req.Patch)
 	for _, list := range [][]store.Element{req.Set, req.Add, req.Remove} {

@@ -14,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RetireKeys proposes the end of retiring keys whose time is over, until none is left. Time
-// passes for the state only by commands: applying never looks at a clock. A leader whose
-// clock is off proposes nothing. over ends it, and ok is false if a command failed.
+// RetireKeys proposes the removal of expired retiring keys until none is left or over is closed.
+// Expiry needs a command because the applier never reads a clock. A leader with a wrong clock
+// proposes nothing. ok is false if a command failed.
 func (w *Writer) RetireKeys(over <-chan struct{}) (ok bool) {
 	for {
 		select {
@@ -36,13 +36,13 @@ func (w *Writer) RetireKeys(over <-chan struct{}) (ok bool) {
 		err := w.retireKeysOf(ctx, img, owner)
 		cancel()
 		if err != nil {
-			w.Log.Warn("retiring keys were not removed", "tenant", owner, "error", err)
+			w.Log.Warn("failed to remove expired signing keys", "tenant", owner, "error", err)
 			return false
 		}
 	}
 }
 
-// retireKeysOf removes the retiring keys of one owner whose time is over.
+// retireKeysOf removes the expired retiring keys from one keyset.
 func (w *Writer) retireKeysOf(ctx context.Context, img *store.Image, owner string) error {
 	doc := img.Get(store.KeysetPath(owner))
 	outcome := w.ProposeChange(ctx, func(now store.Time) (*mutation.Command, error) {
@@ -68,13 +68,13 @@ func (w *Writer) retireKeysOf(ctx context.Context, img *store.Image, owner strin
 	switch {
 	case outcome.Err != nil:
 		return outcome.Err
-	case outcome.Result.Stale: // the keyset has changed: it is looked at again
+	case outcome.Result.Stale: // the keyset has changed; the caller checks it again
 		return nil
 	case outcome.Result.Refusal != nil:
 		return outcome.Result.Refusal
 	}
 
-	w.Log.Info("removed retiring keys whose time is over", "tenant", owner)
+	w.Log.Info("removed expired signing keys", "tenant", owner)
 	w.Record(audit.Event{Actor: core.System, Type: string(disks.OpRetire), Target: "keyset/" + owner, Index: outcome.Index, Revision: outcome.Result.Revision, Result: audit.OK})
 	return nil
 }

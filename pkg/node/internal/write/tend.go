@@ -14,45 +14,45 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Automatic changes of keysets: the first keys of tenants whose keys rotate, scheduled rotations, those that a
-// policy asks for, and keys of further algorithms.
+// Timing of automatic keyset changes: a tenant's first keys, scheduled and policy-driven rotations,
+// and keys for additional algorithms.
 const (
-	// lookPause is the time between two looks at all keysets. A look that takes long has a
-	// longer pause behind it, so that looking takes a fiftieth of a processor at most.
-	lookPause = time.Second
-	lookShare = 50
+	// scanInterval is the minimum delay between scans of all keysets. The delay is also at least
+	// scanShare times the duration of the last scan, which limits scanning to 2% of a CPU.
+	scanInterval = time.Second
+	scanShare    = 50
 
-	// tendPause spreads the work when thousands of tenants are due: a pause is tendPause times as long as the work
-	// before it, so that new keys take a third of a processor at most.
+	// tendPause is the ratio of idle time to work. It limits key generation to a third of a CPU
+	// when thousands of tenants are due.
 	tendPause = 2
 
 	tendTimeout = 10 * time.Second // for one keyset
 	tendBackoff = time.Minute      // after a failure, for that keyset
 )
 
-// KeyKeeper tends the keysets during one time of leading.
+// KeyKeeper makes automatic keyset changes during one leadership term.
 type KeyKeeper struct {
-	writer *Writer
-	due    []string             // owners
-	look   time.Time            // when to look for more of them
-	rest   time.Time            // when to continue with them
-	failed map[string]time.Time // by owner
+	writer     *Writer
+	due        []string // owners of the keysets that need a change
+	nextScan   time.Time
+	nextChange time.Time
+	failed     map[string]time.Time // last failure, by owner
 }
 
-// KeyKeeper returns a new one.
+// KeyKeeper returns a new [KeyKeeper].
 func (w *Writer) KeyKeeper() *KeyKeeper {
 	return &KeyKeeper{writer: w, failed: map[string]time.Time{}}
 }
 
-// Tend changes one keyset that is due, if there is one. It is called again and again while this node leads. A
-// leader whose clock is wrong does nothing.
+// Tend updates at most one keyset that is due. The leader calls it periodically. It does nothing
+// while the leader's clock is wrong.
 func (k *KeyKeeper) Tend() {
 	clock := k.writer.Clock
 	now, off := clock.Time()
-	if off != 0 || clock.Unjudged() || now.Before(k.rest) {
+	if off != 0 || clock.Unjudged() || now.Before(k.nextChange) {
 		return
 	}
-	if len(k.due) == 0 && !now.Before(k.look) {
+	if len(k.due) == 0 && !now.Before(k.nextScan) {
 		k.findDue(now)
 	}
 	if len(k.due) == 0 {
@@ -65,18 +65,18 @@ func (k *KeyKeeper) Tend() {
 	ctx, cancel := context.WithTimeout(context.Background(), tendTimeout)
 	defer cancel()
 	if err := k.writer.tendKeysOf(ctx, owner); err != nil {
-		k.writer.Log.Warn("the signing keys were not renewed", "tenant", owner, "error", err)
+		k.writer.Log.Warn("failed to renew signing keys", "tenant", owner, "error", err)
 		k.failed[owner] = now
 	}
-	k.rest = now.Add((1 + tendPause) * time.Since(begun))
+	k.nextChange = now.Add((1 + tendPause) * time.Since(begun))
 }
 
-// findDue looks at all keysets.
+// findDue scans all keysets and queues those that need a change.
 func (k *KeyKeeper) findDue(now time.Time) {
 	begun := time.Now()
 	img := k.writer.Node.Image()
 	cached := complete.CachedKeySetsOf(img)
-	look := func(owner string, tenant *store.Tenant) {
+	check := func(owner string, tenant *store.Tenant) {
 		var keys *store.KeysetHead
 		if doc := img.Get(store.KeysetPath(owner)); doc != nil {
 			keys = doc.Head.(*store.KeysetHead)
@@ -86,15 +86,15 @@ func (k *KeyKeeper) findDue(now time.Time) {
 		}
 	}
 
-	look(store.GlobalOwner, nil)
+	check(store.GlobalOwner, nil)
 	for doc, slug := range query.Tenants(img, "") {
-		look(slug, doc.Head.(*store.Tenant))
+		check(slug, doc.Head.(*store.Tenant))
 	}
-	k.look = now.Add(max(lookPause, lookShare*time.Since(begun)))
+	k.nextScan = now.Add(max(scanInterval, scanShare*time.Since(begun)))
 }
 
-// tendKeysOf changes a keyset that is due. The change is computed for one revision of the keyset and has no
-// effect on another one, so that a rotation that the last leader has proposed is not repeated.
+// tendKeysOf updates a keyset that is due. The change applies only to the revision that it was
+// computed from, so a rotation proposed by the previous leader is not repeated.
 func (w *Writer) tendKeysOf(ctx context.Context, owner string) error {
 	if err := w.HasRoom(); err != nil {
 		return err
@@ -113,9 +113,9 @@ func (w *Writer) tendKeysOf(ctx context.Context, owner string) error {
 		if err != nil || answer.Outcome == mutation.Unchanged {
 			return err
 		}
-		w.Log.Info("the signing keys were renewed", "tenant", owner, "revision", answer.Revision)
+		w.Log.Info("renewed signing keys", "tenant", owner, "revision", answer.Revision)
 		w.Record(audit.Event{Actor: core.System, Type: string(mutation.OpKeyRotate), Target: "keyset/" + owner, Index: answer.Index, Revision: answer.Revision, Result: audit.OK})
 		return nil
 	}
-	return store.Errorf(store.CodeConflict, "the keys changed %d times in the meantime", maxCompletions)
+	return store.Errorf(store.CodeConflict, "the keyset was modified concurrently %d times", maxCompletions)
 }

@@ -17,19 +17,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxCompletions limits how often a request is completed again because others have changed
-// its document. Each completion has the revision of the document that it is based on. If
-// applying finds another revision, the request is completed from the newer state. If the
-// caller has given the revision, that is a conflict instead.
+// maxCompletions limits the retries after concurrent changes to a document. Each command carries
+// the revision that it is based on. If the applier finds a different revision, the command is
+// rebuilt from the newer state, unless the caller specified the revision, which is a conflict.
 const maxCompletions = 32
 
-// errNothingLeft says that a request, completed again, has nothing to change.
+// errNothingLeft means that a rebuilt command has nothing to change.
 var errNothingLeft = store.Errorf(store.CodeInternal, "nothing to propose")
 
-// errHigherLevel says that a request, completed again, needs a higher level of rules.
+// errHigherLevel means that a rebuilt command needs a higher level than the cluster has.
 var errHigherLevel = store.Errorf(store.CodeInternal, "a higher level is needed")
 
-// Options are what a writer needs of its node.
+// Options configure a [Writer].
 type Options struct {
 	Node    core.Node
 	Keys    complete.Keys
@@ -43,7 +42,7 @@ type Options struct {
 	Deletions *restore.Deletions // keeps an archive before a tenant is deleted
 }
 
-// Writer carries out requests while its node leads.
+// Writer executes write requests while its node is the leader.
 type Writer struct {
 	Options
 	quota *callerQuota
@@ -57,17 +56,16 @@ func New(o Options) *Writer {
 	return &Writer{Options: o, quota: newCallerQuota(), settingsLock: propose.NewMutex()}
 }
 
-// Write carries out a request of an actor that was authenticated, if the actor may. Only the
-// leader does; others answer ErrNotLeader. The answer comes when the change is
-// committed and applied here.
+// Write authorizes and executes a request from an authenticated actor. It returns once the change
+// is committed and applied on this node. Followers return [core.ErrNotLeader].
 //
-// Errors are *store.Error: a refusal, unavailable when certainly nothing was proposed, or unknown_outcome, after
-// which the same request has to be sent again.
+// Errors are of type [*store.Error]: a rejection, "unavailable" if nothing was proposed, or
+// "unknown_outcome", after which the caller must resend the same request.
 func (w *Writer) Write(ctx context.Context, req *mutation.Request, by access.Actor) (*mutation.Answer, error) {
 	if _, err := w.Node.Lead(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.quota.take(by, costOf(req), time.Now()); err != nil { // before anything is looked at: refusals cost, too
+	if err := w.quota.take(by, costOf(req), time.Now()); err != nil { // first, so that rejected requests count too
 		return nil, err
 	}
 
@@ -83,14 +81,14 @@ func (w *Writer) Write(ctx context.Context, req *mutation.Request, by access.Act
 		}
 	}
 
-	return w.recordAnswer(ctx, pending, nil, store.Errorf(store.CodeConflict, "%s changed %d times while this request was being made", pending.Name(), maxCompletions).
-		WithHint("nothing was changed by it; try again"))
+	return w.recordAnswer(ctx, pending, nil, store.Errorf(store.CodeConflict, "%s was modified %d times while this request was in progress", pending.Name(), maxCompletions).
+		WithHint("this request changed nothing; try again"))
 }
 
-// tryWrite completes a request for the newest state and proposes its command. stale says that the command had no
-// effect, because others changed the document first.
+// tryWrite builds a request's command from the latest state and proposes it. stale reports that
+// nothing changed and the caller should retry, usually because of a concurrent write.
 func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest) (answer *mutation.Answer, stale bool, err error) {
-	// 1. The request may have been carried out before.
+	// 1. Check whether the request was already executed.
 	img := w.Node.Image()
 	now := w.Node.Now()
 	if known := applier.Remembered(img, pending.Command(now)); known != nil {
@@ -98,8 +96,8 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		return answer, false, err
 	}
 
-	// 2. Complete it, and refuse what applying would refuse. With a large document each step takes its time, and work
-	// for callers who have left holds up the others.
+	// 2. Build and validate the command. Both are slow for large documents, so check for
+	// cancellation to avoid delaying other callers.
 	if ctx.Err() != nil {
 		return nil, false, propose.NotProposed(propose.CallerGone)
 	}
@@ -113,7 +111,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		return answer, false, err
 	}
 
-	// 3. Where the cluster has to take a higher level first, complete it again for that.
+	// 3. Raise the cluster's level if necessary, and then start over.
 	again, err := w.reachLevel(ctx, pending, completed, img)
 	if err != nil {
 		answer, err = w.recordAnswer(ctx, pending, nil, err)
@@ -123,15 +121,14 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		return nil, true, nil
 	}
 
-	// 4. Propose the command. If a later one was faster into the queue, the request is
-	// completed again for a new time.
+	// 4. Propose the command. It is rebuilt with a new timestamp if a later command overtakes it.
 	saved, notSaved := w.Deletions.Save(img, pending.Request.ID, deletedTenants(pending.Request))
 	checked, slug := completed.Command, completed.Ref.Tenant
 	addresses := completed.Issuers().Addresses()
 	if len(addresses) > 0 {
 		checked = nil // check the issuer again once its address is reserved
 	}
-	var refused error // by a later completion
+	var refused error // set if rebuilding the command fails
 	build := func(now store.Time) (*mutation.Command, error) {
 		newest := w.Node.Image()
 		if newest.TenantUID(slug) != img.TenantUID(slug) {
@@ -157,7 +154,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	}
 	outcome := w.Gate.Pass(ctx, addresses, func(ctx context.Context) propose.Outcome { return w.Node.Propose(ctx, build) })
 
-	// 5. Tell the caller what became of it.
+	// 5. Build the response.
 	switch {
 	case refused == errHigherLevel:
 		return nil, true, nil
@@ -190,14 +187,14 @@ func deletedTenants(req *mutation.Request) []string {
 	return []string{req.Name}
 }
 
-// wouldRefuse reports whether a command would be refused if it were applied to a state now. A
-// stale command is not: it is completed again.
+// wouldRefuse reports whether the applier would reject command in state img. A stale command does
+// not count, because it is rebuilt.
 func wouldRefuse(img *store.Image, command *mutation.Command) bool {
 	result := applier.Check(img, command)
 	return result.Refusal != nil && !result.Stale
 }
 
-// newRequest checks what can be checked of a request before it is completed.
+// newRequest authorizes a request and runs the checks that precede building its command.
 func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.PendingRequest, error) {
 	boundUID := w.Node.Image().TenantUID(by.Tenant) // before the authorization, which then covers this tenant
 	action, tenant := access.OfRequest(req)
@@ -219,9 +216,9 @@ func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.P
 	return pending, nil
 }
 
-// mayBeUnchanged reports whether a caller who may not make a change may still be told that
-// there is nothing to change: an operator who is bound to a tenant runs the same script as
-// others, which begins with the creation of the tenant if it does not exist.
+// mayBeUnchanged reports whether an unauthorized caller may still get an "unchanged" response. This
+// lets an operator who is bound to a tenant run a script that starts by creating the tenant if it
+// does not exist.
 func (w *Writer) mayBeUnchanged(req *mutation.Request, by access.Actor) bool {
 	return req.Op == mutation.OpTenantCreate && req.IfNotExists && w.Node.Authorize(by, access.Write, req.Name) == nil
 }

@@ -19,20 +19,20 @@ import (
 // automatically. In a larger cluster an operator decides, because users and offline nodes may have
 // to log in or join again.
 
-// authorityFault describes a CA that is outside its validity period.
-type authorityFault struct {
+// invalidCA describes a CA that is outside its validity period.
+type invalidCA struct {
 	reason string // for status
 	from   time.Time
 	until  time.Time
 }
 
-func (f *authorityFault) Error() string {
+func (f *invalidCA) Error() string {
 	return fmt.Sprintf("the cluster's CA is only valid from %s to %s: either the clock was wrong when it was created, or this node's clock is wrong now",
 		f.from.UTC().Format(time.RFC3339), f.until.UTC().Format(time.RFC3339))
 }
 
-// faultAt returns the reason why a CA certificate is invalid at the given time, or nil.
-func faultAt(certPEM string, now time.Time) *authorityFault {
+// checkCAAt returns the reason why a CA certificate is invalid at the given time, or nil.
+func checkCAAt(certPEM string, now time.Time) *invalidCA {
 	if certPEM == "" { // the node has no state yet
 		return nil
 	}
@@ -42,9 +42,9 @@ func faultAt(certPEM string, now time.Time) *authorityFault {
 	case err != nil:
 		return nil // corruption is reported when the CA is loaded
 	case now.Before(from):
-		return &authorityFault{"authority_not_good_yet", from, until}
+		return &invalidCA{"authority_not_good_yet", from, until}
 	case !now.Before(until):
-		return &authorityFault{"authority_expired", from, until}
+		return &invalidCA{"authority_expired", from, until}
 	}
 
 	return nil
@@ -53,14 +53,14 @@ func faultAt(certPEM string, now time.Time) *authorityFault {
 // authorityAdvice is the hint for a CA that is outside its validity period.
 const authorityAdvice = "check the clock; if it is correct: cpctl cluster rotate-ca; if the cluster has no leader: cpctl recover plan --help"
 
-// authorityFault returns the reason why the active CA is invalid, or nil.
-func (h *Holder) authorityFault() *authorityFault {
-	return faultAt(records.Found(h.Node.Image()).CA, h.Clock())
+// invalidCA returns the reason why the active CA is invalid, or nil.
+func (h *Holder) invalidCA() *invalidCA {
+	return checkCAAt(records.Found(h.Node.Image()).CA, h.Clock())
 }
 
-// logAuthorityFault logs an invalid CA that needs an operator's attention.
-func (h *Holder) logAuthorityFault() {
-	fault := h.authorityFault()
+// logInvalidCA logs an invalid CA that needs an operator's attention.
+func (h *Holder) logInvalidCA() {
+	fault := h.invalidCA()
 	if fault == nil || h.replacesAuthority(fault) || !h.faults.Changed(fault) {
 		return
 	}
@@ -70,7 +70,7 @@ func (h *Holder) logAuthorityFault() {
 // replacesAuthority reports whether this node replaces an invalid CA automatically, which requires
 // it to be the only member. If a new CA would expire before the current one starts, the clock is
 // assumed to be unset, as on a machine without a battery, and the CA is kept.
-func (h *Holder) replacesAuthority(fault *authorityFault) bool {
+func (h *Holder) replacesAuthority(fault *invalidCA) bool {
 	if len(h.Node.Members()) != 1 || records.Found(h.Node.Image()).OldCA != "" {
 		return false
 	}
@@ -81,9 +81,9 @@ func (h *Holder) replacesAuthority(fault *authorityFault) bool {
 // [store.CodeUnavailable] if this node is about to replace the CA or its own certificate.
 func (i *Issuer) CheckSigning() error {
 	f := records.Found(i.Node.Image())
-	fault := faultAt(f.CA, i.Clock())
+	fault := checkCAAt(f.CA, i.Clock())
 	if fault == nil {
-		if faultAt(f.OldCA, i.Clock()) != nil && !i.holder.signedBy(f.CA) {
+		if checkCAAt(f.OldCA, i.Clock()) != nil && !i.holder.signedBy(f.CA) {
 			return store.Errorf(store.CodeUnavailable, "this node is waiting for a certificate from the new CA")
 		}
 		return nil
@@ -95,13 +95,13 @@ func (i *Issuer) CheckSigning() error {
 	return store.Errorf(store.CodeRefused, "logins and joins are unavailable: %v", fault).WithHint(authorityAdvice)
 }
 
-// replaceFaulty starts rotating an invalid CA in a single-node cluster, and switchAuthority
+// replaceInvalidCA starts rotating an invalid CA in a single-node cluster, and switchAuthority
 // continues the rotation. A later call retires the old CA once this node has a new certificate.
-func (i *Issuer) replaceFaulty(ctx context.Context) {
+func (i *Issuer) replaceInvalidCA(ctx context.Context) {
 	now := i.Clock()
 	f := records.Found(i.Node.Image())
-	fault := faultAt(f.CA, now)
-	faultBefore := faultAt(f.OldCA, now)
+	fault := checkCAAt(f.CA, now)
+	faultBefore := checkCAAt(f.OldCA, now)
 	bothValid := fault == nil && faultBefore == nil
 	if bothValid || f.NextCA != "" || len(i.Node.Members()) != 1 {
 		return
@@ -115,7 +115,7 @@ func (i *Issuer) replaceFaulty(ctx context.Context) {
 	var err error
 	switch {
 	case f.OldCA != "":
-		err = i.retireFaulty(ctx, f)
+		err = i.retireInvalidCA(ctx, f)
 	case i.holder.replacesAuthority(fault):
 		i.Log.Warn("replacing the CA: "+fault.Error(), "clock", now,
 			"hint", "existing tokens are no longer valid; create new ones: cpctl token create")
@@ -126,15 +126,15 @@ func (i *Issuer) replaceFaulty(ctx context.Context) {
 	}
 }
 
-// retireFaulty retires the invalid previous CA, unless it signed an unexpired certificate of
+// retireInvalidCA retires the invalid previous CA, unless it signed an unexpired certificate of
 // another holder.
-func (i *Issuer) retireFaulty(ctx context.Context, f mutation.Found) error {
+func (i *Issuer) retireInvalidCA(ctx context.Context, f mutation.Found) error {
 	if !i.holder.signedBy(f.CA) {
 		return nil
 	}
 
 	self := access.Actor{Role: access.Node, Name: i.Node.Name()}.String()
-	left := slices.DeleteFunc(i.signedBefore(f), func(holder string) bool { return holder == self })
+	left := slices.DeleteFunc(i.oldCAHolders(f), func(holder string) bool { return holder == self })
 	if len(left) > 0 {
 		return nil
 	}

@@ -90,7 +90,7 @@ func (h *Holder) signedBy(ca string) bool {
 
 // Standing returns the status code for a problem with this node's certificate, or "" if it is valid.
 func (h *Holder) Standing() string {
-	fault := h.authorityFault()
+	fault := h.invalidCA()
 	switch {
 	case fault != nil:
 		return fault.reason

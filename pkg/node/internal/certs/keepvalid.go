@@ -43,7 +43,7 @@ func (h *Holder) KeepValid(ctx context.Context, ask renewal) {
 			continue
 		}
 
-		h.logAuthorityFault()
+		h.logInvalidCA()
 		err := h.renewIfDue(ask)
 		if err == nil {
 			pause = renewPoll
@@ -64,7 +64,7 @@ func (h *Holder) renewIfDue(ask renewal) error {
 	if err := h.SignOwn(); err != nil {
 		return err
 	}
-	if !h.IsDue() || h.authorityFault() != nil {
+	if !h.IsDue() || h.invalidCA() != nil {
 		return nil
 	}
 	return h.Renew(ask)

@@ -58,7 +58,7 @@ func (i *Issuer) authorities() *cluster.Authorities {
 	case f.NextCA != "":
 		a.Phase = cluster.CAAnnounced
 		a.Other = pki.AuthorityID([]byte(f.NextCA))
-		a.Waiting = i.distrustful(f)
+		a.Waiting = i.membersLackingCA(f)
 	case f.OldCA != "":
 		a.Phase = cluster.CASwitched
 		a.Other = pki.AuthorityID([]byte(f.OldCA))
@@ -116,14 +116,14 @@ func (i *Issuer) announce(ctx context.Context, f mutation.Found, by string) erro
 // AdvanceRollover performs the automatic steps of a CA rotation on the leader.
 func (i *Issuer) AdvanceRollover(ctx context.Context) {
 	i.switchAuthority(ctx)
-	i.replaceFaulty(ctx)
+	i.replaceInvalidCA(ctx)
 }
 
 // switchAuthority activates the next CA once every member trusts it. Any member that did not would
 // reject the others' new certificates.
 func (i *Issuer) switchAuthority(ctx context.Context) {
 	f := records.Found(i.Node.Image())
-	if f.NextCA == "" || len(i.distrustful(f)) > 0 {
+	if f.NextCA == "" || len(i.membersLackingCA(f)) > 0 {
 		return
 	}
 
@@ -145,8 +145,8 @@ func (i *Issuer) switchAuthority(ctx context.Context) {
 	})
 }
 
-// distrustful returns the names of the members that have not confirmed that they trust both CAs.
-func (i *Issuer) distrustful(f mutation.Found) []string {
+// membersLackingCA returns the names of the members that have not confirmed that they trust both CAs.
+func (i *Issuer) membersLackingCA(f mutation.Found) []string {
 	want := pki.BundleID([]byte(f.Bundle()))
 	names := []string{}
 	for _, m := range i.Node.Members() {
@@ -170,7 +170,7 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 		return nil
 	}
 
-	if left := i.signedBefore(f); len(left) > 0 && !force {
+	if left := i.oldCAHolders(f); len(left) > 0 && !force {
 		const most = 10
 		more := ""
 		if len(left) > most {
@@ -184,10 +184,10 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
 }
 
-// signedBefore returns the sorted names of those who still hold a certificate from the previous CA.
+// oldCAHolders returns the sorted names of those who still hold a certificate from the previous CA.
 // It checks the newest certificate of each renewal chain, if valid, and the certificate that each
 // member reports using.
-func (i *Issuer) signedBefore(f mutation.Found) (holders []string) {
+func (i *Issuer) oldCAHolders(f mutation.Found) (holders []string) {
 	add := func(role, name, tenant string) {
 		holder := access.Actor{Role: access.Role(role), Name: name, Tenant: tenant}.String()
 		if !slices.Contains(holders, holder) {

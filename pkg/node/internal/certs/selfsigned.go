@@ -31,7 +31,7 @@ func (h *Holder) SignOwn() error {
 	if !expired && !early {
 		return nil
 	}
-	if h.authorityFault() != nil { // an invalid CA cannot sign a valid certificate; see replaceFaulty
+	if h.invalidCA() != nil { // an invalid CA cannot sign a valid certificate; see replaceInvalidCA
 		return nil
 	}
 

@@ -8,20 +8,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// unknownAuthority notes which members show a certificate of an authority that this node
-// does not know. If all of them do, the authority of the cluster was replaced while this
-// node was away.
+// unknownAuthority tracks which members present a certificate from an unknown CA. If all of them
+// do, the cluster's CA was rotated while this node was offline.
 //
-// Such a certificate cannot be verified. It is therefore enough for a message, and not for
-// ending the node.
+// Such certificates cannot be verified, so they justify a log message but not stopping the node.
 type unknownAuthority struct {
 	mu      sync.Mutex      // guards the fields below
-	members map[string]bool // by node id: the authority was unknown when the member was dialled last
+	members map[string]bool // by node ID: the CA was unknown at the latest connection attempt
 	logged  bool
 }
 
-// note keeps what a member has shown. It reports whether that is to be logged, which is
-// once, when no member shows a certificate of a known authority.
+// note records whether a member's CA is unknown. It returns true only once, when that first holds
+// for all members.
 func (u *unknownAuthority) note(nodeID string, unknown bool) (log bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -39,8 +37,7 @@ func (u *unknownAuthority) note(nodeID string, unknown bool) (log bool) {
 	return true
 }
 
-// everywhere reports whether every member that was dialled shows a certificate of an
-// unknown authority.
+// everywhere reports whether every dialed member presented a certificate from an unknown CA.
 func (u *unknownAuthority) everywhere() bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -56,16 +53,15 @@ func (u *unknownAuthority) everywhereLocked() bool {
 	return len(u.members) > 0
 }
 
-// Met is called with the identity of each peer that was dialled, and with the error if its
-// certificate was not accepted.
+// Met records the result of dialing a peer. err is not nil if its certificate was rejected.
 func (h *Holder) Met(id pki.Identity, err error) {
 	unknown := errors.As(err, new(x509.UnknownAuthorityError))
-	if id.NodeID == "" || id.ClusterID != h.Identity.ClusterID || err != nil && !unknown {
+	if id.NodeID == "" || id.ClusterID != h.Identity.ClusterID || (err != nil && !unknown) {
 		return
 	}
 
 	if h.unknown.note(id.NodeID, unknown) {
-		h.Log.Error("the other members show certificates of an authority that this node does not know: the authority of this cluster was replaced while this node was away, or it was removed",
-			"hint", "remove it at another member, if it is one still (cpctl cluster remove "+h.Identity.Name+"), empty its data directory, and join again")
+		h.Log.Error("the other members use a CA that this node does not know: the CA was rotated while this node was offline, or this node was removed",
+			"hint", "if it is still a member, run cpctl cluster remove "+h.Identity.Name+" on another member; then empty its data directory and join again")
 	}
 }

@@ -10,16 +10,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// waysWithoutTheKey are the two ways to use an archive whose signing keys this cluster
-// cannot open.
-const waysWithoutTheKey = "with a copy of that cluster.key, as a new cluster:\n" +
+// waysWithoutTheKey is the hint for an archive whose signing keys this cluster cannot decrypt.
+const waysWithoutTheKey = "with a copy of that cluster.key, restore into a new cluster:\n" +
 	"  cpctl restore FILE --offline --data-dir EMPTY-DIR --cluster-key-file COPY\n" +
-	"without it, here: tenants, clients and scopes, and the signing keys that this cluster has:\n" +
+	"without it, restore the tenants, clients and scopes here, and keep this cluster's signing keys:\n" +
 	"  cpctl restore FILE " + errtext.WithoutKeysFlag
 
-// CheckArchive returns an error unless the signing keys and secrets of an archive open with
-// a cluster key that this cluster has now. If they did not, no token could be signed after a
-// restore.
+// CheckArchive returns an error unless a current cluster key can decrypt the signing keys and
+// secrets in an archive. Otherwise no token could be signed after the restore.
 func (k *Keys) CheckArchive(archive *store.Image) error {
 	live := k.node.Image()
 	ring := k.Ring()
@@ -27,7 +25,7 @@ func (k *Keys) CheckArchive(archive *store.Image) error {
 	for i, name := range records.ClusterKeys(live) {
 		_, has := ring.Key(name.ID, name.Check)
 		seals := i == 0
-		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // the next key has sealed nothing yet
+		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // the next key has not encrypted anything yet
 	}
 
 	return records.CheckSealed(archive, ring, func(keyID string) error {
@@ -51,19 +49,19 @@ func (k *Keys) Authenticate(proof snapshot.Proof) snapshot.Authenticity {
 	return snapshot.Check(proof, current)
 }
 
-// explainForeign says which cluster.key an archive needs that this cluster cannot open.
+// explainForeign returns the error for an archive that needs a cluster key that is not in use.
 func (k *Keys) explainForeign(live *store.Image, keyID string) error {
 	if k.Missing(live) {
-		return propose.NotProposed("node " + k.node.Name() + " does not have the cluster key that seals now")
+		return propose.NotProposed("node " + k.node.Name() + " does not have the active cluster key")
 	}
 
 	for _, past := range records.Rollover(live).Past {
 		if past.ID == keyID {
-			return store.Errorf(store.CodeIntegrity, "the archive is sealed under the cluster key %s, which this cluster retired at %s; it has %s now", keyID, past.At, k.Ring().IDs()).
-				WithHint("the old cluster.key, of id %s, is needed; nothing was changed\n%s", keyID, waysWithoutTheKey)
+			return store.Errorf(store.CodeIntegrity, "the archive is encrypted with cluster key %s, which this cluster retired at %s; the current key is %s", keyID, past.At, k.Ring().IDs()).
+				WithHint("the old cluster.key with id %s is required; nothing was changed\n%s", keyID, waysWithoutTheKey)
 		}
 	}
 
-	return store.Errorf(store.CodeIntegrity, "the archive is sealed under the cluster key %s, which is not this cluster's (%s)", keyID, k.Ring().IDs()).
-		WithHint("the archive is of another cluster, and needs the cluster.key of that one; nothing was changed\n%s", waysWithoutTheKey)
+	return store.Errorf(store.CodeIntegrity, "the archive is encrypted with cluster key %s, but this cluster uses %s", keyID, k.Ring().IDs()).
+		WithHint("the archive comes from another cluster and requires that cluster's cluster.key; nothing was changed\n%s", waysWithoutTheKey)
 }

@@ -16,23 +16,24 @@ import (
 )
 
 const (
-	callTime      = 2 * time.Second       // of one call; the caller sees the progress, and calls again
-	lookEvery     = 50 * time.Millisecond // at what a call waits for
-	voterlessTime = 5 * time.Second       // for members without a vote that answer and do not get the key
+	callTime      = 2 * time.Second       // time budget of a call, after which it returns its progress
+	pollInterval  = 50 * time.Millisecond // between checks while a call waits
+	voterlessTime = 5 * time.Second       // how long to wait for responsive non-voters to fetch the key
 )
 
-// Rekey replaces the cluster's key, or continues what an earlier call, or an earlier leader, has begun.
-// It returns after a while even if there is more to do; the caller calls again with the Roll of the
-// answer. A finished id is answered from the record. Only the leader does it.
+// Rekey starts a rotation of the cluster key, or continues one that an earlier call or leader
+// started. It may return before the rotation is finished, in which case the caller calls again with
+// the Roll of the response. For a finished rotation it returns the recorded result. It runs only on
+// the leader. The steps are:
 //
-//	begin   the new key is on this node's disk, its name is in the state
-//	        every node fetches it, and says so once it is on its disk
-//	switch  every voter has it: it seals from now on, the old one opens
-//	rewrap  values that are sealed under the old key are sealed under the new one
-//	retire  the old key seals nothing any more: every node gives it up
+//	begin   the leader saves the new key and commits its ID;
+//	        each node fetches the key and reports when it is saved
+//	switch  once every voter has it, the new key encrypts and the old one only decrypts
+//	rewrap  values encrypted with the old key are re-encrypted with the new one
+//	retire  once no value needs the old key, every node deletes it
 //
-// Each step is a command, and the state says which is next. A crash leaves the cluster at
-// one of them, where it works as before.
+// Each step is a command, and the state determines the next one. The cluster works normally between
+// any two steps, so a crash is harmless.
 func (k *Keys) Rekey(ctx context.Context, roll string, by access.Actor) (*cluster.Rekeyed, error) {
 	if err := core.MayDo(ctx, k.node, by, access.Rotate, ""); err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func (k *Keys) Rekey(ctx context.Context, roll string, by access.Actor) (*cluste
 	case <-k.rekeying:
 		defer func() { k.rekeying <- struct{}{} }()
 	case <-ctx.Done():
-		return nil, propose.NotProposed("another call rolls the cluster key over")
+		return nil, propose.NotProposed("another request is rotating the cluster key")
 	}
 
 	c := &Call{Keys: k, Actor: by.String(), Began: time.Now()}
@@ -62,30 +63,30 @@ type Call struct {
 	index uint64 // log index of the last step
 }
 
-// run takes steps until the roll-over is done, or the time of the call is over.
+// run performs steps until the rotation is finished or the call's time budget is used up.
 func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 	for {
-		// 1. Take the next step by the state.
+		// 1. Perform the next step for the current state.
 		img := c.Keys.node.Image()
 		state := records.Rollover(img)
 		if past, ok := state.Done(roll); ok {
 			return c.ended(ctx, &past)
 		}
 		if state.Phase != "" && state.Roll != roll {
-			// The caller learns the id before any step. If it lost the answer to the last
-			// step, a retry with its own id would begin a second roll-over.
+			// Return the ID of the running rotation before any step. Otherwise a caller that lost
+			// the response to the last step would retry with its own ID and start a second rotation.
 			return c.Progress(state.Roll, nil), nil
 		}
 		waiting, err := c.next(ctx, img, &state, roll)
 		if errors.Is(err, store.ErrConflict) && !c.late() {
-			waiting = []string{err.Error()} // the state has changed: it is read again
+			waiting = []string{err.Error()} // the state has changed; read it again
 			err = nil
 		}
 		if err != nil {
 			return nil, err
 		}
 
-		// 2. Look again soon if something is missing.
+		// 2. Poll again if the step is waiting for something.
 		if c.late() {
 			return c.Progress(roll, waiting), nil
 		}
@@ -93,14 +94,14 @@ func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 			continue
 		}
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return c.Progress(roll, waiting), nil
 		}
 	}
 }
 
-// next takes the step that follows in a state, and returns what it waits for.
+// next performs the step for the current phase. waiting describes anything that blocks it.
 func (c *Call) next(ctx context.Context, img *store.Image, state *mutation.Rollover, roll string) (waiting []string, err error) {
 	switch state.Phase {
 	case "":
@@ -114,11 +115,11 @@ func (c *Call) next(ctx context.Context, img *store.Image, state *mutation.Rollo
 	return nil, nil
 }
 
-// late reports whether the time of the call is over.
+// late reports whether the call's time budget is used up.
 func (c *Call) late() bool { return time.Since(c.Began) >= callTime }
 
-// Progress says how far the roll-over is. It may have come to its end with the last step,
-// or not have begun: the next call is about the same one.
+// Progress returns the progress of a rotation, which may be finished or not yet started. The
+// response has the ID to pass to the next call.
 func (c *Call) Progress(roll string, waiting []string) *cluster.Rekeyed {
 	img := c.Keys.node.Image()
 	state := records.Rollover(img)
@@ -142,7 +143,7 @@ func (c *Call) Progress(roll string, waiting []string) *cluster.Rekeyed {
 	return out
 }
 
-// done is the answer for a roll-over that came to its end.
+// done returns the response for a finished rotation.
 func (c *Call) done(past *mutation.PastKey) *cluster.Rekeyed {
 	return &cluster.Rekeyed{
 		Roll:     past.Roll,
@@ -155,8 +156,8 @@ func (c *Call) done(past *mutation.PastKey) *cluster.Rekeyed {
 	}
 }
 
-// ended answers for a roll-over that came to its end, once the members that answer have
-// given the old key up, or when the time of the call is over.
+// ended returns the response for a finished rotation. It first waits, within the time budget, for
+// the responsive members to delete the old key.
 func (c *Call) ended(ctx context.Context, past *mutation.PastKey) (*cluster.Rekeyed, error) {
 	out := c.done(past)
 	for {
@@ -174,7 +175,7 @@ func (c *Call) ended(ctx context.Context, past *mutation.PastKey) (*cluster.Reke
 
 		c.Keys.options.AskMembers()
 		select {
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		case <-ctx.Done():
 			return out, nil
 		}

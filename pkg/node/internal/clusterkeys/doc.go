@@ -1,12 +1,11 @@
-// Package clusterkeys holds the cluster keys of a node, and takes a cluster from its key
-// to the next one.
+// Package clusterkeys holds a node's cluster keys and implements their rotation.
 //
-// A cluster key seals the secrets in the state: the private parts of signing keys, the key of the
-// authority, and the key of the digests of requests. Every node has it in cluster.key. During a change
-// of the key there are two: one seals, and both open.
+// The cluster key encrypts ("seals") the secrets in the state: private signing keys, the CA's key
+// and the key for request digests. Every node stores it in cluster.key. During a rotation there are
+// two keys. Only the active one encrypts, and both decrypt.
 //
-// Keys.Watch keeps the keys of a node at what the state names. Keys.Rekey takes the
-// cluster to a new key, in steps that are commands. Begin reading there.
+// [Keys.Watch] keeps a node's keys in sync with the state. [Keys.Rekey] rotates the key in steps,
+// each of which is a command. Start reading there.
 //
-// Other packages decide what they seal; package records has the labels.
+// Other packages decide what to encrypt. Package records defines the labels.
 package clusterkeys

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// PrivateJWK opens the private part of a signing key. The caller wipes it.
+// PrivateJWK decrypts a private signing key. The caller must zero the result after use.
 func (k *Keys) PrivateJWK(img *store.Image, tenant, kid string) ([]byte, error) {
 	doc := img.Get(store.KeysetPath(tenant))
 	if doc == nil {
@@ -22,7 +22,7 @@ func (k *Keys) PrivateJWK(img *store.Image, tenant, kid string) ([]byte, error) 
 	}
 
 	key, err := applier.Exportable(ks, kid)
-	if errors.Is(err, store.ErrRefused) { // it had one when the export was recorded
+	if errors.Is(err, store.ErrRefused) { // the private key existed when the export was recorded
 		return nil, store.Errorf(store.CodeUnavailable, "key %q of %q was retired or revoked in the meantime", kid, tenant)
 	}
 	if err != nil {

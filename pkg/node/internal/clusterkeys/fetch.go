@@ -11,8 +11,7 @@ import (
 // fetchTimeout bounds one search for a key among the members.
 const fetchTimeout = time.Second
 
-// fetchLocked asks the members for a key that this node lacks. seals says that it is the
-// key that seals.
+// fetchLocked asks the members for a key that this node lacks. seals is true for the active key.
 func (k *Keys) fetchLocked(want mutation.KeyName, seals bool) (key pki.ClusterKey, ok bool) {
 	if k.options.Fetch == nil || time.Since(k.asked) < askEvery {
 		return key, false
@@ -27,17 +26,17 @@ func (k *Keys) fetchLocked(want mutation.KeyName, seals bool) (key pki.ClusterKe
 
 		b, err := k.options.Fetch(ctx, m, want.ID)
 		if err != nil {
-			k.log.Debug("a member did not give the cluster key", "name", m.Name, "key", want.ID, "error", err)
+			k.log.Debug("failed to fetch the cluster key from a member", "name", m.Name, "key", want.ID, "error", err)
 			continue
 		}
 
 		key, err = pki.ParseClusterKey(b)
 		clear(b)
 		if err == nil && key.ID() == want.ID && key.Check() == want.Check {
-			k.log.Info("got a cluster key", "key", want.ID, "from", m.Name)
+			k.log.Info("fetched a cluster key", "key", want.ID, "from", m.Name)
 			return key, true
 		}
-		k.log.Warn("a member gave another key than the cluster key", "name", m.Name, "key", want.ID)
+		k.log.Warn("a member returned the wrong cluster key", "name", m.Name, "key", want.ID)
 	}
 
 	k.asked = time.Now()
@@ -45,7 +44,7 @@ func (k *Keys) fetchLocked(want mutation.KeyName, seals bool) (key pki.ClusterKe
 	return pki.ClusterKey{}, false
 }
 
-// warnLocked says in the log that no member gives a key, but not each time.
+// warnLocked logs that no member provides a key, at most once per warnEvery.
 func (k *Keys) warnLocked(want mutation.KeyName, seals bool) {
 	if time.Since(k.warned) < warnEvery {
 		return
@@ -53,9 +52,9 @@ func (k *Keys) warnLocked(want mutation.KeyName, seals bool) {
 
 	k.warned = time.Now()
 	if !seals {
-		k.log.Warn("no member gives the other cluster key of the roll-over", "wanted", want.ID)
+		k.log.Warn("no member provides the second cluster key of the rotation", "wanted", want.ID)
 		return
 	}
-	k.log.Error("this node does not have the cluster key that seals now, and no member gives it: until it has the key, it neither leads nor gets a vote",
+	k.log.Error("this node lacks the active cluster key and no member provides it: the node cannot lead or be promoted until it has the key",
 		"wanted", want.ID, "has", k.Ring().IDs())
 }

@@ -23,7 +23,7 @@ import (
 // keyFile is the file with the cluster keys, below the data directory.
 const keyFile = "cluster.key"
 
-// Options are what the keys need of their node.
+// Options configure [Keys].
 type Options struct {
 	Node core.Node
 	Dir  *home.Dir
@@ -31,31 +31,28 @@ type Options struct {
 
 	// Fetch asks another member for a cluster key, by its id. It may be nil.
 	Fetch func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
-	// Heard returns what a member, also this one, said of itself a moment ago.
+	// Heard returns the recent status of a member, which may be this node.
 	Heard func(nodeID string) (cluster.Progress, bool)
-	// AskMembers has this node ask the members soon how they are.
+	// AskMembers schedules an early poll of the members.
 	AskMembers func()
-	// LockMembers keeps the members of the cluster as they are until unlock is called.
+	// LockMembers blocks membership changes until unlock is called.
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 
-	// Changeable returns an error if no majority has room for a change.
+	// Changeable returns an error unless a majority has disk space for a change.
 	Changeable func() error
-	// ProposeChange proposes a command that changes keys/. A restore that is about to
-	// commit holds it back.
+	// ProposeChange proposes a command that changes keys/. It waits while a restore commits.
 	ProposeChange func(ctx context.Context, build func(now store.Time) (*mutation.Command, error)) propose.Outcome
 
-	// Settled reports whether the state is not older than what this node showed before
-	// its start.
+	// Settled reports whether the state is at least as recent as before this node's last restart.
 	Settled func() bool
 	// Term returns the current term of raft.
 	Term func() uint64
-	// OnDisk reports whether the files show a log index, and a power cut does not lead
-	// back behind it. It may wait for that.
+	// OnDisk reports whether the published files and the durable state have both reached a log
+	// index, so that a power failure cannot roll them back. It may block.
 	OnDisk func(ctx context.Context, index uint64) (bool, error)
 }
 
-// Keys are the cluster keys of a node. Each of them is in cluster.key before others count
-// on it.
+// Keys holds a node's cluster keys. Each key is saved in cluster.key before other nodes rely on it.
 type Keys struct {
 	node    core.Node
 	log     *slog.Logger
@@ -63,22 +60,22 @@ type Keys struct {
 
 	ring       atomic.Pointer[pki.Keyring]
 	requestKey atomic.Pointer[openedRequestKey]
-	rekeying   chan struct{} // holds a token while no call of Rekey is under way
+	rekeying   chan struct{} // holds a token unless Rekey is running
 
 	mu     sync.Mutex // held while cluster.key is changed; guards the fields below
-	made   string     // check value of a key that this node generated to put it on record
-	asked  time.Time  // when the members were last asked for a key in vain
-	warned time.Time  // when the log last said that a key is missing
+	made   string     // check value of the key that this node generated for a rotation
+	asked  time.Time  // time of the last failed fetch
+	warned time.Time  // time of the last warning about a missing key
 }
 
-// New returns the keys of a node, without any. Use puts them in.
+// New returns an empty [Keys]. Call [Keys.Use] to load the keys.
 func New(o Options) *Keys {
 	k := &Keys{node: o.Node, log: o.Log, options: o, rekeying: make(chan struct{}, 1)}
 	k.rekeying <- struct{}{}
 	return k
 }
 
-// Use takes the keys that are in cluster.key.
+// Use activates keys that are already saved in cluster.key.
 func (k *Keys) Use(ring pki.Keyring) { k.ring.Store(&ring) }
 
 // Ring returns the cluster keys that this node holds.
@@ -90,7 +87,7 @@ func (k *Keys) Ring() pki.Keyring {
 	return *ring
 }
 
-// saveLocked makes keys durable, and then this node's.
+// saveLocked writes ring to cluster.key and then activates it.
 func (k *Keys) saveLocked(ring pki.Keyring) error {
 	dir := k.options.Dir
 	if err := disk.Save(dir.Disk, dir.File(keyFile), ring.Encode()); err != nil {
@@ -100,8 +97,7 @@ func (k *Keys) saveLocked(ring pki.Keyring) error {
 	return nil
 }
 
-// Key returns the cluster key of an id as it stands in cluster.key, for another node of
-// the cluster.
+// Key returns the encoded cluster key with the given ID, for transfer to another node.
 func (k *Keys) Key(id string) ([]byte, error) {
 	for _, want := range records.ClusterKeys(k.node.Image()) {
 		key, ok := k.Ring().Key(want.ID, want.Check)
@@ -112,12 +108,12 @@ func (k *Keys) Key(id string) ([]byte, error) {
 	return nil, store.Errorf(store.CodeNotFound, "node %q does not have the cluster key %s", k.node.Name(), id)
 }
 
-// SealingKey returns the key that seals by a state. A node that does not have it cannot do
-// what needs it, and hands leadership over soon.
+// SealingKey returns the active cluster key in state img. A leader that lacks the key returns an
+// error, and soon transfers leadership.
 func (k *Keys) SealingKey(img *store.Image) (pki.ClusterKey, error) {
 	want := records.ClusterKeys(img)
 	if len(want) == 0 {
-		return pki.ClusterKey{}, propose.NotProposed("the cluster is not founded yet")
+		return pki.ClusterKey{}, propose.NotProposed("the cluster is not initialized yet")
 	}
 
 	key, ok := k.Ring().Key(want[0].ID, want[0].Check)
@@ -127,7 +123,7 @@ func (k *Keys) SealingKey(img *store.Image) (pki.ClusterKey, error) {
 	return key, nil
 }
 
-// Missing reports whether this node does not have the key that seals by a state.
+// Missing reports whether this node lacks the active cluster key of state img.
 func (k *Keys) Missing(img *store.Image) bool {
 	want := records.ClusterKeys(img)
 	if len(want) == 0 {
@@ -137,18 +133,17 @@ func (k *Keys) Missing(img *store.Image) bool {
 	return !ok
 }
 
-// Check returns an error, which ends the node with exit code 11, if the cluster knows none
-// of the keys in cluster.key. It knows its earlier keys. A node that has only such a key
-// was away during a roll-over, and will ask for the new key.
+// Check returns a fatal error (exit code 11) if no key in cluster.key is a current or former key of
+// the cluster. A node with only a former key was offline during a rotation and fetches the new one.
 func (k *Keys) Check(img *store.Image) error {
 	want := records.ClusterKeys(img)
 	if len(want) == 0 || slices.ContainsFunc(k.Ring().Checks(), func(check string) bool { return knows(img, check) }) {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "%s is the key of another cluster: its id is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
+	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its id is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
 }
 
-// knows reports whether a state names a cluster key, or has named it before.
+// knows reports whether check identifies a current or former cluster key.
 func knows(img *store.Image, check string) bool {
 	roll := records.Rollover(img)
 	return roll.Knows(check) || slices.ContainsFunc(records.ClusterKeys(img), func(k mutation.KeyName) bool { return k.Check == check })

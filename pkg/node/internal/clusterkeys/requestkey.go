@@ -10,14 +10,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// openedRequestKey is the request key, and the document that holds it sealed.
+// openedRequestKey caches the decrypted request key with the document that it came from.
 type openedRequestKey struct {
 	doc *store.Doc
 	key pki.RequestKey
 }
 
-// RequestKey returns the key of the digests of requests. It stays the same when the cluster
-// key changes, so that a request which is sent again afterwards finds its first answer.
+// RequestKey returns the key for request digests. It survives cluster key rotations, so that a
+// retry after a rotation is still recognized.
 func (k *Keys) RequestKey(img *store.Image) (pki.RequestKey, error) {
 	doc := img.Get(applier.ClusterPath)
 	opened := k.requestKey.Load()
@@ -38,11 +38,11 @@ func (k *Keys) openRequestKey(img *store.Image) (pki.RequestKey, error) {
 	var none pki.RequestKey
 	found := records.Found(img)
 	if found.ClusterID == "" {
-		return none, propose.NotProposed("the cluster is not founded yet")
+		return none, propose.NotProposed("the cluster is not initialized yet")
 	}
 
-	// A cluster that was founded by an early version has none on record before its first
-	// roll-over: its key is made of the cluster key.
+	// A cluster created by an early version stores no request key until its first rotation. Until
+	// then, the key is derived from the cluster key.
 	if found.RequestKey == nil {
 		sealingKey, err := k.SealingKey(img)
 		if err != nil {
@@ -56,14 +56,13 @@ func (k *Keys) openRequestKey(img *store.Image) (pki.RequestKey, error) {
 		return none, propose.NotProposed(fmt.Sprintf("node %s does not have the cluster key %s yet", k.node.Name(), found.KeyID))
 	}
 	if err != nil {
-		return none, fmt.Errorf("open the request key: %w", err)
+		return none, fmt.Errorf("decrypt the request key: %w", err)
 	}
 	defer clear(plain)
 	return pki.ParseRequestKey(plain)
 }
 
-// sealRequestKey seals the request key of a cluster that has none on record. For others it
-// returns nil.
+// sealRequestKey returns the encrypted request key, or nil if the cluster already stores it.
 func (k *Keys) sealRequestKey(img *store.Image, under pki.ClusterKey) (*store.Sealed, error) {
 	found := records.Found(img)
 	if found.RequestKey != nil {

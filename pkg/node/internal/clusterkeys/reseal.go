@@ -16,12 +16,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// resealBytes bounds one command of resealed values, as it is in the log: two thirds of the limit of a
-// command.
+// resealBytes limits the encoded size of a batch of re-encrypted values.
 const resealBytes = mutation.MaxCommand / 3 * 2
 
-// resealOrRetire reseals values of a state that are sealed under the old key. If there are none, it
-// retires the key. It returns what it waits for.
+// resealOrRetire re-encrypts the values that use the old key, or retires the key if there are none.
+// waiting describes anything that blocks it.
 func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *mutation.Rollover) (waiting []string, err error) {
 	k := c.Keys
 	sealingKey, err := k.SealingKey(img)
@@ -39,7 +38,7 @@ func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *muta
 			return nil, err
 		}
 		if len(batch.Docs) == 0 && found {
-			return nil, nil // the next step looks once more
+			return nil, nil // the next step checks again
 		}
 		if len(batch.Docs) == 0 {
 			return c.retire(ctx, img, state)
@@ -49,7 +48,7 @@ func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *muta
 		switch {
 		case outcome.Err != nil:
 			return nil, outcome.Err
-		case outcome.Result.Stale: // a document has changed; the more documents, the likelier
+		case outcome.Result.Stale: // a document has changed, which is less likely in a smaller batch
 			limit = max(limit/2, 1)
 		case outcome.Result.Refusal != nil:
 			return nil, outcome.Result.Refusal
@@ -65,30 +64,28 @@ func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *muta
 	}
 }
 
-// retire ends the roll-over: the nodes give the old key up. Nothing in the state is sealed
-// under it.
+// retire finishes the rotation once no value uses the old key. The nodes then delete that key.
 func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rollover) (waiting []string, err error) {
 	if img.OpenStage() != nil {
-		return []string{"a restore is under way"}, nil
+		return []string{"a restore is in progress"}, nil
 	}
 
-	// Reseal and the applier look only where values can be, and this looks everywhere.
+	// Reseal and the applier check only the known locations, so scan the whole state as a safeguard.
 	if slices.Contains(snapshot.SealKeyIDs(img), state.Old.ID) {
-		return nil, store.Errorf(store.CodeInternal, "something in the state is sealed under the cluster key %s that this build cannot encrypt again", state.Old.ID)
+		return nil, store.Errorf(store.CodeInternal, "this version cannot re-encrypt a value that is encrypted with cluster key %s", state.Old.ID)
 	}
 
 	err = c.Step(ctx, mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old})
-	if errors.Is(err, store.ErrRefused) { // a late command from before the switch; its values are resealed, too
+	if errors.Is(err, store.ErrRefused) { // a delayed command used the old key; the next step re-encrypts it
 		return nil, nil
 	}
 	if err == nil {
-		c.Keys.log.Info("the old cluster key is retired", "key", state.Old.ID, "values", state.Values)
+		c.Keys.log.Info("retired the old cluster key", "key", state.Old.ID, "values", state.Values)
 	}
 	return nil, err
 }
 
-// ProposeResealed puts resealed values into the log. A restore that is about to commit holds them back,
-// like every change.
+// ProposeResealed proposes a batch of re-encrypted values. It waits while a restore commits.
 func (c *Call) ProposeResealed(ctx context.Context, batch *mutation.Rewrap) propose.Outcome {
 	change, err := records.Change(mutation.SysRewrap, batch)
 	if err != nil {
@@ -105,8 +102,7 @@ func (c *Call) ProposeResealed(ctx context.Context, batch *mutation.Rewrap) prop
 	})
 }
 
-// Reseal reseals values of documents that are sealed under the old key, until there are about limit
-// bytes for one command.
+// Reseal re-encrypts values that use the old key, and returns a batch of up to about limit bytes.
 func (k *Keys) Reseal(img *store.Image, state *mutation.Rollover, sealingKey pki.ClusterKey, limit int) (*mutation.Rewrap, error) {
 	batch := &mutation.Rewrap{Roll: state.Roll}
 	size := 0
@@ -132,8 +128,8 @@ func (k *Keys) Reseal(img *store.Image, state *mutation.Rollover, sealingKey pki
 	return batch, nil
 }
 
-// resealDoc reseals the values of a document that are sealed under the old key. cost is about the size
-// of the document in a command.
+// resealDoc re-encrypts one document's values that use the old key. cost estimates their size in a
+// command.
 func (k *Keys) resealDoc(img *store.Image, doc *store.Doc, oldKey string, sealingKey pki.ClusterKey) (out mutation.RewrapDoc, cost int, err error) {
 	out = mutation.RewrapDoc{Path: doc.Path, Base: doc.Sum.String()}
 	cost = len(doc.Path) + 200
@@ -154,9 +150,9 @@ func (k *Keys) resealDoc(img *store.Image, doc *store.Doc, oldKey string, sealin
 	return out, cost, nil
 }
 
-// resealValue reseals one value of a document, with the label of its place.
+// resealValue re-encrypts one value with the label for its location in doc.
 func (k *Keys) resealValue(img *store.Image, doc *store.Doc, value store.Sealed, sealingKey pki.ClusterKey) (fresh store.Sealed, err error) {
-	// 1. Values of the cluster itself. Each opens with its own label only.
+	// 1. The cluster's own secrets. Try each label, since only the right one decrypts the value.
 	if strings.HasPrefix(doc.Path, store.SystemPrefix) {
 		clusterID := records.Found(img).ClusterID
 		for _, label := range []string{records.AuthorityLabel, records.RequestKeyLabel} {
@@ -179,7 +175,7 @@ func (k *Keys) resealValue(img *store.Image, doc *store.Doc, value store.Sealed,
 		}
 	}
 	if ref.Kind != "keyset" {
-		return store.Sealed{}, store.Errorf(store.CodeInternal, "a sealed value is that of no setting")
+		return store.Sealed{}, store.Errorf(store.CodeInternal, "an encrypted value does not belong to any setting")
 	}
 
 	// 3. Signing keys.
@@ -193,10 +189,10 @@ func (k *Keys) resealValue(img *store.Image, doc *store.Doc, value store.Sealed,
 		}
 	}
 
-	return store.Sealed{}, store.Errorf(store.CodeInternal, "a sealed value is that of no key")
+	return store.Sealed{}, store.Errorf(store.CodeInternal, "an encrypted value does not belong to any signing key")
 }
 
-// reseal opens a value and seals it under another key, with the same label.
+// reseal decrypts a value and encrypts it with sealingKey and the same label.
 func (k *Keys) reseal(value store.Sealed, sealingKey pki.ClusterKey, label ...string) (store.Sealed, error) {
 	plain, err := k.Ring().Open(value, label...)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// SampleTokens signs a token with each key of a tenant that can sign. It says nothing and is
-// good for nothing.
+// SampleTokens signs a test token with each of a tenant's private keys. The tokens have no claims
+// and grant nothing.
 func (k *Keys) SampleTokens(img *store.Image, tenant string) ([]cluster.SampleToken, error) {
 	doc := img.Get(store.KeysetPath(tenant))
 	if doc == nil {

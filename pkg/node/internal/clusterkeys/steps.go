@@ -11,16 +11,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Begin generates a key and puts its name on record. The key is on this node's disk before:
-// only this node has it. replaces is the id of a lost key that an earlier attempt put on record, "" if
-// there is none.
+// Begin generates a new cluster key and commits its ID. It saves the key first, because no other
+// node has a copy. replaces is the ID of a lost key from an earlier attempt, or "".
 func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces string) error {
 	k := c.Keys
 	if err := k.options.Changeable(); err != nil {
 		return err
 	}
 
-	// 1. The key, and the step that names it.
+	// 1. Generate the key.
 	old, err := k.SealingKey(img)
 	if err != nil {
 		return err
@@ -44,16 +43,16 @@ func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces strin
 		RequestKey: requestKey,
 	}
 
-	// 2. First the disk, then the record.
+	// 2. Save it, and only then commit its ID.
 	k.mu.Lock()
 	k.made = step.Key.Check
 	err = k.saveLocked(pki.NewKeyring(old, key))
 	k.mu.Unlock()
 	if err != nil {
-		return store.Errorf(store.CodeUnavailable, "nothing was changed: the new cluster key cannot be written: %v", err)
+		return store.Errorf(store.CodeUnavailable, "nothing was changed: cannot save the new cluster key: %v", err)
 	}
 	if err := c.Step(ctx, step); err != nil {
-		if errors.Is(err, store.ErrUnavailable) { // certainly not on record
+		if errors.Is(err, store.ErrUnavailable) { // the step was definitely not committed
 			k.mu.Lock()
 			k.made = ""
 			k.mu.Unlock()
@@ -61,7 +60,7 @@ func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces strin
 		return err
 	}
 
-	k.log.Info("a roll-over of the cluster key begins", "key", key.ID(), "old", old.ID(), "replaces", replaces, "actor", c.Actor)
+	k.log.Info("starting a cluster key rotation", "key", key.ID(), "old", old.ID(), "replaces", replaces, "actor", c.Actor)
 	return nil
 }
 
@@ -72,15 +71,14 @@ func (c *Call) Step(ctx context.Context, step mutation.Rekey) error {
 	return err
 }
 
-// HandOut waits until the nodes have the new key, and switches to it. It returns whom it
-// waits for.
+// HandOut activates the new key if the members have it. Otherwise it describes those that do not.
 func (c *Call) HandOut(ctx context.Context, img *store.Image, state *mutation.Rollover) (waiting []string, err error) {
 	k := c.Keys
 	if _, ok := k.Ring().Key(state.Next.ID, state.Next.Check); !ok {
 		return nil, c.findOrReplace(ctx, img, state)
 	}
 
-	unlock, err := k.options.LockMembers(ctx) // no node gets a vote between the check and the step
+	unlock, err := k.options.LockMembers(ctx) // prevents promotions between the check and the switch
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +91,7 @@ func (c *Call) HandOut(ctx context.Context, img *store.Image, state *mutation.Ro
 		return nil, err
 	}
 
-	k.log.Info("the new cluster key seals from now on", "key", state.Next.ID)
+	k.log.Info("activated the new cluster key", "key", state.Next.ID)
 	return nil, nil
 }
 
@@ -105,19 +103,18 @@ func (c *Call) findOrReplace(ctx context.Context, img *store.Image, state *mutat
 	k.asked = time.Time{} // ask at once
 	k.mu.Unlock()
 	if _, err := k.Update(img); err != nil {
-		return store.Errorf(store.CodeUnavailable, "nothing was changed: the new cluster key cannot be written: %v", err)
+		return store.Errorf(store.CodeUnavailable, "nothing was changed: cannot save the new cluster key: %v", err)
 	}
 	if _, ok := k.Ring().Key(state.Next.ID, state.Next.Check); ok {
 		return nil
 	}
 
-	k.log.Warn("no node has the new cluster key that an earlier leader made; another one is made", "key", state.Next.ID)
+	k.log.Warn("no node has the cluster key that an earlier leader generated; generating another", "key", state.Next.ID)
 	return c.Begin(ctx, img, state.Roll, state.Next.ID)
 }
 
-// WaitingFor says which members do not have a key yet and are waited for: every voter, and
-// for a moment those without a vote that answer. A member without a vote that is away gets
-// the key when it is back.
+// WaitingFor describes the members that lack a key and block the switch: all such voters and, for a
+// short time, responsive non-voters. An offline non-voter fetches the key when it returns.
 func (c *Call) WaitingFor(key mutation.KeyName) (waiting []string) {
 	k := c.Keys
 	for _, m := range k.node.Members() {
@@ -129,14 +126,14 @@ func (c *Call) WaitingFor(key mutation.KeyName) (waiting []string) {
 		switch {
 		case ok && p.HasKey(key):
 		case !ok && m.Voter:
-			waiting = append(waiting, m.Name+" does not answer")
+			waiting = append(waiting, m.Name+" is not responding")
 		case ok && (m.Voter || time.Since(c.Began) < voterlessTime):
 			waiting = append(waiting, m.Name+" does not have the new key yet")
 		}
 	}
 
 	if len(waiting) > 0 {
-		k.options.AskMembers() // what they said last may be half a second old
+		k.options.AskMembers() // their status may be half a second old
 	}
 	return waiting
 }

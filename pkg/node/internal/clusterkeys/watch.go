@@ -17,12 +17,12 @@ const (
 	warnEvery  = 10 * time.Second       // how often the log says that a key is missing
 )
 
-// Watch keeps the keys of this node at what the state names, until ctx ends.
+// Watch keeps this node's cluster keys in sync with the state until ctx is done.
 func (k *Keys) Watch(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 
-	var seen *store.Doc // the record of the roll-over that the keys agree with
+	var seen *store.Doc // the rotation record that the keys were last synced with
 	var failed time.Time
 	for {
 		select {
@@ -48,7 +48,7 @@ func (k *Keys) Watch(ctx context.Context) {
 		done, err := k.Update(img)
 		if err != nil {
 			failed = time.Now()
-			k.log.Error("cluster.key cannot be written; a roll-over of the cluster key waits for this node", "error", err)
+			k.log.Error("cannot write cluster.key; the cluster key rotation is waiting for this node", "error", err)
 		}
 		if done && k.options.Settled() {
 			seen = record
@@ -56,14 +56,13 @@ func (k *Keys) Watch(ctx context.Context) {
 	}
 }
 
-// Update brings the keys of this node to what a state names, and reports whether they are
-// there. It gives a key up only when the state says that the key is past, or when its
-// place is needed, and never before the key that seals is here.
+// Update syncs this node's keys with img and reports whether they now match. It deletes a key only
+// if the key is retired or its slot is needed, and never before the node has the active key.
 func (k *Keys) Update(img *store.Image) (done bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 
-	// 1. The keys that the state names.
+	// 1. Keep or fetch the keys that the state lists.
 	had := k.Ring()
 	var keep []pki.ClusterKey
 	done = true
@@ -79,16 +78,16 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 		}
 
 		done = false
-		if seals { // by one of the old keys the cluster knows that this node belongs to it
+		if seals { // an old key shows that this node belongs to the cluster
 			keep = append(keep, had.Keys()...)
 		}
 	}
 
 	if len(keep) == 0 {
-		return true, nil // the cluster is not on record yet
+		return true, nil // the cluster is not initialized yet
 	}
 
-	// 2. Those that it may name soon.
+	// 2. Keep the keys that the state may list soon.
 	for _, key := range had.Keys() {
 		if k.maybeNextLocked(img, key) {
 			keep = append(keep, key)
@@ -96,13 +95,13 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 		}
 	}
 
-	// 3. Save them, unless one would go too early.
+	// 3. Save the keys, unless that would delete one too early.
 	ring := pki.NewKeyring(keep[0], keep[1:]...)
 	if ring == had {
 		return done, nil
 	}
 	if losesKey(had, ring) {
-		may, err := k.mayGiveUp(img)
+		may, err := k.mayDeleteKey(img)
 		if !may {
 			return false, err
 		}
@@ -111,7 +110,7 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 		return false, err
 	}
 
-	k.log.Info("the cluster keys of this node changed", "now", ring.IDs(), "before", had.IDs())
+	k.log.Info("updated this node's cluster keys", "now", ring.IDs(), "before", had.IDs())
 	return done, nil
 }
 
@@ -123,10 +122,10 @@ func losesKey(had, next pki.Keyring) bool {
 	})
 }
 
-// mayGiveUp reports whether a key that a state does not need may go. The published files must show that
-// state, because an authorization server may open their values. And the state must be on the disk: a
-// power cut would lead back to the older state, which needs the key.
-func (k *Keys) mayGiveUp(img *store.Image) (bool, error) {
+// mayDeleteKey reports whether a key that img no longer needs can be deleted. The published files must
+// have reached img, because an authorization server may decrypt their values. The state must also
+// be durable, because a power failure would restore an older state that needs the key.
+func (k *Keys) mayDeleteKey(img *store.Image) (bool, error) {
 	if !k.options.Settled() {
 		return false, nil
 	}
@@ -135,10 +134,9 @@ func (k *Keys) mayGiveUp(img *store.Image) (bool, error) {
 	return k.options.OnDisk(ctx, img.Index)
 }
 
-// maybeNextLocked reports whether a key that the state does not name may be one that it
-// will name: generated here, or for a step that this node has not applied yet. Once the
-// node has applied an entry of the present leader, it knows all earlier decisions, and a
-// key that is still unknown was never put on record.
+// maybeNextLocked reports whether an unlisted key may yet be listed, because this node generated it
+// or has not applied its begin step. Once the node has applied an entry from the current leader, it
+// has all earlier entries, so a key that is still unknown was never committed.
 func (k *Keys) maybeNextLocked(img *store.Image, key pki.ClusterKey) bool {
 	check := key.Check()
 	behind := img.Term != k.options.Term() || !k.options.Settled()

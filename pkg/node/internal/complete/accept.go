@@ -11,18 +11,17 @@ import (
 )
 
 const (
-	// maxDocuments is the number of documents in a state. An archive takes twice as many.
+	// maxDocuments limits the documents in a state. An archive may hold twice as many.
 	maxDocuments = 8_000_000
 
-	// StoredLevel is the level of rules from which on a restore can bring back documents that
-	// Accept refuses, but an archive can have.
+	// StoredLevel is the first level at which a restore accepts archived documents that [Accept]
+	// rejects.
 	StoredLevel = 3
 
-	// EndedLevel is the level of rules from which on the cluster remembers secrets that have ended.
+	// EndedLevel is the first level at which the cluster tracks revoked and expired secrets.
 	EndedLevel = 3
 
-	// sizeReserve is the number of bytes that a document gets while it is applied: the digits
-	// of its revisions.
+	// sizeReserve is the room, in bytes, for the revision numbers that the applier adds.
 	sizeReserve = 64
 
 	// rotationReserve is what an import leaves free in a keyset, so that it can still be
@@ -30,15 +29,14 @@ const (
 	rotationReserve = 24 << 10
 )
 
-// Accept returns an error that lists the faults of documents before they get into the log.
-// All documents pass here: applying them does not judge most of their members, and other
-// versions could not read an archive with such faults. A fault that the document already
-// has in the state is no reason to refuse other changes.
+// Accept validates documents before they enter the log. Every document must pass through it: the
+// applier checks few fields, and other versions could not read an archive with invalid ones. Errors
+// that the stored document already has are ignored, so that they do not block other changes.
 //
-// Need is what the documents need of the cluster's rules, also where there is an error.
+// The returned [Need] is set even if there is an error.
 func Accept(img *store.Image, docs []mutation.StageDoc) (Need, error) {
 	need := Need{Level: Level(img)}
-	var faults []store.Field
+	var errs []store.Field
 	for _, d := range docs {
 		if d.Bytes == nil {
 			continue
@@ -47,34 +45,32 @@ func Accept(img *store.Image, docs []mutation.StageDoc) (Need, error) {
 		if err != nil {
 			return need, store.Errorf(store.CodeInvalid, "%v", err)
 		}
-		decoded, found := newFaults(img, ref, d.Bytes)
+		decoded, found := newErrors(img, ref, d.Bytes)
 		need.add(ref, img.Get(d.Path), d.Bytes, decoded)
 		if len(docs) == 1 && len(found) > 0 {
 			return need, store.Invalid(ref.String(), found)
 		}
 		for _, f := range found {
 			f.Object = ref.String()
-			faults = append(faults, f)
+			errs = append(errs, f)
 		}
 	}
-	if len(faults) > 0 {
-		return need, store.Invalid("the change", faults[:min(len(faults), mutation.MaxListed)])
+	if len(errs) > 0 {
+		return need, store.Invalid("the change", errs[:min(len(errs), mutation.MaxListed)])
 	}
 	return need, checkCount(img, docs, maxDocuments)
 }
 
-// Need is a level of rules, and what needs it: "protected of tenant/acme".
+// Need is a required cluster level and the field that requires it, such as "protected of tenant/acme".
 type Need struct {
 	Level   uint32
 	Because string
 
-	// Ends is a client that loses a secret, "" if none does. From EndedLevel on the cluster
-	// remembers such secrets.
+	// Ends names a client that loses a secret, if any. Such secrets are tracked from [EndedLevel] on.
 	Ends string
 }
 
-// add takes a document into account. was is the one in the state, nil if there is none. decoded is
-// nil if the document has faults.
+// add raises n to cover document b. was is the stored version, or nil. decoded is nil if b is invalid.
 func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if n.Level == mutation.Level {
 		return
@@ -82,7 +78,7 @@ func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if decoded == nil {
 		stored, err := Stored(ref, b)
 		if err != nil {
-			return // Accept says so
+			return // Accept reports the error
 		}
 		decoded = stored
 	}
@@ -97,7 +93,7 @@ func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	}
 }
 
-// endsSecret reports whether a client in the state has a secret that it will not have any more.
+// endsSecret reports whether the update from was to next removes one of a client's secrets.
 func endsSecret(was *store.Doc, next store.Client) bool {
 	current, err := store.Stored[store.Client](was)
 	if err != nil || slices.EqualFunc(current.Secrets, next.Secrets, func(a, b store.Secret) bool { return a.ID == b.ID }) {
@@ -108,7 +104,7 @@ func endsSecret(was *store.Doc, next store.Client) bool {
 	return len(next.EndedSecrets) > 0
 }
 
-// Stored decodes a document of a state or of an archive, which may have faults: a *store.Tenant,
+// Stored decodes a stored or archived document without validating it. It returns a *store.Tenant,
 // *store.Client, *store.Scope or *store.Keyset.
 func Stored(ref store.Ref, b []byte) (any, error) {
 	doc := &store.Doc{Path: ref.Path(), Bytes: b}
@@ -134,22 +130,22 @@ func checkCount(img *store.Image, docs []mutation.StageDoc, most int) error {
 		}
 	}
 	if created > 0 && total+created > most {
-		return store.Errorf(store.CodeRefused, "the cluster would have more than %d documents; nothing was changed", most).
-			WithHint("delete unused clients or scopes, or begin another cluster")
+		return store.Errorf(store.CodeRefused, "the cluster would exceed the limit of %d objects; nothing was changed", most).
+			WithHint("delete unused clients or scopes, or create another cluster")
 	}
 	return nil
 }
 
-// newFaults returns the faults of a document that the one in the state does not have, and the
-// document if it has none at all.
-func newFaults(img *store.Image, ref store.Ref, b []byte) (decoded any, faults []store.Field) {
+// newErrors returns the validation errors of document b that its stored version does not have, and
+// the decoded document if b is entirely valid.
+func newErrors(img *store.Image, ref store.Ref, b []byte) (decoded any, errs []store.Field) {
 	path := ref.Path()
 	var was []byte
 	if d := img.Get(path); d != nil {
 		was = d.Bytes
 	}
 
-	// 1. Its size.
+	// 1. Check the size.
 	most := store.DocumentLimit(ref.Kind) - sizeReserve
 	if len(b) > most {
 		if len(b) <= len(was) {
@@ -158,23 +154,23 @@ func newFaults(img *store.Image, ref store.Ref, b []byte) (decoded any, faults [
 		return nil, []store.Field{{Message: tooLarge(ref, len(b), most)}}
 	}
 
-	// 2. Its members.
+	// 2. Check the fields.
 	decoded, err := store.DecodeDoc(path, b)
-	faults = faultsIn(err)
-	if len(faults) > 0 && was != nil {
+	errs = fieldErrors(err)
+	if len(errs) > 0 && was != nil {
 		_, err := store.DecodeDoc(path, was)
-		before := faultsIn(err)
-		faults = slices.DeleteFunc(faults, func(f store.Field) bool { return slices.Contains(before, f) })
+		before := fieldErrors(err)
+		errs = slices.DeleteFunc(errs, func(f store.Field) bool { return slices.Contains(before, f) })
 	}
 
-	// 3. The published part of its keys.
-	if next, ok := decoded.(*store.Keyset); ok && len(faults) == 0 {
-		faults = publishedFaults(img.Get(path), next)
+	// 3. Check the public keys.
+	if next, ok := decoded.(*store.Keyset); ok && len(errs) == 0 {
+		errs = jwksErrors(img.Get(path), next)
 	}
-	return decoded, faults
+	return decoded, errs
 }
 
-// tooLarge says what makes a document large.
+// tooLarge returns the message for an oversized document.
 func tooLarge(ref store.Ref, size, most int) string {
 	why := "shorten its settings, lists and annotations"
 	if ref.Kind == "keyset" {
@@ -183,9 +179,8 @@ func tooLarge(ref store.Ref, size, most int) string {
 	return fmt.Sprintf("would have %d bytes; at most %d are allowed: %s", size, most, why)
 }
 
-// faultsIn returns the faults of an error that a request can have caused. Times and
-// revisions are the server's.
-func faultsIn(err error) []store.Field {
+// fieldErrors returns the field errors in err, except those for server-managed times and revisions.
+func fieldErrors(err error) []store.Field {
 	if err == nil {
 		return nil
 	}
@@ -198,30 +193,30 @@ func faultsIn(err error) []store.Field {
 	})
 }
 
-// publishedFaults judges what jwks.json will have of the keys that are new.
-func publishedFaults(stored *store.Doc, next *store.Keyset) []store.Field {
+// jwksErrors validates the jwks.json entries of the new keys in next.
+func jwksErrors(stored *store.Doc, next *store.Keyset) []store.Field {
 	known := map[string]bool{}
 	if stored != nil {
 		before, err := store.Stored[store.Keyset](stored)
 		if err != nil {
-			return faultsIn(err)
+			return fieldErrors(err)
 		}
 		for _, k := range before.All() {
 			known[k.KID] = true
 		}
 	}
 
-	var faults []store.Field
+	var errs []store.Field
 	for _, k := range next.All() {
 		if known[k.KID] || k.State == store.KeyRevoked {
 			continue
 		}
 		one := &store.Keyset{Tenant: next.Tenant, Keys: []store.Key{*k}}
 		_, err := store.DecodeDoc(store.JWKSPath(next.Tenant), store.JWKSOf(one))
-		for _, f := range faultsIn(err) {
+		for _, f := range fieldErrors(err) {
 			f.Path = strings.Replace(f.Path, "keys[0]", "keys."+k.KID, 1)
-			faults = append(faults, f)
+			errs = append(errs, f)
 		}
 	}
-	return faults
+	return errs
 }

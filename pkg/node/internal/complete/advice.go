@@ -9,9 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Advise adds to the refusal of a client the commands that would allow it: those that
-// create its missing scopes and open its tenant's policy. Only the caller gets them. A
-// refusal that is in the log is the same on all nodes, without advice.
+// Advise adds a hint to the rejection of a client, with the commands that create its missing scopes
+// and relax its tenant's policy. Rejections from the applier have no such hint.
 func (r *PendingRequest) Advise(img *store.Image, c *Completion, err error) error {
 	var refusal *store.Error
 	if !errors.As(err, &refusal) || refusal.Code != store.CodeInvalid || refusal.Hint != "" || c == nil || c.Command == nil {
@@ -32,7 +31,7 @@ func (r *PendingRequest) Advise(img *store.Image, c *Completion, err error) erro
 	return err
 }
 
-// adviseClient adds the commands that would allow a client to its refusal.
+// adviseClient adds the commands that would make a client acceptable to its rejection.
 func adviseClient(img *store.Image, c *store.Client, refusal *store.Error) error {
 	tenant := img.Get(store.TenantPath(c.Tenant))
 	if tenant == nil || refusal.Hint != "" {
@@ -42,18 +41,18 @@ func adviseClient(img *store.Image, c *store.Client, refusal *store.Error) error
 	var hints []string
 	var missing strings.Builder
 	for _, s := range c.Scopes {
-		several := strings.Contains(s, ",") // scopes in one, more likely, which create refuses
+		several := strings.Contains(s, ",") // probably a list of scopes, which scope create would reject
 		if !several && img.Get(store.ScopePath(c.Tenant, s)) == nil {
 			missing.WriteString(" " + store.ShellWord(s))
 		}
 	}
 
 	if missing.Len() > 0 {
-		hints = append(hints, fmt.Sprintf("to create what is missing: cpctl scope create%s -t %s", missing.String(), c.Tenant))
+		hints = append(hints, fmt.Sprintf("to create the missing scopes: cpctl scope create%s -t %s", missing.String(), c.Tenant))
 	}
 
 	if changes := store.PolicyFor(c, tenant.Head.(*store.Tenant)); len(changes) > 0 {
-		hints = append(hints, fmt.Sprintf("to open the tenant's policy for it: cpctl tenant update %s %s", c.Tenant, strings.Join(changes, " ")))
+		hints = append(hints, fmt.Sprintf("to allow this in the tenant's policy: cpctl tenant update %s %s", c.Tenant, strings.Join(changes, " ")))
 	}
 	if len(hints) == 0 {
 		return refusal

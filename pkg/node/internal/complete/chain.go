@@ -11,9 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// chainOf returns the certificates of a key as RFC 7517 section 4.7 wants them: the key's own
-// first, and each certified by the next. Others are left out. public is the key as a JWK, and
-// certificates are the base64 of their DER, in any order.
+// chainOf orders a key's certificates as RFC 7517 section 4.7 requires: the key's own first, and each
+// signed by the next. It drops unrelated ones. public is a JWK, and certificates are base64 DER.
 func chainOf(public json.RawMessage, certificates []string) (chain []string) {
 	if len(certificates) == 0 {
 		return nil
@@ -23,7 +22,7 @@ func chainOf(public json.RawMessage, certificates []string) (chain []string) {
 		return nil
 	}
 
-	parsed := make([]*x509.Certificate, len(certificates)) // nil: not readable, or in the chain
+	parsed := make([]*x509.Certificate, len(certificates)) // nil if invalid or already in the chain
 	for i, c := range certificates {
 		der, err := base64.StdEncoding.DecodeString(c)
 		if err == nil {
@@ -44,20 +43,20 @@ func chainOf(public json.RawMessage, certificates []string) (chain []string) {
 		}
 		chain = append(chain, certificates[i])
 		last, parsed[i] = parsed[i], nil
-		i = -1 // the next one may stand before
+		i = -1 // restart, because the issuer may come earlier in the list
 	}
 	return chain
 }
 
-// certifiesKey reports whether a certificate is that of the key with a thumbprint.
+// certifiesKey reports whether c contains the public key with the given thumbprint.
 func certifiesKey(c *x509.Certificate, thumbprint string) bool {
 	public := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: c.RawSubjectPublicKeyInfo})
 	keys, err := pki.ReadSigningKeys(public, "")
 	return err == nil && keys[0].KID == thumbprint
 }
 
-// certifies reports whether a certificate was signed with the key of issuer. An old signature
-// that Go does not check any more counts.
+// certifies reports whether issuer signed c. It accepts signatures with old algorithms that Go no
+// longer verifies.
 func certifies(issuer, c *x509.Certificate) bool {
 	if !bytes.Equal(issuer.RawSubject, c.RawIssuer) {
 		return false

@@ -26,7 +26,7 @@ func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, 
 		return r.createClient(img, c, doc, now)
 	}
 
-	// 2. Change it as asked.
+	// 2. Apply the patch.
 	current, err := stored[store.Client](c, doc)
 	if err != nil {
 		return nil, err
@@ -42,22 +42,22 @@ func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, 
 	}
 	next, err := store.CompleteClient(current, r.Request.Tenant, id, patch)
 	if err != nil {
-		return nil, addFaultsOfState(img, c.Ref, patch, err)
+		return nil, withStateErrors(img, c.Ref, patch, err)
 	}
 
 	if next.SharedScheme() != current.SharedScheme() {
 		c.note = noteOnScheme(next)
 	}
 
-	// 3. Its secrets have commands of their own.
+	// 3. Secrets are changed by separate commands, not by the patch.
 	switch {
 	case !next.UsesSecret():
-		next.Secrets = []store.Secret{} // they would be good for nothing
+		next.Secrets = []store.Secret{} // the client can no longer use them
 		r.rememberEnded(next, current.Secrets, now)
 	case len(next.Secrets) == 0:
-		c.note = fmt.Sprintf("client %q has no secret; make one: cpctl client secret rotate %s -t %s", id, id, r.Request.Tenant)
-	case otherSecrets(patch, current.Secrets):
-		c.note = "the secrets in the document have no effect; change them with: cpctl client secret"
+		c.note = fmt.Sprintf("client %q has no secret; create one: cpctl client secret rotate %s -t %s", id, id, r.Request.Tenant)
+	case listsOtherSecrets(patch, current.Secrets):
+		c.note = "the secrets in the input were ignored; change them with: cpctl client secret"
 	}
 
 	return r.update(c, doc, next, &next.Meta, mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: r.Request.Tenant, Name: id}, now)
@@ -78,7 +78,7 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 
 	client, err := store.CompleteClient(nil, c.Ref.Tenant, c.Ref.Name, patch)
 	if err != nil {
-		return nil, addFaultsOfState(img, c.Ref, patch, err)
+		return nil, withStateErrors(img, c.Ref, patch, err)
 	}
 
 	c.note = noteOnScheme(client)
@@ -98,11 +98,11 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 			return nil, err
 		}
 		c.secret = secret.plain
-		if otherSecrets(patch, nil) {
-			c.note = "the secrets in the document have no effect: this client has a new one"
+		if listsOtherSecrets(patch, nil) {
+			c.note = "the secrets in the input were ignored: this client has a new secret"
 		}
 	case r.Request.Secret != nil:
-		return nil, store.Errorf(store.CodeInvalid, "client %q authenticates with %s, which takes no secret", c.Ref.Name, client.TokenEndpointAuthMethod)
+		return nil, store.Errorf(store.CodeInvalid, "client %q authenticates with %s, which does not use a secret", c.Ref.Name, client.TokenEndpointAuthMethod)
 	}
 
 	if r.Request.Registration != nil {
@@ -114,13 +114,13 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 	return c, nil
 }
 
-// noteOnScheme returns what the caller should know of the redirect URIs, "" if nothing.
+// noteOnScheme returns a warning about a redirect URI scheme that other apps could claim, or "".
 func noteOnScheme(c *store.Client) string {
 	scheme := c.SharedScheme()
 	if scheme == "" {
 		return ""
 	}
-	return fmt.Sprintf("another application may register the scheme %s as well and get the codes; begin it with a domain of yours (RFC 8252 section 7.1)", scheme)
+	return fmt.Sprintf("another application could register the scheme %s and intercept authorization codes; use a scheme based on a domain that you own (RFC 8252 section 7.1)", scheme)
 }
 
 // patchedClient returns a client as it would be with a patch.
@@ -147,10 +147,10 @@ func patchedClient(doc *store.Doc, ref store.Ref, patch []byte) (any, error) {
 	return next, nil
 }
 
-// addFaultsOfState adds to the faults in the form of a client those that applying would
-// find: scopes that do not exist, lifetimes beyond the tenant's. So the caller sees all
-// faults at once. It judges the members whose form has no fault.
-func addFaultsOfState(img *store.Image, ref store.Ref, patch []byte, err error) error {
+// withStateErrors extends a client's syntax errors with those that the applier would find, such as
+// missing scopes and lifetimes above the tenant's limits, so that the caller sees all of them at
+// once. It checks only the well-formed fields.
+func withStateErrors(img *store.Image, ref store.Ref, patch []byte, err error) error {
 	form, ok := err.(*store.Error)
 	if !ok || len(form.Fields) == 0 {
 		return err
@@ -161,14 +161,14 @@ func addFaultsOfState(img *store.Image, ref store.Ref, patch []byte, err error) 
 		return err
 	}
 
-	// 1. Read what can be read.
+	// 1. Decode the well-formed fields.
 	faulty := func(member string) bool {
 		return slices.ContainsFunc(form.Fields, func(f store.Field) bool { return f.Path == member || strings.HasPrefix(f.Path, member+"[") })
 	}
 	read := func(member string, v any) {
 		value, ok := given[member]
 		if ok && !faulty(member) {
-			_ = json.Unmarshal(value, v) // well-formed: its form has no fault
+			_ = json.Unmarshal(value, v) // the field passed validation
 		}
 	}
 	c := &store.Client{Tenant: ref.Tenant, RequirePKCE: true}
@@ -179,9 +179,9 @@ func addFaultsOfState(img *store.Image, ref store.Ref, patch []byte, err error) 
 	read("refresh_token_ttl", &c.RefreshTokenTTL)
 	read("require_pkce", &c.RequirePKCE)
 
-	// 2. Judge it by the tenant's policy, and by its scopes.
+	// 2. Check them against the tenant's policy and scopes.
 	tenant := *img.Get(store.TenantPath(ref.Tenant)).Head.(*store.Tenant)
-	tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed = []string{c.TokenEndpointAuthMethod} // not read, so not judged
+	tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed = []string{c.TokenEndpointAuthMethod} // not decoded above, so skip this check
 	all := *form
 	all.Fields = slices.Clone(form.Fields)
 	policy, ok := store.CheckClientPolicy(c, &tenant).(*store.Error)

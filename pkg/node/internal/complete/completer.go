@@ -10,26 +10,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Keys are the keys that completing a request takes.
+// Keys provides the keys that are needed to complete a request.
 type Keys interface {
-	// SealingKey returns the cluster key that seals by a state.
+	// SealingKey returns the active cluster key in state img.
 	SealingKey(img *store.Image) (pki.ClusterKey, error)
 
-	// RequestKey returns the key of the digests of requests.
+	// RequestKey returns the key for request digests.
 	RequestKey(img *store.Image) (pki.RequestKey, error)
 }
 
-// Completer makes commands of requests.
+// Completer turns requests into commands.
 type Completer struct {
 	Keys Keys
 
-	// Clock returns the time of the cluster. The time of a command may be ahead of it;
-	// then keys expire by this clock.
+	// Clock returns the cluster time. Keys expire by this clock if command time is ahead of it.
 	Clock func() store.Time
 }
 
-// Begin checks what can be checked of a request without a state, and computes its
-// digest. img is the newest state, and now a time for a command.
+// Begin runs the checks that do not depend on stored objects, and computes the request's digest. img
+// is the latest state, and now is a command timestamp.
 func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request, actor string) (*PendingRequest, error) {
 	if err := store.CheckRequestID(req.ID); err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
@@ -37,7 +36,7 @@ func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request
 
 	for _, input := range append([]json.RawMessage{req.Patch}, values(req.Set, req.Add)...) {
 		if containsSealed(input) {
-			return nil, store.Errorf(store.CodeInvalid, "a sealed value cannot be given: only the cluster seals; {\"sealed\": true} keeps the one that is there")
+			return nil, store.Errorf(store.CodeInvalid, "the input must not contain an encrypted (sealed) value; use {\"sealed\": true} to keep the current value")
 		}
 	}
 
@@ -56,7 +55,7 @@ func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request
 		timeSet:   img.Get(applier.TimePath),
 	}
 	if !req.NoTime {
-		// In command time, which the slow clock of a leader does not hold back.
+		// Use command time, which keeps advancing even if the leader's clock is behind.
 		r.asked = now - store.Time(max(req.AgeUS, 0))
 	}
 	return r, nil
@@ -73,16 +72,15 @@ func values(lists ...[]store.Element) []json.RawMessage {
 	return all
 }
 
-// Level returns the level of rules that a state is at.
+// Level returns the cluster's level in state img.
 func Level(img *store.Image) uint32 { return max(img.Counters().Level, mutation.FoundingLevel) }
 
-// MaxAhead is how far the time of a command may be ahead of the clocks: more than the clocks of two
-// leaders may differ. The rest is over in a minute.
+// MaxAhead is how far command time may be ahead of the clock and still be used in documents. It
+// exceeds the clock skew that is allowed between two leaders.
 const MaxAhead = store.Duration(time.Minute)
 
-// Real returns the time that the documents of a command have in them, and from which lifetimes
-// count: that of the command, or of the clock if a clock that was wrong has brought command time
-// more than MaxAhead ahead of it.
+// Real returns the time that a command writes into documents, and from which lifetimes count. It is
+// the command time, unless a wrong clock has pushed that more than [MaxAhead] past clock.
 func Real(command, clock store.Time) store.Time {
 	if command > clock.Add(MaxAhead) {
 		return clock

@@ -10,26 +10,26 @@ import (
 
 // Completion is a completed request.
 type Completion struct {
-	Ref     store.Ref         // of the document that the request is about
+	Ref     store.Ref         // the request's target
 	Command *mutation.Command // nil if there is nothing to change
-	Because string            // what needs a level of rules above that of the state, for messages; "" if nothing does
+	Because string            // the feature that needs a higher level, for messages; or ""
 
 	op        mutation.Op
 	created   uint64     // the document's create_revision; 0 if the command creates it
-	differ    bool       // the caller wants to know what changes
-	before    []byte     // the document that is changed; nil if the command creates it
-	unchanged *store.Doc // the document that is already as it should be
-	note      string     // for the caller
-	secret    string     // that was generated, for the caller
+	differ    bool       // the caller asked for a diff
+	before    []byte     // the document before the change; nil if the command creates it
+	unchanged *store.Doc // the stored document, if it already matches the request
+	note      string     // returned to the caller
+	secret    string     // the generated secret, returned to the caller
 
-	outcome     mutation.Outcome // other than that of the operation; "" if it is that
+	outcome     mutation.Outcome // overrides the operation's default outcome if not empty
 	effectiveAt store.Time       // when a rotation takes effect
 
 	// lowersMaxAge is set if the command lowers a jwks_max_age; see [CachedKeySets].
 	lowersMaxAge bool
 }
 
-// Answer returns what the caller gets once the command is applied.
+// Answer returns the response for an applied command.
 func (c *Completion) Answer(img *store.Image, index uint64, res applier.Result) (*mutation.Answer, error) {
 	a := &mutation.Answer{
 		Outcome:  cmp.Or(c.outcome, mutation.OutcomeOf(c.op)),
@@ -66,7 +66,7 @@ func (c *Completion) Answer(img *store.Image, index uint64, res applier.Result) 
 	return a, nil
 }
 
-// document returns the document as it is at a revision, also if others have changed it since.
+// document returns the document as of revision, even if it has changed since.
 func (c *Completion) document(img *store.Image, m *mutation.Mutation, revision uint64) ([]byte, error) {
 	if d := img.Get(c.Ref.Path()); d != nil && d.Revision == revision {
 		return d.Bytes, nil
@@ -74,7 +74,7 @@ func (c *Completion) document(img *store.Image, m *mutation.Mutation, revision u
 	return store.Stamp(m.Payload, cmp.Or(c.created, revision), revision)
 }
 
-// AnswerUnchanged returns what the caller gets when there is nothing to change.
+// AnswerUnchanged returns the response for a request that changes nothing.
 func (c *Completion) AnswerUnchanged(img *store.Image) *mutation.Answer {
 	a := &mutation.Answer{
 		Outcome:  mutation.Unchanged,

@@ -6,10 +6,10 @@ import (
 	"slices"
 )
 
-// containsSealed reports whether input holds a sealed value. A value that was copied from another place
-// would be opened there for readers who must not see it.
+// containsSealed reports whether input contains an encrypted value. A value copied from elsewhere
+// could be decrypted for readers who must not see it.
 func containsSealed(input []byte) bool {
-	// Most input has nothing like it, and need not be decoded.
+	// Skip decoding for input that cannot contain the key "sealed".
 	if !bytes.Contains(input, []byte("ealed")) && !bytes.Contains(input, []byte(`\u`)) {
 		return false
 	}
@@ -18,7 +18,7 @@ func containsSealed(input []byte) bool {
 	d := json.NewDecoder(bytes.NewReader(input))
 	d.UseNumber() // settings may hold numbers that no float64 can
 	if d.Decode(&v) != nil {
-		return false // refused when it is completed
+		return false // invalid JSON is rejected later
 	}
 	return hasSealed(v)
 }
@@ -29,7 +29,7 @@ func hasSealed(v any) bool {
 	case map[string]any:
 		for name, member := range v {
 			_, object := member.(map[string]any)
-			if name == "sealed" && object || hasSealed(member) {
+			if (name == "sealed" && object) || hasSealed(member) {
 				return true
 			}
 		}

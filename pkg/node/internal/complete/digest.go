@@ -9,9 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// digestOf returns the digest by which a repeated request is known. It covers what the
-// caller asked for, and nothing about the call. It is keyed, because a request may hold
-// an imported secret and the digest is replicated.
+// digestOf returns the digest that identifies retries of a request. It covers the requested change
+// but no details of the attempt. It is keyed, because it is replicated and the request may contain
+// an imported secret.
 func digestOf(req *mutation.Request, key pki.RequestKey) store.RequestDigest {
 	asked := *req
 	asked.ID = ""
@@ -21,10 +21,10 @@ func digestOf(req *mutation.Request, key pki.RequestKey) store.RequestDigest {
 	asked.DryRun = false
 	asked.Again = false
 	asked.Differ = false
-	asked.Safe = false // a script that began with an earlier version may end with this one
+	asked.Safe = false // a retry may come from a newer client than the first attempt
 
 	b, err := json.Marshal(&asked)
-	if err != nil { // a patch that is no JSON: refused later, and no two of them are the same request
+	if err != nil { // invalid JSON is rejected later, but different patches still need different digests
 		b = fmt.Appendf(nil, "%s %s %s %s", req.Op, req.Tenant, req.Name, req.Patch)
 	}
 	return key.Write(b)

@@ -1,11 +1,10 @@
-// Package complete makes the finished command of a request: it fills in defaults, ids,
-// secrets and keys, so that all nodes apply the same.
+// Package complete turns a request into a deterministic command. "Completing" a request means
+// filling in defaults, IDs, secrets and keys, so that every node applies the same values.
 //
-// Completer.Begin checks what needs no state and returns a PendingRequest. Its Complete
-// makes the command for one state and one time, and may be called again for a later
-// state: what was generated for the request stays the same. Begin reading there.
+// [Completer.Begin] runs the stateless checks and returns a [PendingRequest]. Start reading at
+// [PendingRequest.Complete], which builds the command for one state and timestamp. It may be called
+// again for a later state, and then reuses the generated values.
 //
-// The package works on an image of the state, a time, the seed in the request and the
-// keys that seal. It knows no log and no running node, and it does not decide who may
-// ask for what.
+// The inputs are a state image, a timestamp, the request's seed and the cluster keys. The package
+// does not use the log or a running node, and does not authorize requests.
 package complete

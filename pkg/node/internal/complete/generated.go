@@ -11,8 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// generated is what the leader generates for one request, once. Completing the request
-// again for a newer state uses the same values.
+// generated holds the values generated for one request, so that rebuilding its command reuses them.
 type generated struct {
 	uids     []string
 	clientID string
@@ -31,7 +30,7 @@ type clientSecret struct {
 // markLevel is the level from which a secret may have a mark.
 const markLevel = 2
 
-// stored returns the secret as a client's document has it at a level, without its id and state.
+// stored returns the stored form of the secret at a level, without its ID and state.
 func (s *clientSecret) stored(level uint32) store.Secret {
 	secret := store.Secret{Hint: s.hint, Hash: s.hash}
 	if level >= markLevel {
@@ -40,7 +39,7 @@ func (s *clientSecret) stored(level uint32) store.Secret {
 	return secret
 }
 
-// MaxImportedSecret is how many bytes a secret has at most that was made elsewhere.
+// MaxImportedSecret is the maximum length of an imported secret, in bytes.
 const MaxImportedSecret = 256
 
 // uid returns the i-th id of the request: a UUIDv7, so that ids sort by time.
@@ -52,8 +51,8 @@ func (g *generated) uid(i int) string {
 	return g.uids[i]
 }
 
-// newClientID returns a client id for a caller that gave none: 100 random bits, in
-// lower case and without letters that look alike, so that it survives being typed.
+// newClientID generates a client ID with 100 random bits. It is lowercase and omits look-alike
+// characters, so that it is easy to type.
 func (g *generated) newClientID() string {
 	const letters = "abcdefghijkmnpqrstuvwxyz23456789" // 32, without l o 0 1
 	if g.clientID == "" {
@@ -79,7 +78,7 @@ func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
 	if r.Request.Secret != nil {
 		plain := *r.Request.Secret
 		if plain == "" || len(plain) > MaxImportedSecret {
-			return nil, store.Errorf(store.CodeInvalid, "an imported client secret has 1 to %d bytes", MaxImportedSecret)
+			return nil, store.Errorf(store.CodeInvalid, "an imported client secret must have 1 to %d bytes", MaxImportedSecret)
 		}
 		mark := r.key.SecretMark(client.Tenant, client.Name, plain)
 		r.generated.secret = &clientSecret{hint: pki.SecretHint(plain), hash: pki.HashImported(plain, SaltOf(mark))}
@@ -99,8 +98,8 @@ func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
 	return r.generated.secret, nil
 }
 
-// SecretIn returns the secret that was generated when the request was carried out
-// before, if doc still has it and the caller holds the seed that it came from. Else "".
+// SecretIn returns the secret that an earlier attempt of the request generated. It returns ""
+// unless doc still has that secret and the request carries the original seed.
 func (r *PendingRequest) SecretIn(doc *store.Doc) string {
 	plain, err := pki.DeriveSecret(r.Request.Seed, r.Request.ID)
 	if err != nil {
@@ -126,8 +125,8 @@ func (r *PendingRequest) SecretIn(doc *store.Doc) string {
 // signingKey returns the i-th new signing key of the request, sealed for its tenant.
 // The caller sets its times and its state.
 func (r *PendingRequest) signingKey(i int, tenant, alg string) (store.Key, error) {
-	// Keys that were sealed before the cluster key changed are generated again: they were never used, and
-	// the old cluster key may be gone.
+	// Regenerate keys that were encrypted with a previous cluster key, which may be gone. They were
+	// never used.
 	keys := r.generated.keys
 	if i < len(keys) && (keys[i].PrivateKey.KeyID != r.sealingKey.ID() || keys[i].Alg != alg) {
 		keys = keys[:i]
@@ -141,7 +140,7 @@ func (r *PendingRequest) signingKey(i int, tenant, alg string) (store.Key, error
 
 		sealed, err := r.sealingKey.Seal(private, SigningKeyLabel(tenant, kid, alg)...)
 		if err != nil {
-			return store.Key{}, fmt.Errorf("seal key %s: %w", kid, err)
+			return store.Key{}, fmt.Errorf("encrypt key %s: %w", kid, err)
 		}
 
 		keys = append(keys, store.Key{KID: kid, Alg: alg, PublicJWK: public, PrivateKey: &sealed})
@@ -152,8 +151,8 @@ func (r *PendingRequest) signingKey(i int, tenant, alg string) (store.Key, error
 	return keys[i], nil
 }
 
-// SigningKeyLabel returns what the private part of a signing key is bound to when it is
-// sealed. Moved to another tenant, key or algorithm it does not open.
+// SigningKeyLabel returns the label that binds an encrypted private key to its tenant, key ID and
+// algorithm. Decryption fails with any other label.
 func SigningKeyLabel(tenant, kid, alg string) []string {
 	return []string{"cpctl signing key", tenant, kid, alg}
 }

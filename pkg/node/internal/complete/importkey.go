@@ -9,15 +9,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// importKey adds a key of another server to a keyset. As the active key it takes the place of
-// that one, which retires; as the next key that of one that has signed nothing.
+// importKey adds an external key to a keyset. An active key retires the current active key. A next
+// key replaces the current next key, which has not signed anything.
 func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	imported := r.Request.Key
 	if imported == nil {
 		return store.Errorf(store.CodeInvalid, "the request has no key")
 	}
 	if slices.ContainsFunc(ks.All(), func(k *store.Key) bool { return k.KID == imported.KID }) {
-		return store.Errorf(store.CodeExists, "the keys of %q have one with the kid %q, or had it: a kid never returns", ks.Tenant, imported.KID)
+		return store.Errorf(store.CodeExists, "the keyset of %q has already used kid %q: a kid cannot be reused", ks.Tenant, imported.KID)
 	}
 	public, thumbprint, err := pki.CheckImportedKey(imported)
 	if err != nil {
@@ -46,16 +46,16 @@ func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Ke
 		k.RetiringAt = now
 		k.VerifyUntil = imported.VerifyUntil
 		if k.VerifyUntil <= now {
-			return store.Errorf(store.CodeInvalid, "a key that only verifies needs a time in the future until which it does")
+			return store.Errorf(store.CodeInvalid, "a verification-only key needs an expiry time in the future")
 		}
 	} else {
 		if imported.Private == nil {
-			return store.Errorf(store.CodeInvalid, "the file has the public part of key %s only, which can verify but not sign", k.KID).
-				WithHint("say until when: --verify-until 30d")
+			return store.Errorf(store.CodeInvalid, "the file has only the public part of key %s, which can verify but not sign", k.KID).
+				WithHint("import it for verification only: --verify-until 30d")
 		}
 		sealed, err := r.sealingKey.Seal(imported.Private, SigningKeyLabel(ks.Tenant, k.KID, k.Alg)...)
 		if err != nil {
-			return fmt.Errorf("seal key %s: %w", k.KID, err)
+			return fmt.Errorf("encrypt key %s: %w", k.KID, err)
 		}
 		k.PrivateKey = &sealed
 	}
@@ -75,7 +75,7 @@ func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Ke
 	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
 }
 
-// retire ends the time in which a key signs. It verifies for a while.
+// retire deletes a key's private part. The key stays published for the policy's verification TTL.
 func retire(k *store.Key, policy store.KeyPolicy, now store.Time) {
 	k.State = store.KeyRetiring
 	k.RetiringAt = now

@@ -58,10 +58,10 @@ func (i Issuers) Check(img *store.Image) error {
 		written[address] = append(written[address], slug)
 	}
 
-	var faults []store.Field
+	var errs []store.Field
 	for _, slug := range i.slugs {
 		issuer := i.bySlug[slug]
-		if issuer == "" || issuer == storedIssuer(img, slug) || len(faults) == mutation.MaxListed {
+		if issuer == "" || issuer == storedIssuer(img, slug) || len(errs) == mutation.MaxListed {
 			continue
 		}
 		address := store.IssuerAddress(issuer)
@@ -70,17 +70,17 @@ func (i Issuers) Check(img *store.Image) error {
 			other, theirs = i.collision(img, slug, written[address])
 		}
 		if other != "" {
-			faults = append(faults, store.Field{
+			errs = append(errs, store.Field{
 				Object:  store.Ref{Kind: "tenant", Tenant: slug}.String(),
 				Path:    "issuer",
 				Message: fmt.Sprintf("%s is served at the same URLs as %s, the issuer of tenant %q", issuer, theirs, other),
 			})
 		}
 	}
-	if len(faults) == 0 {
+	if len(errs) == 0 {
 		return nil
 	}
-	return store.Invalid("the change", faults)
+	return store.Invalid("the change", errs)
 }
 
 // collision returns the first of the candidates whose issuer after the change is another spelling

@@ -28,18 +28,17 @@ func KeyPolicy(tenant *store.Doc) store.KeyPolicy {
 	return tenant.Head.(*store.Tenant).KeyPolicy
 }
 
-// NewKeyset makes the first keyset of an owner: an active key and its successor, both
-// sealed.
+// NewKeyset generates an owner's first keyset, with an encrypted active key and next key.
 func NewKeyset(owner, alg string, sealingKey pki.ClusterKey, actor string, now store.Time) (*store.Keyset, error) {
 	r := &PendingRequest{actor: actor, sealingKey: sealingKey}
 	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: "keyset", Tenant: owner, Meta: r.newMeta(now)}
 	return ks, r.addMissingKeys(&ks.Keys, owner, alg, now)
 }
 
-// keyset completes key.rotate, key.revoke and key.import, and automatic rotations. All give the whole
-// next keyset.
+// keyset completes key.rotate, key.revoke, key.import and automatic rotations. Each command carries
+// the entire new keyset.
 func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, error) {
-	// 1. Find the keyset and what goes for it.
+	// 1. Find the keyset and its policy.
 	owner := r.Request.Tenant
 	c, doc, err := r.find(img, store.Ref{Kind: "keyset", Tenant: owner})
 	if err != nil {
@@ -86,7 +85,7 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 
-	for _, k := range ks.All() { // earlier versions kept strange certificates, which made jwks.json unusable
+	for _, k := range ks.All() { // earlier versions kept unrelated certificates, which made jwks.json unusable
 		k.X5C = chainOf(k.PublicJWK, k.X5C)
 	}
 	settleRotation(ks, policy, cached)
@@ -133,7 +132,7 @@ func (r *PendingRequest) revokeKey(ks *store.Keyset, policy store.KeyPolicy, now
 	all := ks.All()
 	i := slices.IndexFunc(all, func(k *store.Key) bool { return k.KID == r.Request.KID })
 	if i < 0 {
-		return store.Errorf(store.CodeNotFound, "key %q not found among the keys of %q", r.Request.KID, ks.Tenant).WithHint("see: cpctl key list -t %s", ks.Tenant)
+		return store.Errorf(store.CodeNotFound, "key %q not found in the keyset of %q", r.Request.KID, ks.Tenant).WithHint("see: cpctl key list -t %s", ks.Tenant)
 	}
 
 	thumbprint := revocation.Thumbprint(all[i])
@@ -157,8 +156,8 @@ func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPo
 	wasActive := k.State == store.KeyActive
 	revocation.RevokeKey(k, now, r.Request.Reason)
 
-	if i >= len(ks.Keys) { // it is of a further algorithm
-		return r.changeLine(ks, k.Alg, func(line *[]store.Key) error {
+	if i >= len(ks.Keys) { // the key belongs to an additional algorithm
+		return r.changeAlgKeys(ks, k.Alg, func(line *[]store.Key) error {
 			if wasActive {
 				activateNext(*line, now)
 			}
@@ -172,7 +171,7 @@ func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPo
 	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
 }
 
-// activateNext makes the next key of an algorithm sign.
+// activateNext activates the next key among one algorithm's keys.
 func activateNext(keys []store.Key, now store.Time) {
 	for i := range keys {
 		if k := &keys[i]; k.State == store.KeyNext {
@@ -207,7 +206,7 @@ func (r *PendingRequest) addMissingKeys(keys *[]store.Key, tenant, alg string, n
 	return nil
 }
 
-// DropExpired removes retiring keys whose time is over.
+// DropExpired removes the retiring keys that have expired.
 func DropExpired(ks *store.Keyset, now store.Time) {
 	expired := func(k store.Key) bool { return k.State == store.KeyRetiring && k.VerifyUntil <= now }
 	ks.Keys = slices.DeleteFunc(ks.Keys, expired)

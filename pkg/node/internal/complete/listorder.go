@@ -2,9 +2,8 @@ package complete
 
 import "slices"
 
-// inOrderOf gives lists the order of the current ones if they hold the same, so that
-// documents can be compared. It is for lists whose order has no meaning; each pair is
-// the current list and the one to put in order.
+// inOrderOf gives each next list the order of its current list if both have the same elements, so
+// that documents compare equal. Use it only for lists whose order is insignificant.
 func inOrderOf(pairs ...listPair) {
 	for _, p := range pairs {
 		if slices.Equal(slices.Sorted(slices.Values(p.current)), slices.Sorted(slices.Values(*p.next))) {
@@ -13,7 +12,7 @@ func inOrderOf(pairs ...listPair) {
 	}
 }
 
-// listPair is a list of a document as it is and as it would be.
+// listPair holds the current and the proposed value of a list field.
 type listPair struct {
 	current []string
 	next    *[]string

@@ -11,13 +11,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// PendingRequest is a request on its way to a command. Generated values, such as a secret, stay the same
-// when it is completed again.
+// PendingRequest is a request whose command can be built repeatedly. Generated values, such as
+// secrets, stay the same each time.
 type PendingRequest struct {
 	Request *mutation.Request
 
-	// Denied is returned if the request would change anything. Without the right to change, a
-	// caller may still learn that nothing has to.
+	// Denied is returned if the request would change anything. A caller without write access may
+	// still learn that no change is needed.
 	Denied error
 
 	// BoundSlug and BoundUID identify the tenant to which the caller is bound, if any. The request
@@ -39,15 +39,15 @@ type PendingRequest struct {
 	key       pki.RequestKey // for the marks of secrets
 	actor     string
 	digest    store.RequestDigest
-	asked     store.Time // when the caller first made it; 0 if that is unknown
-	timeSet   *store.Doc // on record of the state for which asked holds
+	asked     store.Time // time of the first attempt; 0 if unknown
+	timeSet   *store.Doc // the record of the last time reset when asked was computed
 	generated generated
 	automatic bool // the leader made this request to rotate keys that are due, see Tend
 
-	// What follows depends on the state that the request is completed for.
-	level      uint32         // of its rules
-	sealingKey pki.ClusterKey // for generated keys
-	taken      int            // of the generated keys
+	// The remaining fields depend on the state that is passed to Complete.
+	level      uint32
+	sealingKey pki.ClusterKey // encrypts generated keys
+	taken      int            // number of generated keys used so far
 }
 
 // Name returns the operation and its object, for messages.
@@ -55,7 +55,7 @@ func (r *PendingRequest) Name() string {
 	return string(r.Request.Op) + " " + r.Request.Tenant + "/" + r.Request.Name
 }
 
-// Command makes the request's command of mutations.
+// Command returns the request's command with the given mutations.
 func (r *PendingRequest) Command(now store.Time, changes ...mutation.Mutation) *mutation.Command {
 	return &mutation.Command{
 		ID:        r.Request.ID,
@@ -69,12 +69,11 @@ func (r *PendingRequest) Command(now store.Time, changes ...mutation.Mutation) *
 	}
 }
 
-// Complete makes the command of the request for a state and a time. The error says why
-// there is none. The level of the command is above that of the state if a document needs
-// it: the cluster has to be raised first, and the request completed again.
+// Complete builds the request's command for a state and a timestamp. If the command's level is
+// higher than the state's, the caller must raise the cluster's level and call Complete again.
 func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion, error) {
 	if img.Get(applier.TimePath) != r.timeSet {
-		return nil, store.Errorf(store.CodeUnavailable, "nothing was changed: the time of the cluster was set back in the meantime")
+		return nil, store.Errorf(store.CodeUnavailable, "nothing was changed: the cluster time was set back in the meantime")
 	}
 	if r.BoundSlug != "" && img.TenantUID(r.BoundSlug) != r.BoundUID {
 		return nil, applier.FormerTenant(r.actor, r.BoundSlug)
@@ -103,8 +102,7 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 	return c, err
 }
 
-// accept returns an error if a document of the command must not get into the log, and the level of
-// rules that the documents need.
+// accept validates the command's documents and returns the level that they need.
 func (r *PendingRequest) accept(img *store.Image, command *mutation.Command) (Need, error) {
 	var docs []mutation.StageDoc
 	for _, m := range command.Mutations {
@@ -148,8 +146,8 @@ func (r *PendingRequest) complete(img *store.Image, now store.Time) (*Completion
 	return nil, store.Errorf(store.CodeInvalid, "unknown operation %q", req.Op)
 }
 
-// find begins the completion of a request about a document, and returns the document, nil if there is
-// none. The tenant that it belongs to has to exist.
+// find returns a new Completion for ref and the stored document, or nil if there is none. The
+// document's tenant must exist.
 func (r *PendingRequest) find(img *store.Image, ref store.Ref) (*Completion, *store.Doc, error) {
 	if err := checkNames(ref); err != nil {
 		return nil, nil, err
@@ -202,8 +200,8 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 	return c, nil
 }
 
-// update completes the change of a document that exists. next is what it will be, and
-// meta the part of next that the server sets.
+// update completes a change to an existing document. next is the new version, and meta points to
+// its server-managed metadata.
 func (r *PendingRequest) update(c *Completion, doc *store.Doc, next any, meta *store.Meta, m mutation.Mutation, now store.Time) (*Completion, error) {
 	expected, given, err := r.expectedRevision()
 	if err != nil {
@@ -251,7 +249,7 @@ func (r *PendingRequest) expectedRevision() (revision uint64, given bool, err er
 		return revision, given, nil
 	}
 	if given && revision != *flag {
-		return 0, false, store.Errorf(store.CodeInvalid, "--if-revision %d and the document's revision %d disagree", *flag, revision)
+		return 0, false, store.Errorf(store.CodeInvalid, "--if-revision %d does not match revision %d in the input", *flag, revision)
 	}
 	return *flag, true, nil
 }
@@ -264,21 +262,20 @@ func (r *PendingRequest) patch() []byte {
 	return r.Request.Patch
 }
 
-// newMeta returns what the server notes in a new document.
+// newMeta returns the server-managed metadata for a new document.
 func (r *PendingRequest) newMeta(now store.Time) store.Meta {
 	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: r.actor}
 }
 
-// keepExisting completes a creation with --if-not-exists of a document that exists:
-// nothing is to change, and done is true. patch is what was asked for, and patched
-// makes the document that it would give, to tell the caller whether that differs.
+// keepExisting handles --if-not-exists. If the document exists, it changes nothing and reports done.
+// It uses patched to apply the patch, and adds a note if the result differs from the document.
 func (r *PendingRequest) keepExisting(c *Completion, doc *store.Doc, patch []byte, patched func(*store.Doc, store.Ref, []byte) (any, error)) (done bool, err error) {
 	revision, given, err := r.expectedRevision()
 	if err != nil {
 		return false, err
 	}
 	if given && revision != 0 && r.Request.IfRevision != nil {
-		return false, store.Errorf(store.CodeInvalid, "a %s that is created has no revision yet; --if-revision does not go with create", c.Ref.Kind)
+		return false, store.Errorf(store.CodeInvalid, "--if-revision cannot be used with create: a new %s has no revision", c.Ref.Kind)
 	}
 	if doc == nil || !r.Request.IfNotExists {
 		return false, nil
@@ -290,12 +287,12 @@ func (r *PendingRequest) keepExisting(c *Completion, doc *store.Doc, patch []byt
 	c.unchanged = doc
 	asked, err := patched(doc, c.Ref, patch)
 	if err != nil || !bytes.Equal(store.Encode(asked), doc.Bytes) {
-		c.note = c.Ref.String() + " exists with other values; nothing was changed"
+		c.note = c.Ref.String() + " already exists with different values; nothing was changed"
 	}
 	return true, nil
 }
 
-// checkNames refuses names that are not well formed, before any path is made of them.
+// checkNames rejects malformed names before they are used in a path.
 func checkNames(ref store.Ref) error {
 	err := store.CheckSlug(ref.Tenant)
 	switch ref.Kind {

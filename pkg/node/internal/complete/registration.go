@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkRegistration returns why a program may not register itself as a client, or may not change a client. Nil: it may, or the
-// request is none of a program.
+// checkRegistration authorizes a dynamic client registration request, which creates or manages a
+// self-registered client. It returns nil for all other requests.
 func (r *PendingRequest) checkRegistration(img *store.Image, now store.Time) error {
 	shown := r.Request.Registration
 	if shown == nil {
@@ -26,17 +26,17 @@ func (r *PendingRequest) checkRegistration(img *store.Image, now store.Time) err
 		return store.NotFound(store.Ref{Kind: "tenant", Tenant: r.Request.Tenant})
 	}
 	t := doc.Head.(*store.Tenant)
-	allowed := t.Registration == "open" || t.Registration == "token" && isRegistrar(img, shown.Token, t.Slug, now)
+	allowed := t.Registration == "open" || (t.Registration == "token" && isRegistrar(img, shown.Token, t.Slug, now))
 	if allowed && t.State == store.TenantActive {
 		return nil
 	}
-	return store.Errorf(store.CodeDenied, "tenant %q does not take this registration", t.Slug)
+	return store.Errorf(store.CodeDenied, "tenant %q does not allow this registration", t.Slug)
 }
 
-// registrar is the role of the tokens that are for registrations.
+// registrar is the role of registration tokens.
 const registrar = "registrar"
 
-// isRegistrar reports whether a token is good for registrations with a tenant.
+// isRegistrar reports whether id is a valid registration token for tenant.
 func isRegistrar(img *store.Image, id, tenant string, now store.Time) bool {
 	var token mutation.TokenRecord
 	if !img.System(applier.TokenPath(id), &token) || token.Role != registrar || !token.BoundTo(tenant, img.TenantUID(tenant)) {
@@ -46,7 +46,7 @@ func isRegistrar(img *store.Image, id, tenant string, now store.Time) bool {
 	return state == mutation.TokenOpen
 }
 
-// checkOwnToken returns why a client is not changed with a token of this hash.
+// checkOwnToken checks that hash matches the client's registration access token.
 func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 	ref := store.Ref{Kind: "client", Tenant: r.Request.Tenant, Name: r.Request.Name}
 	doc := img.Get(ref.Path())
@@ -59,7 +59,7 @@ func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 	}
 	tenant := img.Get(store.TenantPath(ref.Tenant)).Head.(*store.Tenant)
 	if !client.AcceptsRegistrationToken(tenant) || client.RegistrationTokenHash != hash {
-		return store.Errorf(store.CodeDenied, "%s is not changed with this token", ref)
+		return store.Errorf(store.CodeDenied, "this token cannot modify %s", ref)
 	}
 	return nil
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rotateKeys completes key.rotate. A safe rotation waits until relying parties can know the
-// next keys; it is carried out as any other if they can by now.
+// rotateKeys completes key.rotate. A safe rotation is scheduled for when relying parties' caches
+// have the next keys, and is immediate if they already do.
 func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
-	if r.Request.Safe && r.Request.Alg == "" && justMade(ks, now) {
+	if r.Request.Safe && r.Request.Alg == "" && justGenerated(ks, now) {
 		c.effectiveAt = now
-		c.note = "the cluster has just made the first keys"
+		c.note = "the cluster has just generated the first keys"
 		return nil
 	}
 
@@ -28,7 +28,7 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 		ks.Rotation.Alg = cmp.Or(r.Request.Alg, ks.Rotation.Alg)
 		c.outcome = mutation.Scheduled
 		c.effectiveAt = ks.Rotation.EffectiveAt
-		c.note = fmt.Sprintf("key %s signs from %s on, when relying parties know it; until then nothing changes", ks.Rotation.KID, c.effectiveAt)
+		c.note = fmt.Sprintf("key %s becomes active at %s, when relying parties have had time to fetch it; nothing changes until then", ks.Rotation.KID, c.effectiveAt)
 		return nil
 	}
 
@@ -39,7 +39,7 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 		if cached.Until > now {
 			maxAge = max(maxAge, cached.MaxAge)
 		}
-		c.note = fmt.Sprintf("the new active key was published %s ago; relying parties may hold the old set for up to %s", age.Round(time.Second), maxAge)
+		c.note = fmt.Sprintf("the new active key was published %s ago; relying parties may cache the old key set for up to %s", age.Round(time.Second), maxAge)
 	}
 	c.effectiveAt = now
 	return r.rotateNow(ks, policy, r.Request.Alg, now)
@@ -49,7 +49,7 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 // withholds a revoked key. Without one, a rotation would activate a key that was never published.
 func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	for _, alg := range algsOf(ks.More) {
-		err := r.changeLine(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
+		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
 		if err != nil {
 			return err
 		}
@@ -57,16 +57,16 @@ func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, n
 	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
 }
 
-// justMade reports whether the cluster itself has made the first keys a moment ago. A request for the
-// first keys then means these.
-func justMade(ks *store.Keyset, now store.Time) bool {
+// justGenerated reports whether the cluster generated the first keys within the last minute. A rotation
+// request is then assumed to ask for those first keys.
+func justGenerated(ks *store.Keyset, now store.Time) bool {
 	return ks.UpdatedBy == "system" && ks.UpdatedAt == ks.CreatedAt && now < ks.CreatedAt.Add(minute)
 }
 
 const minute = store.Duration(time.Minute)
 
-// rotateNow retires the active key of each algorithm, activates the next one, and generates
-// a new next. alg is that of the default's new key; the policy decides if it is empty.
+// rotateNow retires each algorithm's active key, activates the next key and generates a new one. If
+// alg is not empty, it overrides the policy's algorithm for the new default key.
 func (r *PendingRequest) rotateNow(ks *store.Keyset, policy store.KeyPolicy, alg string, now store.Time) error {
 	ks.Rotation = nil
 	rotate := func(keys *[]store.Key, alg string) error {
@@ -80,7 +80,7 @@ func (r *PendingRequest) rotateNow(ks *store.Keyset, policy store.KeyPolicy, alg
 	}
 
 	for _, alg := range algsOf(ks.More) {
-		err := r.changeLine(ks, alg, func(line *[]store.Key) error { return rotate(line, alg) })
+		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return rotate(line, alg) })
 		if err != nil {
 			return err
 		}
@@ -88,8 +88,7 @@ func (r *PendingRequest) rotateNow(ks *store.Keyset, policy store.KeyPolicy, alg
 	return rotate(&ks.Keys, cmp.Or(alg, policy.Alg))
 }
 
-// tendKeys carries out rotations that are due: a scheduled one, or one that the policy of the tenant asks
-// for.
+// tendKeys performs a scheduled or policy-driven rotation if one is due.
 func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
 	alg := ""
 	switch {
@@ -102,15 +101,16 @@ func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, cach
 	return r.rotateNow(ks, policy, alg, now)
 }
 
-// rotationDue reports whether a policy asks for a rotation of keys that are active and
-// public since so long. Relying parties know the next key by then.
+// rotationDue reports whether the rotation period has passed and relying parties have had time to
+// fetch the next key. active is the current key's activation time, and next is the next key's
+// publication time.
 func rotationDue(policy store.KeyPolicy, cached CachedKeySet, active, next, now store.Time) bool {
 	known := max(next.Add(policy.Prepublish), cached.knownAt(next, policy))
 	return policy.Rotates && active.Add(policy.RotationPeriod) <= now && known <= now
 }
 
-// KeysDue reports whether the keys of a tenant are due for a change. tenant is nil for the platform's, and
-// keys if there are none yet.
+// KeysDue reports whether a keyset needs an automatic change. tenant is nil for the platform's
+// keyset, and keys is nil if the keyset does not exist yet.
 func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, cached CachedKeySet, now store.Time) bool {
 	if keys == nil {
 		return tenant != nil && tenant.KeyPolicy.Rotates
@@ -122,7 +122,7 @@ func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, cached CachedKeySet, 
 		keys.MoreAlgs != strings.Join(moreAlgs(tenant, keys.Alg), " "))
 }
 
-// Tend returns the leader's own request to change the keys of an owner that are due.
+// Tend returns the leader's own request to make the automatic changes to an owner's keyset.
 func (c Completer) Tend(img *store.Image, now store.Time, id, owner, actor string) (*PendingRequest, error) {
 	r, err := c.Begin(img, now, &mutation.Request{ID: id, Op: mutation.OpKeyRotate, Tenant: owner}, actor)
 	if err == nil {
@@ -131,8 +131,8 @@ func (c Completer) Tend(img *store.Image, now store.Time, id, owner, actor strin
 	return r, err
 }
 
-// followPolicy gives a keyset the algorithms that its tenant has in addition to the default one. Keys of a
-// removed algorithm stop signing.
+// followPolicy generates keys for the tenant's additional algorithms, and retires the keys of
+// algorithms that were removed.
 func (r *PendingRequest) followPolicy(ks *store.Keyset, owner *store.Doc, policy store.KeyPolicy, now store.Time) error {
 	var wanted []string
 	if owner != nil {
@@ -151,7 +151,7 @@ func (r *PendingRequest) followPolicy(ks *store.Keyset, owner *store.Doc, policy
 		}
 	}
 	for _, alg := range wanted {
-		err := r.changeLine(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
+		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
 		if err != nil {
 			return err
 		}
@@ -177,8 +177,8 @@ func algsOf(keys []store.Key) (algs []string) {
 	return algs
 }
 
-// changeLine changes the keys of one further algorithm.
-func (r *PendingRequest) changeLine(ks *store.Keyset, alg string, change func(line *[]store.Key) error) error {
+// changeAlgKeys calls change with the keys of one additional algorithm and stores the result.
+func (r *PendingRequest) changeAlgKeys(ks *store.Keyset, alg string, change func(line *[]store.Key) error) error {
 	var line, others []store.Key
 	for _, k := range ks.More {
 		if k.Alg == alg {
@@ -194,7 +194,7 @@ func (r *PendingRequest) changeLine(ks *store.Keyset, alg string, change func(li
 	return nil
 }
 
-// knownFrom returns when relying parties know every next key.
+// knownFrom returns the time by which relying parties will have fetched every next key.
 func knownFrom(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) (known store.Time) {
 	for _, k := range ks.All() {
 		if k.State == store.KeyNext {
@@ -204,8 +204,7 @@ func knownFrom(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) (k
 	return known
 }
 
-// settleRotation has a rotation that waits follow the next key, which may be another one by
-// now.
+// settleRotation updates a scheduled rotation if the next key has been replaced.
 func settleRotation(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) {
 	next := keyIn(ks.Keys, store.KeyNext)
 	if ks.Rotation == nil || ks.Rotation.KID == next.KID {

@@ -11,9 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// otherSecrets reports whether a patch lists other secrets than a client has. Their ids
-// are compared, which is all that output and input have of them.
-func otherSecrets(patch []byte, have []store.Secret) bool {
+// listsOtherSecrets reports whether a patch lists secrets that differ from have. It compares IDs, because
+// input and output contain no hashes.
+func listsOtherSecrets(patch []byte, have []store.Secret) bool {
 	var given struct{ Secrets []store.Secret }
 	if json.Unmarshal(patch, &given) != nil || given.Secrets == nil {
 		return false
@@ -33,10 +33,10 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 		return nil, err
 	}
 	if !client.UsesSecret() {
-		return nil, store.Errorf(store.CodeInvalid, "client %q authenticates with %s, which takes no secret", client.ClientID, client.TokenEndpointAuthMethod)
+		return nil, store.Errorf(store.CodeInvalid, "client %q authenticates with %s, which does not use a secret", client.ClientID, client.TokenEndpointAuthMethod)
 	}
 
-	// 2. Change its secrets, without those that have expired.
+	// 2. Drop its expired secrets and make the change.
 	before := slices.Clone(client.Secrets)
 	client.Secrets = slices.DeleteFunc(client.Secrets, func(s store.Secret) bool { return s.ExpiresAt != 0 && s.ExpiresAt <= now })
 	if r.Request.Op == mutation.OpClientSecretRotate {
@@ -51,15 +51,15 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 	return r.update(c, doc, client, &client.Meta, mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: c.Ref.Tenant, Name: c.Ref.Name}, now)
 }
 
-// rememberEnded notes the secrets that a client has no longer. A cluster that cannot take the level
-// of rules that this needs goes without.
+// rememberEnded records the secrets that were removed from a client, unless the cluster cannot be
+// raised to [EndedLevel].
 func (r *PendingRequest) rememberEnded(client *store.Client, before []store.Secret, now store.Time) {
 	if !r.OmitNewDefaults || r.level >= EndedLevel {
 		client.RememberEnded(before, now, r.actor)
 	}
 }
 
-// rotateSecret puts a new secret first. The old one stays good for the overlap.
+// rotateSecret adds a new active secret. The old one stays valid for the overlap period.
 func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *store.Client, now store.Time) error {
 	if err := r.checkImportedSecret(img, c.Ref, now); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *s
 	return nil
 }
 
-// revokeSecret takes a secret away. The newest one that is left is active afterwards.
+// revokeSecret removes a secret. If it was the active one, the newest remaining secret becomes active.
 func (r *PendingRequest) revokeSecret(client *store.Client) error {
 	id := r.Request.SecretID
 	left := slices.DeleteFunc(slices.Clone(client.Secrets), func(s store.Secret) bool { return s.ID == id })
@@ -102,8 +102,8 @@ func (r *PendingRequest) revokeSecret(client *store.Client) error {
 			WithHint("see: cpctl client secret list %s -t %s", client.ClientID, client.Tenant)
 	}
 	if len(left) == 0 {
-		return store.Errorf(store.CodeRefused, "secret %s is the last one of client %q; without it the client could not authenticate", id, client.ClientID).
-			WithHint("make a new one first: cpctl client secret rotate %s -t %s --overlap 0s", client.ClientID, client.Tenant)
+		return store.Errorf(store.CodeRefused, "cannot revoke secret %s: it is the only secret of client %q", id, client.ClientID).
+			WithHint("replace it instead: cpctl client secret rotate %s -t %s --overlap 0s", client.ClientID, client.Tenant)
 	}
 
 	if !slices.ContainsFunc(left, func(s store.Secret) bool { return s.State == "active" }) {

@@ -5,8 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// amend returns what the request asks for as a patch of base, with the secrets in settings sealed. doc is
-// the document of that name, nil if there is none. fields are set before those of the request.
+// amend returns the request's changes as a merge patch of base, with secret settings encrypted. doc
+// is the stored document, or nil. fields are applied before the request's own.
 func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, base []byte, fields ...store.Element) ([]byte, error) {
 	patch, err := store.Amend(base, r.patch(), append(fields, r.Request.Set...), r.Request.Add, r.Request.Remove)
 	if err != nil || len(store.SecretTexts(patch)) == 0 {
@@ -19,9 +19,9 @@ func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, 
 	return SealSettings(ref, patch, doc, key)
 }
 
-// SealSettings seals the secrets in the settings of a merge patch. current is the document that it changes,
-// nil if there is none. A sealed value with the same text stays, so that a manifest can be applied again.
-// It also stays if the text is empty: diff does not need the secrets.
+// SealSettings encrypts the secret settings in a merge patch for current, which may be nil. It keeps
+// the existing ciphertext if the plaintext is unchanged, so that reapplying a manifest is a no-op,
+// and also if the plaintext is empty, so that a diff does not need the secrets.
 func SealSettings(ref store.Ref, patch []byte, current *store.Doc, key pki.ClusterKey) ([]byte, error) {
 	var before []byte
 	if current != nil {
@@ -31,7 +31,7 @@ func SealSettings(ref store.Ref, patch []byte, current *store.Doc, key pki.Clust
 		label := SettingLabel(ref, path)
 		if now != nil {
 			plain, err := key.Open(*now, label...)
-			if text == "" || err == nil && string(plain) == text {
+			if text == "" || (err == nil && string(plain) == text) {
 				return *now, nil
 			}
 		}
@@ -39,8 +39,8 @@ func SealSettings(ref store.Ref, patch []byte, current *store.Doc, key pki.Clust
 	})
 }
 
-// SettingLabel returns what a secret in settings is bound to when it is sealed. Moved to
-// another document or to another key of the settings it does not open.
+// SettingLabel returns the label that binds an encrypted setting to its document and path.
+// Decryption fails with any other label.
 func SettingLabel(ref store.Ref, path []string) []string {
 	return append([]string{"cpctl setting", ref.Tenant, ref.Name}, path...)
 }

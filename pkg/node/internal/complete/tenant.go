@@ -48,7 +48,7 @@ func (r *PendingRequest) tenantSlug() (string, error) {
 	var doc struct {
 		Slug *string `json:"slug"`
 	}
-	_ = json.Unmarshal(r.patch(), &doc) // a fault in the document is reported when it is completed
+	_ = json.Unmarshal(r.patch(), &doc) // invalid input is reported later
 
 	switch {
 	case doc.Slug == nil || *doc.Slug == r.Request.Name:
@@ -57,13 +57,13 @@ func (r *PendingRequest) tenantSlug() (string, error) {
 		return *doc.Slug, nil
 	}
 
-	return "", store.Errorf(store.CodeInvalid, "the document is of tenant %q, not %q", *doc.Slug, r.Request.Name)
+	return "", store.Errorf(store.CodeInvalid, "the input describes tenant %q, not %q", *doc.Slug, r.Request.Name)
 }
 
 // createTenant completes tenant.create, with the scopes that every tenant has. existing
 // is the tenant of that name, nil if there is none.
 func (r *PendingRequest) createTenant(img *store.Image, c *Completion, existing *store.Doc, now store.Time) (*Completion, error) {
-	// 1. The document as it was asked for.
+	// 1. Build the patch.
 	slug := json.RawMessage(strconv.Quote(c.Ref.Tenant)) // it has nothing to escape
 	patch, err := r.amend(img, c.Ref, existing, nil, store.Element{Path: "slug", Value: slug})
 	if err != nil {
@@ -75,7 +75,7 @@ func (r *PendingRequest) createTenant(img *store.Image, c *Completion, existing 
 		return c, err
 	}
 
-	// 2. The tenant.
+	// 2. Create the tenant.
 	tenant, err := store.CompleteTenant(nil, patch)
 	if err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (r *PendingRequest) createTenant(img *store.Image, c *Completion, existing 
 	tenant.Meta = r.newMeta(now)
 	changes := []mutation.Mutation{{Kind: mutation.TenantCreate, Tenant: tenant.Slug, Payload: store.Encode(tenant)}}
 
-	// 3. Its scopes.
+	// 3. Create its system scopes.
 	for i, scope := range store.SystemScopes(tenant.Slug) {
 		scope.UID = r.generated.uid(i + 1)
 		scope.Meta = r.newMeta(now)

@@ -1,5 +1,5 @@
-// Package coretest has a core.Node for tests of the parts of a node. It needs no raft, no
-// port and no files, so that such a test takes milliseconds.
+// Package coretest provides an in-memory [core.Node] for testing a node's components. It uses no
+// Raft, network or files, so tests take milliseconds.
 package coretest
 
 import (
@@ -25,8 +25,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Leader is the only node of a new cluster, which leads until the test ends. It applies
-// each command at once, to a state in memory. Its Clock is the real time and ClockOffset.
+// Leader is the only node of a new cluster. It leads until the test ends, and applies each command
+// immediately to an in-memory state.
 type Leader struct {
 	Identity    *home.Identity
 	Credentials pki.Credentials
@@ -38,16 +38,16 @@ type Leader struct {
 	t     testing.TB
 	image atomic.Pointer[store.Image]
 	alive context.Context // ends with the test
-	tasks sync.WaitGroup  // of Go
+	tasks sync.WaitGroup  // goroutines started by Go
 
 	mu   sync.Mutex // guards what follows
 	tx   *store.Tx
-	last store.Time // that Now has returned
+	last store.Time // the last result of Now
 }
 
 var _ core.Node = (*Leader)(nil)
 
-// NewLeader founds a cluster.
+// NewLeader creates a single-node cluster.
 func NewLeader(t testing.TB) *Leader {
 	t.Helper()
 	key, err := pki.NewClusterKey()
@@ -82,8 +82,7 @@ func NewLeader(t testing.TB) *Leader {
 	return l
 }
 
-// Put applies mutations as a command of the cluster's own. The test fails if they are
-// refused.
+// Put applies mutations as one system command. The test fails if they are rejected.
 func (l *Leader) Put(changes ...mutation.Mutation) {
 	l.t.Helper()
 	if _, _, err := l.ProposeOwn(l.alive, "", core.System, changes...); err != nil {
@@ -101,7 +100,7 @@ func (l *Leader) PutRecord(kind mutation.Kind, value any) {
 	l.Put(change)
 }
 
-// Write carries out a request of an operator. The test fails if it is refused.
+// Write executes an operator's request. The test fails if it is rejected.
 func (l *Leader) Write(req mutation.Request) {
 	l.t.Helper()
 	if req.ID == "" {
@@ -128,10 +127,10 @@ func (l *Leader) Write(req mutation.Request) {
 	}
 }
 
-// CompleterKeys returns the cluster key as package complete asks for it.
+// CompleterKeys returns the cluster key as a [complete.Keys].
 func (l *Leader) CompleterKeys() complete.Keys { return keys{l.Keys.First()} }
 
-// keys is the only cluster key, as package complete asks for it.
+// keys implements [complete.Keys] with a single cluster key.
 type keys struct{ key pki.ClusterKey }
 
 func (k keys) SealingKey(*store.Image) (pki.ClusterKey, error) { return k.key, nil }
@@ -149,7 +148,7 @@ func (l *Leader) Name() string { return l.Identity.Name }
 // Image returns the newest state.
 func (l *Leader) Image() *store.Image { return l.image.Load() }
 
-// Members returns this node, which has the only vote.
+// Members returns this node as the only voter.
 func (l *Leader) Members() []cluster.Member {
 	return []cluster.Member{{ID: l.ID(), Name: l.Name(), Address: "127.0.0.1:1", Voter: true}}
 }
@@ -157,10 +156,10 @@ func (l *Leader) Members() []cluster.Member {
 // Lead returns a channel that is closed at the end of the test.
 func (l *Leader) Lead(context.Context) (over <-chan struct{}, err error) { return l.alive.Done(), nil }
 
-// ConfirmLeadership has no voters to ask.
+// ConfirmLeadership succeeds unless ctx is done.
 func (l *Leader) ConfirmLeadership(ctx context.Context) error { return ctx.Err() }
 
-// Authorize goes by the role of an actor alone.
+// Authorize checks only the actor's role and tenant, not its certificate.
 func (l *Leader) Authorize(by access.Actor, do access.Action, tenant string) error {
 	return access.Check(by, do, tenant)
 }
@@ -185,7 +184,7 @@ func (l *Leader) Propose(_ context.Context, build func(now store.Time) (*mutatio
 	return propose.Outcome{Index: index, Result: result}
 }
 
-// ProposeOwn applies mutations of the cluster's own as one command.
+// ProposeOwn applies system mutations as one command.
 func (l *Leader) ProposeOwn(ctx context.Context, id, actor string, changes ...mutation.Mutation) (applier.Result, uint64, error) {
 	out := l.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		return &mutation.Command{ID: id, Op: string(changes[0].Kind), Actor: actor, Time: now, Level: complete.Level(l.Image()), Mutations: changes}, nil

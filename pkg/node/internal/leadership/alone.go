@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// HoldAlone has raft hold its first election at once if this node is the only voter. Else
-// raft waits for a leader first, for up to twice the heartbeat timeout.
+// HoldAlone starts an election immediately if this node is the only voter. Raft would otherwise
+// wait for a leader for up to twice the heartbeat timeout.
 func HoldAlone(r *raft.Raft, self raft.ServerID) error {
 	current := r.GetConfiguration()
 	if err := current.Error(); err != nil {

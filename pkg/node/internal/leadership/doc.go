@@ -1,10 +1,10 @@
-// Package leadership is about who leads: it confirms that the leader still does before it answers a
-// read from its state, and hands leadership to another voter when an operator asks for it, when
-// the node cannot do what a leader has to, or when it stops.
+// Package leadership confirms and transfers leadership. A leader confirms that it still leads
+// before it serves a read. It transfers leadership on request, when it is unfit to lead, and before
+// it stops.
 //
-// Begin reading at Voters.Confirm, which asks a majority, and at Handover.Transfer, which is what
-// "cpctl cluster transfer" comes to. Which voter leads next is decided in successors.go.
+// Start reading at [Voters.Confirm] and at [Handover.Transfer], which implements
+// "cpctl cluster transfer". The next leader is chosen in successors.go.
 //
-// The package does not elect leaders: raft does. It knows raft, the other members and the
-// clocks only through the interfaces in handover.go.
+// Elections are left to Raft. The package accesses Raft, the other members and their clocks only
+// through the interfaces in handover.go.
 package leadership

@@ -11,23 +11,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// followers knows how the other members take the entries that this node sends them
-// while it leads. Raft does not tell, and a voter whose disk hangs answers everything
-// else: heartbeats, probes and questions about its state.
+// followers tracks replication to the other members while this node is the leader. Raft does not
+// expose it, and a voter with a hung disk still responds to heartbeats, probes and status requests.
 type followers struct {
 	mu   sync.Mutex // guards byID
 	byID map[raft.ServerID]*follower
 }
 
-// follower is the knowledge about one of them.
+// follower is the replication progress of one member.
 type follower struct {
 	term     uint64    // of the leader that it follows
-	answered time.Time // when the newest call began that it has answered; at first, when it was first called
-	has      uint64    // index up to which it had the leader's log then
-	declined time.Time // when it last did not take leadership over
+	answered time.Time // start of the latest successful call; initially, of the first call
+	has      uint64    // last replicated index as of that call
+	declined time.Time // last failed leadership transfer to it
 }
 
-// called notes that a call begins in a term, and returns the time.
+// called records the start of an AppendEntries call and returns the current time.
 func (f *followers) called(id raft.ServerID, term uint64) time.Time {
 	now := time.Now()
 	f.mu.Lock()
@@ -36,43 +35,43 @@ func (f *followers) called(id raft.ServerID, term uint64) time.Time {
 	if f.byID == nil {
 		f.byID = map[raft.ServerID]*follower{}
 	}
-	is := f.byID[id]
-	if is == nil {
-		is = new(follower)
-		f.byID[id] = is
+	progress := f.byID[id]
+	if progress == nil {
+		progress = new(follower)
+		f.byID[id] = progress
 	}
-	if is.term < term {
-		is.term = term
-		is.answered = now
-		is.has = 0
+	if progress.term < term {
+		progress.term = term
+		progress.answered = now
+		progress.has = 0
 	}
 	return now
 }
 
-// took notes that a call has brought a follower to an index.
+// took records that a successful call replicated the log up to index.
 func (f *followers) took(id raft.ServerID, term uint64, began time.Time, index uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	is := f.byID[id]
-	if is.term == term && began.After(is.answered) {
-		is.answered = began
-		is.has = index
+	progress := f.byID[id]
+	if progress.term == term && began.After(progress.answered) {
+		progress.answered = began
+		progress.has = index
 	}
 }
 
-// declines notes that a follower was asked to lead and does not.
+// declines records a failed leadership transfer to a follower.
 func (f *followers) declines(id raft.ServerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	if is := f.byID[id]; is != nil {
-		is.declined = time.Now()
+	if progress := f.byID[id]; progress != nil {
+		progress.declined = time.Now()
 	}
 }
 
-// of returns the knowledge about a follower.
-func (f *followers) of(id raft.ServerID) (is follower, known bool) {
+// of returns a follower's progress.
+func (f *followers) of(id raft.ServerID) (progress follower, known bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
@@ -83,38 +82,39 @@ func (f *followers) of(id raft.ServerID) (is follower, known bool) {
 }
 
 const (
-	// declinedFor is how long a voter is not asked again that did not take leadership
-	// over. A command that repeats itself would hold up everybody's changes each time.
+	// declinedFor is how long a voter is skipped after a failed transfer. Each attempt blocks all
+	// writes, so a retrying command must not repeat it immediately.
 	declinedFor = 10 * time.Second
 
-	// silentFor is how long a voter may take no entries before it is not asked to lead:
-	// an election takes less.
+	// silentFor is how long a voter may accept no entries and still be chosen as the next leader.
+	// An election takes less time.
 	silentFor = 2 * time.Second
 
 	followerTick = 2 * time.Millisecond
 )
 
-// unwilling says by the way in which a voter follows why it should not be asked to lead,
-// "" if nothing speaks against it. The words follow its name.
+// unwilling returns a reason from a voter's replication history not to transfer leadership to it,
+// or "". The reason is worded to follow the voter's name.
 func (h *Handover) unwilling(m cluster.Member) string {
-	is, known := h.followers.of(raft.ServerID(m.ID))
+	progress, known := h.followers.of(raft.ServerID(m.ID))
 	if !known {
 		return ""
 	}
 
-	if ago := time.Since(is.declined); ago < declinedFor {
-		return fmt.Sprintf("did not take leadership over when it was asked %s ago", ago.Round(time.Second))
+	if ago := time.Since(progress.declined); ago < declinedFor {
+		return fmt.Sprintf("failed to take over leadership %s ago", ago.Round(time.Second))
 	}
-	if silent := time.Since(is.answered); silent > max(silentFor, h.ElectionTimeout) {
-		return fmt.Sprintf("has taken no entries for %s", silent.Round(time.Second))
+	if silent := time.Since(progress.answered); silent > max(silentFor, h.ElectionTimeout) {
+		return fmt.Sprintf("has accepted no log entries for %s", silent.Round(time.Second))
 	}
 	return ""
 }
 
-var ErrNoEntries = errors.New("the voter takes no entries now")
+// ErrNoEntries means that a voter did not catch up in time for a leadership transfer.
+var ErrNoEntries = errors.New("the voter is not accepting log entries")
 
-// awaitFollower returns when a voter has answered a call that began just now, and has
-// every entry of this leader's log. Raft sends a call every few milliseconds.
+// awaitFollower waits until a voter has acknowledged a new AppendEntries call and has the leader's
+// whole log. Raft makes such a call every few milliseconds.
 func (h *Handover) awaitFollower(m cluster.Member) error {
 	began := time.Now()
 	last := h.Raft.LastIndex()
@@ -124,8 +124,8 @@ func (h *Handover) awaitFollower(m cluster.Member) error {
 	defer tick.Stop()
 
 	for {
-		is, _ := h.followers.of(raft.ServerID(m.ID))
-		if is.answered.After(began) && is.has >= last {
+		progress, _ := h.followers.of(raft.ServerID(m.ID))
+		if progress.answered.After(began) && progress.has >= last {
 			return nil
 		}
 		if !h.Raft.IsLeader() {

@@ -10,12 +10,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 )
 
-// Raft is the raft of the node.
+// Raft is the part of the node's Raft instance that a [Handover] uses.
 type Raft interface {
-	// IsLeader reports whether raft leads at this moment.
+	// IsLeader reports whether this node is currently the leader.
 	IsLeader() bool
 
-	// Leader returns the member that leads, without its name, as far as raft knows.
+	// Leader returns the current leader, if known. Its Name is not set.
 	Leader() (cluster.Member, bool)
 
 	// Term is raft's current term. CommitIndex and LastIndex are those of its log.
@@ -23,16 +23,14 @@ type Raft interface {
 	CommitIndex() uint64
 	LastIndex() uint64
 
-	// TransferLeadership asks a voter to lead. It returns nil when this node leads no
-	// longer, or raft's error.
+	// TransferLeadership asks a voter to take over. It returns nil once this node has stepped down.
 	TransferLeadership(to cluster.Member) error
 
-	// RefusesChanges reports whether raft takes no changes because it believes that it
-	// is transferring leadership.
+	// RefusesChanges reports whether Raft rejects writes because of a leadership transfer.
 	RefusesChanges() bool
 }
 
-// Peers is what the node knows of the other members.
+// Peers provides the status and clock offsets of the other members.
 type Peers interface {
 	core.Peers
 
@@ -40,43 +38,42 @@ type Peers interface {
 	ClockOffset(nodeID string) time.Duration
 }
 
-// Options are what a Handover needs of its node.
+// Options configure a [Handover].
 type Options struct {
 	Node  core.Node
 	Raft  Raft
 	Peers Peers
 	Log   *slog.Logger
 
-	// Unfit says why this node cannot do what a leader has to: the reason that its
-	// status gives, "" if it can.
+	// Unfit returns the status code for why this node is unfit to lead, or "" if it is fit.
 	Unfit func() string
-	// RestartRaft replaces raft, because it refuses every change for good.
+	// RestartRaft replaces a Raft instance that is stuck rejecting all writes.
 	RestartRaft func()
 	// Stopping is closed when the node stops.
 	Stopping <-chan struct{}
 
 	ElectionTimeout time.Duration
-	StuckAfter      time.Duration // of refusals, after which raft is restarted; 5 s if zero
-	MaxSkew         time.Duration // by which a clock may be off the cluster's
+	StuckAfter      time.Duration // how long Raft may reject writes before a restart; 5s if zero
+	MaxSkew         time.Duration // maximum clock offset from the cluster time
 }
 
-// Handover hands the leadership of a node to other voters.
+// Handover transfers leadership from this node to another voter.
 type Handover struct {
 	Options
 	followers followers
 
-	target       atomic.Pointer[string]    // name of the voter that is asked to lead now; nil: none
-	clockYielded atomic.Pointer[time.Time] // when this node last handed over because of its clock
+	target       atomic.Pointer[string]    // name of the target of the current transfer, or nil
+	clockYielded atomic.Pointer[time.Time] // time of the last transfer caused by clock skew
 }
 
-// New returns the handover of a node, which may not lead.
+// New returns a [Handover]. The node need not be the leader.
 func New(o Options) *Handover {
 	o.StuckAfter = cmp.Or(o.StuckAfter, defaultStuckAfter)
 	return &Handover{Options: o}
 }
 
-// Begin notes that leadership is being handed to a voter, until end is called. It reports
-// false if it is being handed over already.
+// Begin marks a transfer to the named voter as in progress until end is called. It reports false
+// if another transfer is in progress.
 func (h *Handover) Begin(name string) (end func(), ok bool) {
 	if !h.target.CompareAndSwap(nil, &name) {
 		return nil, false
@@ -84,8 +81,7 @@ func (h *Handover) Begin(name string) (end func(), ok bool) {
 	return func() { h.target.Store(nil) }, true
 }
 
-// UnderWay returns the name of the voter to which leadership is being handed, "" if it
-// is not.
+// UnderWay returns the name of the target of the current transfer, or "" if there is none.
 func (h *Handover) UnderWay() string {
 	if name := h.target.Load(); name != nil {
 		return *name

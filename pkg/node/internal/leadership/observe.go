@@ -6,14 +6,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
-// observedTransport is raft's transport. It notes how followers take its calls.
+// observedTransport wraps the Raft transport to track replication progress.
 type observedTransport struct {
 	*transport.Transport
 	followers *followers
 }
 
-// Observe returns a transport for raft that does what another one does, and notes how the
-// followers take entries. A voter that takes none is not asked to lead.
+// Observe wraps t to track replication, so that a stalled voter is not chosen as the next leader.
 func (h *Handover) Observe(t *transport.Transport) raft.Transport {
 	return &observedTransport{Transport: t, followers: &h.followers}
 }

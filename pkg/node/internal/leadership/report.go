@@ -9,31 +9,31 @@ import (
 )
 
 const (
-	leaderLook     = 500 * time.Millisecond
-	leaderlessNews = 10 * time.Second // an election takes about a second
+	leaderPoll     = 500 * time.Millisecond
+	leaderlessWarning = 10 * time.Second // an election takes about a second
 )
 
-// leaderNews decides what a node logs about its leader: a new one, and that there has
-// been none for long. Raft's own lines tell every step of each election.
-type leaderNews struct {
-	leader string    // id of the last one
-	since  time.Time // when there was none any more, zero while there is one
+// leaderTracker selects the leadership events to log: a new leader, and a long time without a leader.
+// Raft's own log lines cover every step of every election.
+type leaderTracker struct {
+	leader string    // ID of the last leader
+	since  time.Time // when the leader was lost; zero while there is one
 	warned bool
 }
 
-// look notes the current leader, "" if there is none. It reports whether that is a new leader, or whether
-// there has been none for so long that it is worth a warning, once.
-func (l *leaderNews) look(leader string, now time.Time) (changed, leaderless bool) {
+// look records the current leader, or "" for none. changed reports a new leader. leaderless is true
+// once per outage, when it has lasted long enough for a warning.
+func (l *leaderTracker) look(leader string, now time.Time) (changed, leaderless bool) {
 	if leader != "" {
 		changed = leader != l.leader || l.warned
-		*l = leaderNews{leader: leader}
+		*l = leaderTracker{leader: leader}
 		return changed, false
 	}
 
 	if l.since.IsZero() {
 		l.since = now
 	}
-	if l.warned || now.Sub(l.since) < leaderlessNews {
+	if l.warned || now.Sub(l.since) < leaderlessWarning {
 		return false, false
 	}
 
@@ -41,9 +41,9 @@ func (l *leaderNews) look(leader string, now time.Time) (changed, leaderless boo
 	return false, true
 }
 
-// Reporter logs who leads the cluster.
+// Reporter logs leadership changes.
 type Reporter struct {
-	Self   string                        // id of this node, which says itself when it leads
+	Self   string                        // this node's ID; its own leadership is logged elsewhere
 	Leader func() (cluster.Member, bool) // as far as this node knows
 	NameOf func(nodeID string) string
 	Term   func() uint64
@@ -52,10 +52,10 @@ type Reporter struct {
 
 // Run reports until the context ends.
 func (r Reporter) Run(ctx context.Context) {
-	tick := time.NewTicker(leaderLook)
+	tick := time.NewTicker(leaderPoll)
 	defer tick.Stop()
 
-	var news leaderNews
+	var news leaderTracker
 	for {
 		select {
 		case <-tick.C:
@@ -66,15 +66,15 @@ func (r Reporter) Run(ctx context.Context) {
 		leader, known := r.Leader()
 		name := r.NameOf(leader.ID)
 		if known && name == "" {
-			continue // a newcomer that has not got the members yet
+			continue // a new node has not received the member list yet
 		}
 
 		changed, leaderless := news.look(leader.ID, time.Now())
 		if leaderless {
-			r.Log.Warn("there is no leader: nothing can be changed until a majority of the voters reach each other", "for", leaderlessNews)
+			r.Log.Warn("there is no leader: writes are unavailable until a majority of the voters can reach each other", "for", leaderlessWarning)
 		}
 		if changed && leader.ID != r.Self {
-			r.Log.Info("another node leads", "leader", name, "term", r.Term())
+			r.Log.Info("another node is the leader", "leader", name, "term", r.Term())
 		}
 	}
 }

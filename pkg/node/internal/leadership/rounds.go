@@ -12,7 +12,7 @@ import (
 type Rounds struct {
 	mu      sync.Mutex // guards the fields below
 	running bool
-	next    *round // that begins next; nil if there are no callers for it
+	next    *round // the round that starts next; nil if no caller waits for one
 }
 
 // round is one confirmation. index and err are set when done is closed.
@@ -22,7 +22,7 @@ type round struct {
 	err   error
 }
 
-// Index runs confirm, or waits for the run that is next, and returns its answer.
+// Index joins the next round and returns the result of its call to confirm.
 func (c *Rounds) Index(ctx context.Context, confirm func() (uint64, error)) (uint64, error) {
 	r := c.Next(confirm)
 	select {
@@ -47,13 +47,13 @@ func (c *Rounds) Next(confirm func() (uint64, error)) *round {
 	return c.next
 }
 
-// Wait returns when the round has ended, and what came of it.
+// Wait blocks until the round ends and returns its error.
 func (r *round) Wait() error {
 	<-r.done
 	return r.err
 }
 
-// Waiting reports whether a round has not begun yet.
+// Waiting reports whether a round is waiting to start.
 func (c *Rounds) Waiting() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

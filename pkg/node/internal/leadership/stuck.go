@@ -5,26 +5,25 @@ import (
 	"time"
 )
 
-// Raft v1.7.3 refuses every change while it transfers leadership, and may never notice
-// that the transfer has ended. It waits for a goroutine, which waits for the goroutine
-// that sends entries to the voter. The latter may be in a call to a voter that hangs,
-// and ends with the leadership without telling the former. From then on raft refuses
-// every change whenever this process leads. Only another raft forgets the transfer.
+// Raft v1.7.3 rejects all writes during a leadership transfer, and can miss the end of the transfer.
+// Its transfer goroutine waits for the target's replication goroutine. If that one is blocked on a
+// hung voter, it exits at the end of the term without signaling. From then on, Raft rejects all
+// writes whenever this process leads, and only a new Raft instance clears the condition.
 //
-// HandTo begins no transfer that can come to this, as far as it can tell. WatchTransfers finds the others.
+// HandTo avoids such transfers where it can, and WatchTransfers detects the rest.
 const (
-	defaultStuckAfter = 5 * time.Second // of refusals; a transfer has ended after two election timeouts
+	defaultStuckAfter = 5 * time.Second // a normal transfer ends within two election timeouts
 	restartPause      = time.Minute     // between two restarts
 )
 
-// WatchTransfers restarts raft when it refuses changes because of a transfer that is
-// none of this node's. It returns when the context ends.
+// WatchTransfers restarts Raft when it is stuck in a leadership transfer that has already ended. It
+// runs until ctx is done.
 func (h *Handover) WatchTransfers(ctx context.Context) {
 	tick := time.NewTicker(h.StuckAfter / 10)
 	defer tick.Stop()
 
 	patience := max(h.StuckAfter, 2*h.ElectionTimeout)
-	var refusing, restarted time.Time // since when raft refuses changes, and when it was last restarted
+	var refusing, restarted time.Time // when Raft began to reject writes, and its last restart
 	for {
 		select {
 		case <-tick.C:
@@ -46,8 +45,8 @@ func (h *Handover) WatchTransfers(ctx context.Context) {
 	}
 }
 
-// refusesChanges reports whether this node leads and raft takes no changes because of a
-// transfer, while this node makes none.
+// refusesChanges reports whether Raft rejects this leader's writes because of a transfer, although
+// none is in progress.
 func (h *Handover) refusesChanges() bool {
 	return h.UnderWay() == "" && h.Raft.IsLeader() && h.Raft.RefusesChanges()
 }

@@ -20,15 +20,15 @@ type successor struct {
 	unfit       string        // why it should not lead; "" if it may
 }
 
-// MaxMissing is how many entries a voter may lack when it is to lead. No changes are possible until it has
-// them.
+// MaxMissing is how many entries the next leader may be behind. Writes are blocked until it has
+// caught up.
 const MaxMissing = 64
 
-// successors returns the other voters, the best first: those that may lead, then those
-// that at least answer, the most advanced of each.
+// successors returns the other voters, best first: fit ones, then responsive ones, then the rest.
+// Each group is sorted by descending applied index.
 func (h *Handover) successors() []successor {
 	began := time.Now()
-	commit := h.Raft.CommitIndex() // read before they are asked: they need not have later entries
+	commit := h.Raft.CommitIndex() // read before the poll, so that later entries do not count as lag
 	h.Peers.AskAll()
 
 	var all []successor
@@ -59,7 +59,7 @@ func (s successor) rank() int {
 	return 2
 }
 
-// unfit says why a voter should not lead now. The words follow its name.
+// unfit returns the reason why a voter should not lead, or "". It is worded to follow the voter's name.
 func (h *Handover) unfit(m cluster.Member, p cluster.Progress, answers bool, commit uint64) string {
 	img := h.Node.Image()
 	keys := records.ClusterKeys(img)
@@ -69,29 +69,29 @@ func (h *Handover) unfit(m cluster.Member, p cluster.Progress, answers bool, com
 
 	switch {
 	case !answers && p.Seen.IsZero():
-		return "does not answer"
+		return "is not responding"
 	case !answers:
-		return fmt.Sprintf("does not answer; it was last heard %s ago", time.Since(p.Seen).Round(time.Second))
+		return fmt.Sprintf("is not responding; it was last seen %s ago", time.Since(p.Seen).Round(time.Second))
 	case leaving.Of(m.ID) != nil:
-		return "is about to be removed"
+		return "is being removed"
 	case p.Drifted:
-		return "has a state that is not that of the majority"
+		return "has a state that differs from the majority's"
 	case p.Degraded:
 		return "is degraded: its files cannot be written (" + p.Reason + ")"
 	case p.Short:
 		return fmt.Sprintf("has too little disk space left for its log (%s free at %s)", disks.Mebibytes(p.LogFree), p.LogDir)
 	case len(keys) > 0 && !p.HasKey(keys[0]):
-		return "does not have the cluster key that seals"
+		return "does not have the active cluster key"
 	case p.Standing != "":
 		return "is degraded (" + p.Standing + ")"
 	case p.SkewMS > 0:
-		return fmt.Sprintf("has a clock that is off the others' by +%s, and at most %s is allowed", skew, h.MaxSkew)
+		return fmt.Sprintf("has a clock skew of +%s; the limit is %s", skew, h.MaxSkew)
 	case p.SkewMS < 0:
-		return fmt.Sprintf("has a clock that is off the others' by %s, and at most %s is allowed", skew, h.MaxSkew)
+		return fmt.Sprintf("has a clock skew of %s; the limit is %s", skew, h.MaxSkew)
 	case unwilling != "":
 		return unwilling
 	case p.Applied+MaxMissing < commit:
-		return fmt.Sprintf("is too far behind: it has applied entry %d of %d, and may lack %d", p.Applied, commit, MaxMissing)
+		return fmt.Sprintf("is too far behind: it has applied entry %d of %d, and the maximum lag is %d", p.Applied, commit, MaxMissing)
 	}
 
 	return ""

@@ -17,20 +17,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Transfer hands leadership to a voter and returns when that voter leads: an entry of its own is applied
-// here. New changes are not proposed during the transfer. The next leader has all earlier ones.
+// Transfer transfers leadership to a voter and returns once this node has applied an entry from the
+// new leader. No writes are proposed during the transfer, and the new leader has all earlier ones.
 //
-// A caller whose answer was lost asks again. From names the leader that it wanted to
-// replace, so that leadership moves once.
+// req.From names the leader to replace, so that a retry after a lost response does not transfer
+// leadership a second time.
 func (h *Handover) Transfer(ctx context.Context, req cluster.TransferRequest, by access.Actor) (*cluster.Transferred, error) {
 	if err := core.MayDo(ctx, h.Node, by, access.Members, ""); err != nil {
 		return nil, err
 	}
 
-	// 1. Perhaps there is nothing left to do.
+	// 1. Check whether a transfer is still needed.
 	self := h.Node.Name()
 	done := req.From != "" && req.From != self
-	if req.Name == self || req.Name == h.Node.ID() || req.Name == "" && done {
+	if req.Name == self || req.Name == h.Node.ID() || (req.Name == "" && done) {
 		if err := h.Node.ConfirmLeadership(ctx); err != nil {
 			return nil, err
 		}
@@ -43,31 +43,30 @@ func (h *Handover) Transfer(ctx context.Context, req cluster.TransferRequest, by
 		return answer, nil
 	}
 
-	if done { // the request was for an earlier leader, and has been on its way since
+	if done { // a delayed request that was meant for an earlier leader
 		if err := h.Node.ConfirmLeadership(ctx); err != nil {
 			return nil, err
 		}
-		return nil, store.Errorf(store.CodeRefused, "leadership was not handed over to node %q: node %q leads by now, and no longer node %q, as when that was asked", req.Name, self, req.From).
-			WithHint("to let it lead anyway, ask again: cpctl cluster transfer %s", req.Name)
+		return nil, store.Errorf(store.CodeRefused, "leadership was not transferred to node %q: node %q has replaced node %q as the leader since the request", req.Name, self, req.From).
+			WithHint("to transfer it anyway, run the command again: cpctl cluster transfer %s", req.Name)
 	}
 
-	// 2. Hand over.
+	// 2. Transfer leadership.
 	to, err := h.Choose(req.Name)
 	if err != nil {
 		return nil, err
 	}
 
-	h.Log.Info("handing leadership over", "to", to.Name, "by", by.String())
+	h.Log.Info("transferring leadership", "to", to.Name, "by", by.String())
 	term := h.Raft.Term()
 	if err := h.HandTo(to); err != nil {
-		return nil, propose.NotProposed("leadership was not handed over to node " + to.Name + ": " + err.Error())
+		return nil, propose.NotProposed("leadership was not transferred to node " + to.Name + ": " + err.Error())
 	}
 
 	return h.awaitLeader(ctx, to, term)
 }
 
-// Choose returns the voter that shall lead: the named one, or the best if name is "".
-// It is an error if that voter cannot lead.
+// Choose returns the named voter, or the best one if name is "". It fails if that voter cannot lead.
 func (h *Handover) Choose(name string) (cluster.Member, error) {
 	all := h.successors()
 	if name == "" {
@@ -80,15 +79,15 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 		}
 		if s.unfit != "" {
 			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it %s", s.Name, s.unfit).
-				WithHint("node %q leads on; see: cpctl cluster status", h.Node.Name())
+				WithHint("node %q remains the leader; see: cpctl cluster status", h.Node.Name())
 		}
 		return s.Member, nil
 	}
 
 	for _, m := range h.Node.Members() {
 		if m.Name == name || m.ID == name {
-			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it has no vote", m.Name).
-				WithHint("node %q leads on; see: cpctl cluster members", h.Node.Name())
+			return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q cannot lead: it is a non-voter", m.Name).
+				WithHint("node %q remains the leader; see: cpctl cluster members", h.Node.Name())
 		}
 	}
 
@@ -98,7 +97,7 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 // best returns the first of the successors, if it may lead.
 func (h *Handover) best(all []successor) (cluster.Member, error) {
 	if len(all) == 0 {
-		return cluster.Member{}, store.Errorf(store.CodeRefused, "node %q is the only voter; there is no other to hand leadership to", h.Node.Name())
+		return cluster.Member{}, store.Errorf(store.CodeRefused, "cannot transfer leadership: node %q is the only voter", h.Node.Name())
 	}
 	if all[0].unfit == "" {
 		return all[0].Member, nil
@@ -108,15 +107,14 @@ func (h *Handover) best(all []successor) (cluster.Member, error) {
 	for _, s := range all {
 		reasons = append(reasons, s.Name+" "+s.unfit)
 	}
-	return cluster.Member{}, store.Errorf(store.CodeRefused, "no voter can lead instead of node %q", h.Node.Name()).WithHint("%s", strings.Join(reasons, "\n"))
+	return cluster.Member{}, store.Errorf(store.CodeRefused, "no voter can take over leadership from node %q", h.Node.Name()).WithHint("%s", strings.Join(reasons, "\n"))
 }
 
-// HandTo lets a voter lead. It returns when this node leads no longer, or with the
-// reason why it still does; within two election timeouts either way.
+// HandTo transfers leadership to a voter. Within two election timeouts, it returns nil if this node
+// has stepped down, or else an error.
 //
-// A voter that does not take entries is not asked. Raft takes no changes while a
-// transfer is under way, and one that begins behind another to such a voter may never
-// end (see WatchTransfers).
+// It first checks that the voter accepts entries. Raft rejects writes during a transfer, and
+// repeated transfers to a stalled voter can hang forever (see [Handover.WatchTransfers]).
 func (h *Handover) HandTo(m cluster.Member) error {
 	end, ok := h.Begin(m.Name)
 	if !ok {
@@ -141,10 +139,10 @@ func notAsked(err error) bool {
 	return slices.ContainsFunc(never, func(e error) bool { return errors.Is(err, e) })
 }
 
-// successionWait is how long the next leader may take to begin: an election more.
+// successionWait is how long to wait for the next leader. It allows for one extra election.
 const successionWait = 5 * time.Second
 
-// awaitLeader waits until the voter leads to which leadership was handed in a term.
+// awaitLeader waits until to is the leader in a term later than before.
 func (h *Handover) awaitLeader(ctx context.Context, to cluster.Member, before uint64) (*cluster.Transferred, error) {
 	ctx, cancel := context.WithTimeout(ctx, successionWait)
 	defer cancel()
@@ -164,16 +162,15 @@ func (h *Handover) awaitLeader(ctx context.Context, to cluster.Member, before ui
 		select {
 		case <-tick.C:
 		case <-h.Stopping:
-			return nil, propose.NotProposed("this node is stopping; leadership was handed over to node " + to.Name)
+			return nil, propose.NotProposed("this node is stopping; leadership was transferred to node " + to.Name)
 		case <-ctx.Done():
-			return nil, propose.NotProposed("leadership was handed over to node " + to.Name + ", which does not lead yet")
+			return nil, propose.NotProposed("leadership was transferred to node " + to.Name + ", which has not taken over yet")
 		}
 	}
 }
 
-// BeforeStop lets another voter lead before this node stops: the best one, or any that
-// answers. It spares the cluster an election. It returns once another node leads,
-// because this node's vote may be needed until then.
+// BeforeStop transfers leadership to the best responsive voter before a shutdown, which spares the
+// cluster an election timeout. It waits for the new leader, which may need this node's vote.
 func (h *Handover) BeforeStop() {
 	for _, to := range h.successors() {
 		if !to.answers {
@@ -190,6 +187,6 @@ func (h *Handover) BeforeStop() {
 		if err == nil || !h.Raft.IsLeader() {
 			return
 		}
-		h.Log.Warn("leadership was not handed over", "to", to.Name, "error", err)
+		h.Log.Warn("failed to transfer leadership", "to", to.Name, "error", err)
 	}
 }

@@ -14,39 +14,37 @@ import (
 )
 
 const (
-	// answerTimeout bounds one call to a voter. A longer call continues, and the next one is made in
-	// parallel: the connection may be dead.
+	// answerTimeout is how long to wait for one call to a voter. After that, the connection may be
+	// dead, so the next call starts while the first is still running.
 	answerTimeout = time.Second
 
-	// retryInterval is the pause before a voter is asked again that could not be reached.
+	// retryInterval is the delay before retrying an unreachable voter.
 	retryInterval = 20 * time.Millisecond
 
-	// membersInterval is how often a round that waits checks that its voters are still
-	// those of the cluster.
+	// membersInterval is how often a pending confirmation checks for a change of the voters.
 	membersInterval = 100 * time.Millisecond
 )
 
-// ErrMembersChanged ends a round whose voters are no longer those of the cluster.
-var ErrMembersChanged error = store.Errorf(store.CodeUnavailable, "the members changed while leadership was confirmed")
+// ErrMembersChanged means that the voters changed during a confirmation.
+var ErrMembersChanged error = store.Errorf(store.CodeUnavailable, "the membership changed while leadership was being confirmed")
 
-// errLaterTerm is the answer of a voter that knows of a later term.
+// errLaterTerm means that a voter has moved on to a later term.
 var errLaterTerm = errors.New("a voter is in a later term")
 
-// Voters asks the voters whether this node still leads. An answer counts if its
-// voter was asked after the round began. raft's VerifyLeader counts every answer
-// that comes in: a leader that stood still while another one was elected, or whose
-// line did, finds answers to what it sent before, and would believe them.
+// Voters confirms leadership with a majority of the voters. It counts only responses to requests
+// that were sent after the confirmation began. Raft's VerifyLeader counts any response, so a leader
+// that was paused or cut off during an election could be confirmed by stale responses.
 type Voters struct {
-	Ask func(s raft.Server, term uint64) error // nil: the voter was in this term when it was asked, and follows
+	Ask func(s raft.Server, term uint64) error // returns nil if the voter is a follower in term
 
 	mu     sync.Mutex
 	rounds map[raft.ServerID]*Rounds // one call to a voter at a time
 }
 
-// Confirm returns nil once a majority, this node included, has confirmed that it leads.
-// It gives up when a majority knows a later term, or when over is closed: a leader that
-// reaches no majority soon stops leading. changed reports whether the cluster has other
-// voters by now, since a voter that was removed never answers; it may be nil.
+// Confirm returns nil once a majority, including this node, has confirmed its leadership. It fails
+// when later terms rule out a majority, or when over is closed, which happens soon after a leader
+// loses its quorum. If changed is not nil, Confirm polls it to detect a change of the voters,
+// because a removed voter never responds.
 func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64, over <-chan struct{}, changed func() bool) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -75,14 +73,14 @@ func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64,
 		}()
 	}
 
-	// 2. Count the answers until a majority has confirmed, or cannot any more.
+	// 2. Count the responses until a majority is reached or becomes impossible.
 	missing := voters/2 + 1 - (voters - left)
 	var last error
 	tick := time.NewTicker(membersInterval)
 	defer tick.Stop()
 	for missing > 0 {
 		if left < missing {
-			return store.Errorf(store.CodeUnavailable, "too few voters confirm that this node leads: %v", last)
+			return store.Errorf(store.CodeUnavailable, "too few voters confirmed this node's leadership: %v", last)
 		}
 		select {
 		case err := <-answers:
@@ -104,7 +102,7 @@ func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64,
 	return nil
 }
 
-// askUntilAnswered is what a voter says, asked until it says something.
+// askUntilAnswered retries until a voter confirms the term or reports a later one.
 func (e *Voters) askUntilAnswered(ctx context.Context, s raft.Server, term uint64) error {
 	for {
 		round := e.roundsWith(s.ID).Next(func() (uint64, error) { return 0, e.Ask(s, term) })
@@ -124,7 +122,7 @@ func (e *Voters) askUntilAnswered(ctx context.Context, s raft.Server, term uint6
 	}
 }
 
-// roundsWith is the calls to one voter.
+// roundsWith returns the [Rounds] that serializes the calls to one voter.
 func (e *Voters) roundsWith(id raft.ServerID) *Rounds {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -137,8 +135,8 @@ func (e *Voters) roundsWith(id raft.ServerID) *Rounds {
 	return e.rounds[id]
 }
 
-// AskFollower sends a voter a heartbeat, as the leader of a term that this node has led, and wants the
-// answer of a follower in that term: it has not voted in a later one.
+// AskFollower sends a voter a heartbeat for a term in which this node was the leader. It returns nil
+// if the voter is still a follower in that term, and so has not voted in a later one.
 func AskFollower(t raft.Transport, self raft.ServerID, s raft.Server, term uint64) error {
 	from := t.EncodePeer(self, t.LocalAddr())
 	req := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(self), Addr: from}, Term: term}
@@ -147,7 +145,7 @@ func AskFollower(t raft.Transport, self raft.ServerID, s raft.Server, term uint6
 		var resp raft.AppendEntriesResponse
 		err := t.AppendEntries(s.ID, s.Address, &req, &resp)
 		if err == nil && (!resp.Success || resp.Term != term) {
-			err = fmt.Errorf("%w: %d, and not %d", errLaterTerm, resp.Term, term)
+			err = fmt.Errorf("%w: %d instead of %d", errLaterTerm, resp.Term, term)
 		}
 		answered <- err
 	}()
@@ -156,6 +154,6 @@ func AskFollower(t raft.Transport, self raft.ServerID, s raft.Server, term uint6
 	case err := <-answered:
 		return err
 	case <-time.After(answerTimeout):
-		return fmt.Errorf("no answer within %s", answerTimeout)
+		return fmt.Errorf("no response within %s", answerTimeout)
 	}
 }

@@ -2,15 +2,14 @@ package leadership
 
 import "time"
 
-// ClockSkew is the reason of a node whose clock is off the cluster's.
+// ClockSkew is the status code of a node whose clock differs too much from the cluster time.
 const ClockSkew = "clock_skew"
 
-// clockPause is the time between two times that a node hands leadership over because of
-// its clock.
+// clockPause is the minimum time between two transfers that are caused by clock skew.
 const clockPause = 10 * time.Second
 
-// Yield hands leadership over when this node cannot do what a leader has to, and another
-// voter can. The leader calls it again and again, with the same backoff.
+// Yield transfers leadership if this node is unfit to lead and another voter is fit. The leader
+// calls it periodically with the same backoff.
 func (h *Handover) Yield(backoff *Backoff) {
 	reason := h.reasonToYield()
 	if reason == "" {
@@ -32,11 +31,11 @@ func (h *Handover) Yield(backoff *Backoff) {
 		if to.unfit != "" {
 			return
 		}
-		if reason == ClockSkew && to.clockOffset.Abs() > h.MaxSkew/2 { // it might find itself off as well, and hand leadership back
+		if reason == ClockSkew && to.clockOffset.Abs() > h.MaxSkew/2 { // it might detect skew too, and transfer leadership back
 			continue
 		}
 
-		h.Log.Warn("this node cannot lead as it is; handing leadership over", "to", to.Name, "reason", reason)
+		h.Log.Warn("this node is unfit to lead; transferring leadership", "to", to.Name, "reason", reason)
 		err := h.HandTo(to.Member)
 		if err == nil {
 			if reason == ClockSkew {
@@ -47,17 +46,17 @@ func (h *Handover) Yield(backoff *Backoff) {
 		}
 
 		failed = true
-		h.Log.Warn("leadership was not handed over", "to", to.Name, "error", err)
+		h.Log.Warn("failed to transfer leadership", "to", to.Name, "error", err)
 	}
 
-	if failed { // no changes were possible during the attempt
+	if failed { // back off, because each attempt blocks writes
 		backoff.wait(time.Now())
-		h.Log.Warn("no voter takes leadership over", "again_in", backoff.pause)
+		h.Log.Warn("no voter took over leadership", "again_in", backoff.pause)
 	}
 }
 
-// reasonToYield says why this node should not lead, "" if it may. A node that has handed
-// over because of its clock a moment ago does not do so again.
+// reasonToYield returns the reason why this node should not lead, or "". It ignores clock skew for
+// clockPause after a transfer for that reason.
 func (h *Handover) reasonToYield() string {
 	reason := h.Unfit()
 	last := h.clockYielded.Load()
@@ -67,8 +66,7 @@ func (h *Handover) reasonToYield() string {
 	return reason
 }
 
-// Backoff is how long a leader that could not hand over waits before it tries again. No changes are possible
-// while it tries.
+// Backoff delays the next attempt after a failed transfer, because each attempt blocks writes.
 type Backoff struct {
 	next  time.Time // when the next attempt may begin
 	pause time.Duration

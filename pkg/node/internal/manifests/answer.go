@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// answerRepeated answers a request that was carried out before.
+// answerRepeated responds to a retry from the record of the original request.
 func answerRepeated(known *applier.Result) (*cluster.Applied, error) {
 	if known.Refusal != nil {
 		return nil, known.Refusal
@@ -26,9 +26,8 @@ func answerRepeated(known *applier.Result) (*cluster.Applied, error) {
 	}, nil
 }
 
-// refuse returns a refusal. If the request was sent before, the refusal becomes the answer
-// to every attempt: one that is still on its way must not be carried out after its caller
-// was told otherwise.
+// refuse returns err. For a retried request, it first commits the rejection, so that a delayed
+// earlier attempt cannot take effect after the caller was told that it failed.
 func (a *Applier) refuse(ctx context.Context, r *request, err error) error {
 	var refusal *store.Error
 	if r.mode.dryRun() || !r.Again || !errors.As(err, &refusal) || refusal.Code == store.CodeUnavailable {

@@ -22,19 +22,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Operation is the name by which the state remembers that manifests were applied.
+// Operation is the name of an apply in the request table and the history.
 const Operation = "apply"
 
 const (
-	// maxPlans bounds how often a change is planned again because others changed one of its documents.
+	// maxPlans limits how often a change is replanned after concurrent writes to its documents.
 	maxPlans = 16
 
-	// maxInline is how many bytes of documents a command takes. More go into the stage. In
-	// the JSON of a command they are a third longer.
+	// maxInline is the most document bytes in one command; larger changes are staged. Documents
+	// grow by a third when they are encoded in a command.
 	maxInline = 128 << 10
 
-	// maxListed bounds how many clients without a secret an error lists, and maxRecorded the
-	// faults of a refusal that is put on record.
+	// maxListed limits the clients without a secret that an error lists. maxRecorded limits the
+	// field errors in a committed rejection.
 	maxListed   = 1000
 	maxRecorded = 100
 
@@ -42,19 +42,19 @@ const (
 	patience = time.Minute
 )
 
-// level is what sys.change needs of the cluster's rules.
+// level is the cluster level that sys.change requires.
 const level = 2
 
-// Options are what an applier needs of its node.
+// Options configure an [Applier].
 type Options struct {
 	Node    core.Node
 	Keys    restore.Keys
 	Gate    *propose.WriterGate // shut while a restore commits
-	Turn    *staging.Turn       // to use the stage
+	Turn    *staging.Turn       // grants exclusive use of the stage
 	Levels  core.Levels
-	Clock   func() store.Time                          // of the cluster; command time may be ahead of it
+	Clock   func() store.Time                          // cluster time; command time may be ahead of it
 	HasRoom func() error                               // whether a majority has disk space for a change
-	Save    func(*store.Image) (*cluster.Saved, error) // keeps the state as it is before a restore
+	Save    func(*store.Image) (*cluster.Saved, error) // archives the state before a restore
 	Log     *slog.Logger
 
 	Deletions *restore.Deletions // keeps an archive before tenants are deleted
@@ -69,7 +69,7 @@ type Applier struct {
 // New returns the applier of a node.
 func New(o Options) *Applier { return &Applier{Options: o, hashes: newHashes()} }
 
-// request is an apply on its way.
+// request holds the state of one apply.
 type request struct {
 	*cluster.ApplyRequest
 	mode   mode
@@ -80,26 +80,26 @@ type request struct {
 	saved  *cluster.Saved // the state before a restore
 	need   complete.Need  // of the newest plan
 
-	forgets bool // the cluster cannot take the level at which it remembers secrets that have ended
+	forgets bool // the cluster cannot be raised to the level that tracks revoked secrets
 
-	// effects describes what the request has done to the level of the cluster, over all its plans.
+	// effects accumulates the request's changes to the cluster's level across all its plans.
 	effects cluster.SideEffects
 
-	timeSet *store.Doc // on record when the request came
+	timeSet *store.Doc // the record of the last time reset when the request arrived
 
-	boundUID string          // of the tenant to which the caller is bound, when the request came
+	boundUID string          // UID of the caller's tenant when the request arrived
 	tenants  tenantUIDs      // of the newest plan
 	replaced map[string]bool // slugs of the tenants that the newest plan replaces
 }
 
-// Apply brings the state to what manifests want. Only the leader does it.
+// Apply changes the state to match the manifests. It runs only on the leader.
 //
-// The errors are as those of a write: a refusal that lists the faults of all documents, unavailable when
-// certainly nothing was changed, unknown_outcome otherwise.
+// As for other writes, an error is a rejection that lists the problems in all documents,
+// "unavailable" if nothing was changed, or "unknown_outcome".
 func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted []plan.Wanted, by access.Actor) (*cluster.Applied, error) {
 	mode := modeOf(req)
 
-	// 1. Who may ask for this.
+	// 1. Validate and authorize the request.
 	if _, err := a.Node.Lead(ctx); err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 		return nil, err
 	}
 
-	// 2. Everything is compared with a state that is no older than the request.
+	// 2. Make sure that the state is no older than the request.
 	if err := a.Node.ConfirmLeadership(ctx); err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 		r.digest = digestOf(req, wanted, key) // earlier versions digested the whitespace, too
 	}
 
-	// 3. It is planned again until no document changes under it.
+	// 3. Plan and commit, and start over if a document changes concurrently.
 	for range maxPlans {
 		answer, stale, err := a.try(ctx, r)
 		if answer != nil && answer.Replayed && req.PruneTenants {
@@ -147,17 +147,17 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 			return answer, err
 		}
 	}
-	return nil, store.Errorf(store.CodeConflict, "documents changed %d times while the manifests were applied", maxPlans).
-		WithHint("nothing was changed by it; try again")
+	return nil, store.Errorf(store.CodeConflict, "objects were modified %d times while the manifests were being applied", maxPlans).
+		WithHint("this request changed nothing; try again")
 }
 
-// errTimeSet is the answer to a request whose age was measured by another command time.
-var errTimeSet = propose.NotProposed("the time of the cluster was set back in the meantime")
+// errTimeSet means that a time reset has invalidated the request's age.
+var errTimeSet = propose.NotProposed("the cluster time was set back in the meantime")
 
-// try plans the change for the newest state and carries it out. stale says that it had no
-// effect, because others changed one of its documents.
+// try plans the change against the latest state and commits it. stale reports that nothing changed
+// and the caller should retry, usually because of a concurrent write.
 func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied, stale bool, err error) {
-	// 1. The request may have been carried out before.
+	// 1. Check whether the request was already executed.
 	img := a.Node.Image()
 	if img.Get(applier.TimePath) != r.timeSet {
 		return nil, false, errTimeSet
@@ -172,7 +172,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		return answer, false, err
 	}
 
-	// 2. What changes.
+	// 2. Compute and validate the plan.
 	r.made.now = complete.Real(now, a.Clock())
 	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() // the caller has seen the difference
 	r.KeepTenants = keepsTenants(r.by)
@@ -182,7 +182,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	}
 	p, err := plan.New(img, wanted, r.Options, r.made)
 	if err != nil {
-		return nil, false, a.refuse(ctx, r, withFaultsOfState(img, p, command, err))
+		return nil, false, a.refuse(ctx, r, withStateErrors(img, p, command, err))
 	}
 
 	answer = cluster.AppliedBy(p)
@@ -195,8 +195,8 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	answer.RevocationsChecked = r.mode.restores()
 	answer.SetInherited(slices.Sorted(maps.Keys(r.replaced)))
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
-		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the difference is another one by now than the one that was shown; nothing was changed").
-			WithHint("look at it again with cpctl diff, and make a new plan if you had one"))
+		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the diff has changed since it was shown; nothing was changed").
+			WithHint("review it again with cpctl diff, and create a new plan if you used one"))
 	}
 	if len(p.Objects) == 0 {
 		return answer, false, nil
@@ -218,14 +218,14 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		return answer, false, nil
 	}
 
-	// 3. What a higher level of rules has is planned at that level.
+	// 3. Raise the cluster's level if necessary, and then plan again.
 	raised, err := a.reachLevel(ctx, r, p, img)
 	if err != nil || raised {
 		return nil, raised, err
 	}
 	answer.RevocationUnrecorded = r.effects.RevocationUnrecorded
 
-	// 4. All at once.
+	// 4. Commit all changes atomically.
 	if r.Planned != nil {
 		r.Planned(answer.Objects)
 	}
@@ -258,7 +258,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 
 	answer.Index = outcome.Index
 	answer.Revision = outcome.Result.Revision
-	a.Log.Info("manifests were applied", "objects", len(p.Objects), "revision", answer.Revision, "owner", r.Owner, "actor", r.by.String())
+	a.Log.Info("applied manifests", "objects", len(p.Objects), "revision", answer.Revision, "owner", r.Owner, "actor", r.by.String())
 	return answer, false, nil
 }
 
@@ -272,7 +272,7 @@ func deletedTenants(p *plan.Plan) (slugs []string) {
 	return slugs
 }
 
-// command makes the command of the request, without its mutation.
+// command returns the request's command without its mutation.
 func (r *request) command(img *store.Image, now store.Time) *mutation.Command {
 	c := &mutation.Command{ID: r.RequestID, Digest: r.digest, Op: r.mode.operation(), Actor: r.by.String(), Time: now, Level: complete.Level(img)}
 	if !r.NoTime {

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// carryOut puts the change into the log.
+// carryOut proposes the planned change, inline if possible and otherwise through the stage.
 func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome
 	if err := a.HasRoom(); err != nil {
@@ -29,7 +29,7 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 		size += len(d.Bytes) + len(d.Path)
 	}
 	// Replacing a tenant closes the gate, which only the holder of the stage's turn may do.
-	if size <= maxInline && len(r.replaced) == 0 && (r.mode.restores() || judgedAlike(docs)) {
+	if size <= maxInline && len(r.replaced) == 0 && (r.mode.restores() || allValid(docs)) {
 		change, err := changeOf(img, docs, "")
 		if err != nil {
 			return none, err
@@ -39,9 +39,9 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 	return a.carryOutStaged(ctx, r, img, docs)
 }
 
-// judgedAlike reports whether applying finds no fault in documents that this node has
-// accepted. It would in one that had the fault before, unless the document is staged.
-func judgedAlike(docs []mutation.StageDoc) bool {
+// allValid reports whether docs pass the applier's validation. The leader tolerates errors that a
+// stored document already has, but the applier does so only for staged documents.
+func allValid(docs []mutation.StageDoc) bool {
 	return !slices.ContainsFunc(docs, func(d mutation.StageDoc) bool {
 		if d.Bytes == nil {
 			return false
@@ -51,7 +51,7 @@ func judgedAlike(docs []mutation.StageDoc) bool {
 	})
 }
 
-// carryOutStaged brings the documents into the stage first, while others keep writing.
+// carryOutStaged uploads the documents to the stage, without blocking other writes, and commits them.
 func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Image, docs []mutation.StageDoc) (propose.Outcome, error) {
 	var none propose.Outcome
 	end, err := a.Turn.Take(ctx, staging.Caller{What: Operation, Request: r.RequestID, Actor: r.by.String(), Since: a.Node.Now()}, patience)
@@ -87,10 +87,11 @@ func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Ima
 	return outcome, nil
 }
 
-// notApplied says of an error that came before the change itself that nothing was changed.
+// notApplied converts an unknown outcome during staging to "unavailable", since the change itself
+// was not proposed.
 func notApplied(err error) error {
 	if errors.Is(err, store.ErrUnknown) {
-		return propose.NotProposed("this node lost the lead while the documents were uploaded")
+		return propose.NotProposed("this node lost leadership while the objects were being uploaded")
 	}
 	return err
 }
@@ -137,8 +138,8 @@ func (r *request) checkIssuers(img *store.Image, issuers complete.Issuers) error
 	return issuers.Check(img)
 }
 
-// changeOf makes the mutation of a change that was computed from a state. stage is the id
-// of the stage that has the documents, "" if the mutation itself has them.
+// changeOf returns the mutation for a change that was planned against img. stage is the ID of the
+// stage that holds the documents, or "" to include them in the mutation.
 func changeOf(img *store.Image, docs []mutation.StageDoc, stage string) (mutation.Mutation, error) {
 	paths := make([]string, len(docs))
 	for i, d := range docs {

@@ -28,8 +28,8 @@ func compacted(wanted []plan.Wanted) []plan.Wanted {
 	return wanted
 }
 
-// digestOf returns the digest by which a repeated request is known: of what was asked for,
-// and nothing about the call. It must be the same in every version, so the fields of
+// digestOf returns the digest that identifies retries of a request. It covers the requested change
+// but no details of the attempt. It must be the same in every version, so the fields of
 // [plan.Options] cannot change.
 func digestOf(req *cluster.ApplyRequest, wanted []plan.Wanted, key interface{ Write([]byte) [32]byte }) store.RequestDigest {
 	sum := sha256.New()

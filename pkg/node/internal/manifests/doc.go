@@ -1,4 +1,4 @@
-// Package manifests brings the state to what manifests want, all of it at one revision or
-// nothing. Package plan computes what changes; this one authorizes it, puts it into the
-// log, and answers. Begin reading at Applier.Apply.
+// Package manifests applies manifests to the state atomically, at a single revision. Package plan
+// computes the changes, and this package authorizes and commits them. Start reading at
+// [Applier.Apply].
 package manifests

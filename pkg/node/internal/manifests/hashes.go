@@ -11,23 +11,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// maxHashes is how many secrets are remembered at least. It is more than the clients of most
-// clusters, and takes a few megabytes.
+// maxHashes is the minimum capacity of each cache. It exceeds the number of clients in most
+// clusters, and costs a few megabytes.
 const maxHashes = 20_000
 
-// hashes makes and checks the slow hashes of client secrets. It remembers the results, so that
-// a repeated request continues where the last attempt ended. A secret is known by its mark, which
-// the state has as well, and is not kept.
+// hashes computes and verifies the slow hashes of client secrets. It caches the results, so that a
+// retry resumes where the last attempt stopped. The caches are keyed by the secret's mark, a keyed
+// digest that is also in the state, and never hold the secret.
 type hashes struct {
 	hash   func(secret string, salt [16]byte) string
 	verify func(hash, secret string) bool
-	turns  chan struct{} // one for each processor: a hash takes 19 MiB
+	turns  chan struct{} // semaphore with one slot per CPU; each hash uses 19 MiB
 
 	made    recent[string, string] // by mark
 	checked recent[check, bool]
 }
 
-// check is the question whether a hash is that of a secret.
+// check is the cache key for verifying a secret against a hash.
 type check struct{ hash, mark string }
 
 func newHashes() *hashes {
@@ -40,7 +40,7 @@ func newHashes() *hashes {
 	}
 }
 
-// of returns a hash of a secret, the same one for the same mark.
+// of returns the hash of a secret. The same mark always gives the same hash.
 func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err error) {
 	salt := complete.SaltOf(mark)
 	if pki.IsGenerated(secret) {
@@ -57,7 +57,7 @@ func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err 
 	return hash, err
 }
 
-// is reports whether a hash is that of a secret.
+// is reports whether hash matches secret.
 func (h *hashes) is(ctx context.Context, hash, secret, mark string) (is bool, err error) {
 	if strings.HasPrefix(hash, "sha256$") { // fast
 		return pki.VerifySecret(hash, secret), nil
@@ -74,7 +74,7 @@ func (h *hashes) is(ctx context.Context, hash, secret, mark string) (is bool, er
 	return is, err
 }
 
-// inTurn does the work when a processor is free for it, unless the caller has gone by then.
+// inTurn runs work once a CPU is free, unless ctx is done first.
 func (h *hashes) inTurn(ctx context.Context, work func()) error {
 	select {
 	case h.turns <- struct{}{}:
@@ -88,8 +88,7 @@ func (h *hashes) inTurn(ctx context.Context, work func()) error {
 	return nil
 }
 
-// outOfTime returns the error of a request whose caller has gone, or whose time was over before
-// its change was proposed.
+// outOfTime returns an "unavailable" error if ctx is canceled or past its deadline.
 func outOfTime(ctx context.Context) error {
 	switch {
 	case ctx.Err() == nil:
@@ -97,6 +96,6 @@ func outOfTime(ctx context.Context) error {
 	case errors.Is(ctx.Err(), context.Canceled):
 		return propose.NotProposed(propose.CallerGone)
 	}
-	return propose.NotProposed("the time was over while secrets were hashed").
-		WithHint("the same command continues from there; or give it more time with --timeout")
+	return propose.NotProposed("timed out while hashing secrets").
+		WithHint("run the command again to resume, or increase --timeout")
 }

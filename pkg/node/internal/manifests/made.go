@@ -13,15 +13,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// made is what the leader makes for one request, once. Planning it again for a newer state
-// uses the same values. It is the source of a plan.
+// made holds the UIDs and secret hashes that are generated for one request, so that replanning
+// reuses them. It supplies these values to package plan.
 type made struct {
-	ctx     context.Context // of the request: no secret is hashed after its end
+	ctx     context.Context // the request's context; hashing stops when it is done
 	hashes  *hashes
 	hasRoom func() error // asked before the first slow hash
 	key     pki.RequestKey
 	by      access.Actor
-	dry     bool // nothing of it will be stored
+	dry     bool // the values will not be stored
 	now     store.Time
 
 	mu      sync.Mutex // guards the fields below
@@ -36,7 +36,7 @@ func (a *Applier) newMade(ctx context.Context, key pki.RequestKey, by access.Act
 	}
 }
 
-// Meta returns what the server notes in a document that is new or changed.
+// Meta returns the server-managed metadata for a new or changed document.
 func (m *made) Meta() store.Meta {
 	return store.Meta{CreatedAt: m.now, UpdatedAt: m.now, UpdatedBy: m.by.String()}
 }
@@ -57,7 +57,7 @@ func (m *made) UID(ref store.Ref) (string, error) {
 
 // Secret hashes a secret.
 func (m *made) Secret(ref store.Ref, plain string) (store.Secret, error) {
-	if err := outOfTime(m.ctx); err != nil { // then HasSecret knows nothing
+	if err := outOfTime(m.ctx); err != nil { // HasSecret may have returned false without checking
 		return store.Secret{}, err
 	}
 
@@ -68,9 +68,9 @@ func (m *made) Secret(ref store.Ref, plain string) (store.Secret, error) {
 		return s, nil
 	}
 	if plain == "" || len(plain) > complete.MaxImportedSecret {
-		return store.Secret{}, store.Errorf(store.CodeInvalid, "the client secret has %d bytes; it has 1 to %d", len(plain), complete.MaxImportedSecret)
+		return store.Secret{}, store.Errorf(store.CodeInvalid, "the client secret has %d bytes; it must have 1 to %d", len(plain), complete.MaxImportedSecret)
 	}
-	if m.dry { // a slow hash for each of thousands of clients, and for nothing
+	if m.dry { // skip the slow hash, which would be discarded
 		return store.Secret{Hint: pki.SecretHint(plain), Hash: "$none$-"}, nil
 	}
 	if err := m.hasRoom(); err != nil {
@@ -89,9 +89,9 @@ func (m *made) Secret(ref store.Ref, plain string) (store.Secret, error) {
 	return s, nil
 }
 
-// HasSecret reports whether a stored secret is this one. By its mark that is known at once;
-// a secret from before there were marks is compared by its hash. So is one whose mark may be of
-// another cluster, from whose archive it came, if that is fast.
+// HasSecret reports whether a stored secret equals plain. It compares marks first. It verifies the
+// hash if the secret has no mark, and also if the hash is fast, because the mark of a secret from
+// another cluster's archive never matches.
 func (m *made) HasSecret(ref store.Ref, stored store.Secret, plain string) bool {
 	mark := m.key.SecretMark(ref.Tenant, ref.Name, plain)
 	if stored.Mark == mark {

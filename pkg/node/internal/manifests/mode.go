@@ -12,7 +12,7 @@ type mode struct {
 	source source
 }
 
-// action is how far a request is carried out.
+// action is how much of a request is executed.
 type action int
 
 const (

@@ -11,14 +11,14 @@ import (
 // authorizeRequest checks the caller's access to the tenants in a request before any state is
 // compared. [Applier.authorizePlan] checks the individual changes once they are known.
 func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants bool, by access.Actor) error {
-	// A difference tells whether a client has a secret that was sent, which is not for readers.
+	// A diff reveals whether a client has a given secret, which readers must not learn.
 	secrets := slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.NamesSecret() })
 	archived := slices.ContainsFunc(wanted, func(w plan.Wanted) bool { return w.Archived != nil })
 	action := access.Write
 	switch {
 	case archived != mode.restores():
-		return store.Errorf(store.CodeInvalid, "archived documents are for a restore, and manifests are not")
-	case archived: // whole documents decide on everything in them
+		return store.Errorf(store.CodeInvalid, "a restore accepts only archived objects, and an apply only manifests")
+	case archived: // archived documents set every field, including server-managed ones
 		return a.Node.Authorize(by, access.Restore, "")
 	case !secrets && !needsWriteAccess(mode, by):
 		action = access.Read
@@ -47,8 +47,8 @@ func needsWriteAccess(mode mode, by access.Actor) bool {
 	return mode.action == actionCommit || (mode.action == actionCheck && !onlyReads(by))
 }
 
-// onlyReads reports whether a caller may change nothing at all. The rights of the operator who will apply the
-// manifests are not known then.
+// onlyReads reports whether a caller has no write access. The permissions of the operator who will
+// apply the manifests are then unknown.
 func onlyReads(by access.Actor) bool { return access.Check(by, access.Write, by.Tenant) != nil }
 
 // keepsTenants reports whether the caller, or the operator for whom a reader compares, may not
@@ -68,7 +68,7 @@ func (a *Applier) authorizePlan(r *request, p *plan.Plan) error {
 		if err != nil {
 			return err
 		}
-		ref.Name = "" // rights are those on a tenant and its contents
+		ref.Name = "" // permissions apply per tenant, not per object
 		if asked[ref] {
 			continue
 		}

@@ -2,8 +2,8 @@ package manifests
 
 import "sync"
 
-// recent has the values of the keys that were used last: most of them at least, and twice as many
-// at most. It may be used by several goroutines.
+// recent is a cache of recently used keys that keeps between most and 2*most entries once it is
+// full. It is safe for concurrent use.
 type recent[K comparable, V any] struct {
 	most int
 
@@ -11,7 +11,7 @@ type recent[K comparable, V any] struct {
 	newer, older map[K]V
 }
 
-// get returns the value of a key, and false if there is none any more.
+// get returns the cached value for key.
 func (r *recent[K, V]) get(key K) (value V, ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -26,7 +26,7 @@ func (r *recent[K, V]) get(key K) (value V, ok bool) {
 	return value, ok
 }
 
-// put notes the value of a key.
+// put caches a value.
 func (r *recent[K, V]) put(key K, value V) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,8 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkArchivedKeys refuses signing keys and secrets of an archive that this cluster cannot
-// open.
+// checkArchivedKeys rejects archived signing keys and secrets that this cluster cannot decrypt.
 func (a *Applier) checkArchivedKeys(wanted []plan.Wanted) error {
 	tx := store.NewImage().Begin()
 	for i := range wanted {
@@ -19,7 +18,7 @@ func (a *Applier) checkArchivedKeys(wanted []plan.Wanted) error {
 		}
 		doc, err := complete.Stored(w.Ref(), w.Manifest)
 		if err != nil {
-			return store.Errorf(store.CodeInvalid, "%s is no %s", w.Ref(), w.Kind)
+			return store.Errorf(store.CodeInvalid, "%s is not a valid %s", w.Ref(), w.Kind)
 		}
 		if err := tx.Load(w.Ref().Path(), store.Encode(doc)); err != nil {
 			return store.Errorf(store.CodeInvalid, "%v", err)
@@ -29,7 +28,7 @@ func (a *Applier) checkArchivedKeys(wanted []plan.Wanted) error {
 	return a.Keys.CheckArchive(sealed)
 }
 
-// sealed returns the manifests with the secrets in their settings sealed.
+// sealed returns the manifests with their secret settings encrypted.
 func (a *Applier) sealed(img *store.Image, r *request) ([]plan.Wanted, error) {
 	if !slices.ContainsFunc(r.wanted, func(w plan.Wanted) bool { return len(store.SecretTexts(w.Manifest)) > 0 }) {
 		return r.wanted, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// check refuses a plan that the caller may not carry out, or that applying would refuse.
+// check rejects a plan that the caller may not execute, or that the applier would reject.
 func (a *Applier) check(img *store.Image, r *request, p *plan.Plan, command *mutation.Command) error {
 	if err := a.authorizePlan(r, p); err != nil {
 		return err
@@ -27,14 +27,14 @@ func (a *Applier) check(img *store.Image, r *request, p *plan.Plan, command *mut
 		if err := checkDeletes(p.Count(plan.Delete), r.MaxDeletes); err != nil {
 			return err
 		}
-		if r.mode.source != fromHistory { // a client that was deleted comes back without its secrets
+		if r.mode.source != fromHistory { // undo restores a deleted client without its secrets
 			if err := r.needSecrets(p); err != nil {
 				return err
 			}
 		}
 	}
 
-	if r.Brief { // a large change is judged once before it is staged, and once when it is applied
+	if r.Brief { // the preview validated the change, and the applier validates it again
 		return nil
 	}
 	if refusal := refusalOf(img, p, command); refusal != nil {
@@ -52,14 +52,13 @@ func checkDeletes(deleted, most int) error {
 	if deleted > 1 {
 		objects = fmt.Sprintf("%d objects", deleted)
 	}
-	return store.Errorf(store.CodeRefused, "%s would be deleted, and at most %d may be; nothing was changed", objects, most).
-		WithHint("look at them with cpctl diff, then allow them with %s%d", errtext.MaxDeletesFlag, deleted)
+	return store.Errorf(store.CodeRefused, "%s would be deleted, but the limit is %d; nothing was changed", objects, most).
+		WithHint("review the deletions with cpctl diff, then allow them with %s%d", errtext.MaxDeletesFlag, deleted)
 }
 
 const missingSecret = "is missing: " + errtext.SecretAdvice
 
-// needSecrets returns an error with the clients that authenticate with a secret and have
-// none, nil if there are none.
+// needSecrets returns an error that lists the clients that need a secret but have none.
 func (r *request) needSecrets(p *plan.Plan) error {
 	follows := map[string]bool{}
 	for i := range r.wanted {
@@ -80,14 +79,14 @@ func (r *request) needSecrets(p *plan.Plan) error {
 	return store.Invalid("the change", missing)
 }
 
-// refusalOf returns why applying would refuse a plan, nil if it would not.
+// refusalOf returns the error with which the applier would reject a plan, or nil.
 func refusalOf(img *store.Image, p *plan.Plan, command *mutation.Command) *store.Error {
 	return applier.CheckDocuments(img, command, p.Documents())
 }
 
-// withFaultsOfState adds to the faults of some manifests those that only the state can tell
-// of the others, so that all of them are named at once.
-func withFaultsOfState(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
+// withStateErrors extends the validation errors of some manifests with the applier's errors for the
+// others, so that the caller sees all problems at once.
+func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
 	var invalid *store.Error
 	if p == nil || !errors.As(err, &invalid) || invalid.Code != store.CodeInvalid {
 		return err
@@ -98,20 +97,20 @@ func withFaultsOfState(img *store.Image, p *plan.Plan, command *mutation.Command
 	return invalid
 }
 
-// accept judges the documents of a plan, and notes which level of rules they need. A restore can
-// bring back those that no request could bring in.
+// accept validates a plan's documents and stores the level that they need in r.need. A restore may
+// include documents that would be rejected in any other request.
 func (r *request) accept(img *store.Image, p *plan.Plan) error {
 	need, err := complete.Accept(img, p.Documents())
 	if err != nil && !r.mode.restores() {
 		return err
 	}
 	if err != nil && need.Level < complete.StoredLevel {
-		need = complete.Need{Level: complete.StoredLevel, Because: "restoring what no request could bring in"}
+		need = complete.Need{Level: complete.StoredLevel, Because: "restoring objects that fail current validation"}
 	}
 	if need.Level < level {
 		need = complete.Need{Level: level, Because: "applying manifests"}
 	}
-	if r.mode.restores() { // the secrets of a client are kept, or are those of another one
+	if r.mode.restores() { // a restore keeps a client's secrets, or replaces the whole client
 		need.Ends = ""
 	}
 	if level, because := r.revokedAccess(img, r.made.now).Level(); level > need.Level {

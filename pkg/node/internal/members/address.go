@@ -37,7 +37,7 @@ func (m *Membership) KeepAddress() {
 	}
 	m.Node.Go(func(ctx context.Context) {
 		defer m.telling.Store(false)
-		m.tellAddress(all, self.Address)
+		m.announceAddress(all, self.Address)
 
 		select {
 		case <-time.After(movePause):
@@ -46,14 +46,14 @@ func (m *Membership) KeepAddress() {
 	})
 }
 
-// tellAddress makes one attempt to notify the leader and logs any new failure.
-func (m *Membership) tellAddress(all []cluster.Member, known string) {
+// announceAddress makes one attempt to notify the leader and logs any new failure.
+func (m *Membership) announceAddress(all []cluster.Member, known string) {
 	if m.movedAt.IsZero() {
 		m.movedAt = time.Now()
 		m.Log.Info("this node's address has changed; notifying the leader", "known", known, "now", m.Identity.Advertise)
 	}
 
-	err := m.tellLeader(all)
+	err := m.notifyLeader(all)
 	if err == nil {
 		m.movedAt = time.Time{}
 		return
@@ -70,11 +70,11 @@ func (m *Membership) tellAddress(all []cluster.Member, known string) {
 	m.Log.Warn("the cluster still uses this node's old address", "known", known, "now", m.Identity.Advertise, "error", err, "hint", hint)
 }
 
-var errNobodyThere = errors.New("no other member responds at its known address")
+var errNoMemberResponds = errors.New("no other member responds at its known address")
 
-// tellLeader sends this node's address to the leader, which may be this node, and falls back to the
+// notifyLeader sends this node's address to the leader, which may be this node, and falls back to the
 // other members. It returns nil once a member has forwarded the address.
-func (m *Membership) tellLeader(all []cluster.Member) error {
+func (m *Membership) notifyLeader(all []cluster.Member) error {
 	ctx, cancel := context.WithTimeout(context.Background(), moveWait)
 	defer cancel()
 
@@ -88,7 +88,7 @@ func (m *Membership) tellLeader(all []cluster.Member) error {
 	if leader, known := m.Raft.Leader(); known && leader.ID != m.Identity.NodeID {
 		ask = append([]cluster.Member{leader}, all...)
 	}
-	err = errNobodyThere
+	err = errNoMemberResponds
 	for _, member := range ask {
 		if member.ID == m.Identity.NodeID {
 			continue
@@ -98,7 +98,7 @@ func (m *Membership) tellLeader(all []cluster.Member) error {
 		if e == nil {
 			return nil
 		}
-		if ctx.Err() == nil && (err == errNobodyThere || !errors.Is(e, store.ErrUnavailable)) {
+		if ctx.Err() == nil && (err == errNoMemberResponds || !errors.Is(e, store.ErrUnavailable)) {
 			err = e
 		}
 	}

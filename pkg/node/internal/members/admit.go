@@ -16,7 +16,7 @@ import (
 func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 	if _, err := m.Node.Lead(ctx); err != nil {
 		if req.Moved {
-			m.Moved.heardOf(ctx, req)
+			m.Moved.noteAnnounced(ctx, req)
 		}
 		return err
 	}

@@ -111,7 +111,7 @@ func (m *Members) RemoveLost(over <-chan struct{}) {
 
 // RemoveOneLost removes a lost member, unless it responds again or too few voters would remain.
 func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, index uint64, member cluster.Member) error {
-	ctx, cancel := context.WithTimeout(context.Background(), choreTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), autoChangeTimeout)
 	defer cancel()
 	if err := m.Lock(ctx); err != nil {
 		return err

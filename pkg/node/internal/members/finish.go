@@ -16,7 +16,7 @@ import (
 // revokes them shortly afterward.
 func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest, leaving mutation.Leaving) (*cluster.Removal, error) {
 	if req.Left {
-		return m.takeOutLocked(leaving)
+		return m.removeFromRaftLocked(leaving)
 	}
 	return m.finishLocked(ctx, leaving)
 }
@@ -24,7 +24,7 @@ func (m *Members) carryOutLocked(ctx context.Context, req cluster.RemoveRequest,
 // finishLocked completes a committed removal: it updates the Raft configuration and then revokes
 // the node's certificates.
 func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*cluster.Removal, error) {
-	removal, err := m.takeOutLocked(leaving)
+	removal, err := m.removeFromRaftLocked(leaving)
 	if err != nil {
 		return nil, err
 	}
@@ -37,8 +37,8 @@ func (m *Members) finishLocked(ctx context.Context, leaving mutation.Leaving) (*
 	return removal, m.Step("revoked")
 }
 
-// takeOutLocked removes a member from the Raft configuration, if it is still in it.
-func (m *Members) takeOutLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
+// removeFromRaftLocked removes a member from the Raft configuration, if it is still in it.
+func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Removal, error) {
 	all, index, err := m.Raft.Configuration()
 	if err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (m *Members) FinishRemovals() {
 		return
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), choreTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), autoChangeTimeout)
 	defer cancel()
 	if m.Lock(ctx) != nil {
 		return

@@ -20,8 +20,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// choreTimeout is the timeout for an automatic membership change.
-const choreTimeout = 10 * time.Second
+// autoChangeTimeout is the timeout for an automatic membership change.
+const autoChangeTimeout = 10 * time.Second
 
 // LostAfter is how long a member may be silent before it counts as lost.
 const LostAfter = 5 * time.Second

@@ -76,9 +76,9 @@ func (m *MovedMembers) reach(ctx context.Context, nodeID, address string) error 
 	return nil
 }
 
-// heardOf records the address that a member announces, if it is reachable there. A follower needs
+// noteAnnounced records the address that a member announces, if it is reachable there. A follower needs
 // the address too, because it may have to become the leader.
-func (m *MovedMembers) heardOf(ctx context.Context, req cluster.AdmitRequest) {
+func (m *MovedMembers) noteAnnounced(ctx context.Context, req cluster.AdmitRequest) {
 	if err := m.reach(ctx, req.NodeID, req.Address); err != nil {
 		m.log.Debug("a member is unreachable at its announced address", "node", req.NodeID, "address", req.Address, "error", err)
 		return

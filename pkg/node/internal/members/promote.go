@@ -34,8 +34,8 @@ func (m *Members) PromoteReady(over <-chan struct{}) {
 			continue
 		}
 
-		ctx, cancel := context.WithTimeout(context.Background(), choreTimeout)
-		err := m.giveVote(ctx, over, member, index)
+		ctx, cancel := context.WithTimeout(context.Background(), autoChangeTimeout)
+		err := m.addVoter(ctx, over, member, index)
 		cancel()
 		if err != nil {
 			m.Log.Warn("failed to promote a member that has caught up", "name", member.Name, "error", err)
@@ -183,7 +183,7 @@ func (m *Members) promoteNow(ctx context.Context, over <-chan struct{}, member c
 		}
 	}
 
-	if err := m.giveVote(ctx, over, member, index); err != nil {
+	if err := m.addVoter(ctx, over, member, index); err != nil {
 		return nil, err
 	}
 
@@ -202,9 +202,9 @@ func (m *Members) promotion(all []cluster.Member, member cluster.Member, changed
 	return &cluster.Promotion{Member: member, Voters: CountVoters(all), CanLose: m.quorumWithout(all, cluster.Member{}).canLose(), Changed: changed}
 }
 
-// giveVote makes a member a voter. It checks readiness again under the lock, because a removal may
+// addVoter makes a member a voter. It checks readiness again under the lock, because a removal may
 // have started in the meantime.
-func (m *Members) giveVote(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64) error {
+func (m *Members) addVoter(ctx context.Context, over <-chan struct{}, member cluster.Member, index uint64) error {
 	if err := m.Lock(ctx); err != nil {
 		return err
 	}

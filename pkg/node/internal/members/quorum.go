@@ -73,7 +73,7 @@ func countOf(n int, one, many string) string {
 // quorumWithout counts the voters that would remain without gone, which may be the zero value. It
 // polls all members, because a new leader has no status yet and a recent status may be outdated.
 func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quorum {
-	answered := m.askWhoAnswers(all, gone)
+	answered := m.pollResponsive(all, gone)
 
 	last, _ := m.Peers.LastHeard(gone.ID)
 	q := &quorum{without: nameOf(gone), answers: answered[gone.ID], helps: answered[gone.ID] && !last.Short}
@@ -101,9 +101,9 @@ func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quor
 	return q
 }
 
-// askWhoAnswers polls the members and returns the IDs of those that respond. It retries for a voter
+// pollResponsive polls the members and returns the IDs of those that respond. It retries for a voter
 // that was seen recently, which may only be slow.
-func (m *Members) askWhoAnswers(all []cluster.Member, gone cluster.Member) map[string]bool {
+func (m *Members) pollResponsive(all []cluster.Member, gone cluster.Member) map[string]bool {
 	const rounds = 3
 	answered := map[string]bool{m.Node.ID(): true}
 	for range rounds {

@@ -23,9 +23,9 @@ const (
 	waitingCommands = 4096 // callers beyond these wait in Go's scheduler
 )
 
-// lateTries is how often a late command is rebuilt concurrently with other commands. After that,
+// maxLateRetries is how often a late command is rebuilt concurrently with other commands. After that,
 // it is rebuilt with the queue locked.
-const lateTries = 2
+const maxLateRetries = 2
 
 // proposal is a command that is queued or in flight.
 type proposal struct {
@@ -100,7 +100,7 @@ func (p *Proposer) SetBack(ctx context.Context, c *mutation.Command, newest func
 	}
 
 	pr := &proposal{done: make(chan Outcome, 1)}
-	if err := pr.carry(c); err != nil {
+	if err := pr.encode(c); err != nil {
 		return Outcome{Err: err}
 	}
 	answer([]*proposal{pr}, p.options.Append(mutation.EncodeEntry([][]byte{pr.command})))
@@ -154,7 +154,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 		if c.ID == "" { // without a request record, c.Time may be earlier: see complete.Real
 			pr.time = now
 		}
-		return pr.carry(c)
+		return pr.encode(c)
 	}
 	if err := complete(p.Now()); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 	}
 	late, err := p.put(pr, admit)
 	for tries := 0; late && err == nil; tries++ {
-		if tries == lateTries {
+		if tries == maxLateRetries {
 			err = p.putLast(pr, complete, admit)
 			break
 		}
@@ -199,8 +199,8 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 	return err
 }
 
-// carry encodes c into the proposal and checks that it is fit for the log.
-func (pr *proposal) carry(c *mutation.Command) error {
+// encode writes c into the proposal and checks that it is fit for the log.
+func (pr *proposal) encode(c *mutation.Command) error {
 	if pr.command == nil {
 		pr.command = *commandBuffers.Get().(*[]byte)
 	}

@@ -22,7 +22,7 @@ type queue struct {
 	left    store.Time // the latest timestamp dequeued
 	waiting []*proposal
 
-	underWay int           // dequeued commands that have no outcome yet
+	inFlight int           // dequeued commands that have no outcome yet
 	holds    int           // number of times the queue was suspended
 	idle     chan struct{} // closed when no command is in flight; nil if there is no waiter
 }
@@ -85,7 +85,7 @@ func (q *queue) drain() (waited []*proposal, hold int, idle <-chan struct{}, err
 
 // noteIdle closes the channel returned by drain if no command is in flight.
 func (q *queue) noteIdle() {
-	if q.underWay == 0 && q.idle != nil {
+	if q.inFlight == 0 && q.idle != nil {
 		close(q.idle)
 		q.idle = nil
 	}
@@ -162,7 +162,7 @@ func (q *queue) take() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 
-	if q.underWay >= manyCommands {
+	if q.inFlight >= manyCommands {
 		return nil
 	}
 
@@ -187,7 +187,7 @@ func (q *queue) take() []*proposal {
 
 	batch := slices.Clone(q.waiting[:n])
 	q.left = batch[n-1].time
-	q.underWay += n
+	q.inFlight += n
 	q.waiting = slices.Delete(q.waiting, 0, n)
 	for range batch {
 		<-q.room
@@ -202,7 +202,7 @@ func (q *queue) take() []*proposal {
 func (q *queue) answered(commands int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.underWay -= commands
+	q.inFlight -= commands
 	q.noteIdle()
 	if len(q.waiting) > 0 {
 		q.wake()

@@ -29,7 +29,7 @@ func TestCommandsLeaveInTheOrderOfTheirTimes(t *testing.T) {
 				runtime.Gosched() // others complete theirs, and some leave
 				q.room <- struct{}{}
 				for tries := 0; ; tries++ {
-					if tries == lateTries {
+					if tries == maxLateRetries {
 						q.putLast(pr, complete, admit)
 						break
 					}
@@ -144,18 +144,18 @@ func TestACommandIsCompletedAnewUntilItIsInTime(t *testing.T) {
 		}
 		p.take()
 	}
-	for overtaken := range lateTries + 2 {
+	for overtaken := range maxLateRetries + 2 {
 		built := 0
 		var last store.Time
 		pr := &proposal{}
 		err := p.enqueue(t.Context(), pr, func(now store.Time) (*mutation.Command, error) {
-			if built++; built <= min(overtaken, lateTries) { // the last attempt holds the others back
+			if built++; built <= min(overtaken, maxLateRetries) { // the last attempt holds the others back
 				overtake()
 			}
 			last = now
 			return command(now), nil
 		})
-		if err != nil || pr.time != last || built != min(overtaken, lateTries+1)+1 && overtaken <= lateTries {
+		if err != nil || pr.time != last || built != min(overtaken, maxLateRetries+1)+1 && overtaken <= maxLateRetries {
 			t.Errorf("overtaken %d times: %v, completed %d times, of %d, last for %d", overtaken, err, built, pr.time, last)
 		}
 		if batch := p.take(); len(batch) != 1 || batch[0] != pr || len(p.room) != 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// advise adds to the error of damage what to do about it.
+// advise adds recovery instructions to an integrity error.
 func (n *Node) advise(err error) error {
 	var e *store.Error
 	if !errors.As(err, &e) || e.Code != store.CodeIntegrity || e.Hint != "" {
@@ -16,7 +16,7 @@ func (n *Node) advise(err error) error {
 	return store.Errorf(store.CodeIntegrity, "%v", err).WithHint("%s", n.recovery())
 }
 
-// recovery says how this node comes back if its data directory is damaged.
+// recovery returns the instructions for recovering from a damaged data directory.
 func (n *Node) recovery() string {
 	name := n.cfg.Name
 	if n.self != nil {
@@ -25,8 +25,8 @@ func (n *Node) recovery() string {
 	return recovery.Advice(name, n.dir.Path, n.others())
 }
 
-// others counts the nodes besides this one that are on record and not removed. It is
-// negative if others may have come since the snapshot.
+// others counts the other recorded nodes that are not revoked. It returns -1 if the state is not
+// fully loaded, because nodes may have joined since the snapshot.
 func (n *Node) others() (count int) {
 	if !n.loaded {
 		return -1

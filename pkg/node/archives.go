@@ -41,7 +41,7 @@ func (n *Node) newKeptArchives() keptArchives {
 func (n *Node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
 	key, err := n.keys.SealingKey(img)
 	if err != nil {
-		n.cfg.Log.Warn("an archive is written without an HMAC", "error", err)
+		n.cfg.Log.Warn("writing an archive without an HMAC", "error", err)
 		return snapshot.ManifestOf(img, n.ClusterID()), snapshot.Write(w, img, n.ClusterID())
 	}
 	return snapshot.WriteAuthenticated(w, img, n.ClusterID(), key)

@@ -14,12 +14,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// MinCertTTL is the shortest life of a certificate. It leaves a renewal the time that an
-// election may take.
+// MinCertTTL is the shortest certificate lifetime. It leaves time for an election during a renewal.
 const MinCertTTL = certs.MinTTL
 
-// loadCredentials reads the cluster keys and the certificate of this node, and makes the
-// parts that need them.
+// loadCredentials reads this node's cluster keys and certificate, and creates the components that
+// use them.
 func (n *Node) loadCredentials() error {
 	ring, credentials, err := n.dir.LoadSecrets(n.self)
 	if err != nil {
@@ -41,7 +40,7 @@ func (n *Node) loadCredentials() error {
 		ClockOffset: n.clock.Skew,
 		ClusterKeys: n.keys.Ring,
 		SealingKey:  n.keys.SealingKey,
-		Heard:       n.heardNow,
+		Heard:       n.recentStatus,
 		LockMembers: n.lockMembers,
 		Leader:      n.Leader,
 		AskLeader:   n.cfg.Renew,
@@ -52,22 +51,22 @@ func (n *Node) loadCredentials() error {
 
 	n.open.Check = n.holder.CheckPeer
 	n.open.Met = func(peer pki.Identity, err error) {
-		if !n.leftBehind(err) {
+		if !n.stopIfSuperseded(err) {
 			n.holder.Met(peer, err)
 		}
 	}
 	return n.holder.Use(credentials)
 }
 
-// heardNow returns what a member, also this one, said of itself a moment ago.
-func (n *Node) heardNow(nodeID string) (cluster.Progress, bool) {
+// recentStatus returns the recent status of a member, which may be this node.
+func (n *Node) recentStatus(nodeID string) (cluster.Progress, bool) {
 	if nodeID == n.self.NodeID {
 		return n.Progress(), true
 	}
 	return n.heard(nodeID)
 }
 
-// lockMembers keeps the members of the cluster as they are until unlock is called.
+// lockMembers blocks membership changes until unlock is called.
 func (n *Node) lockMembers(ctx context.Context) (unlock func(), err error) {
 	if err := n.members.Lock(ctx); err != nil {
 		return nil, err
@@ -75,73 +74,68 @@ func (n *Node) lockMembers(ctx context.Context) (unlock func(), err error) {
 	return n.members.Unlock, nil
 }
 
-// Revoked reports whether a certificate was taken back, as far as this node knows.
+// Revoked reports whether a certificate is revoked in this node's state.
 func (n *Node) Revoked(serial string) bool {
 	return records.Certificate(host{n}.Image(), serial).Revoked
 }
 
-// Farewell returns why this node refuses the holder of a certificate: the certificate was
-// revoked, or its node was removed from the cluster. Nil: the certificate is good, as far
-// as this node knows. nodeID is empty for a person.
+// Farewell returns an error if this node's state shows that a certificate was revoked or its node
+// was removed. nodeID is empty for a user's certificate.
 //
-// A node whose state is not the majority's refuses, too, and does not say removed: a node
-// that hears that from one member ends for good.
+// A node whose state has diverged from the majority never sets removed, because a single such
+// report can stop the other node permanently.
 func (n *Node) Farewell(serial, nodeID string) (why *store.Error, removed bool) {
 	why, removed = certs.Refusal(host{n}.Image(), serial, nodeID)
 	return why, removed && n.Drifted() == nil
 }
 
-// Good reports why the certificate of an actor is not accepted, by the state of this node, which has
-// to be the newest. It is nil for an actor without a certificate.
+// Good validates an actor's certificate against this node's state, which must be current. It
+// returns nil for an actor without a certificate.
 func (n *Node) Good(by access.Actor) error { return certs.CheckActor(n.Image(), by) }
 
-// Renew signs the next certificate of an actor who has one, for the key of a request. Only
-// the leader does.
+// Renew signs a certificate for the key in csr, for an actor that already has a certificate. It
+// runs only on the leader.
 func (n *Node) Renew(ctx context.Context, csr []byte, by access.Actor) (*cluster.Enrolment, error) {
 	return n.issuer.Renew(ctx, csr, by)
 }
 
-// Enrol signs the certificate of a newcomer and puts it on record. Either the newcomer
-// shows a token, or the actor who asks may admit members. Only the leader does.
+// Enrol signs and records the first certificate of a node or user. The request must carry a token,
+// or the actor must be allowed to admit members. It runs only on the leader.
 func (n *Node) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error) {
 	return n.issuer.Enrol(ctx, req, by)
 }
 
-// CreateToken puts a token on record, with which one newcomer gets a certificate. Only the
-// leader does.
+// CreateToken records a new join, login or registration token. It runs only on the leader.
 func (n *Node) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	return n.issuer.CreateToken(ctx, req, by)
 }
 
-// RevokeToken ends a token that was not used. Only the leader does.
+// RevokeToken revokes an unused token. It runs only on the leader.
 func (n *Node) RevokeToken(ctx context.Context, id string, by access.Actor) (*cluster.TokenAnswer, error) {
 	return n.issuer.RevokeToken(ctx, id, by)
 }
 
-// Revoke takes a certificate back, with those that it was renewed from and those that were
-// renewed from it. It returns the index from which on every node closes the holder's
-// connections. Only the leader does.
+// Revoke revokes a certificate and all others in its renewal chain. It returns the log index at
+// which each node closes the holder's connections. It runs only on the leader.
 func (n *Node) Revoke(ctx context.Context, serial string, by access.Actor) (mutation.Certificate, uint64, error) {
 	return n.issuer.Revoke(ctx, serial, by)
 }
 
-// The phases of a change of the certificate authority.
+// The phases of a CA rotation.
 const (
 	CAOne       = cluster.CAOne
 	CAAnnounced = cluster.CAAnnounced
 	CASwitched  = cluster.CASwitched
 )
 
-// Rotate begins a roll-over of the authority, tells how far it is, or ends it. Only the
-// leader does.
+// Rotate starts a CA rotation, reports its progress, or finishes it. It runs only on the leader.
 func (n *Node) Rotate(ctx context.Context, req cluster.RotateRequest, by access.Actor) (*cluster.Authorities, error) {
 	return n.issuer.Rotate(ctx, req, by)
 }
 
-// may checks on the leader whether an actor may do something in a tenant: by the
-// certificate of the actor, and by its role. The node that let the actor in may not know
-// yet that the certificate was revoked. The leader has applied every revocation that was
-// answered.
+// may authorizes an action on the leader, by the actor's certificate and role. The certificate is
+// checked again because the node that accepted the connection may not have applied its revocation
+// yet, while the leader has applied every acknowledged one.
 func (n *Node) may(by access.Actor, do access.Action, tenant string) error {
 	if err := n.Good(by); err != nil {
 		return err
@@ -149,9 +143,9 @@ func (n *Node) may(by access.Actor, do access.Action, tenant string) error {
 	return access.Check(by, do, tenant)
 }
 
-// leftBehind stops this node if an error says that the cluster was recovered without it, and a
-// certificate proves that the cluster's authority says so. The data on its disk is useless then.
-func (n *Node) leftBehind(err error) bool {
+// stopIfSuperseded stops this node if err proves, with a certificate from the cluster's CA, that the
+// cluster was recovered without it. The node's data is then obsolete.
+func (n *Node) stopIfSuperseded(err error) bool {
 	var other *pki.OtherGeneration
 	if !errors.As(err, &other) || !other.Later() {
 		return false
@@ -160,7 +154,7 @@ func (n *Node) leftBehind(err error) bool {
 	return true
 }
 
-// standing returns what status says of this node's certificate: "" if it is good.
+// standing returns the status code for a problem with this node's certificate, or "" if it is valid.
 func (n *Node) standing() string {
 	if n.membership.IsRevoked() {
 		return "certificate_revoked"

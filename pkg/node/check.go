@@ -10,11 +10,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 )
 
-// StateFault is the path of a fault of the state itself, which is no file.
+// StateFault is the path reported for a problem in the state itself rather than in a file.
 const StateFault = check.StateFault
 
-// Check compares every file of this node with its expected content. With repair it rewrites the files
-// whose content the node also has elsewhere.
+// Check verifies every file of this node. With repair, it rewrites the damaged files that it can
+// rebuild from its other data.
 func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 	checker := &check.Checker{
 		ClusterID:    n.self.ClusterID,
@@ -33,7 +33,7 @@ func (n *Node) Check(ctx context.Context, repair bool) *cluster.SelfCheck {
 	return result
 }
 
-// stores returns where the state of this node is.
+// stores returns the components that hold this node's state.
 func (n *Node) stores() check.Stores {
 	return check.Stores{
 		State:     n.fsm,
@@ -45,8 +45,7 @@ func (n *Node) stores() check.Stores {
 	}
 }
 
-// takeSnapshot writes a new snapshot, also where raft sees no need for one, because nothing
-// was applied since the last.
+// takeSnapshot writes a Raft snapshot, even if nothing was applied since the last one.
 func (n *Node) takeSnapshot() error {
 	if err := n.drift.AllowSnapshot(); err != nil {
 		return err
@@ -59,7 +58,7 @@ func (n *Node) takeSnapshot() error {
 	return err
 }
 
-// PublishedKeySet returns the public set of a tenant from the file that this node publishes.
+// PublishedKeySet reads a tenant's public keys from this node's published files.
 func (n *Node) PublishedKeySet(tenant string) (*cluster.KeySet, error) {
 	return check.PublishedKeySet(n.place.Config.Dir, tenant)
 }

@@ -18,8 +18,8 @@ func (n *Node) newKeys() *clusterkeys.Keys {
 		Dir:         n.dir,
 		Log:         n.cfg.Log,
 		Fetch:       n.cfg.FetchKey,
-		Heard:       n.heardNow,
-		AskMembers:  n.askSoon,
+		Heard:       n.recentStatus,
+		AskMembers:  n.pollSoon,
 		LockMembers: n.lockMembers,
 		Changeable:  n.Changeable,
 		ProposeChange: func(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
@@ -31,11 +31,11 @@ func (n *Node) newKeys() *clusterkeys.Keys {
 	})
 }
 
-// askSoon has watch ask the members how they are, and not only when it is time.
-func (n *Node) askSoon() { core.Wake(n.look) }
+// pollSoon makes watch poll the members without waiting for its next tick.
+func (n *Node) pollSoon() { core.Wake(n.look) }
 
-// onDisk waits until the files show a log index, and until this node cannot fall behind it
-// by a power cut. It reports false if the files cannot be written now.
+// onDisk waits until the published files have reached a log index and a power failure cannot roll
+// this node back before it. It reports false if the files cannot be written.
 func (n *Node) onDisk(ctx context.Context, index uint64) (bool, error) {
 	if n.files.Wait(ctx, index) != nil {
 		return false, nil // this is logged elsewhere
@@ -46,31 +46,30 @@ func (n *Node) onDisk(ctx context.Context, index uint64) (bool, error) {
 	return true, nil
 }
 
-// Rekey replaces the cluster's key, or continues what an earlier call has begun. It returns after a
-// while even if there is more to do; the caller calls again with the Roll of the answer. Only the
-// leader does it.
+// Rekey starts or continues a rotation of the cluster key. If it returns before the rotation is
+// finished, call it again with the Roll of the response. It runs only on the leader.
 func (n *Node) Rekey(ctx context.Context, roll string, by access.Actor) (*cluster.Rekeyed, error) {
 	return n.keys.Rekey(ctx, roll, by)
 }
 
-// ClusterKey returns the cluster key of an id as it stands in cluster.key, for another
-// node of the cluster, whose certificate the caller has seen.
+// ClusterKey returns the encoded cluster key with the given ID. The caller must have verified that
+// the recipient is a node of this cluster.
 func (n *Node) ClusterKey(id string) ([]byte, error) { return n.keys.Key(id) }
 
-// RecordExport puts into the log that the private part of a key is about to be given to an
-// actor at the socket of a node, and returns which key it is and the index of the record.
+// RecordExport commits a record that a private signing key is about to be exported through a node's
+// socket, and returns the key ID and the log index.
 func (n *Node) RecordExport(ctx context.Context, tenant, kid, node string, by access.Actor) (exported string, index uint64, err error) {
 	return n.writer.RecordExport(ctx, tenant, kid, node, by)
 }
 
-// SampleTokens signs a token with each key of a tenant that can sign. It says nothing and is
-// good for nothing.
+// SampleTokens signs a test token with each of a tenant's private keys. The tokens have no claims
+// and grant nothing.
 func (n *Node) SampleTokens(tenant string) ([]cluster.SampleToken, error) {
 	return n.keys.SampleTokens(n.Image(), tenant)
 }
 
-// PrivateJWK opens the private part of a key that is in this node's image. The
-// caller records it before and wipes it after.
+// PrivateJWK decrypts a private signing key. The caller must call [Node.RecordExport] first, and
+// zero the result after use.
 func (n *Node) PrivateJWK(tenant, kid string) ([]byte, error) {
 	return n.keys.PrivateJWK(n.Image(), tenant, kid)
 }

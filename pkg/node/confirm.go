@@ -18,36 +18,36 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	return n.confirm.Index(ctx, func() (index uint64, err error) {
-		for err = leadership.ErrMembersChanged; err == leadership.ErrMembersChanged; { // by those who were the voters when it began
+		for err = leadership.ErrMembersChanged; err == leadership.ErrMembersChanged; { // retry with the new voters
 			index, err = n.confirmIndex()
 		}
 		return index, err
 	})
 }
 
-// confirmIndex is one round.
+// confirmIndex runs one round of leadership confirmation and returns the commit index.
 func (n *Node) confirmIndex() (uint64, error) {
 	r, l := n.running.Load(), n.lead.Load()
 	term := r.raft.CurrentTerm()
 	if l == nil || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
-		return 0, ErrNotLeader // from here on this node has led in that term
+		return 0, ErrNotLeader // past this check, this node is known to have led in term
 	}
-	if n.Image().Term != term { // elected again, and not ready: the commit index may lack what came between
-		return 0, store.Errorf(store.CodeUnavailable, "node %s has applied nothing of term %d yet", n.self.Name, term)
+	if n.Image().Term != term { // reelected but not ready: the commit index may miss another leader's entries
+		return 0, store.Errorf(store.CodeUnavailable, "node %s has not applied an entry of term %d yet", n.self.Name, term)
 	}
 
 	index := r.raft.CommitIndex()
 	members := r.raft.GetConfiguration()
 	if err := r.await(members.Error); err != nil {
-		return 0, store.Errorf(store.CodeUnavailable, "this node leads no longer: %v", err)
+		return 0, store.Errorf(store.CodeUnavailable, "this node is no longer the leader: %v", err)
 	}
 
 	asked := members.Configuration().Servers
-	others := func() bool {
+	membersChanged := func() bool {
 		now := r.raft.GetConfiguration()
 		return now.Error() == nil && !slices.Equal(now.Configuration().Servers, asked)
 	}
-	if err := r.electors.Confirm(raft.ServerID(n.self.NodeID), asked, term, l.over, others); err != nil {
+	if err := r.electors.Confirm(raft.ServerID(n.self.NodeID), asked, term, l.over, membersChanged); err != nil {
 		return 0, err
 	}
 	if now := r.raft.CurrentTerm(); now != term {
@@ -56,8 +56,8 @@ func (n *Node) confirmIndex() (uint64, error) {
 	return index, nil
 }
 
-// confirmed waits until this node has applied everything that was committed when
-// it was called, and knows that it still leads.
+// confirmed confirms leadership and waits until this node has applied everything that was committed
+// before the call.
 func (n *Node) confirmed(ctx context.Context) error {
 	index, err := n.ReadIndex(ctx)
 	if err != nil {

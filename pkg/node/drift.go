@@ -10,13 +10,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Drifted returns the fault of this node's state, nil if none is known.
+// Drifted describes how this node's state has diverged from the majority, or returns nil.
 func (n *Node) Drifted() *cluster.Drift { return n.drift.Drift() }
 
-// Sound says why nothing is answered from the state of this node, nil if all is.
+// Sound returns an error if this node's state has diverged and must not be served.
 func (n *Node) Sound() *store.Error { return n.drift.Refusal() }
 
-// sound is Sound as an error of the node's own work.
+// sound is like Sound, but returns a plain error that is safe to compare with nil.
 func (n *Node) sound() error {
 	if why := n.Sound(); why != nil {
 		return why
@@ -24,17 +24,17 @@ func (n *Node) sound() error {
 	return nil
 }
 
-// RepairDrift replaces a state that is not the majority's. It returns when that is done or has failed
-// once; the node keeps trying.
+// RepairDrift replaces a diverged state with the majority's. It returns after success or the first
+// failure. The node keeps retrying in the background.
 func (n *Node) RepairDrift(ctx context.Context) error { return n.drift.Repair(ctx) }
 
-// DigestAt returns the digest of the state that this node had at a log index, which it
-// waits for. theirs is that of the node that asks, "" if it does not say.
+// DigestAt waits for a log index and returns this node's state digest at that index. theirs is the
+// requesting node's digest, or "".
 func (n *Node) DigestAt(ctx context.Context, index uint64, theirs string) (string, error) {
 	return n.drift.DigestAt(ctx, index, theirs)
 }
 
-// newDriftWatcher returns the part of the node that compares and repairs its state.
+// newDriftWatcher returns the component that detects and repairs a diverged state.
 func (n *Node) newDriftWatcher() *check.Watcher {
 	return check.New(driftHost{host{n}}, check.Options{
 		ClusterID:  n.self.ClusterID,
@@ -47,7 +47,7 @@ func (n *Node) newDriftWatcher() *check.Watcher {
 	})
 }
 
-// driftHost is the node as its check.Watcher sees it.
+// driftHost adapts the node to [check.Host].
 type driftHost struct{ host }
 
 var _ check.Host = driftHost{}

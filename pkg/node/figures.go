@@ -2,9 +2,8 @@ package node
 
 import "time"
 
-// LogAppends returns how often this node has appended to its log since the start, and how
-// long the disk took for that.
+// LogAppends returns the number and total duration of log appends since the node started.
 func (n *Node) LogAppends() (count uint64, took time.Duration) { return n.logs.Appends() }
 
-// CertificateEnd returns when the certificate of this node ends, if it is not renewed.
+// CertificateEnd returns the expiry time of this node's current certificate.
 func (n *Node) CertificateEnd() time.Time { return n.holder.Credentials().Ends }

@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// host is the node as its parts see it. It keeps what they need out of the exported
-// methods of Node.
+// host adapts a Node to the interfaces of its components, which keeps those methods out of Node's
+// exported API.
 type host struct{ *Node }
 
 var _ core.Node = host{}

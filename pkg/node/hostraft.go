@@ -16,8 +16,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 )
 
-// What the parts of a node ask of raft, and of the other members. After a restart of
-// raft the calls go to the new one.
+// These methods give the node's components access to Raft and the other members. They always use
+// the current Raft instance, which changes when Raft is restarted.
 
 var (
 	_ leadership.Raft   = host{}
@@ -38,20 +38,20 @@ func (h host) TransferLeadership(to cluster.Member) error {
 	})
 }
 
-// RefusesChanges asks for a change of the configuration that can never be made, of an
-// index that does not exist: raft looks at the transfer first.
+// RefusesChanges probes Raft with a configuration change that cannot succeed, because its index
+// does not exist. Raft checks for a leadership transfer before it checks the index.
 func (h host) RefusesChanges() bool {
 	const none = math.MaxUint64
 	err := h.change(func(r *raft.Raft) raft.Future { return r.RemoveServer("", none, enqueueTimeout) })
 	return errors.Is(err, raft.ErrLeadershipTransferInProgress)
 }
 
-func (h host) AskAll() { h.askAround() }
+func (h host) AskAll() { h.pollMembers() }
 
 func (h host) ClockOffset(nodeID string) time.Duration { return h.clock.SkewOf(nodeID) }
 
-// Configuration takes the index from the log, because raft does not tell it (see
-// raftlog.Store.Membership). What the log has must be what raft has.
+// Configuration reads the index from the log, because Raft does not expose it (see
+// [raftlog.Store.Membership]). It fails if the log's configuration differs from Raft's.
 func (h host) Configuration() ([]cluster.Member, uint64, error) {
 	current := h.raft().GetConfiguration()
 	if err := current.Error(); err != nil {
@@ -63,7 +63,7 @@ func (h host) Configuration() ([]cluster.Member, uint64, error) {
 		return nil, 0, err
 	}
 	if c := current.Configuration(); logged.Index == 0 || !slices.Equal(c.Servers, logged.Configuration.Servers) {
-		return nil, 0, propose.NotProposed("the members are changing")
+		return nil, 0, propose.NotProposed("a membership change is in progress")
 	}
 	return records.Members(current.Configuration(), h.Image()), logged.Index, nil
 }
@@ -74,7 +74,7 @@ func (h host) AddVoter(m cluster.Member, index uint64) error {
 	})
 }
 
-// AddNonvoter changes the address of a server that is there already, and nothing else.
+// AddNonvoter adds a non-voter. For an existing member, it only updates the address.
 func (h host) AddNonvoter(m cluster.Member, index uint64) error {
 	return h.reconfigure(func(r *raft.Raft) raft.IndexFuture {
 		return r.AddNonvoter(raft.ServerID(m.ID), records.JoinAddress(m.ID, m.Address), index, changeTimeout)
@@ -87,8 +87,7 @@ func (h host) RemoveMember(m cluster.Member, index uint64) error {
 	})
 }
 
-// reconfigure asks raft for another configuration than the one of an index. It is certain
-// that nothing came of it when that is not the newest any more.
+// reconfigure makes a membership change. A stale configuration index is reported as "not proposed".
 func (h host) reconfigure(ask func(*raft.Raft) raft.IndexFuture) error {
 	err := h.change(func(r *raft.Raft) raft.Future { return ask(r) })
 	if isStaleConfiguration(err) {

@@ -16,19 +16,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// checkNewcomer finds out what would keep a new node from running, before it founds
-// a cluster or uses up a token.
+// checkNewcomer detects configuration errors before a new node creates a cluster or consumes a
+// join token.
 func (n *Node) checkNewcomer() error {
-	n.recallName()
+	n.reuseJoinName()
 	if err := records.CheckNodeName(n.cfg.Name); err != nil {
 		return err
 	}
 	return n.checkGroup()
 }
 
-// recallName takes the name under which this directory was on its way into a cluster,
-// if none was chosen: the host may have got another one since.
-func (n *Node) recallName() {
+// reuseJoinName reuses the name of an unfinished join if no name was configured, because the host name
+// may have changed since.
+func (n *Node) reuseJoinName() {
 	if !n.cfg.hostName {
 		return
 	}
@@ -37,7 +37,7 @@ func (n *Node) recallName() {
 	}
 }
 
-// checkGroup gives an empty file to the group that is to read data/.
+// checkGroup verifies that this process can assign files to the group that reads data/.
 func (n *Node) checkGroup() error {
 	if n.cfg.Group == 0 {
 		return nil
@@ -49,7 +49,7 @@ func (n *Node) checkGroup() error {
 	}
 	defer unix.Close(dir)
 
-	const name = disk.Unsaved + "group" // a start removes what a crash leaves of it
+	const name = disk.Unsaved + "group" // removed at the next start if a crash leaves it behind
 	file, err := n.cfg.disk.Create(dir, name, 0o600)
 	if err != nil {
 		return disks.ExplainDir(err, n.dir.Path)
@@ -63,15 +63,15 @@ func (n *Node) checkGroup() error {
 	return removed
 }
 
-// Joiner reaches a member of the cluster that a new node wants to join. Once the
-// node is enrolled it asks as who it is.
+// Joiner sends a new node's requests to the cluster that it is joining. After enrollment, the node
+// authenticates with its own certificate.
 type Joiner interface {
-	Ready() error // what keeps it from asking at all; asked before anything is made in an empty directory
+	Ready() error // checks the join settings before the node creates its identity
 	Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error)
 	Admit(ctx context.Context, req cluster.AdmitRequest, own pki.Credentials) error
 }
 
-// enrol gets this node an identity in an existing cluster. It is no member yet.
+// enrol obtains an identity from an existing cluster. It does not make the node a member.
 func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
 	if err := n.cfg.Join.Ready(); err != nil {
 		return nil, fmt.Errorf("join the cluster: %w", err)
@@ -82,12 +82,12 @@ func (n *Node) enrol(ctx context.Context) (*home.Identity, error) {
 	return members.Applicant{Name: n.cfg.Name, Voter: !n.cfg.NonVoter, Dir: n.dir, Joiner: n.cfg.Join, Log: n.cfg.Log}.Enrol(ctx)
 }
 
-// keepName says that a node has the name of its directory, if another one was
-// chosen: the name stands in its certificate and in the cluster's record.
-func (n *Node) keepName(id *home.Identity) {
+// warnIfRenamed warns if the configured name differs from the stored one. The stored name wins, because
+// it is in the node's certificate and in the cluster's records.
+func (n *Node) warnIfRenamed(id *home.Identity) {
 	if n.cfg.hostName || n.cfg.Name == id.Name {
 		return
 	}
-	n.cfg.Log.Warn("this directory belongs to a node of another name: --name is ignored", "name", id.Name, "ignored", n.cfg.Name,
-		"hint", "for another name, remove the node from the cluster and join again with an empty directory")
+	n.cfg.Log.Warn("ignoring --name: this data directory belongs to a node with another name", "name", id.Name, "ignored", n.cfg.Name,
+		"hint", "to rename the node, remove it from the cluster and join again with an empty data directory")
 }

@@ -19,18 +19,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// leaderTerm is one time of leading, from winning an election until losing it.
+// leaderTerm is one period of leadership, from winning an election until stepping down.
 type leaderTerm struct {
-	ready chan struct{} // closed once the epoch entry is applied: everything before is, too
+	ready chan struct{} // closed once the epoch entry, and so every earlier entry, is applied
 	over  chan struct{} // closed when it ends
 	lost  chan struct{} // closed after lostPatience more
 }
 
-// lostPatience is how long raft has to say what became of its entries when it no longer leads.
-// While its disk hangs it says nothing.
+// lostPatience is how long to wait for Raft to resolve pending entries after leadership is lost.
+// Raft resolves nothing while its disk hangs.
 const lostPatience = time.Second
 
-// end says that the leadership is over.
+// end signals the end of the term.
 func (l *leaderTerm) end() {
 	close(l.over)
 	time.AfterFunc(lostPatience, func() { close(l.lost) })
@@ -43,7 +43,7 @@ func (n *Node) leading(ctx context.Context) (*leaderTerm, error) {
 	if l == nil {
 		return nil, ErrNotLeader
 	}
-	if n.Drifted() != nil { // what it would decide is decided from a wrong state
+	if n.Drifted() != nil { // its decisions would be based on a wrong state
 		return nil, errDrifted
 	}
 
@@ -63,22 +63,22 @@ func (n *Node) leading(ctx context.Context) (*leaderTerm, error) {
 	}
 }
 
-// ErrNotLeader is the answer of a node that cannot decide: nothing was
-// proposed, and another node may be asked.
+// ErrNotLeader is returned by a node that is not the leader. Nothing was proposed, so the caller
+// may retry on another node.
 var ErrNotLeader = core.ErrNotLeader
 
-// errDrifted is the answer of a leader that is about to hand over.
-var errDrifted = store.Errorf(store.CodeUnavailable, "the state of the leader is not that of the majority; another node is about to lead")
+// errDrifted is returned by a leader that is about to step down because its state has diverged.
+var errDrifted = store.Errorf(store.CodeUnavailable, "the leader's state differs from the majority's; another node is about to take over")
 
-// follow turns raft's notes of leadership into epochs. Raft does not wait for a slow reader: the
-// channel is deep, and nothing here blocks.
-func (n *Node) follow(birth *founding.Record) {
+// trackLeadership starts and ends leader terms on Raft's leadership notifications. It must keep
+// up with Raft, so the channel has a large buffer and the loop never blocks.
+func (n *Node) trackLeadership(birth *founding.Record) {
 	for {
 		leads := false
 		select {
 		case leads = <-n.notes:
 		case <-n.deposed:
-			if _, _, elected := n.running.Load().transport.Successor(); !elected { // raft knows, and has sent a note
+			if _, _, elected := n.running.Load().transport.Successor(); !elected { // Raft has caught up and sent its own notification
 				continue
 			}
 		case <-n.closing:
@@ -100,12 +100,12 @@ func (n *Node) follow(birth *founding.Record) {
 	}
 }
 
-// begin writes the epoch entry: once it is applied, everything that earlier
-// leaders committed is applied as well. The founder puts the cluster on record
-// in the same entry's command.
+// begin starts a leader term and then runs the leader's periodic tasks. It first commits the epoch
+// entry, whose application implies that all earlier entries are applied. In a new cluster, the same
+// command stores the cluster's initial records.
 func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 	if birth == nil {
-		n.clock.AwaitOthers(n.askAround, l.over)
+		n.clock.AwaitOthers(n.pollMembers, l.over)
 	}
 	for {
 		err := n.epoch(birth)
@@ -127,11 +127,11 @@ func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 	n.proposer.Resume(n.Image().Counters().Time)
 	n.revokeOrphanedBindings()
 	close(l.ready)
-	n.askSoon() // what it knew of the others' disks as a follower is older than the last leader's writes
-	n.cfg.Log.Info("this node leads", "term", n.raft().CurrentTerm())
+	n.pollSoon() // the members' disk usage may predate the previous leader's last writes
+	n.cfg.Log.Info("this node is the leader", "term", n.raft().CurrentTerm())
 	if n.self.Phase == home.PhaseFounding {
 		if err := founding.End(n.dir, n.self); err != nil {
-			n.cfg.Log.Error("the founding could not be noted", "error", err)
+			n.cfg.Log.Error("failed to record that the cluster is initialized", "error", err)
 		}
 	}
 	n.tend(l)
@@ -145,7 +145,7 @@ func (n *Node) epoch(birth *founding.Record) error {
 
 	clock := n.clock.ForCommand()
 	c := &mutation.Command{Op: string(mutation.SysEpoch), Actor: core.System, Level: n.level(),
-		Time:      max(clock, complete.Real(n.Image().Counters().Time+1, clock)), // an entry before it may set back a time that is ahead
+		Time:      max(clock, complete.Real(n.Image().Counters().Time+1, clock)), // an unapplied earlier entry may set the time back
 		Mutations: []mutation.Mutation{{Kind: mutation.SysEpoch, Payload: payload}}}
 	founds := birth != nil && n.Image().Get(applier.ClusterPath) == nil
 	if founds {
@@ -168,20 +168,20 @@ func (n *Node) epoch(birth *founding.Record) error {
 	switch {
 	case refusal == nil:
 		return nil
-	case founds && refusal.Code == store.CodeExists: // by what the last start had left in the log
+	case founds && refusal.Code == store.CodeExists: // an entry from the previous run has already initialized the cluster
 		return n.epoch(nil)
 	}
 	return refusal
 }
 
-// level is the level of rules that the state is at.
+// level returns the cluster's level in this node's state.
 func (n *Node) level() uint32 { return complete.Level(n.Image()) }
 
-// system proposes a command of the cluster's own and returns its result.
+// system proposes mutations as one system command and returns its result and log index.
 func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Mutation) (applier.Result, uint64, error) {
 	s := n.proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		switch ms[0].Kind {
-		case mutation.SysToken, mutation.SysTokenRevoke, mutation.SysEnrol: // tokens end by the clock
+		case mutation.SysToken, mutation.SysTokenRevoke, mutation.SysEnrol: // tokens expire by wall-clock time
 			now = complete.Real(now, n.clock.ForCommand())
 		}
 		return &mutation.Command{ID: id, Op: string(ms[0].Kind), Actor: actor, Time: now, Level: n.level(), Mutations: ms}, nil
@@ -195,11 +195,11 @@ func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Muta
 	return s.Result, s.Index, nil
 }
 
-// tend does a leader's chores until its leadership ends.
+// tend runs the leader's periodic tasks until its term ends.
 func (n *Node) tend(l *leaderTerm) {
-	tick := time.NewTicker(chores)
+	tick := time.NewTicker(leaderTaskInterval)
 	defer tick.Stop()
-	var failed time.Time // when retiring keys were last refused
+	var failed time.Time // when RetireKeys last failed
 	var yielding leadership.Backoff
 	keys := n.writer.KeyKeeper()
 	for {
@@ -229,8 +229,8 @@ func (n *Node) tend(l *leaderTerm) {
 	}
 }
 
-// unfitToLead says why this node cannot do what a leader has to (write its log and its files,
-// seal, tell the time): the reason that its status gives, "" if it can.
+// unfitToLead returns a status code if this node cannot write its log or published files, lacks the
+// cluster key, or has a skewed clock. Otherwise it returns "".
 func (n *Node) unfitToLead() string {
 	files := n.files.Status()
 	switch {
@@ -247,9 +247,9 @@ func (n *Node) unfitToLead() string {
 	return ""
 }
 
-// chores is how often the leader looks for keys whose time is over, members to
-// promote, and whether another node should lead.
+// leaderTaskInterval is the interval of the leader's periodic tasks. retireBackoff is the delay after
+// RetireKeys fails.
 const (
-	chores        = 250 * time.Millisecond
-	retireBackoff = 5 * time.Second
+	leaderTaskInterval = 250 * time.Millisecond
+	retireBackoff      = 5 * time.Second
 )

@@ -13,10 +13,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkConfig refuses a name or an address that could be none, before anything
-// is made.
+// checkConfig validates the configuration before any file is created.
 func checkConfig(c Config) error {
-	if !c.hostName { // that one is looked at when a node is made, whose name it becomes
+	if !c.hostName { // the host name is validated only if it becomes a new node's name
 		if err := records.CheckNodeName(c.Name); err != nil {
 			return err
 		}
@@ -25,7 +24,7 @@ func checkConfig(c Config) error {
 		return err
 	}
 	if c.CertTTL < MinCertTTL {
-		return store.Errorf(store.CodeInvalid, "a certificate of %s is too short to be renewed in time", c.CertTTL).WithHint("--cert-ttl is at least %s", MinCertTTL)
+		return store.Errorf(store.CodeInvalid, "a certificate lifetime of %s is too short for timely renewal", c.CertTTL).WithHint("--cert-ttl must be at least %s", MinCertTTL)
 	}
 
 	host, _, err := port.SplitAddress("--listen", c.Listen)
@@ -51,7 +50,7 @@ func (n *Node) dialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return n.network().DialContext(ctx, "tcp", address)
 }
 
-// listen opens the port, if it is not held already, and notes the node's addresses.
+// listen opens the port, unless it is already open, and saves the node's addresses.
 func (n *Node) listen() error {
 	address, err := n.listenAddress()
 	if err != nil {
@@ -79,8 +78,8 @@ func (n *Node) listen() error {
 	return n.dir.Save(n.self)
 }
 
-// listenAddress returns the address to listen on. For port 0 that is the port which
-// was picked the first time, if there was one on the same host.
+// listenAddress returns the address to listen on. For port 0, it reuses the previously chosen port
+// if the host is the same.
 func (n *Node) listenAddress() (string, error) {
 	host, number, err := net.SplitHostPort(n.cfg.Listen)
 	if err != nil {
@@ -94,12 +93,12 @@ func (n *Node) listenAddress() (string, error) {
 	return n.cfg.Listen, nil
 }
 
-// tellRefused reports a refused connection whose other end had a certificate of the cluster authority.
-// Connections of strangers are only logged.
+// tellRefused reports a rejected connection whose peer had a certificate from the cluster's CA.
+// Other rejected connections are only logged.
 func (n *Node) tellRefused(conn *tls.Conn, err error) {
-	n.leftBehind(err)
+	n.stopIfSuperseded(err)
 	s := conn.ConnectionState()
-	if len(s.PeerCertificates) == 0 || port.IsNoise(err) { // not verified, or a broken line
+	if len(s.PeerCertificates) == 0 || port.IsNoise(err) { // an unverified peer or a network error
 		return
 	}
 

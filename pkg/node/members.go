@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// changeTimeout bounds one change of the members, and other chores of a leader.
+// changeTimeout is the timeout for a membership change.
 const changeTimeout = 10 * time.Second
 
 // Members returns the members of the newest configuration, sorted by name.
@@ -31,7 +31,7 @@ func (n *Node) Members() []cluster.Member {
 	return records.Members(future.Configuration(), n.Image())
 }
 
-// Roster returns them with the index of the entry that made them so.
+// Roster is like [Node.Members], but also returns the log index of the configuration.
 func (n *Node) Roster() ([]cluster.Member, uint64) {
 	all, index, err := host{n}.Configuration()
 	if err != nil {
@@ -40,13 +40,13 @@ func (n *Node) Roster() ([]cluster.Member, uint64) {
 	return all, index
 }
 
-// records returns the newest certificate on record of each node, by the node's id.
+// records returns the newest certificate record of each node, by node ID.
 func (n *Node) records() map[string]mutation.Certificate { return records.Nodes(n.Image()) }
 
-// NameOf returns the name of a node, empty if none is on record.
+// NameOf returns the name of a node, or "" if it is unknown.
 func (n *Node) NameOf(nodeID string) string { return n.records()[nodeID].Name }
 
-// Leader returns the member that leads, without its name, as far as this node knows.
+// Leader returns the current leader, if known. Its Name is not set.
 func (n *Node) Leader() (cluster.Member, bool) {
 	addr, id, elected := n.running.Load().transport.Successor()
 	if !elected {
@@ -66,13 +66,13 @@ func (n *Node) Leader() (cluster.Member, bool) {
 // Leads reports whether this node believes that it leads.
 func (n *Node) Leads() bool { return n.lead.Load() != nil }
 
-// change asks raft for something and waits for its answer, not beyond its end.
+// change starts a Raft operation and waits until it completes or Raft shuts down.
 func (n *Node) change(ask func(*raft.Raft) raft.Future) error {
 	r := n.running.Load()
 	return r.await(ask(r.raft).Error)
 }
 
-// openMembers makes the parts that know of other members. The node has its identity by now.
+// openMembers creates the membership and leadership components. The node must have its identity.
 func (n *Node) openMembers() {
 	h := host{n}
 	n.handover = leadership.New(leadership.Options{
@@ -120,7 +120,7 @@ func (n *Node) openMembers() {
 	n.levels = level.New(level.Options{Node: h, Members: h, LockMembers: n.lockMembers, Max: n.cfg.MaxLevel, Log: n.cfg.Log, Record: n.cfg.Record})
 }
 
-// step is where a test ends a leader in the middle of a removal.
+// step calls the test hook that can stop a leader in the middle of a removal.
 func (n *Node) step(at string) error {
 	if n.cfg.step == nil {
 		return nil
@@ -128,40 +128,38 @@ func (n *Node) step(at string) error {
 	return n.cfg.step(n, at)
 }
 
-// Transfer hands leadership to a voter, and returns when that voter leads. Only the
-// leader does.
+// Transfer transfers leadership to a voter and waits until it has taken over. It runs only on the
+// leader.
 func (n *Node) Transfer(ctx context.Context, req cluster.TransferRequest, by access.Actor) (*cluster.Transferred, error) {
 	return n.handover.Transfer(ctx, req, by)
 }
 
-// Admit makes an enrolled node a member without a vote, if it answers at its address. Of
-// a member it corrects the address. Only the leader does.
+// Admit adds an enrolled, reachable node as a non-voter, or updates the address of an existing
+// member. It runs only on the leader.
 func (n *Node) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 	return n.members.Admit(ctx, req)
 }
 
-// Promote gives a vote to a member that has none, once it has caught up. Only the leader
-// does.
+// Promote makes a non-voter a voter once it has caught up. It runs only on the leader.
 func (n *Node) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
 	return n.members.Promote(ctx, name, by)
 }
 
-// RemoveRequest asks to take a member out of the cluster. It has the fields of
-// cluster.RemoveRequest. The type is separate because programs know the id of the
-// request as ID here, and as RequestID there.
+// RemoveRequest asks to remove a member. It mirrors [cluster.RemoveRequest], and is a separate type
+// for compatibility: the request ID field is named ID here and RequestID there.
 type RemoveRequest struct {
-	Name    string     // or its id
-	ID      string     // of the request: with the same one it happens once
-	AgeUS   int64      // since the caller first made it, microseconds
-	NoTime  bool       // the id tells nothing of its age
-	Again   bool       // an earlier attempt may be on its way still
-	Members uint64     // index of the configuration that the caller has seen; 0: any
-	Decided store.Time // when the newest removal was decided that the caller has seen as not done yet
-	Left    bool       // the node itself was told to leave
+	Name    string     // the member's name or ID
+	ID      string     // the request ID, which makes the removal idempotent
+	AgeUS   int64      // microseconds since the first attempt
+	NoTime  bool       // the request's age is unknown
+	Again   bool       // an earlier attempt may still be in flight
+	Members uint64     // index of the configuration that the caller saw; 0 matches any
+	Decided store.Time // commit time of the newest unfinished removal that the caller saw
+	Left    bool       // the node itself was asked to leave
 }
 
-// Remove takes a member out of the cluster and revokes its certificates. It is refused
-// when the members that are left could not decide anything. Only the leader does.
+// Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
+// members would have no quorum. It runs only on the leader.
 func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (*cluster.Removal, error) {
 	return n.members.Remove(ctx, cluster.RemoveRequest{
 		Name:      req.Name,
@@ -175,32 +173,29 @@ func (n *Node) Remove(ctx context.Context, req RemoveRequest, by access.Actor) (
 	}, by)
 }
 
-// MinAutoremove is the least time after which a lost member may be removed automatically.
+// MinAutoremove is the shortest delay before an unresponsive member is removed automatically.
 const MinAutoremove = members.MinAutoremove
 
-// Autoremove returns when lost members are removed automatically; nil: never.
+// Autoremove returns the setting for removing lost members, or nil if it is off.
 func (n *Node) Autoremove() *mutation.Autoremove { return n.members.Autoremove() }
 
-// SetAutoremove changes when lost members are removed; with no time they never are. It is
-// refused if the setting is no longer what the caller has seen; nil: anything. Only the
-// leader does.
+// SetAutoremove changes the autoremove setting. A zero delay turns it off. If seen is not nil, the
+// call fails when the setting matches neither seen nor a. It runs only on the leader.
 func (n *Node) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	return n.members.SetAutoremove(ctx, a, seen, by)
 }
 
-// ErrRemoved is given to Stop when this node is no longer a member, and ErrLeft when it
-// has left the cluster, as it was told to. ErrRevoked is in the error of a probe by which
-// another node said that this one's certificate was revoked.
+// [Config.Stop] receives ErrRemoved when this node was removed, and ErrLeft when it has left on
+// request. A probe fails with ErrRevoked when the peer reports this node's certificate as revoked.
 var (
 	ErrRemoved = members.ErrRemoved
 	ErrLeft    = members.ErrLeft
 	ErrRevoked = members.ErrRevoked
 )
 
-// Depart ends this node, which has left the cluster because an actor told it to. The
-// cluster has decided so already.
+// Depart stops this node after the cluster has committed its departure. by is the requesting actor.
 func (n *Node) Depart(by string) { n.membership.Depart(by) }
 
-// Departing holds back the end of a node that is about to leave until the caller who told
-// it to has an answer. That is when the function is called that it returns.
+// Departing delays the shutdown of a leaving node until the returned function is called, so that
+// the requester can receive its response.
 func (n *Node) Departing() func() { return n.membership.HoldDeparture() }

@@ -42,93 +42,94 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// The protocols on a node's one port, told apart by ALPN.
+// The protocols that share a node's port. They are selected by ALPN.
 const (
 	ProtocolRaft   = port.ProtocolRaft
 	ProtocolRPC    = port.ProtocolRPC
 	ProtocolStream = port.ProtocolStream
-	ProtocolEnrol  = port.ProtocolEnrol // the only one without a certificate
+	ProtocolEnrol  = port.ProtocolEnrol // the only one that needs no client certificate
 )
 
 // Mux takes the connections of one TCP port and hands each to the listener of its
 // protocol.
 type Mux = port.Mux
 
-// Config is how a node runs. The zero value of every field but Dir works.
+// Config configures a node. Only Dir is required.
 type Config struct {
-	Dir       string // the data directory, made if it is not there
+	Dir       string // the data directory; created if it does not exist
 	Name      string // unique in the cluster; the host name if empty
 	Listen    string // host:port; 127.0.0.1:7700 if empty, port 0 picks one once and keeps it
 	Advertise string // host:port by which the others reach this node; Listen if empty
-	NonVoter  bool   // joins without a vote
-	Group     int    // owner group of data/, 0 if the files are the node's alone
-	FilesDir  string // the directory that data/ is in; Dir if empty
-	Version   string // of the program, for status
-	MaxLevel  uint32 // newest level of rules to which the cluster may be raised while this node is a member; mutation.Level if zero
+	NonVoter  bool   // join as a non-voter
+	Group     int    // group that may read data/; 0 for none
+	FilesDir  string // parent directory of data/; Dir if empty
+	Version   string // program version, shown in status
+	MaxLevel  uint32 // highest level that the cluster may reach while this node is a member; mutation.Level if zero
 
-	SnapshotInterval  time.Duration // how often to see whether a snapshot is due; if zero, 10 min, or 30 s with a SnapshotThreshold
-	SnapshotThreshold uint64        // entries after which it is; 1024 if zero
+	SnapshotInterval  time.Duration // how often to check whether a Raft snapshot is due; if zero, 10 min, or 30 s with a SnapshotThreshold
+	SnapshotThreshold uint64        // new entries that make a snapshot due; 1024 if zero
 	TrailingLogs      uint64        // entries kept behind a snapshot; 4096 if zero, at least 1024
 	HeartbeatTimeout  time.Duration // 500 ms if zero
 	ElectionTimeout   time.Duration // 500 ms if zero, or HeartbeatTimeout if that is longer
-	CertTTL           time.Duration // how long the certificates are good that this node signs while it leads; 90 days if zero, at least MinCertTTL
+	CertTTL           time.Duration // lifetime of the certificates that this node signs as leader; 90 days if zero, at least MinCertTTL
 
 	Log  *slog.Logger
 	Now  func() time.Time // the leader's clock; time.Now if nil
 	Stop func(error)      // called once when the node has to stop; ends the process (see ExitCode)
 
-	Join Joiner // how a new node gets into a cluster; nil: it founds one
+	Join Joiner // used by a new node to join a cluster; if nil, the node creates a new cluster
 
-	hostName bool // Name is the name of the host, and was not chosen
+	hostName bool // Name was defaulted to the host name
 
-	space      func(dir string) (free, total uint64) // of the disk; disks.Space if nil, tests have others
-	disk       disk.FS                               // the real one if nil, tests have others
-	stuck      time.Duration                         // after which raft is restarted that refuses every change; stuckAfter if zero
-	standstill time.Duration                         // of the leader's log, after which another voter should lead; standstillPatience if zero
-	steady     time.Duration                         // that a member keeps up before it votes; promoteAfter if zero
-	behind     time.Duration                         // that the lag of a member may last; members.DefaultLagPatience if zero
-	step       func(n *Node, at string) error        // in a removal; nothing if nil, tests end a leader there
-	boot       string                                // id of the boot; the kernel's if empty
+	// The remaining unexported fields are for tests. Their zero values select the defaults.
+	space      func(dir string) (free, total uint64) // replaces disks.Space
+	disk       disk.FS                               // replaces the real file system
+	stuck      time.Duration                         // see leadership.Options.StuckAfter
+	standstill time.Duration                         // replaces standstillPatience
+	steady     time.Duration                         // see members.Options.SteadyFor
+	behind     time.Duration                         // replaces members.DefaultLagPatience
+	step       func(n *Node, at string) error        // called after each step of a removal
+	boot       string                                // replaces the kernel's boot ID
 
-	keptLog  int64                   // bytes that stay of a log that is cut; raftlog.DefaultKeptBytes if zero, tests have less
-	replayed int64                   // documents that a restart may change again; fsm's if zero, tests have fewer
-	logged   func()                  // is called after each append to the log and each transaction of raft.db; nil, but in tests
-	before   func(*mutation.Command) // is told of each command before this node proposes it; may block
+	keptLog  int64                   // replaces raftlog.DefaultKeptBytes
+	replayed int64                   // see fsm.Config.Replayed
+	logged   func()                  // called after each log append and each transaction of raft.db
+	before   func(*mutation.Command) // called before this node proposes a command; may block
 
-	between func(raft.BatchingFSM) raft.BatchingFSM // stands between raft and the state machine; nil, but in tests
+	between func(raft.BatchingFSM) raft.BatchingFSM // wraps the state machine
 
 	// FetchKey asks another member for a cluster key, by its id. It may be nil.
 	FetchKey func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
 
-	// Probe asks another member how it is. Nil: only what raft knows is used.
-	// Its error is of ErrRemoved or ErrRevoked when that member said so.
+	// Probe requests another member's status. If it is nil, only Raft's information is used. The
+	// error wraps [ErrRemoved] or [ErrRevoked] if the member rejects this node for that reason.
 	Probe func(ctx context.Context, m cluster.Member) (cluster.Progress, error)
 
-	// DigestAt asks another member for the digest of its state at a log index, and
-	// tells it this node's, "" if that does not matter. Nil: states are not compared.
+	// DigestAt requests another member's state digest at a log index. own is this node's digest,
+	// or "". If DigestAt is nil, states are not compared.
 	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
-	// FetchState has another member send its state, of an index or a later one:
-	// take gets what the archive will be, and the archive. Nil: there is no repair.
+	// FetchState downloads another member's state, at index behind or later, and passes the archive
+	// and its manifest to take. If FetchState is nil, a diverged state is not repaired.
 	FetchState func(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error
-	// Seek are addresses, HOST:PORT, where other members may be found when none is
-	// where this node knows it to be. Each address of a HOST is looked at.
+	// Seek lists HOST:PORT addresses to search when no member responds at its known address. Every
+	// IP address of each HOST is tried.
 	Seek []string
-	// Lookup returns the addresses of a host name. Nil: the system is asked.
+	// Lookup resolves a host name. If it is nil, the system resolver is used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
-	// Move asks another member to tell the leader that this node is at another
-	// address now. Nil: a node that does not lead cannot say so.
+	// Move asks another member to forward this node's new address to the leader. If it is nil, only
+	// a leader can change its address.
 	Move func(ctx context.Context, to cluster.Member, req cluster.AdmitRequest) error
 
-	// Record puts on record the leader's own changes, and changes of commands that name no objects. It
-	// must not wait for the node. It may be nil.
+	// Record receives audit events for the leader's automatic changes, and for the changes of
+	// commands that do not name their objects. It must not block on the node. It may be nil.
 	Record func(audit.Event)
-	// Changed is told what each command has done to documents, before the change is visible, and again when the
-	// log is replayed at a start. It must not wait. It may be nil.
+	// Changed receives each command's effect on documents before the change is visible, and again
+	// when the log is replayed at startup. It must not block. It may be nil.
 	Changed func(*history.Effect)
 	// Refused is called for refused connections that had a certificate of this cluster. It may be nil.
 	Refused func(by access.Actor, protocol string, err error)
-	// Renew asks the leader for the next certificate of this node. Nil: a node
-	// that does not lead cannot renew.
+	// Renew requests this node's next certificate from the leader. If it is nil, only a leader can
+	// renew its certificate.
 	Renew func(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error)
 }
 
@@ -137,7 +138,7 @@ func ExitCode(err error) int {
 	switch {
 	case errors.Is(err, mutation.ErrUnreadable), errors.Is(err, store.ErrNewer):
 		return 12
-	case errors.Is(err, store.ErrIntegrity): // also of a log entry: it was written, and is no longer what it was
+	case errors.Is(err, store.ErrIntegrity): // includes a log entry that was corrupted after it was written
 		return 11
 	case errors.Is(err, ErrLog), errors.Is(err, fsm.ErrMarker):
 		return 13
@@ -155,20 +156,20 @@ type Node struct {
 
 	baseline *history.Baseline // never changes after Open
 
-	holder *certs.Holder // of the certificate of this node
-	issuer *certs.Issuer // of certificates, while this node leads
+	holder *certs.Holder // manages this node's certificate
+	issuer *certs.Issuer // signs certificates while this node is the leader
 
 	logs      *raftlog.Store
 	committed *publish.CommittedMarker
 	files     *publish.Publisher
-	place     *disks.Place // of the files
+	place     *disks.Place // location of the published files
 	fsm       *fsm.FSM
-	port      net.Listener // held until mux has it
+	port      net.Listener // held until mux takes it over
 	mux       *port.Mux
 	running   atomic.Pointer[running]      // raft and its transport; replaced by restartRaft
-	restart   chan string                  // why raft has to be replaced
-	lifecycle core.SlowMutex               // one of restartRaft and Close at a time
-	loaded    bool                         // the state is what it was before the start
+	restart   chan string                  // requests a Raft restart, with the reason
+	lifecycle core.SlowMutex               // serializes Raft restarts and Close
+	loaded    bool                         // the snapshot and the log have been replayed
 	begun     uint64                       // index of the state that the node started with
 	ends      struct{ index, term uint64 } // the last entry of the log at the start
 
@@ -176,17 +177,17 @@ type Node struct {
 	handover *leadership.Handover
 	confirm  leadership.Rounds
 	lead     atomic.Pointer[leaderTerm]
-	disk     *disks.Budget // of the log
+	disk     *disks.Budget // disk space for the log
 	writer   *write.Writer
-	look     chan struct{} // makes watch look at once
+	look     chan struct{} // wakes watch
 	clock    *clustertime.Clock
 	settling sync.Mutex        // held while settled changes
-	unnoted  publish.Committed // what would be in raft/committed if it were settled
-	settled  atomic.Bool       // the image is not older than what this node showed before its start
+	unnoted  publish.Committed // the write to raft/committed that is deferred until settled
+	settled  atomic.Bool       // the state is at least as recent as any served before the restart
 
-	notes      chan bool      // raft's notes of leadership won and lost
+	notes      chan bool      // Raft's leadership notifications
 	deposed    chan struct{}  // another node was elected while raft waits for the disk
-	peers      *members.Table // what the members last said of themselves
+	peers      *members.Table // latest status of each member
 	members    *members.Members
 	membership *members.Membership // of this node
 	levels     *level.Raiser
@@ -202,10 +203,10 @@ type Node struct {
 
 	drift    *check.Watcher
 	readBack *raftsnap.ReadBack
-	pauses   chan raftPause // changes for which watch stops raft
+	pauses   chan raftPause // changes that watch runs while Raft is stopped
 }
 
-// Image returns the newest state of this node. It never changes.
+// Image returns this node's latest state. The image is immutable.
 func (n *Node) Image() *store.Image { return n.fsm.Image() }
 
 // Name returns the node's name.
@@ -220,12 +221,11 @@ func (n *Node) ClusterID() string { return n.self.ClusterID }
 // Address returns the host:port by which the others reach this node.
 func (n *Node) Address() string { return n.self.Advertise }
 
-// Listener returns the accepted connections of one protocol of the port. Their
-// peers hold a good certificate of this cluster, but for those of ProtocolEnrol.
+// Listener returns the listener for one of the port's protocols. Except with [ProtocolEnrol], peers
+// have presented a certificate from this cluster's CA.
 func (n *Node) Listener(protocol string) net.Listener { return n.mux.Listener(protocol) }
 
-// Dial connects to another member with one of the port's protocols. The peer is
-// the member, or the connection fails.
+// Dial connects to another member with one of the port's protocols, and verifies its identity.
 func (n *Node) Dial(ctx context.Context, m cluster.Member, protocol string) (net.Conn, error) {
 	return n.members.Moved.Dial(m.ID, m.Address, func(address string) (net.Conn, error) { return n.dial(ctx, m.ID, address, protocol) })
 }
@@ -260,32 +260,32 @@ func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 		if !n.disk.HasRoomForEntries(nil) {
 			why = ": too little disk space is left for its log"
 		}
-		return store.Errorf(store.CodeUnavailable, "node %s has applied index %d, not %d yet%s", n.self.Name, n.fsm.Image().Index, index, why)
+		return store.Errorf(store.CodeUnavailable, "node %s has applied index %d but has not reached %d yet%s", n.self.Name, n.fsm.Image().Index, index, why)
 	}
 
 	return nil
 }
 
-// WaitPublished returns when this node's files show a log index. It fails when
-// they cannot be written now.
+// WaitPublished waits until this node's published files have reached a log index. It fails if they
+// cannot be written.
 func (n *Node) WaitPublished(ctx context.Context, index uint64) error {
 	ctx, cancel := n.whileAlive(ctx)
 	defer cancel()
 	return n.files.Wait(ctx, index)
 }
 
-// Stopping reports whether this node is about to end: it applies nothing more.
+// Stopping reports whether this node is shutting down and will apply no more entries.
 func (n *Node) Stopping() bool { return n.alive.Err() != nil }
 
-// whileAlive ends a wait also when this node stops.
+// whileAlive returns a context that is also canceled when this node stops.
 func (n *Node) whileAlive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	forget := context.AfterFunc(n.alive, cancel)
 	return ctx, func() { forget(); cancel() }
 }
 
-// Readable reports whether stale reads may be answered: after a start without a
-// marker the node first has to hear from a quorum, and a wrong state is not read.
+// Readable returns nil if this node may serve stale reads. It may not if its state has diverged, or
+// if it started without a valid raft/committed and has not caught up yet.
 func (n *Node) Readable() error {
 	if err := n.sound(); err != nil {
 		return err
@@ -293,13 +293,13 @@ func (n *Node) Readable() error {
 	if n.settled.Load() {
 		return nil
 	}
-	return store.Errorf(store.CodeUnavailable, "node %s does not know yet how far it had come before its start; it needs a leader first", n.self.Name)
+	return store.Errorf(store.CodeUnavailable, "node %s cannot verify that its state is as recent as before its restart; it needs a leader first", n.self.Name)
 }
 
-// fail ends the node's work: the process is about to end.
+// fail reports a fatal error to [Config.Stop], at most once.
 func (n *Node) fail(err error) {
 	n.stopped.Do(func() {
-		if ExitCode(err) != 13 { // if the log cannot be written, the process also ends while it closes: raft must stop
+		if ExitCode(err) != 13 { // a failed log write is fatal even during Close, because Raft must not continue
 			select {
 			case <-n.closing:
 				return
@@ -307,15 +307,15 @@ func (n *Node) fail(err error) {
 			}
 		}
 		if errors.Is(err, ErrLeft) {
-			n.cfg.Log.Info("the node stops, and is not to be started again", "reason", err)
+			n.cfg.Log.Info("stopping the node; do not restart it", "reason", err)
 		} else {
-			n.cfg.Log.Error("the node stops", "error", err)
+			n.cfg.Log.Error("stopping the node", "error", err)
 		}
 		n.cfg.Stop(n.advise(err))
 	})
 }
 
-// Close hands leadership over, stops raft, publishes pending changes and closes every file.
+// Close transfers leadership, stops Raft, publishes pending changes and closes all files.
 func (n *Node) Close() error {
 	if n.raft().State() == raft.Leader && members.CountVoters(n.Members()) > 1 {
 		n.handover.BeforeStop()
@@ -332,7 +332,7 @@ func (n *Node) Close() error {
 	errs := []error{ended, n.mux.Close()}
 	n.proposer.Close()
 	n.done.Wait()
-	if err := n.files.Close(); err != nil { // they are put right at the next start; the log has everything
+	if err := n.files.Close(); err != nil { // the next start rebuilds them from the log
 		n.cfg.Log.Warn("stopping with files that are not up to date", "error", err)
 	}
 	n.place.Close()

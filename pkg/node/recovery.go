@@ -2,8 +2,8 @@ package node
 
 import "github.com/cpctl/cpctl/pkg/node/internal/recovery"
 
-// What programs need to recover a cluster from the data directories that are left of it,
-// and to found one from an archive. Package recovery does the work.
+// These types are for recovering a cluster from its surviving data directories, and for creating a
+// cluster from an archive. Package recovery implements both.
 type (
 	Survivor  = recovery.Survivor
 	Outlook   = recovery.Outlook
@@ -15,9 +15,9 @@ type (
 	FoundedFrom = recovery.FoundedFrom
 )
 
-// Survey reads the data directory of a node that does not run, and locks it until
-// Survivor.Close. Damage is among the Faults of the Survivor.
+// Survey reads the data directory of a stopped node and locks it until the Survivor is closed.
+// Corruption is reported in the Survivor's Faults, not as an error.
 func Survey(dir string) (*Survivor, error) { return recovery.Survey(dir) }
 
-// Judge finds the best of the directories that are left of one cluster.
+// Judge chooses the best of a cluster's surviving data directories.
 func Judge(all []*Survivor) (*Outlook, error) { return recovery.Judge(all) }

@@ -11,13 +11,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Raft is replaced inside the process when its memory is wrong for good: only a new one reads the log,
-// the snapshots and the term again. Only the goroutine of watch does it.
+// Raft is restarted within the process when its in-memory state is permanently wrong, because only a
+// new instance rereads the log, the snapshots and the term. Only the watch goroutine restarts it.
 
-// The reasons, as the log gives them.
+// The reasons for a restart, as they are logged.
 const (
-	staleMemory  = "the log ends elsewhere than raft believes, after a snapshot was installed"
-	stuckForever = "raft refuses every change because of a transfer of leadership that has ended"
+	staleMemory  = "raft's last index does not match the log after a snapshot was installed"
+	stuckForever = "raft is rejecting all writes because of a leadership transfer that has already ended"
 )
 
 // askRestart has watch restart raft. It never blocks: raft's own goroutines call it.
@@ -46,7 +46,7 @@ func (n *Node) restartRaft(why string) error {
 	return n.resumeRaft()
 }
 
-// raftPause is a change of what raft stands on. The goroutine of watch makes it.
+// raftPause asks the watch goroutine to run a change to Raft's files while Raft is stopped.
 type raftPause struct {
 	change func() error
 	done   chan error
@@ -64,7 +64,7 @@ func (n *Node) withoutRaft(ctx context.Context, change func() error) error {
 	}
 }
 
-// pauseRaft stops raft for a change. If raft cannot be stopped or started, the node ends.
+// pauseRaft runs change while Raft is stopped. Failing to stop or restart Raft is fatal.
 func (n *Node) pauseRaft(change func() error) error {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
@@ -90,7 +90,7 @@ func (n *Node) pauseRaft(change func() error) error {
 	return changed
 }
 
-// stopRaft ends raft before another one starts. Its remaining goroutines change nothing any more.
+// stopRaft shuts Raft down and fences its stores, so that leftover goroutines cannot write to them.
 func (n *Node) stopRaft() error {
 	old := n.running.Load()
 	err := old.stop()
@@ -102,7 +102,7 @@ func (n *Node) stopRaft() error {
 	return err
 }
 
-// resumeRaft starts the next raft on what the last one has left.
+// resumeRaft starts a new Raft instance on the previous one's stores.
 func (n *Node) resumeRaft() error {
 	if err := n.loadInstalled(); err != nil {
 		return err
@@ -114,9 +114,8 @@ func (n *Node) resumeRaft() error {
 	return n.startRaft()
 }
 
-// loadInstalled brings the state machine to the newest snapshot. Raft begins behind
-// that one without reading it, and a raft that was stopped while it installed a
-// snapshot may have written it and not restored it.
+// loadInstalled loads the newest snapshot if the state machine is behind it. Raft resumes after that
+// snapshot without reading it, and the previous instance may have saved it without restoring it.
 func (n *Node) loadInstalled() error {
 	newest, err := n.logs.NewestSnapshot()
 	if err != nil {
@@ -126,7 +125,7 @@ func (n *Node) loadInstalled() error {
 		return nil
 	}
 
-	img, _, err := n.newestSnapshot() // a damaged one is put aside, and its leader sends it again
+	img, _, err := n.newestSnapshot() // a corrupt snapshot is moved aside, and the leader resends it
 	if err != nil {
 		return fmt.Errorf("load the snapshot that was being installed: %w", err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
-// running is one raft, from its start to its shutdown.
+// running is one Raft instance, from its start to its shutdown.
 type running struct {
 	raft      *raft.Raft
 	transport *transport.Transport
@@ -28,18 +28,17 @@ type running struct {
 	once      sync.Once
 }
 
-// stopPatience is how long raft may take to end its goroutines: they end at once,
-// but for a call that a follower has taken and not answered, which has up to CallTimeout. One
-// that waits for its answer holds no lock and touches nothing any more.
+// stopPatience is how long to wait for Raft's goroutines to exit. One that awaits a follower's
+// response can take up to CallTimeout, but holds no lock and modifies nothing.
 const stopPatience = 3 * time.Second
 
-var errStuck = errors.New("raft has not ended all of its goroutines")
+var errStuck = errors.New("some raft goroutines have not exited")
 
-// stop ends raft. An error of errStuck is no harm to a process that ends, too.
+// stop shuts Raft down. A process that is exiting can ignore errStuck.
 func (r *running) stop() error {
 	defer r.once.Do(func() { close(r.stopped) }) // also closes a node that failed to start
 	shutdown := r.raft.Shutdown()
-	closed := r.transport.Close() // raft waits for the rest of a snapshot that a leader is sending
+	closed := r.transport.Close() // otherwise Raft would wait for an incoming snapshot to finish
 
 	ended := make(chan error, 1)
 	go func() { ended <- shutdown.Error() }()
@@ -51,10 +50,10 @@ func (r *running) stop() error {
 	}
 }
 
-// await waits for a future of raft's, which are not all answered at a shutdown.
+// await waits for a Raft future or for shutdown, since Raft leaves some futures unresolved then.
 func (r *running) await(future func() error) error { return r.awaitUntil(future, nil) }
 
-// awaitUntil also ends when lost is closed.
+// awaitUntil is like await, but also returns when lost is closed.
 func (r *running) awaitUntil(future func() error, lost <-chan struct{}) error {
 	answered := make(chan error, 1)
 	go func() { answered <- future() }()
@@ -78,8 +77,8 @@ func (r *running) awaitUntil(future func() error, lost <-chan struct{}) error {
 // members. After that it was certainly not proposed.
 const enqueueTimeout = 2 * time.Second
 
-// appendEntry gives an entry to raft. The function that it returns waits until the
-// entry is applied, and returns what the state machine answered.
+// appendEntry submits an entry to Raft. wait blocks until the entry is applied and returns the
+// state machine's response.
 func (n *Node) appendEntry(entry []byte) (wait func() (any, error)) {
 	r := n.running.Load()
 	var lost <-chan struct{}
@@ -95,7 +94,7 @@ func (n *Node) appendEntry(entry []byte) (wait func() (any, error)) {
 	}
 }
 
-// snapshotNow has raft write a snapshot of the state, for the log to be cut behind it.
+// snapshotNow makes Raft take a snapshot, so that the log can be compacted.
 func (n *Node) snapshotNow() error {
 	r := n.running.Load()
 	return r.await(r.raft.Snapshot().Error)
@@ -103,7 +102,7 @@ func (n *Node) snapshotNow() error {
 
 func (n *Node) raft() *raft.Raft { return n.running.Load().raft }
 
-// openRaft opens the port and starts raft on what openState found.
+// openRaft opens the port and starts Raft on the stores that openState opened.
 func (n *Node) openRaft(founding bool) error {
 	if err := n.listen(); err != nil {
 		return err
@@ -124,7 +123,7 @@ func (n *Node) openRaft(founding bool) error {
 	return n.startRaft()
 }
 
-// startRaft makes a raft on the node's stores.
+// startRaft starts a Raft instance on the node's stores.
 func (n *Node) startRaft() error {
 	snaps, err := n.snapshots()
 	if err != nil {
@@ -140,7 +139,7 @@ func (n *Node) startRaft() error {
 		machine = n.cfg.between(machine)
 	}
 	kept := &raftsnap.Limited{SnapshotStore: stores.Snapshots(snaps), HasRoom: n.disk.HasRoom, MayOpen: func() error {
-		// One that leads is to hand over; raft knows that it leads before n.lead does.
+		// A diverged leader must not send snapshots. Check Raft's state, which changes before n.lead.
 		if r := n.running.Load(); r != nil && r.raft.State() == raft.Leader {
 			return n.drift.AllowSnapshot()
 		}
@@ -161,7 +160,7 @@ func (n *Node) startRaft() error {
 	return leadership.HoldAlone(r, self)
 }
 
-// newTransport makes a transport for raft's calls, over the port of this node.
+// newTransport returns a Raft transport that uses this node's port.
 func (n *Node) newTransport(log hclog.Logger) *transport.Transport {
 	return transport.New(transport.Config{
 		Self:            raft.ServerID(n.self.NodeID),

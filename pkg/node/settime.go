@@ -15,15 +15,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkTime reports a time of the cluster that is ahead of its clocks, and sets it back in a repair.
-// Only the leader does it.
+// checkTime reports if the cluster time is ahead of the nodes' clocks, and with repair sets it back.
+// It does nothing on a follower.
 func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfCheck) {
 	state := n.Image().Counters().Time
 	if n.clock.Ahead(state) == 0 || !n.Leads() {
 		return
 	}
 
-	problem := fmt.Sprintf("the time of the cluster is %s, and its clocks say %s: one was wrong before",
+	problem := fmt.Sprintf("the cluster time is %s, but the nodes' clocks show %s: a clock was wrong in the past",
 		state.Std().Format(time.RFC3339), n.clock.ForCommand().Std().Format(time.RFC3339))
 	if repair {
 		level := n.level()
@@ -44,11 +44,11 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 	result.Add(check.TimeFault, false, "%s", problem)
 }
 
-// setTimeBack sets the time of the cluster to that of its clocks. The request table is emptied, because
-// its records would be later than the state. Earlier requests are refused from then on, so it waits until
-// new requests can be told from them by their times.
+// setTimeBack resets the cluster time to the nodes' clocks. This clears the request table, whose
+// records would lie in the future, so earlier requests are rejected from then on. setTimeBack waits
+// until new requests can be distinguished from those by their timestamps.
 func (n *Node) setTimeBack(ctx context.Context) error {
-	// 1. Only with clocks that are right.
+	// 1. Check that the clocks are correct.
 	if _, err := n.leading(ctx); err != nil {
 		return err
 	}
@@ -58,11 +58,11 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	if err := n.checkClocks(); err != nil {
 		return err
 	}
-	if err := n.levels.Raise(ctx, timeLevel, "setting the time of the cluster back"); err != nil {
+	if err := n.levels.Raise(ctx, timeLevel, "setting the cluster time back"); err != nil {
 		return err
 	}
 
-	// 2. Other changes wait.
+	// 2. Commit the new time while other writes are blocked.
 	was := n.Image().Counters().Time
 	set := mutation.TimeSet{Time: n.clock.ForCommand(), Was: was}
 	change, err := records.Change(mutation.SysTime, set)
@@ -82,11 +82,11 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	if outcome.Result.Refusal != nil {
 		return outcome.Result.Refusal
 	}
-	n.cfg.Log.Warn("the time of the cluster was set back; what became of earlier requests is forgotten", "from", was, "to", set.Time)
+	n.cfg.Log.Warn("set the cluster time back and discarded the results of earlier requests", "from", was, "to", set.Time)
 	n.cfg.Record(audit.Event{Actor: core.System, Type: string(mutation.SysTime), Target: "cluster", Index: outcome.Index, Revision: outcome.Result.Revision, Result: audit.OK,
 		Message: fmt.Sprintf("from %s to %s", was, set.Time)})
 
-	// 3. New requests are later than those that are forgotten.
+	// 3. Wait until new requests are later than the discarded ones.
 	horizon := n.Image().Counters().Horizon
 	for n.clock.ForCommand() <= horizon {
 		select {
@@ -98,17 +98,17 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	return nil
 }
 
-// timeLevel is the level of rules with which sys.time came.
+// timeLevel is the level that introduced sys.time.
 const timeLevel = 3
 
 // checkClocks returns an error if the clocks may be wrong.
 func (n *Node) checkClocks() error {
-	const hint = "set the clocks of all nodes right, and see to time synchronization; then: cpctl cluster check --repair"
+	const hint = "correct the clocks of all nodes and enable time synchronization; then run: cpctl cluster check --repair"
 	switch {
 	case n.clock.Skew() != 0:
-		return store.Errorf(store.CodeRefused, "the clock of the leader is off the median of the voters").WithHint(hint)
+		return store.Errorf(store.CodeRefused, "the leader's clock differs from the median of the voters' clocks").WithHint(hint)
 	case n.clock.Unjudged():
-		return store.Errorf(store.CodeRefused, "too few voters say what time it is").WithHint("see: cpctl cluster status")
+		return store.Errorf(store.CodeRefused, "too few voters have reported their time").WithHint("see: cpctl cluster status")
 	}
-	return n.issuer.CheckSigning() // a clock of before the cluster was founded is not set yet
+	return n.issuer.CheckSigning() // fails for an unset clock, which is earlier than the CA's creation
 }

@@ -8,12 +8,11 @@ import (
 )
 
 const (
-	// standstillPatience is how long the disk of a leader's log may bring nothing to an end before
-	// another voter should lead.
+	// standstillPatience is how long the leader's log disk may hang before the leader steps aside.
 	standstillPatience = 5 * time.Second
 
-	// minStandBack is how long the others have at least to elect one. If they do not, this node leads
-	// on, and tries again after standBackPause.
+	// minStandBack is the minimum time that the other voters get to elect a new leader. If they do
+	// not, this node remains the leader and tries again after standBackPause.
 	minStandBack   = 10 * time.Second
 	standBackPause = time.Minute
 )
@@ -24,8 +23,8 @@ func (c Config) standBackTime() time.Duration {
 	return max(minStandBack, 3*c.HeartbeatTimeout+2*c.ElectionTimeout)
 }
 
-// watchDisk has a leader stand back whose disk hangs. It has a goroutine of its own, since
-// others wait for the log.
+// watchDisk makes a leader whose disk hangs go silent, so that the others elect a new one. It needs
+// its own goroutine, because the other goroutines block on the log.
 func (n *Node) watchDisk(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
@@ -41,17 +40,16 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if stands < n.cfg.standstill || !n.Leads() || time.Now().Before(next) || !n.othersCanElect() {
 			continue
 		}
-		n.cfg.Log.Error("the disk of the log does not answer; this node lets another voter lead", "for", stands.Round(time.Second))
+		n.cfg.Log.Error("the log's disk is not responding; letting another voter take over leadership", "for", stands.Round(time.Second))
 		silent := n.cfg.standBackTime()
 		next = time.Now().Add(silent + standBackPause)
 		n.running.Load().transport.StandBack(silent)
 	}
 }
 
-// othersCanElect reports whether the other voters that answer, and have room for their logs, are
-// a majority.
+// othersCanElect reports whether the other responsive voters with disk space form a majority.
 func (n *Node) othersCanElect() bool {
-	n.askAround()
+	n.pollMembers()
 
 	voters := 0
 	answer := 0
@@ -67,5 +65,5 @@ func (n *Node) othersCanElect() bool {
 	return answer >= voters/2+1
 }
 
-// noteDeposed says that another node leads, which raft does not know before the disk answers.
+// noteDeposed signals that another node was elected. Raft cannot notice that while its disk hangs.
 func (n *Node) noteDeposed() { core.Wake(n.deposed) }

@@ -35,13 +35,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// minTrailingLogs is how many entries stay in the log behind a snapshot at least.
+// minTrailingLogs is the minimum number of log entries that are kept after compaction.
 const minTrailingLogs = 1024
 
-// Open starts the node in cfg.Dir: a new cluster of one in an empty directory,
-// or with cfg.Join a new member of an existing one; else the member that the
-// directory belongs to, to which cfg.Join means nothing. It returns when the node
-// has all that it showed before its last stop, with or without peers.
+// Open starts the node in cfg.Dir. In an empty directory, it creates a single-node cluster, or joins
+// an existing one if cfg.Join is set. Otherwise it restarts the member that owns the directory. It
+// returns once the state is as recent as before the last stop, without waiting for peers.
 func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	cfg = cfg.withDefaults()
 	if err := checkConfig(cfg); err != nil {
@@ -56,7 +55,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		return nil, err
 	}
 	if dir.Warning != "" {
-		cfg.Log.Warn("the data directory is open to others", "path", cfg.Dir, "reason", dir.Warning)
+		cfg.Log.Warn("the data directory is accessible to other users", "path", cfg.Dir, "reason", dir.Warning)
 	}
 	n = &Node{
 		cfg:     cfg,
@@ -72,7 +71,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	cfg.Record = n.withTenantUID(cfg.Record)
 	n.cfg.Record = cfg.Record
 	n.alive, n.stop = context.WithCancel(context.Background())
-	opened := n // a return of an error sets n to nil
+	opened := n // returning an error sets n to nil
 	defer func() {
 		if err != nil {
 			err = opened.advise(err)
@@ -80,13 +79,13 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		}
 	}()
 
-	// 1. Who this node is. In an empty directory it founds a cluster or joins one.
+	// 1. Load the node's identity, or create or join a cluster.
 	birth, err := n.become(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	// 2. The parts that need no state yet, and those that change it.
+	// 2. Create the components. None of them reads the state yet.
 	n.clock = clustertime.New(clustertime.Options{
 		ID:      n.self.NodeID,
 		Now:     cfg.Now,
@@ -145,7 +144,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Deletions: n.archives.deletions,
 	})
 
-	// 3. The state, up to what this node has shown before, and raft on top of it.
+	// 3. Load the state and start Raft.
 	if err := n.openState(); err != nil {
 		return nil, err
 	}
@@ -164,10 +163,10 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Before:  cfg.before,
 	})
 
-	// 4. What runs until the node stops.
-	joining := n.self.Phase == home.PhaseJoining // before anybody may change it
+	// 4. Start the background goroutines.
+	joining := n.self.Phase == home.PhaseJoining // read before a goroutine can change it
 	n.done.Go(n.proposer.Run)
-	n.done.Go(func() { n.follow(birth) })
+	n.done.Go(func() { n.trackLeadership(birth) })
 	n.done.Go(n.watch)
 	n.done.Go(func() {
 		transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, func() *transport.Transport { return n.running.Load().transport }, n.cfg.Log)
@@ -194,7 +193,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	return n, nil
 }
 
-// withDefaults fills in what was left out.
+// withDefaults returns c with defaults for its unset fields.
 func (c Config) withDefaults() Config {
 	if c.Name == "" {
 		c.Name, _ = os.Hostname()
@@ -221,15 +220,15 @@ func (c Config) withDefaults() Config {
 	}
 	c.MaxLevel = cmp.Or(c.MaxLevel, mutation.Level)
 	if c.SnapshotInterval == 0 {
-		c.SnapshotInterval = 10 * time.Minute // under load; see raftlog.Limit for the others
-		if c.SnapshotThreshold != 0 {         // who gives a number of entries wants a snapshot soon after them
+		c.SnapshotInterval = 10 * time.Minute // raftlog.Limit triggers snapshots too
+		if c.SnapshotThreshold != 0 {         // an explicit threshold should take effect promptly
 			c.SnapshotInterval = 30 * time.Second
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
 	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // fewer lets a slow follower loop on snapshots
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // raft takes no shorter one
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects a shorter one
 	c.standstill = cmp.Or(c.standstill, standstillPatience)
 	c.behind = cmp.Or(c.behind, members.DefaultLagPatience)
 	c.CertTTL = cmp.Or(c.CertTTL, founding.DefaultCertTTL)
@@ -242,23 +241,23 @@ func (c Config) timings() transport.Timings {
 		SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold, TrailingLogs: c.TrailingLogs}
 }
 
-// become reads the identity of this node, and creates one in an empty directory. It returns the
-// founding that still has to be put on record.
+// become loads this node's identity, or creates one in an empty directory. For a new cluster, it
+// returns the initial records that still have to be committed.
 func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	recovered, err := recovery.Finish(n.dir)
 	if err != nil {
 		return nil, err
 	}
 	if recovered != nil {
-		n.cfg.Log.Warn("finished the recovery that was begun here", "cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
+		n.cfg.Log.Warn("finished an interrupted recovery", "cluster", recovered.ClusterID, "generation", recovered.Generation, "log of before", recovered.Aside)
 	}
 
 	if _, err := os.Lstat(n.dir.File(home.OfflineFile)); err == nil {
-		return nil, store.Errorf(store.CodeRefused, "the restore of an archive into %s was cut short", n.dir.Path).
-			WithHint("run it again, it removes what it has left: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))
+		return nil, store.Errorf(store.CodeRefused, "the restore of an archive into %s was interrupted", n.dir.Path).
+			WithHint("run it again, which also cleans up the partial restore: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))
 	}
 
-	id, err := n.dir.Load() // before anything is removed: it may be no data directory
+	id, err := n.dir.Load() // before any cleanup, in case this is not a data directory
 	if err != nil {
 		return nil, err
 	}
@@ -271,27 +270,27 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	if err := members.CheckNotGone(n.dir, id); err != nil {
 		return nil, err
 	}
-	if id != nil && id.Phase != home.PhaseFounding { // left by a crash behind the last step of founding
+	if id != nil && id.Phase != home.PhaseFounding { // a crash right after initialization leaves this file behind
 		if err := disk.Remove(n.cfg.disk, n.dir.File(founding.File)); err != nil {
 			return nil, err
 		}
 	}
 	if _, err := os.Lstat(n.dir.File(members.ApplicantFile)); err == nil {
 		switch {
-		case id != nil: // likewise, of enrolment
+		case id != nil: // left behind by a crash right after enrollment
 			if err := disk.Remove(n.cfg.disk, n.dir.File(members.ApplicantFile)); err != nil {
 				return nil, err
 			}
 		case n.cfg.Join == nil:
-			return nil, store.Errorf(store.CodeInvalid, "this directory was on its way into a cluster that others have founded").
-				WithHint("start it with --join to finish that; to found a new cluster, take an empty directory")
+			return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to an existing cluster").
+				WithHint("start the node with --join to finish it; to create a new cluster, use an empty directory")
 		}
 	}
 
 	if id == nil {
 		err = n.checkNewcomer()
 	} else {
-		n.keepName(id)
+		n.warnIfRenamed(id)
 	}
 	if err != nil {
 		return nil, err
@@ -300,28 +299,28 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	var birth *founding.Record
 	switch {
 	case id == nil && n.cfg.Join == nil && n.cfg.NonVoter:
-		return nil, store.Errorf(store.CodeInvalid, "a node without a vote cannot found a cluster").WithHint("name one to join with --join")
+		return nil, store.Errorf(store.CodeInvalid, "a non-voter cannot create a cluster").WithHint("use --join to join an existing cluster")
 	case id == nil && n.cfg.Join == nil:
-		n.port, err = port.Open(n.network(), n.cfg.Listen) // a node without a port is not founded
+		n.port, err = port.Open(n.network(), n.cfg.Listen) // do not create a cluster if the port is unavailable
 		if err != nil {
 			return nil, err
 		}
 		id, birth, err = founding.Begin(n.dir, n.cfg.Name, n.cfg.CertTTL, n.cfg.Now())
 		if err != nil {
-			return nil, fmt.Errorf("found a cluster: %w", err)
+			return nil, fmt.Errorf("create a cluster: %w", err)
 		}
-		n.cfg.Log.Info("founded a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
+		n.cfg.Log.Info("created a new cluster", "cluster", id.ClusterID, "node", id.NodeID)
 	case id == nil:
 		id, err = n.enrol(ctx)
 		if err != nil {
 			return nil, err
 		}
 	case n.cfg.Join != nil && id.Phase != home.PhaseJoining:
-		n.cfg.Log.Info("this directory belongs to a cluster already: --join and --token-file are ignored, but that --join says where others may be", "cluster", id.ClusterID, "node", id.NodeID)
+		n.cfg.Log.Info("this data directory already belongs to a cluster: --token-file is ignored, and --join is used only to find other members", "cluster", id.ClusterID, "node", id.NodeID)
 	}
 
 	if id.Phase == home.PhaseJoining && n.cfg.Join == nil {
-		return nil, store.Errorf(store.CodeInvalid, "this directory was on its way into cluster %s; start it with --join to finish that", id.ClusterID)
+		return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to cluster %s; start the node with --join to finish it", id.ClusterID)
 	}
 	if id.Phase == home.PhaseFounding && birth == nil {
 		birth = new(founding.Record)
@@ -336,7 +335,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 func (n *Node) raftConfig() *raft.Config {
 	cfg := n.cfg.timings().Raft()
 	cfg.LocalID = raft.ServerID(n.self.NodeID)
-	cfg.NoSnapshotRestoreOnStart = true // openState has done it, and gone further
+	cfg.NoSnapshotRestoreOnStart = true // openState has restored it and replayed the log
 	cfg.NoLegacyTelemetry = true
 	cfg.ShutdownOnRemove = true
 	cfg.NotifyCh = n.notes

@@ -22,16 +22,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// openState restores the state in memory: the newest snapshot, and the log up to the index that this
-// node has shown. It refuses damage that the other files cannot replace, and never shows an older
-// state.
+// openState loads the newest snapshot and replays the log up to the last index that this node served.
+// It fails on corruption that the other files cannot repair, and never serves an older state.
 func (n *Node) openState() error {
 	begun := time.Now()
 	raftDir := n.dir.File("raft")
 	if err := disk.MakeAll(n.cfg.disk, raftDir); err != nil {
 		return disks.Explain(ErrLog, err, n.cfg.Dir)
 	}
-	// A start that was cut short may have made a directory and not synced its name.
+	// An interrupted start may have created a directory without syncing its parent.
 	for _, dir := range []string{n.cfg.Dir, raftDir} {
 		if err := disk.SyncDir(n.cfg.disk, dir); err != nil {
 			return disks.Explain(ErrLog, err, n.cfg.Dir)
@@ -111,7 +110,7 @@ func (n *Node) openState() error {
 			"log", logged.Sub(begun), "snapshot", loaded.Sub(logged), "replay", time.Since(loaded)))
 	}
 	n.loaded = true
-	if known && !n.committed.Damaged() { // else it is judged by a state that is not old (see clusterkeys.Keys.Watch)
+	if known && !n.committed.Damaged() { // otherwise clusterkeys.Keys.Watch checks once the state has caught up
 		if err := n.keys.Check(n.fsm.Image()); err != nil {
 			return err
 		}
@@ -122,10 +121,10 @@ func (n *Node) openState() error {
 
 	n.begun = n.fsm.Image().Index
 	if n.committed.Damaged() {
-		n.cfg.Log.Warn("one of the two records of raft/committed is damaged: nothing is shown before a leader has said how far the cluster is")
+		n.cfg.Log.Warn("one of the two records in raft/committed is damaged: this node serves no data until it has caught up with a leader")
 	}
 	// A damaged record may have been the newer one.
-	if known && !n.committed.Damaged() || n.caughtUp() {
+	if (known && !n.committed.Damaged()) || n.caughtUp() {
 		if err := n.settle(); err != nil {
 			return disks.Explain(fsm.ErrMarker, err, raftDir)
 		}
@@ -133,16 +132,16 @@ func (n *Node) openState() error {
 	return nil
 }
 
-// checkLostLog refuses to begin a new log where there was one. With the log went the
-// votes of this node, and entries that it has promised to keep.
+// checkLostLog fails if the log is missing but once existed. Starting a new log would lose this
+// node's votes and the entries that it has acknowledged.
 func (n *Node) checkLostLog() error {
 	path := n.dir.File("raft", "raft.db")
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
-		return nil // raftlog.Open says more
+		return nil // raftlog.Open reports any other error
 	}
 
 	had := n.self.Phase == home.PhaseMember
-	for _, name := range []string{"committed", "tail"} { // made after the log
+	for _, name := range []string{"committed", "tail"} { // created after the log
 		_, err := os.Lstat(n.dir.File("raft", name))
 		had = had || err == nil
 	}
@@ -152,9 +151,9 @@ func (n *Node) checkLostLog() error {
 	return nil
 }
 
-// note writes raft/committed, before the image that it is about can be seen. A
-// node that does not know how far it had come writes nothing until it does: the
-// next start would take an early record for all that was ever shown.
+// note writes raft/committed before the corresponding image becomes visible. Until the node has
+// settled, it defers the write, because the next start would mistake that index for the highest one
+// ever served.
 func (n *Node) note(c publish.Committed) error {
 	n.settling.Lock()
 	defer n.settling.Unlock()
@@ -165,14 +164,14 @@ func (n *Node) note(c publish.Committed) error {
 	return n.committed.Write(c)
 }
 
-// settle lets the state be read, here and in the files: it is not older than
-// what this node has shown before. From now on that is on record.
+// settle enables reads and publishing, once the state is at least as recent as any that this node
+// served before. From then on, raft/committed is kept up to date.
 func (n *Node) settle() error {
 	n.settling.Lock()
 	defer n.settling.Unlock()
 
 	img := n.fsm.Image()
-	c := n.unnoted // may be about an image that becomes visible in a moment
+	c := n.unnoted // may describe an image that is about to become visible
 	if c.Index < img.Index {
 		c = publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: n.self.ClusterID}
 	}
@@ -186,24 +185,23 @@ func (n *Node) settle() error {
 	return nil
 }
 
-// caughtUp reports whether the state is not older than what was shown before a
-// start that did not know how far that was. What was shown was in the log or in
-// the snapshot before it, or was committed before anything of a later term.
+// caughtUp reports whether the state is at least as recent as any served before the restart, without
+// relying on raft/committed. Anything served was in the local log or snapshot, and was committed
+// before any entry of a later term.
 func (n *Node) caughtUp() bool {
 	img := n.Image()
-	return img.Index >= n.ends.index || img.Index > n.begun && img.Term > n.ends.term
+	return img.Index >= n.ends.index || (img.Index > n.begun && img.Term > n.ends.term)
 }
 
-// bounds finds the end of the log, and refuses a log that begins after the snapshot ends: the entries
-// between them are lost.
+// bounds finds the end of the log, and fails if there is a gap between the snapshot and the log.
 func (n *Node) bounds(img *store.Image, aside []string) error {
 	first, last, err := n.logs.Bounds()
 	if err != nil {
 		return err
 	}
 	if last == 0 {
-		if len(aside) > 0 { // it may be all that there was of the log
-			return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged, and there is no log behind it: what was in it is lost", aside[0])
+		if len(aside) > 0 { // the snapshot may have been the only copy of the state
+			return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged and the log is empty: the snapshot's data is lost", aside[0])
 		}
 		return nil
 	}
@@ -218,18 +216,18 @@ func (n *Node) bounds(img *store.Image, aside []string) error {
 	case first <= img.Index+1:
 		return nil
 	case len(aside) > 0:
-		return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged, and the log begins at entry %d: what was before it is lost", aside[0], first)
+		return store.Errorf(store.CodeIntegrity, "snapshot %s is damaged, and the log begins at entry %d: the earlier entries are lost", aside[0], first)
 	}
 
-	return store.Errorf(store.CodeIntegrity, "%s begins at entry %d, and no snapshot in %s goes that far: what was before it is lost",
+	return store.Errorf(store.CodeIntegrity, "%s begins at entry %d, and no snapshot in %s reaches that far: the earlier entries are lost",
 		n.logs.Path(), first, n.dir.File("raft", "snapshots"))
 }
 
-// replay applies the local log up to what this node has shown: it is known to
-// be committed.
+// replay applies the local log up to the last index that this node served, which is known to be
+// committed.
 func (n *Node) replay(shown publish.Committed) error {
 	if n.ends.index < shown.Index {
-		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has shown entry %d: it is not the log it was", n.logs.Path(), n.ends.index, shown.Index)
+		return store.Errorf(store.CodeIntegrity, "%s ends at entry %d, but this node has already served entry %d: the log was truncated or replaced", n.logs.Path(), n.ends.index, shown.Index)
 	}
 
 	var term uint64
@@ -253,18 +251,17 @@ func (n *Node) replay(shown publish.Committed) error {
 	img := n.fsm.Image()
 	switch {
 	case term == shown.Term && img.StateDigest() == shown.Digest:
-	case term == shown.Term && n.Drifted() != nil: // what it has shown was wrong, or this is
-		n.cfg.Log.Warn("the log gives another state than this node had, which was not the majority's", "index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
+	case term == shown.Term && n.Drifted() != nil: // expected, because the state was known to have diverged
+		n.cfg.Log.Warn("replaying the log produced a different state than this node's earlier, diverged one", "index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
 	default:
-		return store.Errorf(store.CodeIntegrity, "%s replayed to entry %d gives digest %.12s in term %d; this node has shown %.12s in term %d",
+		return store.Errorf(store.CodeIntegrity, "replaying %s to entry %d gives digest %.12s in term %d, but this node previously had %.12s in term %d",
 			n.logs.Path(), shown.Index, img.StateDigest(), term, shown.Digest, shown.Term)
 	}
 
 	return nil
 }
 
-// newestSnapshot reads the newest snapshot of raft's that is whole, and puts aside what
-// cannot be read.
+// newestSnapshot loads the newest intact Raft snapshot, and moves unreadable ones aside.
 func (n *Node) newestSnapshot() (img *store.Image, aside []string, err error) {
 	snaps, err := n.snapshots()
 	if err != nil {
@@ -297,8 +294,8 @@ func (n *Node) allowSnapshot() error {
 // log cannot be written.
 var ErrLog = disks.ErrLog
 
-// noLog passes on why the log could not be opened. It is a log that cannot be
-// written unless it is damaged or held by another process.
+// noLog classifies an error from opening the log. It wraps [ErrLog] unless the log is corrupt or in
+// use by another process.
 func noLog(err error, dir string) error {
 	var damaged *store.Error
 	if errors.Is(err, raftlog.ErrInUse) || errors.As(err, &damaged) {
@@ -310,12 +307,12 @@ func noLog(err error, dir string) error {
 // stopLog ends the process for a log that cannot be written.
 func (n *Node) stopLog(err error) { n.fail(disks.Explain(ErrLog, err, n.dir.File("raft"))) }
 
-// stopMarker ends it for the marker next to the log.
+// stopMarker ends the process when raft/committed cannot be written.
 func (n *Node) stopMarker(err error) {
 	n.fail(disks.Explain(fsm.ErrMarker, err, n.dir.File("raft")))
 }
 
-// recordChanges puts on record what a command has changed.
+// recordChanges passes a command's effect to the audit log and the history.
 func (n *Node) recordChanges(e *history.Effect) {
 	if !e.Again {
 		for _, event := range auditlines.Changes(e) {

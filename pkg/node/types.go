@@ -5,8 +5,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
 )
 
-// The types of package cluster, under the names that programs know from this
-// package.
+// These aliases keep the types of package cluster available under their original names.
 //
 //go:fix inline
 type (
@@ -30,5 +29,5 @@ type (
 	Restored        = cluster.Restored
 )
 
-// RestoreRequest is about the call of a restore; the archive is the change.
+// RestoreRequest holds the options of a restore. The archive is passed separately.
 type RestoreRequest = restore.Request

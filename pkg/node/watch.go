@@ -17,22 +17,22 @@ import (
 const (
 	watchEvery = 500 * time.Millisecond
 
-	followerTurns = 6 // a follower asks the others this many times less often: only status wants to know
+	followerTurns = 6 // followers poll only every sixth tick, since only status uses the results
 )
 
-// heard returns what a member said of itself a moment ago.
+// heard returns a member's latest status and whether it is recent.
 func (n *Node) heard(nodeID string) (cluster.Progress, bool) {
 	p, ok := n.peers.Of(nodeID)
 	return p.Progress, ok && members.IsFresh(p.Progress)
 }
 
-// LastHeard returns what a member last said of itself, and when in Seen.
+// LastHeard returns a member's latest status. Its Seen field is the time of receipt.
 func (n *Node) LastHeard(nodeID string) (cluster.Progress, bool) {
 	p, ok := n.peers.Of(nodeID)
 	return p.Progress, ok
 }
 
-// Progress tells how this node is.
+// Progress returns this node's status.
 func (n *Node) Progress() cluster.Progress {
 	img := n.Image()
 	files := n.files.Status()
@@ -56,8 +56,8 @@ func (n *Node) Progress() cluster.Progress {
 	return p
 }
 
-// SinceContact is how long ago this node last heard of a leader: 0 while it
-// leads, negative if it never did.
+// SinceContact returns the time since this node last heard from a leader. It is 0 on the leader,
+// and negative if there has been no contact.
 func (n *Node) SinceContact() time.Duration {
 	if n.raft().State() == raft.Leader {
 		return 0
@@ -69,17 +69,17 @@ func (n *Node) SinceContact() time.Duration {
 	return time.Since(at)
 }
 
-// watch keeps an eye on this node and, while it leads, on the others.
+// watch monitors this node, polls the other members, and restarts Raft on request.
 func (n *Node) watch() {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	full := false
 	for turn := 0; ; turn++ {
 		self := n.Progress()
-		full = n.logRoom(full)
+		full = n.checkLogSpace(full)
 		n.peers.Note(members.State{Progress: self}, self.Applied)
 		if !n.settled.Load() && n.caughtUp() {
-			if n.settle() != nil { // said and done by the marker's OnFail
+			if n.settle() != nil { // the marker's OnFail has reported the error and stopped the node
 				return
 			}
 		}
@@ -113,13 +113,12 @@ func (n *Node) watch() {
 	}
 }
 
-// logRoom logs when this node's log begins to refuse entries, and when it no longer does. It
-// returns whether it does.
-func (n *Node) logRoom(before bool) (full bool) {
+// checkLogSpace reports whether the log's disk is too full for new entries, and logs each transition.
+func (n *Node) checkLogSpace(before bool) (full bool) {
 	full = !n.disk.HasRoomForEntries(nil)
 	switch disk := n.disk.LogDisk(); {
 	case full && !before:
-		n.cfg.Log.Error("disk_full: this node takes no changes until there is more space for its log",
+		n.cfg.Log.Error("disk_full: this node accepts no changes until there is more space for its log",
 			"free", disks.Mebibytes(disk.Free), "path", disk.Dir)
 	case before && !full:
 		n.cfg.Log.Info("there is space for the log again")
@@ -127,7 +126,7 @@ func (n *Node) logRoom(before bool) (full bool) {
 	return full
 }
 
-// noteDisks tells the disk budget of the other voters that answer.
+// noteDisks updates the disk budget with the free space of the other responsive voters.
 func (n *Node) noteDisks() {
 	var voters []disks.Voter
 	count := 0
@@ -152,22 +151,22 @@ func (n *Node) noteDisks() {
 	n.disk.SetVoters(count, votes, voters)
 }
 
-// Space tells of a directory of the data directory whether anything may be written there
-// besides the log, and how large its disk is, in bytes.
+// Space reports whether the disk of a subdirectory of the data directory has room beyond the log's
+// needs, and returns the disk's size in bytes.
 func (n *Node) Space(dir string) (spare bool, total uint64) { return n.disk.HasRoomIn(dir) }
 
 // Changeable is nil when a write may be proposed now: a majority has room for it.
 func (n *Node) Changeable() error { return n.disk.Check() }
 
-// askAround finds out at once how the others are, and what time it is.
-func (n *Node) askAround() {
+// pollMembers immediately polls the other members for their status and clocks.
+func (n *Node) pollMembers() {
 	if n.cfg.Probe != nil {
 		n.probeAll()
 		n.clock.Look()
 	}
 }
 
-// probeAll asks every other member how it is, all at once.
+// probeAll polls all other members concurrently.
 func (n *Node) probeAll() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*watchEvery)
 	defer cancel()
@@ -186,7 +185,7 @@ func (n *Node) probeAll() {
 			began := time.Now()
 			p, err := n.cfg.Probe(ctx, m)
 			if err != nil {
-				n.cfg.Log.Debug("a member does not answer", "name", m.Name, "error", err)
+				n.cfg.Log.Debug("a member is not responding", "name", m.Name, "error", err)
 				n.membership.HandleRefusal(m, err)
 				return
 			}
@@ -197,7 +196,7 @@ func (n *Node) probeAll() {
 			mu.Lock()
 			answered[m.ID], well[m.ID] = true, n.members.KeepsUp(p)
 			mu.Unlock()
-			n.noteDisks() // one that does not answer must not make the others' answers old
+			n.noteDisks() // update now, so that an unresponsive member does not delay the others' results
 		})
 	}
 

@@ -13,32 +13,30 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// DefaultOverlap is how long the old secret of a client stays good after a rotation
-// for which the caller gave no overlap.
+// DefaultOverlap is how long a client's old secret stays valid after a rotation, by default.
 const DefaultOverlap = store.DefaultOverlap
 
-// SealLabel returns what the private part of a signing key is bound to when it is
-// sealed: moved to another tenant, key or algorithm it does not open.
+// SealLabel returns the label that binds an encrypted private key to its tenant, key ID and
+// algorithm. Decryption fails with any other label.
 func SealLabel(slug, kid, alg string) []string { return complete.SigningKeyLabel(slug, kid, alg) }
 
-// Write carries out a request of an actor that was authenticated, if the actor may. Only
-// the leader does; others answer ErrNotLeader. The answer comes when the change is
-// committed and applied here.
+// Write authorizes and executes a request from an authenticated actor. It returns once the change
+// is committed and applied on this node. Followers return [ErrNotLeader].
 //
-// Errors are *store.Error: a refusal, unavailable when certainly nothing was proposed, or
-// unknown_outcome, after which the same request has to be sent again.
+// Errors are of type [*store.Error]: a rejection, "unavailable" if nothing was proposed, or
+// "unknown_outcome", after which the caller must resend the same request.
 func (n *Node) Write(ctx context.Context, req *mutation.Request, by access.Actor) (*mutation.Answer, error) {
 	return n.writer.Write(ctx, req, by)
 }
 
-// Apply brings the state to what manifests want, all of it at one revision or nothing.
-// Only the leader does it.
+// Apply changes the state to match the manifests, atomically and at a single revision. It runs only
+// on the leader.
 func (n *Node) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted []plan.Wanted, by access.Actor) (*cluster.Applied, error) {
 	return n.manifests.Apply(ctx, req, wanted, by)
 }
 
-// Restore brings tenants/ and keys/ to what an archive holds, on all nodes at one
-// revision or on none. Only the leader does it; system/ stays as it is.
+// Restore atomically replaces tenants/ and keys/ with the contents of an archive, and leaves system/
+// unchanged. It runs only on the leader.
 func (n *Node) Restore(ctx context.Context, archive io.Reader, req restore.Request, by access.Actor) (*cluster.Restored, error) {
 	return n.restorer.Restore(ctx, archive, req, by)
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	leaderPoll     = 500 * time.Millisecond
+	leaderPoll        = 500 * time.Millisecond
 	leaderlessWarning = 10 * time.Second // an election takes about a second
 )
 

@@ -38,17 +38,17 @@ import (
 // Env is the environment of a command.
 type Env = cli.Env
 
-// Cluster has all methods of the client that the commands use.
+// Cluster is the set of client methods that the commands use.
 type Cluster = cli.Cluster
 
 // System returns the environment of this process.
 func System() *Env { return cli.System() }
 
 // Main runs one command line and returns its exit code. The first SIGINT, SIGTERM or
-// SIGHUP cancels the context of the command, so that it can clean up. A second one ends
+// SIGHUP cancels the command's context so that it can clean up. A second signal terminates
 // the process.
 func Main(env *Env, args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), endingSignals()...)
+	ctx, stop := signal.NotifyContext(context.Background(), cancelSignals()...)
 	defer stop()
 	context.AfterFunc(ctx, stop)
 	return Run(ctx, env, args)
@@ -67,9 +67,9 @@ func Run(ctx context.Context, env *Env, args []string) int {
 	return e.End(ctx, err)
 }
 
-// endingSignals returns the signals that cancel a command. SIGHUP is left out if it is
-// ignored, as nohup does.
-func endingSignals() []os.Signal {
+// cancelSignals returns the signals that cancel a command. It omits SIGHUP if that signal is
+// ignored, as it is under nohup.
+func cancelSignals() []os.Signal {
 	ending := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
 		ending = append(ending, syscall.SIGHUP)

@@ -14,8 +14,8 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 
 func newCompletion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "completion SHELL", Short: "Print the completion script of a shell",
-		Long: `Print the script that completes commands, flags and names for ` + strings.Join(shells, ", ") + `.
+		Use: "completion SHELL", Short: "Generate a shell completion script",
+		Long: `Generate the script that completes commands, flags and names for ` + strings.Join(shells, ", ") + `.
 
   bash         source <(cpctl completion bash)
   zsh          cpctl completion zsh > "${fpath[1]}/_cpctl"
@@ -38,11 +38,11 @@ func writeCompletion(root *cobra.Command, shell string, env *cli.Env) error {
 		return root.GenPowerShellCompletionWithDesc(env.Out)
 	}
 
-	err := cli.Usagef("%q is not a shell that completion is made for", shell)
+	err := cli.Usagef("unsupported shell %q", shell)
 	if near := store.Suggest(shell, shells); near != "" {
 		return err.WithHint("did you mean %q?", near)
 	}
-	return err.WithHint("the shells are %s", strings.Join(shells, ", "))
+	return err.WithHint("supported shells: %s", strings.Join(shells, ", "))
 }
 
 func completeGlobals(env *cli.Env, root *cobra.Command) {

@@ -18,7 +18,7 @@ import (
 // newDocs returns the hidden command that generates completions/, man/, docs/fields.md and docs/openapi.json.
 func newDocs() *cobra.Command {
 	return &cobra.Command{
-		Use: "docs DIR", Short: "Write completions/, man/ and generated docs below a directory", Hidden: true, Args: cli.ExactArgs("DIR"),
+		Use: "docs DIR", Short: "Generate completions, manual pages and reference docs in a directory", Hidden: true, Args: cli.ExactArgs("DIR"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			files, err := generated()
 			if err != nil {
@@ -45,12 +45,12 @@ func newDocs() *cobra.Command {
 
 // generatedFile is a file that is generated from the commands.
 type generatedFile struct {
-	name string // below the repository
+	name string // relative to the repository root
 	text []byte
 }
 
-// generated returns all files of completions/ and man/. They are generated without an
-// environment, so that defaults are the documented ones.
+// generated returns the completion scripts, manual pages and reference docs. It uses an empty
+// environment, so the output shows the documented defaults.
 func generated() ([]generatedFile, error) {
 	var files []generatedFile
 	for _, f := range []struct{ shell, name string }{
@@ -82,7 +82,7 @@ func generated() ([]generatedFile, error) {
 		generatedFile{"docs/openapi.json", openAPI}), nil
 }
 
-// manual returns the text of cpctl.1 that is not about flags.
+// manual returns the sections of cpctl.1 that cobra does not generate.
 func manual() string {
 	var b strings.Builder
 	b.WriteString(".SH EXIT CODES\n")
@@ -92,23 +92,23 @@ func manual() string {
 		}
 	}
 
-	b.WriteString(".PP\nWith several names it is the code of the first that failed, after all were tried.\n")
-	b.WriteString(".SH ENVIRONMENT\nA flag goes before its variable.\n")
+	b.WriteString(".PP\nA command given several names tries all of them and exits with the code of the first failure.\n")
+	b.WriteString(".SH ENVIRONMENT\nA flag takes precedence over its environment variable.\n")
 	for _, v := range variables() {
 		fmt.Fprintf(&b, ".TP\n\\fB%s\\fP\n%s\n", v.name, roff(v.meaning))
 	}
 
 	b.WriteString(".SH FILES\n.TP\n\\fI<data-dir>/cpctl.sock\\fP\n" +
-		roff("The socket of the local node. The data directory is --data-dir, CPCTL_DATA_DIR, else /var/lib/cpctl for root "+
-			"and $XDG_STATE_HOME/cpctl (~/.local/state/cpctl) for others.") + "\n")
+		roff("The socket of the local node. The data directory is set by --data-dir or CPCTL_DATA_DIR. It defaults to /var/lib/cpctl for root "+
+			"and $XDG_STATE_HOME/cpctl (~/.local/state/cpctl) for other users.") + "\n")
 	b.WriteString(".TP\n\\fI$XDG_CONFIG_HOME/cpctl/config.yaml\\fP\n" +
-		roff("The contexts (default ~/.config/cpctl/config.yaml, else --config or CPCTL_CONFIG), with their keys: mode 0600, or it is refused. "+
-			"Commands that write it wait for each other at config.yaml.lock. The data of an unfinished login are in config.yaml.login-ID.") + "\n")
+		roff("The contexts and their TLS keys (default ~/.config/cpctl/config.yaml; override with --config or CPCTL_CONFIG). The file must have mode 0600. "+
+			"Commands lock config.yaml.lock while they write it. An unfinished login is stored in config.yaml.login-ID.") + "\n")
 	b.WriteString(rolesManual())
-	b.WriteString(".SH REQUEST IDS\n" + roff("Every change has a request id: the one of --request-id, or one made for it. The same id with the "+
-		"same change within ten minutes takes effect once and gives the first answer; with another change it is refused. "+
-		"An id in the form of a UUIDv7 tells when it was made, and is refused once the cluster no longer remembers so far back. "+
-		"Other ids tell nothing of their time: once forgotten they count as new.") + "\n")
+	b.WriteString(".SH REQUEST IDS\n" + roff("Every change has a request ID, which is either set with --request-id or generated. Repeating a change "+
+		"with the same ID within ten minutes returns the original response and has no further effect. Reusing the ID for a different change is an error. "+
+		"A UUIDv7 contains its creation time, so the cluster rejects one that is older than its record of requests. "+
+		"Any other ID is treated as new once its record has expired.") + "\n")
 	return b.String()
 }
 
@@ -116,14 +116,14 @@ type variableDoc struct{ name, meaning string }
 
 func variables() []variableDoc {
 	vars := []variableDoc{
-		{"NO_COLOR", "no colour, if it is not empty and neither --color nor CPCTL_COLOR is given"},
-		{"CLICOLOR_FORCE", "colour in a pipe too, never in JSON or YAML"},
+		{"NO_COLOR", "disable color if not empty, unless --color or CPCTL_COLOR is set"},
+		{"CLICOLOR_FORCE", "use color even in a pipe, except for JSON and YAML"},
 	}
 	for _, flag := range cli.EnvironmentFlags {
-		vars = append(vars, variableDoc{cli.EnvVariable(flag), "as --" + flag})
+		vars = append(vars, variableDoc{cli.EnvVariable(flag), "same as --" + flag})
 	}
 
-	vars = append(vars, variableDoc{"CPCTL_*", "for cpctl node: every flag, in upper case with _ for -"})
+	vars = append(vars, variableDoc{"CPCTL_*", "set any flag of cpctl node: use its name in upper case, with _ instead of -"})
 	slices.SortFunc(vars, func(a, b variableDoc) int { return strings.Compare(a.name, b.name) })
 	return vars
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// helpText returns what --help prints, with the sections of cobra's own text. Lines are wrapped at a
-// width, 0 for any, and the flags of all commands are left to "cpctl help flags".
+// helpText returns the output of --help, which has the same sections as cobra's. It wraps lines at
+// width unless width is 0. Global flags are omitted; "cpctl help flags" lists them.
 func helpText(cmd *cobra.Command, width int) string {
 	var b strings.Builder
 	b.WriteString(output.Paragraphs(cmp.Or(cmd.Long, cmd.Short), width) + "\n\nUsage:\n")
@@ -43,14 +43,14 @@ func helpText(cmd *cobra.Command, width int) string {
 		b.WriteString("\nFlags:\n" + flagsText(flags, width))
 	}
 
-	b.WriteString("\n" + output.Paragraphs("Flags of all commands, such as -o and --server: cpctl help flags", width) + "\n")
+	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "More about a command: %s [command] --help\n", cmd.CommandPath())
+		fmt.Fprintf(&b, "For help with a command: %s [command] --help\n", cmd.CommandPath())
 	}
 	return b.String()
 }
 
-// writeCommands lists the subcommands by their groups.
+// writeCommands lists the subcommands by group.
 func writeCommands(b *strings.Builder, cmd *cobra.Command, width int) {
 	groups := cmd.Groups()
 	others := "Available Commands:"
@@ -78,7 +78,7 @@ func writeCommands(b *strings.Builder, cmd *cobra.Command, width int) {
 	}
 }
 
-// ownFlags returns the flags of a command that not all commands have.
+// ownFlags returns the flags of cmd, excluding global flags.
 func ownFlags(cmd *cobra.Command) *pflag.FlagSet {
 	own := pflag.NewFlagSet(cmd.Name(), pflag.ContinueOnError)
 	global := cmd.Root().PersistentFlags()
@@ -92,8 +92,7 @@ func ownFlags(cmd *cobra.Command) *pflag.FlagSet {
 	return own
 }
 
-// foldCommand continues a long command in the next line, in the way of shells: in front of a flag or
-// a pipe.
+// foldCommand wraps a long command line with shell continuations, breaking before a flag or a pipe.
 func foldCommand(line string, width int) string {
 	const end, indent = ` \`, "      "
 	if width == 0 || len(line) <= width {
@@ -101,7 +100,7 @@ func foldCommand(line string, width int) string {
 	}
 
 	quotes := 0
-	at := 0 // the last place that leaves room for the end
+	at := 0 // last break point that leaves room for the backslash
 	for i := range len(line) - 1 {
 		switch {
 		case line[i] == '\'' || line[i] == '"':
@@ -118,8 +117,8 @@ func foldCommand(line string, width int) string {
 	return line[:at] + end + "\n" + foldCommand(indent+line[at+1:], width)
 }
 
-// flagsText explains flags. At a terminal one with a long name stands above its text, which has more
-// room so than with the wrapping of pflag.
+// flagsText formats the help for flags. On a terminal, a long flag name gets its own line, which
+// leaves more room for descriptions than pflag's wrapping does.
 func flagsText(flags *pflag.FlagSet, width int) string {
 	if width == 0 {
 		return flags.FlagUsages()
@@ -144,25 +143,25 @@ func flagsText(flags *pflag.FlagSet, width int) string {
 	return output.Columns(lines, min(room, widest), width, nil)
 }
 
-// helpFlags explains the flags of all commands.
+// helpFlags prints the help for the global flags.
 func helpFlags(e *cli.Env) error {
 	e.Skimmable = true
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	_, err := io.WriteString(e.Out, output.Paragraphs(flagsBefore, width)+"\n\n"+flagsText(flags, width))
+	_, err := io.WriteString(e.Out, output.Paragraphs(globalFlagsIntro, width)+"\n\n"+flagsText(flags, width))
 	return err
 }
 
-const flagsBefore = `Every command has these flags, in front of its name or behind it. Most can also be set by a
-variable, such as CPCTL_SERVER for --server. The flag goes before the variable, and the
-variable before the context.`
+const globalFlagsIntro = `Every command accepts these flags, before or after its name. Most can also be set with an
+environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
+variable, and the variable takes precedence over the context.`
 
 // newHelp replaces cobra's help command, which accepts unknown words.
 func newHelp(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "help [COMMAND]...",
-		Short: "Help about a command, about roles, or about the flags of all commands",
+		Short: "Show help for a command, for roles, or for the global flags",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at := cmd.Root()
 			if len(args) == 1 && topics[args[0]].text != nil {
@@ -172,7 +171,7 @@ func newHelp(env *cli.Env) *cobra.Command {
 			for _, word := range args {
 				next := cli.Subcommand(at, word)
 				if next == nil && at == cmd.Root() && store.Suggest(word, topicNames()) != "" {
-					return cli.Usagef("no help about %q", word).WithHint("did you mean %q? see: cpctl help %[1]s", store.Suggest(word, topicNames()))
+					return cli.Usagef("unknown help topic %q", word).WithHint("did you mean %q? see: cpctl help %[1]s", store.Suggest(word, topicNames()))
 				}
 				if next == nil {
 					return cli.UnknownCommand(at, word)
@@ -215,8 +214,8 @@ var topics = map[string]struct {
 	short string
 	text  func(*cli.Env) error
 }{
-	"flags": {"The flags of all commands", helpFlags},
-	"roles": {"What each role may do", members.HelpRoles},
+	"flags": {"Global flags", helpFlags},
+	"roles": {"Roles and their permissions", members.HelpRoles},
 }
 
 func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }

@@ -73,7 +73,7 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 	})
 }
 
-// shownDefault returns what help says of a default, "" if it is none.
+// shownDefault returns the " (default X)" suffix for a flag's help, or "" for a zero default.
 func shownDefault(f *pflag.Flag) string {
 	switch f.DefValue {
 	case "", "0", "0s", "false", "[]":
@@ -82,7 +82,7 @@ func shownDefault(f *pflag.Flag) string {
 	return " (default " + f.DefValue + ")"
 }
 
-// roffLines escapes text and keeps its lines.
+// roffLines escapes each line of s for a manual page.
 func roffLines(s string) string {
 	var b strings.Builder
 	for line := range strings.Lines(s) {

@@ -18,23 +18,24 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/people"
 )
 
-// newRoot returns the tree of commands. It does no I/O. A command uses env when it
-// runs.
+// newRoot returns the command tree. It does no I/O; the commands use env only when they run.
 func newRoot(env *cli.Env) *cobra.Command {
 	root := cli.Group(&cobra.Command{
 		Use:   "cpctl",
 		Short: "Replicate the configuration of a multi-tenant identity platform",
 		Long: `Replicate the configuration of a multi-tenant identity platform: tenants, OAuth
-clients, scopes and signing keys. "cpctl node" runs a member of the cluster. All other
-commands are for operators: they ask the servers of the current context ("cpctl login"),
-or the node on this machine if there is no context. "cpctl help roles" says who may do what.`,
+clients, scopes and signing keys.
+
+"cpctl node" runs a member of the cluster. The other commands are for operators. They connect
+to the servers of the current context (see "cpctl login"), or to the node on this machine if
+there is no context. "cpctl help roles" lists the permissions of each role.`,
 		Example: `  cpctl node                 # in one terminal
   cpctl tenant create acme   # in another
   cpctl client create web -t acme --public --redirect-uri https://app.acme.example/cb
   cpctl key rotate -t acme
   cpctl client list -t acme -o json | jq -r '.items[].client_id'`,
 		Version:       versionText(),
-		SilenceUsage:  true, // an error is one line; report prints it
+		SilenceUsage:  true, // Env.End prints errors, without the usage text
 		SilenceErrors: true,
 		PersistentPreRunE: func(cmd *cobra.Command, names []string) error {
 			if err := cli.CheckSwitches(cmd, env.Args, len(names)); err != nil {
@@ -64,8 +65,8 @@ or the node on this machine if there is no context. "cpctl help roles" says who 
 	})
 	env.Flags.Add(root.PersistentFlags())
 	root.AddGroup(
-		&cobra.Group{ID: "objects", Title: "What the cluster holds:"},
-		&cobra.Group{ID: "cluster", Title: "The cluster:"})
+		&cobra.Group{ID: "objects", Title: "Object Commands:"},
+		&cobra.Group{ID: "cluster", Title: "Cluster Commands:"})
 	for _, c := range commandsFor(env.Args) {
 		built := c.build(env)
 		built.GroupID = c.group
@@ -76,14 +77,14 @@ or the node on this machine if there is no context. "cpctl help roles" says who 
 	return root
 }
 
-// topCommand is a command right below cpctl.
+// topCommand is a direct subcommand of cpctl.
 type topCommand struct {
 	name, group string
 	build       func(*cli.Env) *cobra.Command
 }
 
-// commandsFor returns the commands that a command line may be about: one if it begins with the
-// name of that, or all of them. Building all takes an eighth of the time of a short command.
+// commandsFor returns the command that args begins with, or all commands if there is no match.
+// Building them all would take an eighth of the run time of a short command.
 func commandsFor(args []string) []topCommand {
 	all := []topCommand{
 		{"tenant", "objects", documents.NewTenant},
@@ -122,6 +123,6 @@ func commandsFor(args []string) []topCommand {
 			return all[i : i+1]
 		}
 	}
-	return append(all, // these look at the others
+	return append(all, // these need the whole command tree
 		topCommand{"completion", "", newCompletion}, topCommand{"docs", "", func(*cli.Env) *cobra.Command { return newDocs() }})
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// Nodes run on Linux alone, and so does what works on their directories. All other commands
-// are the same here.
+// Nodes, and the commands that work on their data directories, run only on Linux. This file has
+// placeholders for them. All other commands are portable.
 
 func onLinux(use, short string) *cobra.Command {
 	return &cobra.Command{
@@ -21,9 +21,9 @@ func onLinux(use, short string) *cobra.Command {
 func newNode(*cli.Env) *cobra.Command { return onLinux("node", "Run a member of the cluster") }
 
 func newDemo(*cli.Env) *cobra.Command {
-	return onLinux("demo", "Run a cluster of three nodes to play with")
+	return onLinux("demo", "Run a local three-node demo cluster")
 }
 
 func newRecover(*cli.Env) *cobra.Command {
-	return onLinux("recover", "Recover a cluster that has lost its majority for good")
+	return onLinux("recover", "Recover a cluster that has permanently lost its quorum")
 }

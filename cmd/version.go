@@ -16,14 +16,14 @@ import (
 // github.com/cpctl/cpctl/cmd.version=v1.2.3.
 var version string
 
-// build is the JSON of "version".
+// build is the JSON output of "cpctl version".
 type build struct {
 	FormatVersion string `json:"format_version"`
 	Kind          string `json:"kind"` // version
 	Version       string `json:"version"`
 	Commit        string `json:"commit"`
 	Go            string `json:"go"`
-	Level         uint32 `json:"level"` // newest level of rules it knows
+	Level         uint32 `json:"level"` // highest feature level supported
 }
 
 func thisBuild() build {
@@ -49,9 +49,9 @@ func versionText() string { return thisBuild().Version }
 
 func newVersion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "version", Short: "Print the version of this program", Args: cli.ExactArgs(),
-		Long: "Print the version of this program. \"level\" is the newest version of the cluster's rules for\n" +
-			"changes that it knows.",
+		Use: "version", Short: "Print the cpctl version", Args: cli.ExactArgs(),
+		Long: "Print the cpctl version. \"level\" is the highest cluster feature level that this binary\n" +
+			"supports.",
 		RunE: func(*cobra.Command, []string) error {
 			b := thisBuild()
 			return env.View(b, "cpctl/"+b.Version, func() error {

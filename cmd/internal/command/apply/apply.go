@@ -31,41 +31,41 @@ type applyFlags struct {
 	wait      bool
 	yes       bool
 
-	text  *difference.Text // of what changes; nil until that is known
-	limit time.Duration    // of a call, 0 for none
+	text  *difference.Text // rendered diff; nil until the plan is known
+	limit time.Duration    // timeout for each request; 0 means none
 }
 
 // NewApply returns the command "cpctl apply".
 func NewApply(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "apply -f PATH...", Short: "Make tenants, clients and scopes what manifests say",
-		Long: "Bring tenants, clients and scopes to what manifests say, all at one revision or not at all.\n" +
-			"The difference is shown, as by \"cpctl diff\". A second run changes nothing.\n\n" +
-			"What a manifest names, apply owns: a field gets the value that the manifest has, and goes\n" +
-			"back to its default once the manifest no longer names it. A field that was never named is\n" +
-			"left alone. Deleting needs --prune: then it asks, or wants --yes, and it refuses to delete\n" +
-			"more than --max-deletes objects (exit 8).\n\n" +
-			"Secrets never stand in a manifest. A client names where its secret comes from\n" +
-			"(client_secret: {file: PATH} or {env: NAME}), or --secrets-out DIR gets a new secret for\n" +
-			"each new client that needs one.\n\n" +
-			"If one of the documents changes between the difference and the change, that is\n" +
-			"exit 5, and nothing is changed.",
+		Use: "apply -f PATH...", Short: "Apply manifests of tenants, clients and scopes",
+		Long: "Create or update tenants, clients and scopes to match manifests. All changes are made\n" +
+			"atomically, in one revision, and are shown as in \"cpctl diff\". Applying the same manifests\n" +
+			"again changes nothing.\n\n" +
+			"Apply owns the fields that a manifest sets. If you later remove a field from the manifest, it\n" +
+			"is reset to its default. Fields that no manifest has ever set are left alone.\n\n" +
+			"Objects are deleted only with --prune, after you confirm or pass --yes. If more than\n" +
+			"--max-deletes objects would be deleted, the command exits with 8.\n\n" +
+			"Manifests never contain secrets. Either refer to a client's secret (client_secret: {file: PATH}\n" +
+			"or {env: NAME}), or pass --secrets-out DIR to generate one for each new client that needs it.\n\n" +
+			"If an object is modified between computing the diff and applying it, the command exits with 5\n" +
+			"and changes nothing.",
 		Example: "  cpctl apply -f tenants/\n  cpctl apply -f tenants/ --prune --yes --wait\n  cpctl apply --plan plan.json",
 		Args:    cli.FilesByFlag(env),
 	}
 	cli.OfferMarkdown(cmd)
 	a := &applyFlags{manifestFlags: newManifestFlags(env, cmd)}
 	fs := cmd.Flags()
-	fs.StringVar(&a.planFile, "plan", "", "apply the difference that diff --out wrote to `FILE`, and no other")
-	fs.StringVar(&a.secretsOut, "secrets-out", "", "make a secret for each client that needs one, in a file of its own below `DIR`")
-	fs.StringVar(&a.requestID, "request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
-	fs.BoolVar(&a.dryRun, "dry-run", false, "show the difference as diff does, change nothing")
-	fs.BoolVar(&a.wait, "wait", false, "return when the files of all nodes show it")
-	fs.BoolVarP(&a.yes, "yes", "y", false, "do not ask before deleting")
+	fs.StringVar(&a.planFile, "plan", "", "apply exactly the plan that diff --out saved in `FILE`")
+	fs.StringVar(&a.secretsOut, "secrets-out", "", "generate missing client secrets and write each to its own file in `DIR`")
+	fs.StringVar(&a.requestID, "request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
+	fs.BoolVar(&a.dryRun, "dry-run", false, "show the diff without changing anything")
+	fs.BoolVar(&a.wait, "wait", false, "wait until every node has published the change to its files")
+	fs.BoolVarP(&a.yes, "yes", "y", false, "delete without prompting for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		wanted, err := a.source(cmd)
 		if a.dryRun {
-			return a.try(cmd.Context(), wanted, err)
+			return a.runDryRun(cmd.Context(), wanted, err)
 		}
 		if err != nil {
 			return err
@@ -102,10 +102,10 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 		return a.read()
 	}
 	if len(a.files) > 0 {
-		return nil, cli.Usagef("--plan has its manifests already; leave out -f")
+		return nil, cli.Usagef("-f cannot be used with --plan: the plan already contains the manifests")
 	}
 	if len(a.values) > 0 {
-		return nil, cli.Usagef("--plan has its values already; leave out --values")
+		return nil, cli.Usagef("--values cannot be used with --plan: the plan already contains the values")
 	}
 
 	p, err := loadPlan(a.env, a.planFile)
@@ -120,20 +120,19 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 	return p.manifests(), nil
 }
 
-// try shows what would change, as diff does. err is that of reading the manifests.
-func (a *applyFlags) try(ctx context.Context, wanted *manifests, err error) error {
-	var seen *cluster.Applied
+// runDryRun shows what would change, as diff does. err is the error from reading the manifests.
+func (a *applyFlags) runDryRun(ctx context.Context, wanted *manifests, err error) error {
+	var result *cluster.Applied
 	if err == nil {
 		err = a.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
-			seen, err = a.look(ctx, c, wanted)
+			result, err = a.preview(ctx, c, wanted)
 			return err
 		})
 	}
-	return a.showLook(seen, err)
+	return a.showPreview(result, err)
 }
 
-// run shows the difference, and makes it the state of the cluster. slow says that many secrets
-// need a slow hash.
+// run applies the manifests and shows the diff. slow is true if many secrets need a slow hash.
 func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, slow bool) error {
 	// The change depends on the preview only if it can delete objects or generate secrets, or
 	// if it must match a plan.
@@ -154,7 +153,7 @@ func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, 
 
 	review := writing.Review{Env: a.env, Args: args, Unpinned: !depends}
 	review.Preview = func() (*cluster.Applied, error) {
-		ctx, cancel := a.within(ctx)
+		ctx, cancel := a.withTimeout(ctx)
 		defer cancel()
 		return a.compare(ctx, c, wanted)
 	}
@@ -162,13 +161,13 @@ func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, 
 		if err := a.confirmDeletes(ctx, preview); err != nil {
 			return err
 		}
-		if err := wanted.makeSecrets(a.secretsOut, preview.Objects); err != nil || !slow {
+		if err := wanted.generateSecrets(a.secretsOut, preview.Objects); err != nil || !slow {
 			return err
 		}
 		return a.hashSecrets(ctx, c, wanted, preview.Objects)
 	}
 	review.Apply = func(args cluster.ApplyRequest, preview *cluster.Applied) (*cluster.Applied, error) {
-		ctx, cancel := a.within(ctx)
+		ctx, cancel := a.withTimeout(ctx)
 		defer cancel()
 		applied, err := a.send(ctx, c, wanted, args)
 		if !depends {
@@ -183,29 +182,29 @@ func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, 
 		return applied, err
 	}
 	review.Show = func(applied *cluster.Applied) error {
-		ctx, cancel := a.within(ctx)
+		ctx, cancel := a.withTimeout(ctx)
 		defer cancel()
 		return a.finish(ctx, c, applied)
 	}
 	return review.Run()
 }
 
-// send sends the manifests, and waits no longer for the answer than for that of any call.
+// send sends the manifests, subject to the per-request timeout.
 func (a *applyFlags) send(ctx context.Context, c reading.Source, wanted *manifests, args cluster.ApplyRequest) (*cluster.Applied, error) {
-	ctx, cancel := a.within(ctx)
+	ctx, cancel := a.withTimeout(ctx)
 	defer cancel()
 	return wanted.apply(ctx, a.env, c, args)
 }
 
-// within returns the context of one call.
-func (a *applyFlags) within(ctx context.Context) (context.Context, context.CancelFunc) {
+// withTimeout returns a context with the per-request timeout.
+func (a *applyFlags) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if a.limit <= 0 {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, a.limit)
 }
 
-// finish waits for the files, if that is asked for, and shows what was done.
+// finish waits for the published files if --wait is set, and then prints the result.
 func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster.Applied) error {
 	if a.wait && (applied.Changes() || applied.Replayed) {
 		if err := waitForAllNodes(ctx, c, applied.Index); err != nil {
@@ -214,7 +213,7 @@ func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster
 		applied.Published = true
 	}
 	if applied.Changes() && !applied.Published {
-		a.env.Note("committed; the files of this node do not show it yet")
+		a.env.Note("committed, but not yet in this node's published files")
 	}
 	err := writing.ShowObjects(a.env, applied, func() error { return a.show(applied) })
 	noteDeletedTenants(a.env, applied)
@@ -241,7 +240,7 @@ func noteDeletedTenants(e *cli.Env, applied *cluster.Applied) {
 	}
 }
 
-// show prints what was done.
+// show prints the applied changes.
 func (a *applyFlags) show(applied *cluster.Applied) error {
 	if applied.Replayed && applied.Changes() {
 		return a.env.Line(fmt.Sprintf("applied by an earlier attempt, at revision %d: %s changed", applied.Revision, output.Plural(applied.Total, "object")))
@@ -255,24 +254,24 @@ func (a *applyFlags) show(applied *cluster.Applied) error {
 	return a.env.Line(difference.Summary(applied))
 }
 
-// planned begins the text of what changes while it is carried out.
+// planned starts rendering the diff while the leader is still applying it.
 func (a *applyFlags) planned(objects []plan.Object) {
 	if f := a.env.Flags.Output; f == cli.FormatTable || f == cli.FormatWide {
 		a.text = difference.NewText(a.env.Painter(), objects)
 	}
 }
 
-// maxNamed is how many objects a question names.
+// maxNamed is the maximum number of objects listed in a confirmation prompt.
 const maxNamed = 10
 
-// confirmDeletes asks before anything is deleted.
-func (a *applyFlags) confirmDeletes(ctx context.Context, seen *cluster.Applied) error {
-	if seen.Deleted == 0 || a.yes {
+// confirmDeletes prompts for confirmation if the apply would delete objects.
+func (a *applyFlags) confirmDeletes(ctx context.Context, result *cluster.Applied) error {
+	if result.Deleted == 0 || a.yes {
 		return nil
 	}
 
 	var names []string
-	for _, o := range seen.Objects {
+	for _, o := range result.Objects {
 		if o.Action == plan.Delete {
 			names = append(names, o.Name)
 		}
@@ -281,20 +280,20 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, seen *cluster.Applied) 
 	if more := len(names) - maxNamed; more > 0 {
 		gone += fmt.Sprintf(" and %d more", more)
 	}
-	what, warning := "delete "+output.Plural(seen.Deleted, "object"), "these will be gone: "+gone
+	what, warning := "delete "+output.Plural(result.Deleted, "object"), "these objects will be deleted: "+gone
 	if err := a.env.CanConfirm(false, what); err != nil {
 		return err
 	}
-	slugs := deletedTenants(seen)
+	slugs := deletedTenants(result)
 	for _, slug := range slugs[:min(len(slugs), maxNamed)] {
 		if counts, err := documents.CountTenant(ctx, a.env, slug); err == nil {
-			warning += fmt.Sprintf("\nwith tenant/%s go %s", slug, output.ContentsText(counts))
+			warning += fmt.Sprintf("\ndeleting tenant/%s also deletes %s", slug, output.ContentsText(counts))
 		}
 	}
 	return a.env.Confirm(ctx, false, what, warning, "")
 }
 
-// waitForAllNodes returns when the files of every member show a log index.
+// waitForAllNodes waits until every member has published its files up to the given log index.
 func waitForAllNodes(ctx context.Context, c cli.Cluster, index uint64) error {
 	for {
 		status, err := c.Status(ctx)
@@ -309,7 +308,7 @@ func waitForAllNodes(ctx context.Context, c cli.Cluster, index uint64) error {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "applied, but the files of node %q do not show it yet", status.Nodes[behind].Name).
+			return store.Errorf(store.CodeUnavailable, "applied, but not yet in the published files of node %q", status.Nodes[behind].Name).
 				WithHint("see: cpctl cluster status")
 		}
 	}

@@ -14,18 +14,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A secret that a person may have chosen takes the leader 25 ms of a processor. Thousands of them
-// are hashed in several calls before the apply itself, so that each call is short and the caller
-// sees how far it is.
+// Hashing a secret that a person may have chosen costs the leader 25 ms of CPU time. Large numbers
+// of them are hashed in batches before the apply, which keeps each request short and lets the
+// command show progress.
 const (
-	fewSecrets    = 100 // are hashed with the apply itself
-	secretsAtOnce = 50  // in a call
-	hashRounds    = 4   // at most
+	fewSecrets    = 100 // up to this many are hashed by the apply request itself
+	secretsAtOnce = 50  // batch size
+	hashRounds    = 4   // maximum number of passes over all secrets
 )
 
 func hashedSlowly(w *plan.Wanted) bool { return w.Secret != nil && !pki.IsGenerated(*w.Secret) }
 
-// slowSecrets returns how many secrets need a slow hash, if they are new.
+// slowSecrets returns the number of secrets that need a slow hash if they are new.
 func (m *manifests) slowSecrets() (n int) {
 	for i := range m.wanted {
 		if hashedSlowly(&m.wanted[i]) {
@@ -35,9 +35,9 @@ func (m *manifests) slowSecrets() (n int) {
 	return n
 }
 
-// hashSecrets has the leader hash the secrets of the clients that change. The leader keeps the hashes
-// for the apply that follows, but a new leader has none of them. So a long round is repeated: a short
-// one shows that the apply fits into one call.
+// hashSecrets has the leader hash the secrets of the changed clients. The leader caches the hashes
+// for the apply that follows, but the cache is lost if leadership changes. A slow pass is therefore
+// repeated: a fast pass shows that the cache is warm and the apply will finish within the timeout.
 func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	for range hashRounds {
 		start := a.env.CurrentTime()
@@ -51,7 +51,7 @@ func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manif
 
 // hashInParts sends each secret to the leader once.
 func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
-	// 1. The clients, and the tenants that may be new.
+	// 1. Collect the clients, and their tenants, which may not exist yet.
 	wanted, err := m.withSettingSecrets(a.env)
 	if err != nil {
 		return err
@@ -71,7 +71,7 @@ func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manif
 		}
 	}
 
-	// 2. Some of them at a time.
+	// 2. Send the clients in batches.
 	var done atomic.Int64
 	p := a.env.Progress(func() string {
 		return fmt.Sprintf("hashing secrets: %d of %d", min(int(done.Load()), len(clients)), len(clients))
@@ -87,13 +87,13 @@ func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manif
 			}
 		}
 
-		within, cancel := a.within(ctx)
+		within, cancel := a.withTimeout(ctx)
 		_, err := c.Apply(within, part, args)
 		cancel()
 		if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
 			return err
 		}
-		done.Add(secretsAtOnce) // a fault, such as a scope of another part, is for the apply itself
+		done.Add(secretsAtOnce) // ignore other errors, such as a scope missing from the batch; the apply reports real ones
 	}
 	return nil
 }

@@ -17,26 +17,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxPlanFile bounds the file of a plan, in bytes.
+// maxPlanFile is the maximum size of a plan file, in bytes.
 const maxPlanFile = 256 << 20
 
-// planFile is a difference that was written to a file, to be reviewed and applied later.
-// It has no secret, only where secrets are.
+// planFile is a diff that is saved to be reviewed and applied later. It contains references to
+// secrets, but never their values.
 type planFile struct {
 	FormatVersion string                      `json:"format_version"`
 	Kind          string                      `json:"kind"` // plan
 	Options       plan.Options                `json:"options"`
 	Fingerprint   string                      `json:"fingerprint"`
-	Difference    []plan.Object               `json:"difference"` // for those who review it
+	Difference    []plan.Object               `json:"difference"` // for reviewers
 	Wanted        []plan.Wanted               `json:"wanted"`
 	Secrets       map[string]*manifest.Secret `json:"secrets,omitempty"` // by client
 
-	// What apply does unless its flags say otherwise. Earlier versions have left it out.
+	// Defaults for the flags of apply. Plans from earlier versions do not have them.
 	MaxDeletes *int   `json:"max_deletes,omitempty"`
 	SecretsOut string `json:"secrets_out,omitempty"`
 }
 
-// savePlan writes a difference to a file.
+// savePlan writes a plan file.
 func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) error {
 	wanted := slices.Clone(m.wanted)
 	for i := range wanted {
@@ -63,7 +63,7 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 	return nil
 }
 
-// loadPlan reads what savePlan wrote.
+// loadPlan reads a plan file.
 func loadPlan(e *cli.Env, path string) (*planFile, error) {
 	b, err := e.ReadText(path, maxPlanFile)
 	if err != nil {
@@ -74,18 +74,19 @@ func loadPlan(e *cli.Env, path string) (*planFile, error) {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.DisallowUnknownFields()
 	if err := d.Decode(p); err != nil || p.Kind != "plan" || p.Fingerprint == "" {
-		return nil, cli.Usagef("%s is no plan, or one of another version", path).WithHint("make one with: cpctl diff -f PATH --out %s", path)
+		return nil, cli.Usagef("%s is not a plan file, or was written by an incompatible version", path).WithHint("to create a plan: cpctl diff -f PATH --out %s", path)
 	}
 	return p, nil
 }
 
-// manifests returns the manifests of a plan. Their files are not known any more.
+// manifests returns the manifests in the plan, without their source locations.
 func (p *planFile) manifests() *manifests {
 	return &manifests{wanted: p.Wanted, secrets: p.Secrets, plan: p}
 }
 
-// doneAlready returns an answer if each object already is as it was to become: an earlier attempt,
-// whose answer was lost, or another person has done it. Else it returns the original conflict.
+// doneAlready resolves a conflict. If every object is already in its desired state, because of
+// another user or an earlier attempt whose response was lost, it returns a successful result.
+// Otherwise it returns the original conflict.
 func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object, conflict error) (*cluster.Applied, error) {
 	now, err := m.apply(ctx, f.env, c, cluster.ApplyRequest{DryRun: true, Options: f.options, MaxDeletes: -1})
 	if err != nil {
@@ -96,7 +97,7 @@ func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *ma
 	for i := range now.Objects {
 		differs[now.Objects[i].Name] = true
 	}
-	gone := map[string]bool{} // tenants, with all that was in them
+	gone := map[string]bool{} // deleted tenants, whose objects need no check
 	for _, o := range slices.Backward(changes) {
 		ref, err := store.ParseRef(o.Name)
 		if err != nil || differs[o.Name] {

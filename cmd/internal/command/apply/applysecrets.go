@@ -18,8 +18,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// readSecrets reads the secrets that the manifests refer to. The error names those that cannot be
-// read.
+// readSecrets reads the secrets that the manifests refer to. The error lists every secret that
+// cannot be read.
 func (m *manifests) readSecrets(e *cli.Env) error {
 	var refusals []manifest.Refusal
 	for i := range m.wanted {
@@ -45,21 +45,21 @@ func (m *manifests) readSecrets(e *cli.Env) error {
 	return manifest.LocateAll(refusals)
 }
 
-// announceSecrets marks the clients that have no secret here, and will have one when the manifests
-// are applied.
+// announceSecrets sets SecretFollows on clients whose secret is omitted from this dry run but will
+// be sent with the real apply.
 func (m *manifests) announceSecrets(wanted []plan.Wanted) {
 	for i := range wanted {
 		w := &wanted[i]
 		if w.Kind == "client" && !w.NamesSecret() {
-			w.SecretFollows = m.willMake || m.secrets[w.Ref().String()] != nil
+			w.SecretFollows = m.willGenerate || m.secrets[w.Ref().String()] != nil
 		}
 	}
 }
 
-// makeSecrets gives a secret to each client that needs one and whose manifest names none.
-// Each is in its file, on the disk, before anything is sent. A file that is there already
-// has the secret: of a run that was interrupted.
-func (m *manifests) makeSecrets(dir string, objects []plan.Object) error {
+// generateSecrets generates a secret for each client that needs one and whose manifest refers to none.
+// Every secret is synced to disk before any is sent. An existing secret file, such as one left by
+// an interrupted run, is reused.
+func (m *manifests) generateSecrets(dir string, objects []plan.Object) error {
 	need := map[string]bool{}
 	first := ""
 	for i := range objects {
@@ -72,8 +72,8 @@ func (m *manifests) makeSecrets(dir string, objects []plan.Object) error {
 		return nil
 	}
 	if dir == "" {
-		return cli.Usagef("%s without a secret, the first one %s", output.Plural(len(need), "client"), first).
-			WithHint("name the source of each in its manifest (client_secret: {file: PATH}),\nor have new ones made: --secrets-out DIR")
+		return cli.Usagef("%s without a secret, starting with %s", output.Plural(len(need), "client"), first).
+			WithHint("refer to each secret in its manifest (client_secret: {file: PATH}),\nor generate new ones with --secrets-out DIR")
 	}
 
 	for i := range m.wanted {
@@ -81,7 +81,7 @@ func (m *manifests) makeSecrets(dir string, objects []plan.Object) error {
 		if !need[w.Ref().String()] {
 			continue
 		}
-		secret, err := secretIn(filepath.Join(dir, w.Tenant, store.EscapeName(w.Name)+".secret"))
+		secret, err := loadOrCreateSecret(filepath.Join(dir, w.Tenant, store.EscapeName(w.Name)+".secret"))
 		if err != nil {
 			return err
 		}
@@ -90,8 +90,9 @@ func (m *manifests) makeSecrets(dir string, objects []plan.Object) error {
 	return nil
 }
 
-// secretIn returns the secret in a file, which gets a new one if it is not there.
-func secretIn(path string) (string, error) {
+// loadOrCreateSecret returns the secret in a file. If the file does not exist, it generates a
+// secret and saves it there.
+func loadOrCreateSecret(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if err == nil {
 		return manifest.OneSecret(string(b), "the file "+path)
@@ -106,7 +107,7 @@ func secretIn(path string) (string, error) {
 	return secret, saveSecret(path, secret)
 }
 
-// saveSecret writes a secret into a file of its own.
+// saveSecret writes a secret to path, creating parent directories as needed.
 func saveSecret(path, secret string) error {
 	if err := cli.CheckOutput(path); err != nil { // before directories are created
 		return err
@@ -120,8 +121,8 @@ func saveSecret(path, secret string) error {
 	return nil
 }
 
-// makeDir makes a directory and those above it that are missing. Each is on the disk when it
-// returns, so that no secret in it is lost with the power.
+// makeDir creates a directory and any missing parents. It syncs each of them, so that a power
+// failure cannot lose the secrets stored there.
 func makeDir(path string) error {
 	err := os.Mkdir(path, 0o700)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -24,13 +24,13 @@ import (
 func NewDiff(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff -f PATH...", SuggestFor: []string{"plan"}, Short: "Show what apply would change",
-		Long: "Show by object and field what \"cpctl apply\" would change. Nothing is changed. The leader\n" +
-			"makes the difference, with the code that apply uses; secrets are never shown.\n\n" +
-			"What would be refused by apply is refused here, with the same message and exit code. For a\n" +
-			"reader no secrets are sent, and neither rights nor secrets are checked.\n\n" +
-			"With --out the difference goes into a file, which can be reviewed and then applied with\n" +
-			"\"cpctl apply --plan FILE\". It holds no secret. -o markdown is for the comment of a pull request.",
-		Example: "  cpctl diff -f tenants/\n  cpctl diff -f tenants/ --exit-code >/dev/null || echo 'not what Git has'\n" +
+		Long: "Show what \"cpctl apply\" would change, by object and field, without changing anything. The\n" +
+			"leader computes the diff with the same code that apply uses. Secrets are never shown.\n\n" +
+			"If apply would fail, diff fails with the same message and exit code. With the reader role, no\n" +
+			"secrets are sent, and neither permissions nor secrets are checked.\n\n" +
+			"Use --out to save a plan that you can review and then apply with \"cpctl apply --plan FILE\".\n" +
+			"A plan contains no secrets. Use -o markdown to format the diff for a pull request comment.",
+		Example: "  cpctl diff -f tenants/\n  cpctl diff -f tenants/ --exit-code >/dev/null || echo 'differs from Git'\n" +
 			"  cpctl diff -f tenants/ --prune --out plan.json\n  cpctl diff -f tenants/ -o markdown > comment.md",
 		Args: cli.FilesByFlag(env),
 	}
@@ -38,24 +38,24 @@ func NewDiff(env *cli.Env) *cobra.Command {
 	m := newManifestFlags(env, cmd)
 	from := reading.NewFromFlag(env, cmd)
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a difference")
-	out := cmd.Flags().String("out", "", "write the difference to `FILE`, for apply --plan")
-	cmd.Flags().StringVar(&m.secretsOut, "secrets-out", "", "apply will make the secrets that are missing, in `DIR`; nothing is written now")
+	out := cmd.Flags().String("out", "", "save the plan to `FILE`, for apply --plan")
+	cmd.Flags().StringVar(&m.secretsOut, "secrets-out", "", "assume that apply will generate missing secrets in `DIR`; diff writes nothing there")
 	cmd.RunE = func(*cobra.Command, []string) error {
-		var seen *cluster.Applied
+		var result *cluster.Applied
 		wanted, err := m.read()
 		if err == nil {
-			wanted.onlyLooks = from.Path != ""
+			wanted.againstArchive = from.Path != ""
 			err = from.Read(func(ctx context.Context, c reading.Source) (err error) {
-				seen, err = m.look(ctx, c, wanted)
+				result, err = m.preview(ctx, c, wanted)
 				return err
 			})
 		}
 		if err == nil && *out != "" {
-			err = m.savePlan(*out, wanted, seen)
+			err = m.savePlan(*out, wanted, result)
 		}
 
-		err = m.showLook(seen, err)
-		if err == nil && *exitCode && seen.Changes() {
+		err = m.showPreview(result, err)
+		if err == nil && *exitCode && result.Changes() {
 			return cli.Exit(cli.ExitDifferent, nil)
 		}
 		return err
@@ -63,9 +63,9 @@ func NewDiff(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// look compares the manifests without changing anything. The error is that with which an apply
-// would be refused. The difference comes with it, if there is one.
-func (m *manifestFlags) look(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
+// preview computes the diff without changing anything. It returns the error that an apply would
+// fail with, along with the diff if one is available.
+func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
 	if asked, ok := c.(cli.Cluster); ok {
 		if err := m.env.NoteCluster(ctx, asked); err != nil {
 			return nil, err
@@ -78,48 +78,47 @@ func (m *manifestFlags) look(ctx context.Context, c reading.Source, wanted *mani
 		missing = wanted.readSecrets(m.env)
 	}
 
-	seen, err := m.compare(ctx, c, wanted)
+	result, err := m.compare(ctx, c, wanted)
 	switch {
-	case wanted.onlyLooks:
+	case wanted.againstArchive:
 	case missing != nil:
-		return seen, missing // apply reads the secrets first
+		return result, missing // apply reads the secrets first
 	case err != nil:
 	case reader:
-		m.env.Note("not checked, because a reader asks: the rights and the secrets for the apply")
-	case !seen.Checked && !seen.Replayed:
-		m.env.Note("the leader runs an earlier version, which does not check here all that apply does")
+		m.env.Note("permissions and secrets for apply were not checked, because you have the reader role")
+	case !result.Checked && !result.Replayed:
+		m.env.Note("the leader runs an earlier version, whose diff skips some of the checks that apply performs")
 	}
-	return seen, err
+	return result, err
 }
 
-// compare asks for the difference, with the checks that an apply makes.
+// compare requests the diff, including the checks that an apply performs.
 func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
-	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.onlyLooks, Options: m.options, MaxDeletes: m.maxDeletes}
+	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.againstArchive, Options: m.options, MaxDeletes: m.maxDeletes}
 	if wanted.plan != nil {
 		args.Fingerprint = wanted.plan.Fingerprint
 	}
-	wanted.willMake = m.secretsOut != ""
+	wanted.willGenerate = m.secretsOut != ""
 
-	seen, err := wanted.apply(ctx, m.env, c, args)
+	result, err := wanted.apply(ctx, m.env, c, args)
 	switch {
 	case wanted.plan != nil && errors.Is(err, store.ErrConflict):
 		return m.doneAlready(ctx, c, wanted, wanted.plan.Difference, err)
-	case err != nil || wanted.onlyLooks:
-		return seen, err
-	case seen.Refused != nil:
-		return seen, manifest.LocateObjects(seen.Refused, wanted.documents)
-	case !seen.Checked && m.maxDeletes >= 0 && seen.Deleted > m.maxDeletes:
-		return seen, store.Errorf(store.CodeRefused, "%s would be deleted, and at most %d may be; nothing was changed", output.Plural(seen.Deleted, "object"), m.maxDeletes).
-			WithHint("look at them with cpctl diff, then allow them with --max-deletes %d", seen.Deleted)
+	case err != nil || wanted.againstArchive:
+		return result, err
+	case result.Refused != nil:
+		return result, manifest.LocateObjects(result.Refused, wanted.documents)
+	case !result.Checked && m.maxDeletes >= 0 && result.Deleted > m.maxDeletes:
+		return result, store.Errorf(store.CodeRefused, "%s would be deleted, but the limit is %d; nothing was changed", output.Plural(result.Deleted, "object"), m.maxDeletes).
+			WithHint("review them with cpctl diff, then allow them with --max-deletes %d", result.Deleted)
 	}
-	return seen, m.refuseUnread(wanted, seen)
+	return result, m.refuseUnread(wanted, result)
 }
 
-// showLook shows a difference, if there is one, and returns the error with which an apply would be
-// refused.
-func (m *manifestFlags) showLook(seen *cluster.Applied, refusal error) error {
-	if refusal != nil && seen != nil && !seen.Changes() {
-		seen = nil // there is only the refusal
+// showPreview prints the diff, if there is one, and returns the error that an apply would fail with.
+func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) error {
+	if refusal != nil && result != nil && !result.Changes() {
+		result = nil // print only the error
 	}
 
 	var err error
@@ -129,23 +128,23 @@ func (m *manifestFlags) showLook(seen *cluster.Applied, refusal error) error {
 		if refusal != nil {
 			reason = m.env.Explain(refusal)
 		}
-		_, err = io.WriteString(m.env.Out, difference.Markdown(seen, reason))
-	case seen != nil:
-		if seen.Refused == nil {
-			errors.As(refusal, &seen.Refused)
+		_, err = io.WriteString(m.env.Out, difference.Markdown(result, reason))
+	case result != nil:
+		if result.Refused == nil {
+			errors.As(refusal, &result.Refused)
 		}
-		err = writing.ShowObjects(m.env, seen, func() error { return showDifference(m.env, seen) })
+		err = writing.ShowObjects(m.env, result, func() error { return showDifference(m.env, result) })
 	}
 	if refusal != nil {
 		return refusal
 	}
-	if seen != nil && seen.Adopted > 0 && seen.Created+seen.Updated+seen.Deleted == 0 {
-		m.env.Note("no value would change; apply only notes, once, that these manifests own the fields")
+	if result != nil && result.Adopted > 0 && result.Created+result.Updated+result.Deleted == 0 {
+		m.env.Note("no values would change; apply would only record that these manifests own the fields")
 	}
 	return err
 }
 
-// showDifference prints what changes, and how much it is.
+// showDifference prints the diff and its summary line.
 func showDifference(e *cli.Env, a *cluster.Applied) error {
 	if e.Flags.Output == cli.FormatMarkdown {
 		_, err := io.WriteString(e.Out, difference.Markdown(a, ""))
@@ -153,7 +152,7 @@ func showDifference(e *cli.Env, a *cluster.Applied) error {
 	}
 	for _, o := range a.Objects {
 		if on := slices.IndexFunc(o.Fields, func(f plan.Field) bool { return f.Path == "enabled" && string(f.New) == "true" }); on >= 0 && o.Action == plan.Update {
-			e.Note("%s was disabled, and the manifests enable it", o.Name)
+			e.Note("%s was disabled, and its manifest enables it", o.Name)
 		}
 	}
 	if err := difference.Write(e.Wrapped(), e.Painter(), a.Objects); err != nil {

@@ -25,20 +25,19 @@ import (
 // NewExport returns the command "cpctl export".
 func NewExport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "export", Short: "Write tenants, clients and scopes as manifests",
-		Long: "Write the tenants, clients and scopes of the cluster as manifests: YAML documents as a\n" +
-			"person would write them, without what the server sets and without defaults. The policies\n" +
-			"and quotas of tenants are written in full. \"create -f\" makes the same objects of them.\n" +
-			"Scopes that every tenant has are left out unless they were changed, and clients that have\n" +
-			"registered themselves. There are no secrets and no signing keys in manifests; \"cpctl snapshot\n" +
-			"save\" has everything. To move clients to another cluster with the secrets that they have:\n" +
-			"--secret-hashes.\n\n" +
-			"With --out DIR each object has a file of its own, such as DIR/acme/clients/web.yaml. A file that\n" +
-			"says the same already is left as it is. The file of an object that no longer exists is reported,\n" +
-			"and removed with --prune. Files that you have written or edited are never removed. If one would\n" +
-			"have to be replaced, nothing is written (exit 8); with --force it is, and its old text stays in a\n" +
-			"copy, such as web.yaml.~1~. The checksums in DIR/.cpctl-export tell exported files from yours;\n" +
-			"keep it with them. A directory whose files are in DIR/tenants/acme keeps them there.",
+		Use: "export", Short: "Export tenants, clients and scopes as manifests",
+		Long: "Export the cluster's tenants, clients and scopes as YAML manifests, from which \"create -f\"\n" +
+			"can recreate them. Defaults and fields set by the server are omitted, but tenant policies and\n" +
+			"quotas are written in full. Unmodified built-in scopes and self-registered clients are skipped.\n\n" +
+			"Manifests contain no secrets or signing keys; use \"cpctl snapshot save\" for a full backup. To\n" +
+			"move clients to another cluster and keep their secrets, use --secret-hashes.\n\n" +
+			"With --out DIR, each object is written to its own file, such as DIR/acme/clients/web.yaml.\n" +
+			"Files that are up to date are left alone. Files of deleted objects are reported, and --prune\n" +
+			"removes them. A directory that uses the layout DIR/tenants/acme keeps that layout.\n\n" +
+			"Files that you wrote or edited are never removed. If one would be overwritten, the command\n" +
+			"writes nothing and exits with 8. With --force, it overwrites the file and keeps a backup, such\n" +
+			"as web.yaml.~1~. Edits are detected by the checksums in DIR/.cpctl-export, so keep that file\n" +
+			"with the manifests.",
 		Example: "  cpctl export > all.yaml\n" +
 			"  cpctl export --out tenants && git diff tenants",
 		Args: cli.DirByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,
@@ -48,23 +47,23 @@ func NewExport(env *cli.Env) *cobra.Command {
 	var prune, force bool
 	from := reading.NewFromFlag(env, cmd)
 	fs := cmd.Flags()
-	fs.StringArrayVarP(&slugs, "tenant", "t", nil, "only the tenant `SLUG` and what it has (repeatable; default: all tenants)")
-	fs.StringArrayVarP(&labels, "selector", "l", nil, "only objects with label `KEY=VALUE` (repeatable: all must match)")
-	fs.StringVar(&dir, "out", "", "write a file for each object below `DIR`")
-	hashes := fs.Bool("secret-hashes", false, "write the hashes of client secrets, too, with which \"apply\" keeps them in another cluster (admins only)")
+	fs.StringArrayVarP(&slugs, "tenant", "t", nil, "export only tenant `SLUG` and its objects (repeatable; default: all tenants)")
+	fs.StringArrayVarP(&labels, "selector", "l", nil, "filter by label `KEY=VALUE` (repeatable: all must match)")
+	fs.StringVar(&dir, "out", "", "write one file per object to `DIR`")
+	hashes := fs.Bool("secret-hashes", false, "include client secret hashes, so that the secrets work after \"apply\" to another cluster (admins only)")
 	fs.BoolVar(&prune, "prune", false, "with --out: remove exported files of objects that no longer exist")
-	fs.BoolVar(&force, "force", false, "with --out: replace files that were edited, and keep their old text in copies")
+	fs.BoolVar(&force, "force", false, "with --out: overwrite edited files, keeping a backup of each")
 	cli.CompleteFlag(cmd, "tenant", cli.CompleteNames(env, "tenant", 0))
 
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if !fs.Changed("tenant") {
-			slugs = nil // not that of the environment: an export is of everything unless it says otherwise
+			slugs = nil // ignore the default tenant: only an explicit -t limits an export
 		}
 		if prune && dir == "" {
-			return cli.Usagef("--prune needs --out")
+			return cli.Usagef("--prune requires --out")
 		}
 		if force && dir == "" {
-			return cli.Usagef("--force needs --out")
+			return cli.Usagef("--force requires --out")
 		}
 
 		wanted, err := input.Selector(labels)
@@ -101,7 +100,7 @@ func NewExport(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// exportStream prints manifests: YAML documents, JSON Lines, or the names alone.
+// exportStream prints manifests as YAML documents, JSON Lines or names.
 func exportStream(e *cli.Env, all []reading.Object, wanted map[string]string) error {
 	out := bufio.NewWriterSize(e.Out, 64<<10)
 	first := true
@@ -115,7 +114,7 @@ func exportStream(e *cli.Env, all []reading.Object, wanted map[string]string) er
 			return err
 		}
 		if !first && e.Flags.Output != cli.FormatJSON && e.Flags.Output != cli.FormatName {
-			out.WriteString("---\n") // an error stays until Flush
+			out.WriteString("---\n") // Flush reports write errors
 		}
 		first = false
 		out.Write(text)
@@ -127,7 +126,7 @@ func exportStream(e *cli.Env, all []reading.Object, wanted map[string]string) er
 	return out.Flush()
 }
 
-// exported is an object in a format.
+// exported encodes an object in the given output format.
 func exported(format string, o reading.Object) ([]byte, error) {
 	if format == cli.FormatName {
 		return []byte(cli.ObjectName(o.Ref) + "\n"), nil
@@ -149,8 +148,7 @@ func exported(format string, o reading.Object) ([]byte, error) {
 	return output.EscapeControls(line.Bytes()), nil
 }
 
-// manifestOf returns the manifest of an object, for a client with the hashes of its secrets
-// if these were read.
+// manifestOf returns the manifest of an object, including a client's secret hashes if they were read.
 func manifestOf(o reading.Object) ([]byte, error) {
 	doc, err := minimal.Of(o.Document)
 	if err != nil || len(o.Hashes) == 0 {
@@ -159,7 +157,7 @@ func manifestOf(o reading.Object) ([]byte, error) {
 	return output.With(doc, output.Field{"client_secret", map[string][]string{"hashes": o.Hashes}})
 }
 
-// addSecretHashes adds to clients the hashes of their secrets.
+// addSecretHashes sets Hashes on each client in all.
 func addSecretHashes(all []reading.Object, from *archived.State) error {
 	for i := range all {
 		o := &all[i]
@@ -175,31 +173,31 @@ func addSecretHashes(all []reading.Object, from *archived.State) error {
 	return nil
 }
 
-// exportChoice is what an export with --out is about.
+// exportChoice holds the options of an export with --out.
 type exportChoice struct {
-	slugs  []string // none: all tenants
+	slugs  []string // empty means all tenants
 	labels map[string]string
 	prune  bool
 	force  bool
 }
 
-// treeExport is the JSON of an export with --out.
+// treeExport is the JSON output of an export with --out.
 type treeExport struct {
 	FormatVersion string   `json:"format_version"`
 	Kind          string   `json:"kind"` // export
 	Out           string   `json:"out"`
-	Written       []string `json:"written"`   // files
-	Unchanged     int      `json:"unchanged"` // files
+	Written       []string `json:"written"`   // paths of the files written
+	Unchanged     int      `json:"unchanged"` // number of files already up to date
 	Gone          []string `json:"gone"`      // exported files whose objects no longer exist
-	Removed       bool     `json:"removed"`   // those files
-	Kept          []string `json:"kept"`      // written or edited files, of objects that do not exist
+	Removed       bool     `json:"removed"`   // whether the files in Gone were removed
+	Kept          []string `json:"kept"`      // user-written or edited files whose objects do not exist
 }
 
-// exportTree makes a directory say what the cluster has.
+// exportTree updates a directory of manifests to match the cluster.
 func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice exportChoice) error {
 	done := treeExport{FormatVersion: store.FormatVersion, Kind: "export", Out: tree.Dir, Written: []string{}, Gone: []string{}, Removed: choice.prune, Kept: []string{}}
 
-	// 1. The objects that there are.
+	// 1. Write the files of existing objects.
 	exists := map[store.Ref]bool{}
 	for _, o := range all {
 		exists[o.Ref] = true
@@ -221,9 +219,9 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 	}
 	done.Unchanged = unchanged
 
-	// 2. The files of objects that do not exist.
+	// 2. Report or prune the files of objects that do not exist.
 	strays, err := tree.Strays(func(ref store.Ref) bool {
-		return exists[ref] || len(choice.slugs) > 0 && !slices.Contains(choice.slugs, ref.Tenant)
+		return exists[ref] || (len(choice.slugs) > 0 && !slices.Contains(choice.slugs, ref.Tenant))
 	})
 	if err != nil {
 		return err
@@ -250,9 +248,9 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 	}
 
 	if tree.Inherited > 0 {
-		e.Note("%s from an earlier version had no checksum to detect edits; the old text is kept as FILE.~N~", output.Plural(tree.Inherited, "file"))
+		e.Note("%s from an earlier version had no checksum to detect edits; backups are kept as FILE.~N~", output.Plural(tree.Inherited, "file"))
 	}
-	return e.Show(done, tree.Dir, func() error { return tellExport(e, done) })
+	return e.Show(done, tree.Dir, func() error { return printExport(e, done) })
 }
 
 // compareTree finds the files that differ from their objects, and counts the others.
@@ -268,7 +266,7 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 		}
 		_, err = os.Lstat(path)
 		if err != nil && minimal.IsGiven(o.Document) {
-			continue // a file that is there must say so, too
+			continue // built-in or self-registered: export it only to update an existing file
 		}
 
 		doc, err := manifestOf(o)
@@ -276,8 +274,8 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 			return nil, 0, err
 		}
 		change, err := tree.Compare(o.Ref, doc, func(there []byte) bool {
-			// Earlier versions exported self-registered clients without their mark. Such a file gets
-			// the mark now, but a manifest that an operator wrote to adopt the client stays as it is.
+			// Earlier versions exported self-registered clients without marking them as such. Rewrite
+			// those files, but keep a manifest that an operator wrote to adopt the client.
 			if minimal.IsRegistered(o.Document) && !minimal.IsRegistered(there) {
 				if exported, _ := tree.IsWritten(path); exported { // Compare has loaded the record, so there is no error
 					return false
@@ -297,20 +295,20 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 	return changes, unchanged, nil
 }
 
-// refuseEdited names the files that were edited since they were exported, and that an export would
-// replace.
+// refuseEdited returns an error that lists the edited files that the export would overwrite, or
+// nil if there are none.
 func refuseEdited(changes []*manifest.Change) error {
 	var faults []cli.Fault
 	for _, change := range changes {
 		if change.Edited {
-			faults = append(faults, cli.Fault{File: change.Path, Message: "was edited since the last export, and the cluster has something else"})
+			faults = append(faults, cli.Fault{File: change.Path, Message: "was edited since the last export and differs from the cluster"})
 		}
 	}
 
 	err := cli.FaultsError(store.CodeRefused, faults)
 	var typed *store.Error
 	if errors.As(err, &typed) {
-		typed.Hint = "nothing was written; to replace what was edited, and keep its text in a copy: --force"
+		typed.Hint = "nothing was written; to overwrite edited files and keep backups: --force"
 	}
 	if len(faults) > 1 {
 		typed.Message = output.Plural(len(faults), "edited file") + " would be replaced"
@@ -318,8 +316,8 @@ func refuseEdited(changes []*manifest.Change) error {
 	return err
 }
 
-// tellExport says what became of the files.
-func tellExport(e *cli.Env, done treeExport) error {
+// printExport reports which files were written, removed or kept.
+func printExport(e *cli.Env, done treeExport) error {
 	for _, path := range done.Written {
 		if err := e.Line(path + " written"); err != nil {
 			return err
@@ -327,7 +325,7 @@ func tellExport(e *cli.Env, done treeExport) error {
 	}
 
 	for _, path := range done.Gone {
-		line := path + " is of an object that no longer exists"
+		line := path + " belongs to an object that no longer exists"
 		if done.Removed {
 			line = path + " removed"
 		}
@@ -337,7 +335,7 @@ func tellExport(e *cli.Env, done treeExport) error {
 	}
 
 	for _, path := range done.Kept {
-		if err := e.Line(path + " is of an object that does not exist, and not as an export wrote it"); err != nil {
+		if err := e.Line(path + " belongs to an object that does not exist; kept because it was written or edited by hand"); err != nil {
 			return err
 		}
 	}

@@ -22,20 +22,20 @@ import (
 // NewImport returns the command "cpctl import".
 func NewImport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "import [FORMAT] FILE...", Short: "Turn the clients of another server into manifests",
-		Long: "Turn the clients of another server into manifests, which diff and apply take. No cluster is\n" +
-			"asked, and nothing is changed before apply. The formats are keycloak, hydra, authelia, dex,\n" +
-			"auth0 and other; the format is recognized if it is left out. Hydra's is also that of RFC 7591.\n" +
-			"Give all pages of an export at once.\n\n" +
-			"The report begins with what would make logins weaker or longer; -o json has every field. A\n" +
-			"client that cannot be carried does not keep the others out. One that has no exact redirect URI\n" +
-			"comes in disabled. With --out DIR each object has a file of its own, and so has each secret,\n" +
-			"below DIR/secrets (mode 0600). Import again when the export has changed: manifests that were\n" +
-			"edited stay as they are, and the report names what the export has changed in them.",
+		Use: "import [FORMAT] FILE...", Short: "Convert clients from another server to manifests",
+		Long: "Convert clients exported from another server to manifests for diff and apply. This command\n" +
+			"does not contact a cluster. The formats are keycloak, hydra (also for RFC 7591), authelia, dex,\n" +
+			"auth0 and other. If you omit FORMAT, it is detected. Pass all pages of an export at once.\n\n" +
+			"The report first lists differences that would weaken logins or make them last longer; -o json\n" +
+			"covers every field. A client that cannot be converted is skipped without affecting the others.\n" +
+			"A client without an exact redirect URI is imported as disabled.\n\n" +
+			"With --out DIR, each object is written to its own file, and each secret to a file in\n" +
+			"DIR/secrets (mode 0600). You can import again when the export changes. Manifests that you\n" +
+			"edited are left alone, and the report lists their fields that changed in the export.",
 		Example: "  cpctl import keycloak realm.json -t acme --out config\n  cpctl diff -f config",
 		Args:    cli.SeveralArgs("FILE"),
 	}
-	out := cmd.Flags().String("out", "", "write a file for each object below `DIR`")
+	out := cmd.Flags().String("out", "", "write one file per object to `DIR`")
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveDefault
@@ -50,7 +50,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 			args = args[1:]
 		}
 		if *out == "" && env.Flags.Output == cli.FormatJSON {
-			return cli.Usagef("-o json is for the report; name a directory for the manifests: --out DIR")
+			return cli.Usagef("-o json prints only the report and requires --out DIR for the manifests")
 		}
 
 		var files [][]json.RawMessage
@@ -61,7 +61,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 			}
 			files = append(files, found)
 		}
-		tenant := "" // not that of the environment: a realm has a name
+		tenant := "" // ignore the default tenant: a realm has its own name
 		if env.Flags.TenantGiven {
 			tenant = env.Flags.Tenant
 		}
@@ -78,7 +78,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// printImport prints the manifests, and notes the report.
+// printImport prints the manifests to stdout and the report to stderr.
 func printImport(e *cli.Env, r *importing.Result) error {
 	secrets := 0
 	first := true
@@ -88,7 +88,7 @@ func printImport(e *cli.Env, r *importing.Result) error {
 		}
 		if o.Secret != "" {
 			secrets++
-			o.Secret = "" // is not printed
+			o.Secret = "" // never print secrets
 		}
 		doc, err := writeImportedSecret(e, nil, o)
 		if err != nil {
@@ -113,12 +113,12 @@ func printImport(e *cli.Env, r *importing.Result) error {
 		e.Note("%s", strings.TrimSuffix(line, "\n"))
 	}
 	if secrets > 0 {
-		e.Note("%s left out: they go into files with --out DIR", output.Plural(secrets, "secret"))
+		e.Note("%s omitted; use --out DIR to write secrets to files", output.Plural(secrets, "secret"))
 	}
 	return nil
 }
 
-// importReport is the JSON of "import".
+// importReport is the JSON output of "cpctl import".
 type importReport struct {
 	FormatVersion string              `json:"format_version"`
 	Kind          string              `json:"kind"` // import_report
@@ -127,14 +127,14 @@ type importReport struct {
 	Totals        importing.Totals    `json:"totals"`
 	Objects       []*importing.Object `json:"objects"`
 	Written       []string            `json:"written"` // files that were changed
-	Edited        []editedFile        `json:"edited"`  // that the export would change
-	Gone          []string            `json:"gone"`    // files of earlier imports whose objects this export does not have
+	Edited        []editedFile        `json:"edited"`  // edited files that the import would otherwise change
+	Gone          []string            `json:"gone"`    // previously imported files whose objects are not in this export
 }
 
-// editedFile is a manifest that was edited since the last import. It stays as it is.
+// editedFile is a manifest that was edited since the last import and is therefore left alone.
 type editedFile struct {
 	File   string   `json:"file"`
-	Fields []string `json:"fields"` // that the export has changed since
+	Fields []string `json:"fields"` // fields that changed in the export since the last import
 }
 
 // writeImport writes a file for each object and each secret, and shows the report.
@@ -149,13 +149,13 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 			continue
 		}
 
-		// 1. The secret, so that the manifest never names a file that is not there.
+		// 1. Write the secret first, so that the manifest never refers to a missing file.
 		doc, err := writeImportedSecret(e, tree, o)
 		if err != nil {
 			return err
 		}
 
-		// 2. The manifest.
+		// 2. Write the manifest.
 		change, err := tree.Compare(o.Ref, doc, func([]byte) bool { return false })
 		if err != nil {
 			return err
@@ -164,7 +164,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 			continue
 		}
 		if change.Edited {
-			o.Disabled, o.NeedsSecret = false, false // an edited manifest is no open task
+			o.Disabled, o.NeedsSecret = false, false // the user has already dealt with this manifest
 			if len(change.News) > 0 {
 				report.Edited = append(report.Edited, editedFile{change.Path, change.News})
 			}
@@ -178,12 +178,12 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	if err := tree.SaveRecord(); err != nil {
 		return err
 	}
-	report.Totals = r.Totals() // after the loop, which settles what is still open
+	report.Totals = r.Totals() // after the loop, which clears the flags of edited manifests
 
 	return e.View(report, tree.Dir, func() error {
 		writeReport(e.Wrapped(), r)
 		for _, f := range report.Edited {
-			e.Note("%s was edited and stays as it is; the export has changed since: %s", f.File, strings.Join(f.Fields, ", "))
+			e.Note("%s was edited and is left alone; fields that have since changed in the export: %s", f.File, strings.Join(f.Fields, ", "))
 		}
 		if len(report.Gone) > 0 {
 			e.Note("not in this export: %s; if the old server no longer has them, delete the files and use apply --prune", strings.Join(report.Gone, ", "))
@@ -192,13 +192,15 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 		if slices.ContainsFunc(r.Objects, func(o *importing.Object) bool { return o.NeedsSecret }) {
 			next += " --secrets-out DIR"
 		}
-		e.Note("%s written below %s; next: %s", output.Plural(len(report.Written), "file"), tree.Dir, next)
+		e.Note("%s written to %s; next: %s", output.Plural(len(report.Written), "file"), tree.Dir, next)
 		return nil
 	})
 }
 
-// goneFromExport returns the files of earlier imports whose objects an export does not have, in its tenants. Clients rely
-// on the settings of their tenant, so an export with none of them cannot change these: it is of another server.
+// goneFromExport returns the previously imported files whose objects are missing from this export,
+// within the export's tenants. It fails if the export would change a tenant's settings but has none
+// of the tenant's existing clients: such an export is from another server, and the existing clients
+// rely on those settings.
 func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) {
 	there := map[store.Ref]bool{}
 	gone := []string{}
@@ -210,9 +212,9 @@ func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) 
 			continue
 		}
 
-		stays, goes := false, false // clients
+		stays, goes := false, false // whether any existing client is in the export, or missing from it
 		others, err := tree.Strays(func(ref store.Ref) bool {
-			stays = stays || there[ref] && ref.Kind == "client" && ref.Tenant == o.Ref.Tenant
+			stays = stays || (there[ref] && ref.Kind == "client" && ref.Tenant == o.Ref.Tenant)
 			return there[ref] || ref.Tenant != o.Ref.Tenant
 		})
 		if err != nil {
@@ -232,15 +234,14 @@ func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) 
 			return nil, err
 		}
 		if change != nil {
-			return nil, cli.Usagef("%s has clients that are not in this export, and relies on other settings of the tenant", filepath.Dir(change.Path)).
-				WithHint("give all files of one server at once, and another server its own -t; if those clients are gone, delete their manifests first")
+			return nil, cli.Usagef("%s has clients that are not in this export and that rely on different tenant settings", filepath.Dir(change.Path)).
+				WithHint("pass all files from one server at once, and use a separate -t for each server; if those clients were deleted, delete their manifests first")
 		}
 	}
 	return gone, nil
 }
 
-// writeImportedSecret writes the secret of a client into its file, and returns the manifest
-// that names it.
+// writeImportedSecret writes a client's secret to its file and returns a manifest that refers to it.
 func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) ([]byte, error) {
 	switch {
 	case o.SecretEnv != "":
@@ -255,7 +256,7 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 		return nil, err
 	}
 	if there, err := os.ReadFile(client); err == nil && bytes.Contains(there, []byte("client_secret:")) && !bytes.Contains(there, []byte(filepath.Base(path))) {
-		return o.Manifest, nil // the manifest takes its secret from another place
+		return o.Manifest, nil // the existing manifest refers to a different secret source
 	}
 	fromClient, err := filepath.Rel(filepath.Dir(client), path)
 	if err != nil {
@@ -264,7 +265,7 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 
 	switch there, err := os.ReadFile(path); {
 	case err == nil && string(there) != o.Secret+"\n":
-		e.Note("%s has another secret than the export; to take that of the export, delete the file and import again", path)
+		e.Note("%s differs from the secret in the export; to use the exported secret, delete the file and import again", path)
 	case err != nil:
 		if err := saveSecret(path, o.Secret); err != nil {
 			return nil, err
@@ -273,11 +274,11 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 	return output.With(o.Manifest, output.Field{"client_secret", map[string]string{"file": filepath.ToSlash(fromClient)}})
 }
 
-// writeReport writes the open tasks and the totals.
+// writeReport writes the items that need attention, followed by the totals.
 func writeReport(to io.Writer, r *importing.Result) {
 	for _, line := range r.Report() {
 		fmt.Fprintln(to, output.Clean(line))
 	}
 	t := r.Totals()
-	fmt.Fprintf(to, "%s (%s): %d carried, %d of them with notes and %d disabled; %d not carried\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)
+	fmt.Fprintf(to, "%s (%s): %d imported, %d of them with notes and %d disabled; %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)
 }

@@ -20,33 +20,33 @@ import (
 // NewLint returns the command "cpctl lint".
 func NewLint(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "lint", Short: "Find weaknesses in tenants, clients, scopes and keys",
-		Long: "Find values that are allowed and should still be changed, in the cluster or, with -f, in\n" +
-			"manifests. Nothing is changed. Each finding says what to do. The rules are:\n\n" +
+		Use: "lint", Short: "Find weak settings in tenants, clients, scopes and keys",
+		Long: "Find settings that are valid but should be changed, in the cluster or, with -f, in manifests.\n" +
+			"Each finding suggests a fix. The command changes nothing. The rules are:\n\n" +
 			"  http-redirect-uri   a redirect URI over http that is not on the loopback interface\n" +
 			"  no-pkce             a public client without PKCE\n" +
-			"  no-cors-origin      an application in the browser without allowed_cors_origins\n" +
-			"  imported-disabled   a client that import has disabled, and that was not changed since\n" +
-			"  unused-scope        a scope that no client may ask for\n" +
+			"  no-cors-origin      a browser app without allowed_cors_origins\n" +
+			"  imported-disabled   a client that was imported as disabled and has not been fixed\n" +
+			"  unused-scope        a scope that no client may request\n" +
 			"  no-secret           a client that authenticates with a secret and has none\n" +
 			"  old-secret          a secret that is more than a year old\n" +
-			"  old-key             a key that signs for longer than the tenant's key_policy.rotation_period\n" +
+			"  old-key             a signing key in use for longer than key_policy.rotation_period\n" +
 			"  no-key              a tenant without signing keys\n" +
 			"  no-issuer           a tenant without an issuer\n" +
 			"  missing-scope       a scope in registration_scopes that does not exist\n" +
-			"  alg-without-key     a client that wants an algorithm to sign or encrypt for which there is no key\n" +
-			"  quota-nearly-used   a quota of which more than 90 % is used\n" +
-			"  refused-value       a stored value that a new document could not have, or a secret in a manifest\n\n" +
+			"  alg-without-key     a client with a signing or encryption algorithm that has no key\n" +
+			"  quota-nearly-used   a quota that is more than 90% used\n" +
+			"  refused-value       a stored value that is no longer accepted, or a secret in a manifest\n\n" +
 			"These rules are warnings, which count for --exit-code only with --strict:\n\n" +
 			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
-			"Manifests say only a part, so the rules that begin with \"no-\" (apart from no-pkce), \"old-\" and\n" +
-			"\"missing-\" are for the cluster. -t SLUG is one tenant of the cluster; with -f it is that of\n" +
-			"manifests that name none.",
+			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
+			"rules and the \"missing-\" rules apply only to the cluster.\n\n" +
+			"Use -t SLUG to check a single tenant. With -f, it sets the tenant of manifests that have none.",
 		Example: "  cpctl lint -t acme\n  cpctl lint -f tenants/ --exit-code",
 		Args:    cli.FilesByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var files, values []string
-	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "manifests: a file, a directory with its subdirectories, or - for stdin; `PATH` may be repeated")
+	cmd.Flags().StringArrayVarP(&files, "filename", "f", nil, "read manifests from `PATH`: a file, a directory (recursively), or - for stdin (repeatable)")
 	cmd.Flags().StringArrayVar(&values, "values", nil, valuesUsage)
 	from := reading.NewFromFlag(env, cmd)
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a finding other than a warning")
@@ -56,11 +56,11 @@ func NewLint(env *cli.Env) *cobra.Command {
 		var err error
 		switch {
 		case len(files) > 0 && from.Path != "":
-			return cli.Usagef("-f and --from exclude each other")
+			return cli.Usagef("-f cannot be used with --from")
 		case len(values) > 0 && len(files) == 0:
-			return cli.Usagef("--values is for manifests; name them with -f")
+			return cli.Usagef("--values requires -f")
 		case *strict && !*exitCode:
-			return cli.Usagef("--strict needs --exit-code")
+			return cli.Usagef("--strict requires --exit-code")
 		case len(files) > 0:
 			findings, err = lintManifests(env, files, values)
 		default:
@@ -129,7 +129,7 @@ func addOtherTenants(ctx context.Context, c reading.Source, docs *lint.Documents
 	return nil
 }
 
-// addDocument adds a document as `get` prints it.
+// addDocument decodes doc, which is in the format that get prints, and adds it to docs.
 func addDocument(docs *lint.Documents, kind string, doc json.RawMessage) error {
 	switch kind {
 	case "tenant":
@@ -148,7 +148,7 @@ func appendDocument[T any](all *[]*T, doc json.RawMessage) error {
 	return json.Unmarshal(doc, d)
 }
 
-// lintManifests checks the manifests of files.
+// lintManifests checks the manifests in files.
 func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
 	read := &manifestFlags{env: e, files: files, values: values, options: plan.Options{Owner: "default"}}
 	all, err := read.read()
@@ -174,8 +174,8 @@ func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
 	return findings, nil
 }
 
-// addManifest adds what a manifest says on top of a new document. What the server would
-// refuse is kept, because lint has more to say about it.
+// addManifest overlays a manifest on a default document and adds the result to docs. It keeps
+// values that the server would reject, so that the lint rules can report them.
 func addManifest(docs *lint.Documents, w plan.Wanted) error {
 	switch w.Kind {
 	case "tenant":
@@ -202,14 +202,14 @@ func addManifest(docs *lint.Documents, w plan.Wanted) error {
 	if err != nil {
 		return err
 	}
-	d.RedirectURIs = nil // the one above is there because a new client needs one
+	d.RedirectURIs = nil // the URI above is only a placeholder to pass validation
 	docs.Clients = append(docs.Clients, d)
 	err = json.Unmarshal(w.Manifest, d)
 	d.Tenant = w.Tenant
 	return err
 }
 
-// showFindings prints findings, as a list of their objects or with what to do.
+// showFindings prints the findings in the requested output format.
 func showFindings(e *cli.Env, findings []lint.Finding) error {
 	l := cli.Listing{Kind: "finding_list"}
 	t := output.Table{Titles: []string{"OBJECT", "RULE", "WHAT TO DO"}}

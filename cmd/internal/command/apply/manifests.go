@@ -19,7 +19,7 @@ import (
 type manifestFlags struct {
 	env        *cli.Env
 	files      []string
-	values     []string // files
+	values     []string // paths given by --values
 	options    plan.Options
 	maxDeletes int
 	secretsOut string
@@ -28,35 +28,35 @@ type manifestFlags struct {
 func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
 	m := &manifestFlags{env: env}
 	fs := cmd.Flags()
-	fs.StringArrayVarP(&m.files, "filename", "f", nil, "manifests: a file, a directory with its subdirectories, or - for stdin; `PATH` may be repeated")
+	fs.StringArrayVarP(&m.files, "filename", "f", nil, "read manifests from `PATH`: a file, a directory (recursively), or - for stdin (repeatable)")
 	fs.StringArrayVar(&m.values, "values", nil, valuesUsage)
-	fs.StringVar(&m.options.Owner, "owner", "default", "`NAME` of who applies; what another owner has applied is refused")
-	fs.BoolVar(&m.options.TakeOver, "take-over", false, "take over what another owner has applied")
-	fs.BoolVar(&m.options.Prune, "prune", false, "delete clients and scopes that this owner applied before and the files no longer have, in the tenants that the files name")
-	fs.BoolVar(&m.options.PruneTenants, "prune-tenants", false, "delete tenants likewise, with all that is in them")
-	fs.IntVar(&m.maxDeletes, "max-deletes", 10, "refuse to delete more than `N` objects, what a tenant takes with it included")
+	fs.StringVar(&m.options.Owner, "owner", "default", "apply as owner `NAME`; objects that belong to another owner are rejected")
+	fs.BoolVar(&m.options.TakeOver, "take-over", false, "take over objects that belong to another owner")
+	fs.BoolVar(&m.options.Prune, "prune", false, "delete this owner's clients and scopes that are no longer in the manifests, within the tenants that the manifests mention")
+	fs.BoolVar(&m.options.PruneTenants, "prune-tenants", false, "delete this owner's tenants that are no longer in the manifests, with all their objects")
+	fs.IntVar(&m.maxDeletes, "max-deletes", 10, "fail if more than `N` objects would be deleted, including the contents of deleted tenants")
 	return m
 }
 
-const valuesUsage = "fill placeholders such as ${HOST} in the manifests, from a `FILE` with lines such as \"HOST: app.example\" (repeatable: later ones win)"
+const valuesUsage = "fill in placeholders such as ${HOST} from a `FILE` with lines such as \"HOST: app.example\" (repeatable: later files take precedence)"
 
-// manifests are the documents of -f as the leader takes them.
+// manifests holds the parsed manifests in the form that is sent to the leader.
 type manifests struct {
 	wanted    []plan.Wanted
 	documents map[string]*manifest.Document // by object: client/acme/web
-	secrets   map[string]*manifest.Secret   // where a client's secret is
-	plan      *planFile                     // from which they are, nil if they are from files
-	values    *manifest.Values              // of the placeholders
+	secrets   map[string]*manifest.Secret   // secret source by client
+	plan      *planFile                     // the plan they came from; nil if read with -f
+	values    *manifest.Values              // placeholder values
 
-	withhold  bool // no secret is read or sent
-	willMake  bool // clients without a secret get one before the apply
-	onlyLooks bool // nothing will be applied to what they are compared with, an archive
+	withhold       bool // no secret is read or sent
+	willGenerate   bool // missing client secrets will be generated before the apply
+	againstArchive bool // the comparison is against an archive, so no apply will follow
 }
 
-// read reads the files. Every fault of every file is in the error.
+// read parses the manifests. The error lists every problem in every file.
 func (m *manifestFlags) read() (*manifests, error) {
 	if len(m.files) == 0 {
-		return nil, cli.Usagef("which manifests?").WithHint("pass -f PATH, a file or a directory")
+		return nil, cli.Usagef("-f is required").WithHint("pass -f PATH, a file or a directory")
 	}
 	if err := store.CheckOwner(m.options.Owner); err != nil {
 		return nil, cli.Usagef("--owner: %v", err)
@@ -82,10 +82,10 @@ func (m *manifestFlags) read() (*manifests, error) {
 	return all, err
 }
 
-// refuseUnread refuses to delete an object that has a manifest which is not read because of its name: who
-// renames a file does not expect that.
-func (m *manifestFlags) refuseUnread(wanted *manifests, seen *cluster.Applied) error {
-	if seen.Deleted == 0 || wanted.plan != nil {
+// refuseUnread returns an error if an object would be pruned only because its manifest was skipped
+// due to its file name. Renaming a file should not delete an object.
+func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied) error {
+	if result.Deleted == 0 || wanted.plan != nil {
 		return nil
 	}
 
@@ -96,7 +96,7 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, seen *cluster.Applied) e
 			files[w.Ref().String()] = d.Source()
 		}
 	}
-	for _, o := range seen.Objects {
+	for _, o := range result.Objects {
 		if o.Action != plan.Delete {
 			continue
 		}
@@ -105,15 +105,15 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, seen *cluster.Applied) e
 			file = unclear[0]
 		}
 		if file != "" {
-			return store.Errorf(store.CodeRefused, "%s would be deleted, but %s may be its manifest, and is not read because of its name; nothing was changed", o.Name, file).
-				WithHint("rename the file to end in .yaml, or move it to another folder")
+			return store.Errorf(store.CodeRefused, "%s would be deleted, but its manifest may be %s, which is skipped because of its file name; nothing was changed", o.Name, file).
+				WithHint("rename the file to end in .yaml, or move it to another directory")
 		}
 	}
 	return nil
 }
 
-// apply sends the manifests. An error of the leader's about fields has their places in the
-// files. A dry run answers also if a secret is missing, and the error is about that.
+// apply sends the manifests and adds file positions to the leader's field errors. If a secret is
+// missing, a dry run returns both the diff and an error about the secret.
 func (m *manifests) apply(ctx context.Context, e *cli.Env, c reading.Source, args cluster.ApplyRequest) (*cluster.Applied, error) {
 	doing := "applying"
 	if args.DryRun {
@@ -130,15 +130,15 @@ func (m *manifests) apply(ctx context.Context, e *cli.Env, c reading.Source, arg
 	defer p.Stop()
 
 	applied, err := c.Apply(ctx, wanted, args)
-	if missing != nil && !m.onlyLooks {
+	if missing != nil && !m.againstArchive {
 		return applied, missing
 	}
 	return applied, manifest.LocateObjects(err, m.documents)
 }
 
-// withSettingSecrets returns the manifests with the secrets that their settings refer to.
-// The manifests themselves, which a plan keeps, never have them. The error names the secrets that
-// are missing.
+// withSettingSecrets returns a copy of the manifests with the secrets that their settings refer to
+// filled in. The originals, which may be saved in a plan, never contain secrets. The error lists
+// the missing secrets.
 func (m *manifests) withSettingSecrets(e *cli.Env) ([]plan.Wanted, error) {
 	var refusals []manifest.Refusal
 	wanted := slices.Clone(m.wanted)

@@ -19,17 +19,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// What commands do with the data directory of a node, without a cluster. Nodes run on Linux
-// alone; see datadir_other.go.
+// This file has the operations that use a node's data directory directly, without a cluster. Nodes
+// run only on Linux; see datadir_other.go.
 
-// foundedFrom is the JSON of "restore --offline".
+// foundedFrom is the JSON output of "restore --offline".
 type foundedFrom struct {
 	FormatVersion string       `json:"format_version"`
 	Kind          string       `json:"kind"` // offline_restore
 	Archive       string       `json:"archive"`
 	SHA256        string       `json:"sha256"`
 	From          string       `json:"from_cluster_id"`
-	ClusterID     string       `json:"cluster_id,omitempty"` // none with --dry-run
+	ClusterID     string       `json:"cluster_id,omitempty"` // empty with --dry-run
 	Node          string       `json:"node"`
 	NodeID        string       `json:"node_id,omitempty"`
 	DataDir       string       `json:"data_dir"`
@@ -94,7 +94,7 @@ func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 	}
 
 	lines := []output.Pair{
-		{"member", f.Node + ", the only one"},
+		{"member", f.Node + " (the only member)"},
 		{"directory", f.DataDir},
 		{"contents", countText(f.Counts)},
 		{"revision", f.Revision},
@@ -109,7 +109,7 @@ func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 		output.Pair{"next", f.Next}))
 }
 
-// openSealed opens everything that is sealed in an archive.
+// openSealed checks that keys can decrypt every encrypted value in an archive.
 func openSealed(archive *snapshot.Contents, keys *pki.Keyring) error {
 	return (&node.Offline{Archive: archive, Keys: keys}).CheckKeys()
 }

@@ -18,5 +18,5 @@ func restoreOffline(context.Context, *cli.Env, string, *offlineFlags, *archived.
 }
 
 func openSealed(*snapshot.Contents, *pki.Keyring) error {
-	return cli.NeedsLinux("opening the keys of an archive")
+	return cli.NeedsLinux("decrypting the keys in an archive")
 }

@@ -8,15 +8,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
-// syncStep is how many bytes of an archive are synced at once. A sync of a node's log
-// on the same disk waits for no more than these.
+// syncStep is the number of bytes written between syncs. It bounds how long the archive can delay
+// a sync of a node's Raft log on the same disk.
 const syncStep = 1 << 20
 
-// growingArchive is the file of an archive that is verified while it is being written.
+// growingArchive is an archive file that is verified while it is being written.
 type growingArchive struct {
 	file     *os.File
 	unsynced int
-	copy     *io.PipeWriter // to the verification
+	copy     *io.PipeWriter // feeds the verifying goroutine
 	result   chan readResult
 }
 
@@ -25,7 +25,7 @@ type readResult struct {
 	err      error
 }
 
-var errAbandoned = errors.New("the archive is given up")
+var errAbandoned = errors.New("archive abandoned")
 
 func newGrowingArchive(f *os.File) *growingArchive {
 	r := &growingArchive{file: f}
@@ -39,7 +39,7 @@ func (r *growingArchive) startReading() {
 	r.copy, r.result = to, result
 	go func() {
 		c, err := snapshot.Read(from, snapshot.Limits{})
-		io.Copy(io.Discard, from) // a damaged archive is still received to its end
+		io.Copy(io.Discard, from) // drain the pipe so that a damaged archive does not block Write
 		result <- readResult{c, err}
 	}()
 }
@@ -51,7 +51,7 @@ func (r *growingArchive) Write(b []byte) (int, error) {
 	if err == nil && r.unsynced >= syncStep {
 		r.unsynced, err = 0, r.file.Sync()
 	}
-	r.copy.Write(b[:n]) // read to its end
+	r.copy.Write(b[:n]) // the reader always drains the pipe
 	return n, err
 }
 

@@ -22,28 +22,30 @@ import (
 // NewRestore returns the command "cpctl restore".
 func NewRestore(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "restore FILE [OBJECT...]", Short: "Bring back the state of an archive, or parts of it",
-		Long: "With names of objects, -t SLUG or --only KINDS, bring back these, with their secrets and\n" +
-			"keys, while others continue to work. The difference is shown first. Scopes that a client needs\n" +
-			"come with it if they are gone. What was made since stays, and nothing that was revoked comes\n" +
-			"back. A tenant that was deleted and created again since is refused without --replace.\n\n" +
-			"Without them, replace all tenants, clients, scopes and keys by those of an archive, on all nodes at\n" +
-			"once or on none. The archive is verified first. Members, certificates and the cluster's\n" +
-			"identity stay. Unless --yes is given, the leader compares the archive with the state first;\n" +
-			"the command says what would be gone, and asks for the name of the context (without one, of\n" +
-			"the leader).\n\n" +
-			"Keys, secrets and registration tokens that were revoked since stay revoked, and are listed.\n" +
-			"The only exception is --reinstate-revoked, which the audit log records. Certificates and\n" +
-			"tokens that are bound to a tenant are revoked if the restore removes or replaces the tenant.\n\n" +
-			"Others may change the state until the archive takes its place, and what they change is\n" +
-			"lost with the rest. --expect-revision N restores only over the state that --dry-run has\n" +
-			"compared with the archive; over any other it is exit 5, with nothing changed. At most\n" +
-			"512 MiB of documents may differ, and they must fit on the disk of every voter (exit 8).\n" +
-			"One restore at a time: a second one is exit 5, and says whose is under way.\n\n" +
-			"The signing keys in an archive open with the cluster.key that they were sealed under, so\n" +
-			"that of another cluster is refused (exit 11). With --without-keys its tenants, clients and\n" +
-			"scopes are restored: a tenant that is there keeps the keys that it has in this cluster, and\n" +
-			"one that comes back gets new ones, if it had any.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp,
+		Use: "restore FILE [OBJECT...]", Short: "Restore all or part of the state from an archive",
+		Long: "Restore selected objects, or the whole state, from an archive.\n\n" +
+			"To restore selected objects with their secrets and keys, pass their names, -t SLUG or\n" +
+			"--only KINDS. The command shows the diff first and does not affect other objects. Missing\n" +
+			"scopes that a restored client needs are restored too. Objects created since the archive was\n" +
+			"saved are kept, and nothing that was revoked is restored. If a tenant was deleted and then\n" +
+			"recreated, restoring it requires --replace.\n\n" +
+			"Without a selection, the command verifies the archive and then atomically replaces all\n" +
+			"tenants, clients, scopes and keys on all nodes. Members, certificates and the cluster's\n" +
+			"identity are kept. Unless you pass --yes, the command first shows what would be removed and\n" +
+			"asks you to type the name of the context, or of the leader if there is no context.\n\n" +
+			"Keys, secrets and registration tokens that were revoked since the archive was saved stay\n" +
+			"revoked and are listed. --reinstate-revoked overrides this and is recorded in the audit log.\n" +
+			"If the restore removes or replaces a tenant, the certificates and tokens bound to it are\n" +
+			"revoked.\n\n" +
+			"Changes that others make while the restore is in progress are overwritten. To prevent that,\n" +
+			"pass the revision that --dry-run reports to --expect-revision. If the state has changed since\n" +
+			"then, the command exits with 5 and changes nothing. Only one restore can run at a time; a\n" +
+			"second one exits with 5 and reports who started the first. At most 512 MiB of objects may\n" +
+			"differ, and they must fit on every voter's disk (exit 8).\n\n" +
+			"The signing keys in an archive can be decrypted only with the cluster.key that encrypted them,\n" +
+			"so an archive from another cluster is rejected (exit 11). Use --without-keys to restore only\n" +
+			"its tenants, clients and scopes. Existing tenants then keep their current keys, and restored\n" +
+			"tenants that had keys get new ones.\n\n" + archived.OriginHelp + "\n\n" + offlineHelp,
 		Example: "  cpctl restore friday.tgz client/acme/web\n  cpctl restore friday.tgz -t acme --dry-run\n" +
 			"  cpctl restore backup.tgz --dry-run\n  cpctl restore backup.tgz --expect-revision 4711\n" + offlineExample,
 		Args: cli.SeveralArgs("FILE"),
@@ -52,12 +54,12 @@ func NewRestore(env *cli.Env) *cobra.Command {
 	var yes bool
 	var expect uint64
 	fs := cmd.Flags()
-	fs.BoolVar(&args.DryRun, "dry-run", false, "show the difference and the revision of the state, change nothing")
-	fs.Var((*cli.Count)(&expect), "expect-revision", "only if the state is at revision `N`")
-	fs.StringVar(&args.RequestID, "request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
-	fs.BoolVar(&args.WithoutKeys, "without-keys", false, "tenants, clients and scopes only; the signing keys of this cluster stay")
-	fs.BoolVar(&args.ReinstateRevoked, "reinstate-revoked", false, "restore the whole archive exactly, making keys and secrets valid again that were revoked since")
-	fs.BoolVarP(&yes, "yes", "y", false, "do not ask")
+	fs.BoolVar(&args.DryRun, "dry-run", false, "show the diff and the current revision without changing anything")
+	fs.Var((*cli.Count)(&expect), "expect-revision", "restore only if the state is at revision `N`")
+	fs.StringVar(&args.RequestID, "request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
+	fs.BoolVar(&args.WithoutKeys, "without-keys", false, "restore only tenants, clients and scopes; keep this cluster's signing keys")
+	fs.BoolVar(&args.ReinstateRevoked, "reinstate-revoked", false, "restore the whole archive exactly, including keys and secrets that were revoked since it was saved")
+	fs.BoolVarP(&yes, "yes", "y", false, "do not prompt for confirmation")
 	only := addParts(cmd)
 	offline := addOffline(cmd)
 	origin := archived.NewOrigin(env, cmd)
@@ -112,9 +114,9 @@ func NewRestore(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// confirmRestore shows what a restore would change and asks for the name of the context, or of
-// the leader without one, so that the user notices a wrong cluster. It does not ask if an earlier attempt has
-// already succeeded.
+// confirmRestore shows what a restore would change. So that users notice a wrong cluster, it makes
+// them type the name of the context, or of the leader if there is no context. It skips the prompt
+// if an earlier attempt has already succeeded.
 func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, name string, args cluster.RestoreRequest, yes bool) error {
 	what := "restore " + name + " over the whole state"
 	if args.WithoutKeys {
@@ -137,7 +139,7 @@ func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, nam
 			return store.Errorf(store.CodeUnavailable, "the cluster has no leader").WithHint("see: cpctl cluster status")
 		}
 
-		e.Note("the cluster now holds %s", countText(st.Counts))
+		e.Note("the cluster currently has %s", countText(st.Counts))
 		trial := args
 		trial.DryRun = true
 		effect, err = sendArchive(ctx, e, c, file, "comparing", trial)
@@ -154,7 +156,7 @@ func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, nam
 	return e.Ask(ctx, false, q)
 }
 
-// sendArchive restores an archive from a file, or compares it for a dry run.
+// sendArchive uploads an archive for a restore or its dry run. doing labels the progress line.
 func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	f, err := file.Open()
 	if err != nil {
@@ -176,17 +178,17 @@ func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archive
 		r.Changes = []cluster.Change{} // [], never null
 	}
 	if !r.Published && !r.DryRun {
-		e.Note("committed; the files of this node do not show it yet")
+		e.Note("committed, but not yet in this node's published files")
 	}
 	if r.NewKeysets > 0 {
-		made := "were"
+		verb := "were"
 		if r.DryRun {
-			made = "would be"
+			verb = "would be"
 		}
-		e.Note("new signing keys %s made for %s that came back without theirs; what the old ones signed verifies no more", made, output.Plural(r.NewKeysets, "tenant"))
+		e.Note("new signing keys %s generated for %s restored without keys; tokens signed with the old keys can no longer be verified", verb, output.Plural(r.NewKeysets, "tenant"))
 	}
 	if len(r.LostSettings) > 0 {
-		e.Note("%s in settings cannot be opened without the keys of the archive, and must be given again: %s",
+		e.Note("%s in settings cannot be decrypted without the archive's cluster key and must be set again: %s",
 			output.Plural(len(r.LostSettings), "secret"), strings.Join(r.LostSettings, ", "))
 	}
 
@@ -199,8 +201,8 @@ func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archive
 	return err
 }
 
-// rewindableArchive is an archive that can be sent again after the leader was lost. The
-// shown progress then starts again too.
+// rewindableArchive is an archive that can be sent again after a leader change. Seeking also
+// resets the progress counter.
 type rewindableArchive struct {
 	io.Reader
 	file io.Seeker
@@ -217,7 +219,7 @@ func (a rewindableArchive) Seek(offset int64, whence int) (int64, error) {
 
 func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 	if r.Difference == nil {
-		return e.Line(fmt.Sprintf("%s restored by an earlier attempt, at revision %d: %s changed", name, r.Revision, output.Plural(r.ChangedTotal, "document")))
+		return e.Line(fmt.Sprintf("%s restored by an earlier attempt, at revision %d: %s changed", name, r.Revision, output.Plural(r.ChangedTotal, "object")))
 	}
 
 	did := "restored"
@@ -226,9 +228,9 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 	}
 	line := fmt.Sprintf("%s %s: %d added, %d changed, %d removed", name, did, r.Added, r.Changed, r.Removed)
 	if r.ChangedTotal == 0 {
-		line = name + " unchanged: the state is that of the archive already"
+		line = name + " unchanged: the state already matches the archive"
 		if len(r.StillRevoked) > 0 {
-			line += ", except for what was revoked"
+			line += ", except for revoked credentials"
 		}
 	}
 	if r.DryRun {
@@ -243,7 +245,7 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 		if more := r.ChangedTotal - len(r.Changes); more > 0 {
 			e.Note("and %d more", more)
 		}
-		e.Note("compared with revision %d; to restore over that one only: --expect-revision %d", r.Revision, r.Revision)
+		e.Note("compared with revision %d; to restore only if the state has not changed: --expect-revision %d", r.Revision, r.Revision)
 	}
 
 	if err := e.Line(line); err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// shownTenants is the maximum number of tenants in output for people.
+// shownTenants is the maximum number of tenants listed in human-readable output.
 const shownTenants = 20
 
-// effectLines describes for each tenant what a restore changes, and what no longer
-// exists afterwards. It returns none if that is unknown or nothing changes.
+// effectLines summarizes a restore's changes for up to most tenants, and lists what it removes. It
+// returns nil if the response has no breakdown or nothing changes.
 func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 	if r.Breakdown == nil || r.ChangedTotal == 0 {
 		return nil
@@ -52,9 +52,9 @@ func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 func tenantEffect(t cluster.TenantDifference) string {
 	switch t.Whole {
 	case "removed":
-		return "removed with all it has: " + output.Plural(t.Removed, "document")
+		return "removed entirely: " + output.Plural(t.Removed, "object")
 	case "added":
-		return "added: " + output.Plural(t.Added, "document")
+		return "added: " + output.Plural(t.Added, "object")
 	}
 
 	var parts []string
@@ -70,19 +70,19 @@ func tenantEffect(t cluster.TenantDifference) string {
 	return strings.Join(parts, ", ")
 }
 
-// unknownEffect says what a node of an older release does not report.
+// unknownEffect describes the details that a node running an earlier version does not report.
 func unknownEffect(r *cluster.RestoreAnswer) string {
 	text := "which signing keys are lost"
 	if more := r.ChangedTotal - len(r.Changes); more > 0 {
-		text += fmt.Sprintf(", and what %d of the %d changes are", more, r.ChangedTotal)
+		text += fmt.Sprintf(", and the details of %d of the %d changes", more, r.ChangedTotal)
 	}
-	return text + ": a node on the way is of an older release"
+	return text + ": a node that handled the request runs an earlier version"
 }
 
-// restoreWarning returns the warning before the confirmation.
+// restoreWarning returns the warning to show before the confirmation prompt.
 func restoreWarning(r *cluster.RestoreAnswer) string {
 	if r.ChangedTotal == 0 {
-		return fmt.Sprintf("nothing would change: revision %d is the state of the archive", r.Revision)
+		return fmt.Sprintf("nothing would change: revision %d already matches the archive", r.Revision)
 	}
 	totals := fmt.Sprintf("compared with revision %d: %d added, %d changed, %d removed\n", r.Revision, r.Added, r.Changed, r.Removed)
 	warning := totals + output.Aligned(effectLines(r, shownTenants), 0)

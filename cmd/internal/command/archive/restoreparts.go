@@ -21,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// partFlags choose what of an archive is restored.
+// partFlags are the flags for a partial restore.
 type partFlags struct {
 	only    []string
 	replace bool
@@ -31,36 +31,36 @@ func addParts(cmd *cobra.Command) *partFlags {
 	f := new(partFlags)
 	fs := cmd.Flags()
 	fs.StringSliceVar(&f.only, "only", nil, "restore only these `KINDS`: tenants, clients, scopes, keys")
-	fs.BoolVar(&f.replace, "replace", false, "also put archived objects in the place of those that were created again under their names")
+	fs.BoolVar(&f.replace, "replace", false, "also replace objects that were deleted and recreated with the same name")
 	cli.CompleteFlag(cmd, "only", cli.CompleteWords("tenants", "clients", "scopes", "keys"))
 	return f
 }
 
-// parts returns what of the archive is wanted, and false if it is all of it.
+// parts returns the selected parts of the archive. some is false for a full restore.
 func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts archived.Parts, some bool, err error) {
 	if len(names) == 0 && !e.Flags.TenantGiven && len(f.only) == 0 {
 		if f.replace {
-			return parts, false, cli.Usagef("--replace is for parts of an archive; the whole state is always replaced")
+			return parts, false, cli.Usagef("--replace applies only to a partial restore; a full restore always replaces everything")
 		}
 		return parts, false, nil
 	}
 	for _, name := range []string{"expect-revision", "without-keys", "reinstate-revoked", "offline"} {
 		if cmd.Flags().Changed(name) {
-			return parts, true, cli.Usagef("--%s is for a whole archive", name)
+			return parts, true, cli.Usagef("--%s applies only to a full restore", name)
 		}
 	}
 
 	if e.Flags.TenantGiven {
 		parts.Tenant = e.Flags.Tenant
 		if len(names) > 0 {
-			return parts, true, cli.Usagef("-t is for all that a tenant has; leave it out with %s", names[0])
+			return parts, true, cli.Usagef("-t restores a whole tenant and cannot be used with %s", names[0])
 		}
 	}
 	for _, name := range names {
 		ref, err := store.ParseRef(name)
 		if err != nil || ref.Kind == "jwks" || ref.Kind == "key" {
-			return parts, true, cli.Usagef("%q is no object of an archive", name).
-				WithHint("objects are named as by list -o name: client/acme/web, scope/acme/orders:read, tenant/acme, keyset/acme")
+			return parts, true, cli.Usagef("%q is not the name of a restorable object", name).
+				WithHint("use names as list -o name prints them: client/acme/web, scope/acme/orders:read, tenant/acme, keyset/acme")
 		}
 		parts.Objects = append(parts.Objects, ref)
 	}
@@ -68,14 +68,14 @@ func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts
 		known := map[string]string{"tenants": "tenant", "clients": "client", "scopes": "scope", "keys": "keyset"}
 		singular := known[strings.TrimSuffix(strings.TrimSpace(kind), "s")+"s"]
 		if singular == "" {
-			return parts, true, cli.Usagef("--only: %q is no kind of object", kind).WithHint("the kinds are tenants, clients, scopes, keys")
+			return parts, true, cli.Usagef("--only: unknown kind %q", kind).WithHint("valid kinds: tenants, clients, scopes, keys")
 		}
 		parts.Kinds = append(parts.Kinds, singular)
 	}
 	return parts, true, nil
 }
 
-// restoreParts brings some documents of an archive back, while others continue to work.
+// restoreParts restores selected objects from an archive, leaving all others untouched.
 func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived.Origin, parts archived.Parts, args cluster.ApplyRequest, yes bool) error {
 	var wanted []plan.Wanted
 	err := reading.WithState(e, file, func(s *archived.State) (err error) {
@@ -102,11 +102,11 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 	}
 	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
 
-	// If the leader cannot open the sealed values, it suggests a whole restore, which would revert
-	// all other tenants. Only the hint distinguishes this error from others with its code.
+	// If the leader cannot decrypt the archive's values, it suggests a full restore, which would
+	// revert all other tenants. Only the hint distinguishes this error from others with its code.
 	var rejected *store.Error
 	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && errtext.IsForeignArchive(rejected.Hint) {
-		rejected.Hint = "nothing was changed; a running cluster opens only what its own key has sealed, even with --cluster-key-file\n" +
+		rejected.Hint = "nothing was changed; a running cluster decrypts only with its own cluster key, even with --cluster-key-file\n" +
 			withoutSealedHint(file, origin, parts, args.Options.Replace, wanted)
 	}
 	return err
@@ -151,7 +151,7 @@ func withoutSealedHint(file string, origin *archived.Origin, parts archived.Part
 	for i := range words {
 		words[i] = store.ShellWord(words[i])
 	}
-	return fmt.Sprintf("restore everything but the signing keys:\n  %s\nif the tenant has none then, %s", strings.Join(words, " "), newKeys)
+	return fmt.Sprintf("restore everything but the signing keys:\n  %s\nthen, if the tenant has no keys, %s", strings.Join(words, " "), newKeys)
 }
 
 func restoredSummary(a *cluster.Applied) string {
@@ -159,9 +159,9 @@ func restoredSummary(a *cluster.Applied) string {
 	case a.Replayed:
 		return fmt.Sprintf("restored by an earlier attempt, at revision %d: %s", a.Revision, output.Plural(a.Total, "object"))
 	case !a.Changes() && len(a.StillRevoked) > 0:
-		return "unchanged: the cluster has all of it, except for what was revoked"
+		return "unchanged: the selected objects already match the archive, except for revoked credentials"
 	case !a.Changes():
-		return "unchanged: the cluster has all of it"
+		return "unchanged: the selected objects already match the archive"
 	}
 	return difference.Summary(a)
 }
@@ -177,9 +177,9 @@ func showRestoredParts(e *cli.Env, a *cluster.Applied) error {
 	return nil
 }
 
-// noteSaved says where the state is as it was before a restore.
+// noteSaved reports the location of the archive that was saved automatically before a restore.
 func noteSaved(e *cli.Env, saved *cluster.Saved) {
 	if saved != nil {
-		e.Note("the state before it is kept on node %q: %s", saved.Node, saved.Path)
+		e.Note("the previous state is saved on node %q: %s", saved.Node, saved.Path)
 	}
 }

@@ -24,24 +24,24 @@ import (
 func NewSnapshot(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
 		Use: "snapshot", Aliases: []string{"snapshots"}, Short: "Save and check archives of the whole state",
-		Long: "Archives of the whole state, one .tgz each: the format that the cluster itself uses.\n" +
-			"inspect and verify need no server.",
+		Long: "Save and check archives of the whole state. An archive is a .tgz file in the same format as\n" +
+			"the cluster's Raft snapshots. inspect and verify work without a server.",
 	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotInspect(env), newSnapshotVerify(env), newSnapshotDiff(env), NewRestore(env))
 }
 
 func newSnapshotSave(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "save [FILE]", SuggestFor: []string{"backup"}, Short: "Save an archive of the state",
-		Long: "Save an archive of the whole state to FILE (mode 0600), and replace that file if it exists.\n" +
-			"Without FILE the name is cpctl-<index>.tgz; - is stdout. The archive is verified before it\n" +
-			"gets its name.\n\n" +
-			"The signing keys in the archive are encrypted. Only the file cluster.key opens them. It is in\n" +
-			"the data directory of every node and in no archive: keep a copy of it in another place.\n\n" +
+		Long: "Save an archive of the whole state to FILE (mode 0600), replacing any existing file. FILE\n" +
+			"defaults to cpctl-<index>.tgz; use - for stdout. The file appears only after the archive has\n" +
+			"been verified.\n\n" +
+			"The signing keys in the archive are encrypted with cluster.key. That file is in every node's\n" +
+			"data directory but never in an archive, so keep a copy of it in a separate place.\n\n" +
 			"The command runs with a niceness of 10, so that it does not slow down a node on this machine.",
 		Example: "  cpctl snapshot save backup.tgz && cpctl snapshot inspect backup.tgz",
 		Args:    cli.AtMostArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if env.Background != nil { // verifying uses all processors, which a node on this machine also needs
+			if env.Background != nil { // verification uses all CPUs and could starve a local node
 				env.Background()
 			}
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
@@ -60,15 +60,15 @@ func newSnapshotSave(env *cli.Env) *cobra.Command {
 // streamSnapshot writes the archive to stdout and its description to stderr.
 func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	if e.OutTerminal {
-		return cli.Usagef("the archive is not written to a terminal; name a FILE or redirect stdout")
+		return cli.Usagef("cannot write an archive to a terminal; pass a FILE or redirect stdout")
 	}
 	if err := e.CheckStdout(); err != nil {
 		return err
 	}
 
 	m, err := c.Snapshot(ctx, e.Out)
-	if lost := e.StdoutError(); lost != nil {
-		return fmt.Errorf("the archive was not taken whole: %w", lost)
+	if writeErr := e.StdoutError(); writeErr != nil {
+		return fmt.Errorf("the archive was not written completely: %w", writeErr)
 	}
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func streamSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	return nil
 }
 
-// saveSnapshot writes the archive to path, or to a name with its index. The file
+// saveSnapshot writes the archive to path, or to cpctl-<index>.tgz if path is empty. The file
 // appears only after it is complete and verified.
 func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) error {
 	at := cmp.Or(path, "cpctl-.tgz") // in the current directory; the index is not known yet
@@ -90,19 +90,19 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	}
 	defer f.Discard()
 	to := &output.Counter{W: f.File}
-	var back *growingArchive
+	var growing *growingArchive
 	if !f.Direct {
-		back = newGrowingArchive(f.File)
-		defer back.abandon()
-		to.W = back
+		growing = newGrowingArchive(f.File)
+		defer growing.abandon()
+		to.W = growing
 	}
 
 	p := e.Progress(func() string { return "saving, " + output.Size(to.N.Load()) })
 	m, err := c.Snapshot(ctx, to)
-	var held *snapshot.Contents
-	var broken error
-	if err == nil && back != nil {
-		held, broken = back.verified()
+	var contents *snapshot.Contents
+	var verifyErr error
+	if err == nil && growing != nil {
+		contents, verifyErr = growing.verified()
 	}
 
 	p.Stop()
@@ -113,16 +113,16 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	if err != nil {
 		return err
 	}
-	if broken != nil {
-		return fmt.Errorf("the archive did not arrive whole: %w", broken)
+	if verifyErr != nil {
+		return fmt.Errorf("the received archive is incomplete or damaged: %w", verifyErr)
 	}
 	if path == "" {
 		f.Path = fmt.Sprintf("cpctl-%d.tgz", m.Index)
 	}
 
 	info := &snapshot.Info{File: f.Path, Index: m.Index}
-	if held != nil {
-		info = held.Info(f.Path)
+	if contents != nil {
+		info = contents.Info(f.Path)
 	}
 	if err := f.Commit(); err != nil {
 		return err
@@ -136,15 +136,15 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	return err
 }
 
-// noteMissingHMAC warns now about an archive that --require-authentic will reject when it is needed.
+// noteMissingHMAC warns at save time that --require-authentic will reject the archive.
 func noteMissingHMAC(e *cli.Env, m *snapshot.Manifest) {
 	if m.HMAC == "" {
 		e.Note("the archive has no HMAC: the node runs an earlier version, or lacks the current cluster key")
 	}
 }
 
-// noteClusterKey notes that an archive with signing keys also needs the cluster key,
-// and where that is.
+// noteClusterKey reminds the user that an archive with signing keys also needs the cluster key,
+// and reports where to find that key.
 func noteClusterKey(e *cli.Env, c store.Counts) {
 	if c.Keys == 0 {
 		return
@@ -161,16 +161,16 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		}
 	}
 
-	e.Note("its signing keys open only with cluster.key, which is not in it; keep a copy: %s", where)
+	e.Note("the archive's signing keys are encrypted with cluster.key, which is not included; keep a copy: %s", where)
 }
 
-// originKeyHelp says where verify and inspect get the cluster key.
-const originKeyHelp = "\nThe key comes from --cluster-key-file; with --require-authentic alone, the cluster is asked."
+// originKeyHelp explains where verify and inspect get the cluster key.
+const originKeyHelp = "\nThe key comes from --cluster-key-file. With only --require-authentic, the cluster does the check."
 
 func newSnapshotInspect(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "inspect FILE", Short: "Show what an archive holds", Args: cli.ExactArgs("FILE"),
-		Long: "Show what an archive holds, whether it is intact, and its origin.\n\n" + archived.OriginHelp + originKeyHelp,
+		Use: "inspect FILE", Short: "Show the contents of an archive", Args: cli.ExactArgs("FILE"),
+		Long: "Show an archive's contents and origin, and whether it is intact.\n\n" + archived.OriginHelp + originKeyHelp,
 	}
 	origin := archived.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -184,11 +184,11 @@ func newSnapshotInspect(env *cli.Env) *cobra.Command {
 
 func newSnapshotVerify(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "verify FILE", Short: "Check an archive from the first to the last byte",
-		Long: "Verify the checksums, the digests and every document of an archive. Exit 0 if it is intact,\n" +
-			"11 if it is damaged, 12 if it was made by a newer version.\n\n" +
-			"The signing keys in an archive open only with the cluster.key that they were sealed under.\n" +
-			"With a copy of that file every one of them is opened: only then is the archive a backup.\n\n" +
+		Use: "verify FILE", Short: "Verify the integrity of an archive",
+		Long: "Verify the checksums, the digests and every object in an archive. The command exits with 0 if\n" +
+			"the archive is intact, 11 if it is damaged, and 12 if a newer version created it.\n\n" +
+			"An archive is a usable backup only together with the cluster.key that encrypted its signing\n" +
+			"keys. If you pass a copy of that file, the command checks that it decrypts every key.\n\n" +
 			archived.OriginHelp + originKeyHelp,
 		Example: "  cpctl snapshot verify backup.tgz --cluster-key-file /safe/cluster.key --require-authentic",
 		Args:    cli.ExactArgs("FILE"),
@@ -203,15 +203,15 @@ func newSnapshotVerify(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// verifiedArchive is the JSON of "snapshot verify" and "snapshot inspect".
+// verifiedArchive is the JSON output of "snapshot verify" and "snapshot inspect".
 type verifiedArchive struct {
 	*snapshot.Info
-	KeysOpen     *int                  `json:"keys_open,omitempty"`    // signing keys that the given cluster key has opened
+	KeysOpen     *int                  `json:"keys_open,omitempty"`    // number of signing keys that the cluster key decrypted
 	Authenticity snapshot.Authenticity `json:"authenticity,omitempty"` // empty for a damaged archive
 }
 
-// verifyArchive checks an archive and its origin, and with cluster keys also that they open its
-// signing keys.
+// verifyArchive checks an archive and its origin. If cluster keys were given, it also checks that
+// they decrypt the signing keys.
 func verifyArchive(ctx context.Context, e *cli.Env, path, name string, origin *archived.Origin) error {
 	archive, err := archived.Read(path)
 	if err != nil {
@@ -233,7 +233,7 @@ func verifyArchive(ctx context.Context, e *cli.Env, path, name string, origin *a
 			opened += len(store.SealedIn(doc.Path, doc.Bytes))
 		}
 		verified.KeysOpen = &opened
-		line += fmt.Sprintf(", and the cluster key opens its %s", output.Plural(opened, "signing key"))
+		line += fmt.Sprintf(", and the cluster key decrypts its %s", output.Plural(opened, "signing key"))
 	}
 	return e.View(verified, name, func() error {
 		if err := e.Line(line); err != nil {

@@ -15,8 +15,9 @@ import (
 func newSnapshotDiff(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "diff FILE [LATER-FILE]", Short: "Show what has changed since an archive was saved",
-		Long: "Show by object and field what differs between two archives, or between an archive and the\n" +
-			"cluster as it is now. The data directory of a stopped node does, too. Secrets are never shown.\n\n" + archived.OriginHelp,
+		Long: "Show the differences between two archives, or between an archive and the cluster, by object\n" +
+			"and field. You can pass the data directory of a stopped node instead of an archive. Secrets\n" +
+			"are never shown.\n\n" + archived.OriginHelp,
 		Example: "  cpctl snapshot diff friday.tgz\n  cpctl snapshot diff friday.tgz monday.tgz --exit-code",
 		Args:    cli.SeveralArgs("FILE"),
 	}
@@ -24,7 +25,7 @@ func newSnapshotDiff(env *cli.Env) *cobra.Command {
 	origin := archived.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if len(files) > 2 {
-			return cli.Usagef("two archives are compared, and %d were given", len(files))
+			return cli.Usagef("expected at most two archives, got %d", len(files))
 		}
 
 		origin.Connected = len(files) == 1
@@ -74,7 +75,7 @@ func newSnapshotDiff(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// archivedItems are all documents of the state that a file has.
+// archivedItems returns all documents in the archive or data directory at path.
 func archivedItems(ctx context.Context, e *cli.Env, origin *archived.Origin, path string) (items []cluster.StateItem, err error) {
 	err = reading.WithState(e, path, func(s *archived.State) error {
 		if err := origin.AcceptState(ctx, path, s); err != nil {

@@ -16,7 +16,7 @@ import (
 
 func newSnapshotList(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the archives that the nodes keep",
+		Use: "list", Aliases: []string{"ls"}, Short: "List the archives stored on the nodes",
 		Long: `List the archives on the machines of all members, newest first. KIND is one of:
 
   backup    a scheduled backup (cpctl node --backup-dir)

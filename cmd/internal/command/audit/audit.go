@@ -17,28 +17,29 @@ const defaultSince = 24 * time.Hour
 // NewAudit returns the command "cpctl audit".
 func NewAudit(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "audit [OBJECT]...", SuggestFor: []string{"events", "log", "logs"}, Short: "Show who did what",
-		Long: `Show the audit logs of all members, merged by time: every requested change,
-accepted or refused, and every export, snapshot, restore and change of membership. What an
-apply, a restore or the deletion of a tenant has changed is listed by name. Each node logs
-the requests that it received, in audit/ of its data directory. If a member does not
-answer, a note on stderr names it. The logs that removed members have handed over are
-included, and a note names every former member whose records are missing.
+		Use: "audit [OBJECT]...", SuggestFor: []string{"events", "log", "logs"}, Short: "Show the audit log",
+		Long: `Show the audit logs of all members, merged by time. They record every requested change,
+whether accepted or rejected, and every export, snapshot, restore and membership change. For
+an apply, a restore or a tenant deletion, the affected objects are listed by name.
 
-OBJECT is a name such as client/acme/web or tenant/acme, or web with the tenant of -t. Then
-the whole record is searched, and the answer has the request that changed the object.
-Otherwise the last 24 hours are shown. -t shows the records of one tenant. A person who
-is bound to a tenant sees only those.
+Each node logs the requests that it receives, in audit/ in its data directory. Logs handed
+over by removed members are included. Notes on stderr name any member that does not respond
+and any former member whose records are missing.
 
-A time is 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or 2026-12-20T14:00:00Z.
-Without a zone it is local.
+OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
+With OBJECT, the command searches the whole log and shows the request that changed the object.
+Otherwise it shows the last 24 hours. Use -t to show one tenant's records. A user who is bound
+to a tenant sees only that tenant's records.
 
---follow shows new records as they come, until it is interrupted; they may be slightly out
-of order. With -o json each line is printed as it is in the file.
+Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or
+2026-12-20T14:00:00Z. A time without a zone is local.
 
---verify checks the hash chain in the files of each member instead: exit 11 if a line was
-changed, removed, inserted or moved. It cannot notice that the newest lines or the oldest
-files are missing: for that, copy the files to another place regularly.`,
+--follow streams new records until interrupted; they may be slightly out of order. With
+-o json, each line is printed as it appears in the file.
+
+--verify checks the hash chain in each member's files instead, and exits with 11 if a line was
+changed, removed, inserted or moved. It cannot detect that the newest lines or the oldest
+files are missing. To guard against that, copy the files elsewhere regularly.`,
 		Example: `  cpctl audit client/acme/web
   cpctl audit -t acme --type client.delete --since 7d
   cpctl audit --by operator/ana --since yesterday --limit 20
@@ -49,25 +50,25 @@ files are missing: for that, copy the files to another place regularly.`,
 		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	since := fs.String("since", "", "show records from then on: a time, or a `DURATION` ago; 0 is everything (default 24h)")
-	until := fs.String("until", "", "show records until then: a `TIME`, or a duration ago; of a date, the whole day")
-	by := fs.String("by", "", "show what `WHO` did: operator/ana, or ana")
-	types := fs.StringSlice("type", nil, "show records of this `TYPE`: client.delete, client, delete, apply; several are separated by commas")
-	limit := fs.Int("limit", 0, "show only the newest `N`; 0 is all")
-	follow := fs.Bool("follow", false, "show new records as they come")
+	since := fs.String("since", "", "show records since a time or a `DURATION` ago; 0 shows all (default 24h)")
+	until := fs.String("until", "", "show records until a `TIME` or a duration ago; a date includes the whole day")
+	by := fs.String("by", "", "show only records of the actor `WHO`, such as operator/ana or ana")
+	types := fs.StringSlice("type", nil, "show only records of this `TYPE`, such as client.delete, client, delete or apply (comma-separated)")
+	limit := fs.Int("limit", 0, "show only the newest `N` records; 0 means no limit")
+	follow := fs.Bool("follow", false, "stream new records")
 	verify := fs.Bool("verify", false, "check the hash chain of each member's files")
-	dir := fs.String("dir", "", "with --verify: files in `DIR`, a data directory or a copy of its audit/, with no node")
+	dir := fs.String("dir", "", "with --verify: check `DIR`, a data directory or a copy of its audit/, without a node")
 	for _, name := range []string{"since", "until", "by", "type", "limit", "follow"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case *dir != "" && !*verify:
-			return cli.Usagef("--dir goes with --verify").WithHint("the files are lines of JSON: cat, grep and jq show them")
+			return cli.Usagef("--dir requires --verify").WithHint("the files are JSON Lines: read them with cat, grep or jq")
 		case *verify && len(args) > 0:
-			return cli.Usagef("--verify checks whole files, and no objects")
+			return cli.Usagef("--verify checks whole files and takes no object names")
 		case *limit < 0:
-			return cli.Usagef("%d is no value of --limit", *limit).WithHint("it is the number of records to show")
+			return cli.Usagef("invalid --limit %d", *limit).WithHint("pass the number of records to show, or 0 for all")
 		case *dir != "":
 			return VerifyDir(env, *dir)
 		case *verify:
@@ -75,14 +76,14 @@ files are missing: for that, copy the files to another place regularly.`,
 		}
 
 		find := auditlines.Filter{By: *by, Types: *types}
-		if env.Flags.TenantGiven { // a default tenant hides nothing
+		if env.Flags.TenantGiven { // only an explicit -t filters, not the default tenant
 			find.Tenant = env.Flags.Tenant
 		}
 		if len(args) == 1 && args[0] == "list" {
 			if tenant, err := env.Tenant(); err != nil {
-				args = nil // as other nouns have it
+				args = nil // treat "audit list" like the list subcommand of other commands
 			} else {
-				env.Note("these are changes of an object named \"list\"; to see all: cpctl audit -t %s", tenant)
+				env.Note("showing changes to an object named \"list\"; to see all: cpctl audit -t %s", tenant)
 			}
 		}
 		for _, arg := range args {

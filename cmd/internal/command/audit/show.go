@@ -9,15 +9,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Query says what to show.
+// Query selects the audit log lines to show.
 type Query struct {
 	Since  *time.Time         // nil: begin at the end of the logs
-	Follow bool               // continue with new lines until the context ends
-	Limit  int                // how many lines to show of those that exist, the newest ones; 0 is all
-	Find   *auditlines.Filter // nil finds all lines
+	Follow bool               // stream new lines until the context is done
+	Limit  int                // show only this many of the newest existing lines; 0 means all
+	Find   *auditlines.Filter // nil matches all lines
 }
 
-// Show prints lines of all logs, the oldest first.
+// Show prints the matching lines from all members' logs, oldest first.
 func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 	nodes, former, err := members(ctx, c)
 	if err != nil {
@@ -64,15 +64,15 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 
 	switch {
 	case out.lines == 0 && q.Since != nil && !q.Since.IsZero():
-		e.Note("nothing is on record since %s; to see everything: --since 0", q.Since.UTC().Format(time.RFC3339))
+		e.Note("no audit records since %s; to see everything: --since 0", q.Since.UTC().Format(time.RFC3339))
 	case out.lines == 0:
-		e.Note("nothing is on record")
+		e.Note("no audit records")
 	}
 	return nil
 }
 
-// members returns the current and the former members. A caller who is bound to a tenant may not
-// ask for the status, and nodes of earlier versions only have that.
+// members returns the current and former members. It prefers the Audit call, because callers bound
+// to a tenant may not call Status. It falls back to Status for nodes running earlier versions.
 func members(ctx context.Context, c cli.Cluster) ([]cluster.MemberName, []cluster.FormerMember, error) {
 	r, err := c.Audit(ctx, cluster.AuditRequest{End: true})
 	if err != nil {

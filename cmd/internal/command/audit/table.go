@@ -13,35 +13,36 @@ import (
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
-// table prints lines as a table while they arrive. The columns are as wide as their
-// widest cell so far, so the first rows are kept back until there are enough of them.
+// table prints audit log lines as they arrive. Each column is as wide as its widest cell so far,
+// so rows are buffered to get stable widths.
 type table struct {
 	env       *cli.Env
 	wanted    *auditlines.Filter
 	lines     int
 	rows      [][]string
 	layout    output.Layout
-	order     []int // of the columns in a narrow terminal; nil: as they are
+	order     []int // column order for a narrow terminal; nil for the default
 	hasHeader bool
 }
 
-// manyNames is how many objects of a line have rows of their own, unless the user searches for them.
+// manyNames is the maximum number of objects in one line that get a row each. Larger lines are
+// summarized unless a filter is set.
 const manyNames = 20
 
-// bufferedRows is the number of rows that are kept back.
+// bufferedRows is the number of rows to buffer before printing.
 const bufferedRows = 500
 
 var (
 	shortTitles = []string{"TIME", "NODE", "ACTOR", "TYPE", "TARGET", "RESULT"}
-	causeTitles = []string{"WITH", "REQUEST"}                                 // of a search for objects
-	wideTitles  = []string{"INDEX", "REQUEST", "SOURCE", "SERIAL", "MESSAGE"} // on wide
+	causeTitles = []string{"WITH", "REQUEST"}                                 // added when searching for objects
+	wideTitles  = []string{"INDEX", "REQUEST", "SOURCE", "SERIAL", "MESSAGE"} // added by -o wide
 )
 
-// narrowOrder are the columns of a narrow terminal. A long target stands at the end, where it moves no
-// other cell, and the node is left out.
+// narrowOrder is the column order for a narrow terminal. It omits the node and puts the target
+// last, so that a long target does not shift other cells.
 var narrowOrder = []int{0, 2, 3, 5, 4}
 
-// inOrder returns the cells of a row in another order, and those behind them.
+// inOrder reorders the standard cells of a row and appends any extra cells.
 func inOrder(row []string, order []int) []string {
 	cells := make([]string, 0, len(row))
 	for _, i := range order {
@@ -50,7 +51,7 @@ func inOrder(row []string, order []int) []string {
 	return append(cells, row[len(shortTitles):]...)
 }
 
-// add adds a line of a log.
+// add prints or buffers one audit log line.
 func (t *table) add(line string) error {
 	t.lines++
 	e := t.env
@@ -104,8 +105,8 @@ func (t *table) add(line string) error {
 	return nil
 }
 
-// forObjects reports whether the user searches for certain objects, and wants to know with which
-// request they were changed.
+// forObjects reports whether the user is searching for specific objects. The table then shows the
+// request that changed each of them.
 func (t *table) forObjects() bool { return t.wanted != nil && len(t.wanted.Objects) > 0 }
 
 // flush prints the buffered rows.

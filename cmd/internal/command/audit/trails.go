@@ -20,17 +20,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// memberLogs has the audit logs of all members.
+// memberLogs reads and merges the audit logs of all members.
 type memberLogs struct {
-	env    *cli.Env
-	c      cli.Cluster
-	since  time.Time
-	wanted *auditlines.Filter
-	told   map[string]bool // changes that a node has told of; the others have them, too
-	logs   []*memberLog
+	env     *cli.Env
+	c       cli.Cluster
+	since   time.Time
+	wanted  *auditlines.Filter
+	printed map[string]bool // changes already shown; every node logs each applied change
+	logs    []*memberLog
 }
 
-// memberLog is the log of one member, of which one page is in memory.
+// memberLog is one member's audit log, with one page buffered in memory.
 type memberLog struct {
 	node       cluster.MemberName
 	holder     string // id of the member that has a copy of the log, if node is a former member
@@ -38,22 +38,22 @@ type memberLog struct {
 	lines      []string // not shown yet
 	nextTime   time.Time
 	more       bool
-	silent     bool // the member did not answer
+	silent     bool // the member did not respond
 	removed    bool // the node is no longer a member
-	noted      bool // a note about that was printed
+	noted      bool // the removal has been reported
 	startAtEnd bool // begin at the end of the log
 }
 
-// Times for --follow. The server keeps a call open until there is a new line.
+// Timing for --follow, which long-polls each member.
 const (
 	followWait     = 25 * time.Second
-	retryPause     = time.Second      // after a member did not answer
+	retryPause     = time.Second      // delay after a member fails to respond
 	memberInterval = 10 * time.Second // between updates of the list of members
 )
 
-// openLogs requests the first page of all members at the same time.
+// openLogs fetches the first page from all members concurrently.
 func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.MemberName, former []cluster.FormerMember, q Query) (*memberLogs, error) {
-	t := &memberLogs{env: e, c: c, wanted: q.Find, told: map[string]bool{}}
+	t := &memberLogs{env: e, c: c, wanted: q.Find, printed: map[string]bool{}}
 	if q.Since != nil {
 		t.since = *q.Since
 	}
@@ -67,13 +67,13 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 		}
 	}
 
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	first := make([]page, len(t.logs))
 	for i, one := range t.logs {
-		asked.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
+		wg.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
 	}
 
-	asked.Wait()
+	wg.Wait()
 	for _, p := range first {
 		if err := t.addPage(p); err != nil {
 			return nil, err
@@ -83,15 +83,15 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 	return t, nil
 }
 
-// page is the answer for one member.
+// page is the response for one member's log.
 type page struct {
 	of    *memberLog
 	reply *cluster.AuditAnswer
 	err   error // from the server, not from the member
 }
 
-// fetchPage requests the next lines of a member. Its answer may have none although there are more:
-// a node does not search for long, and one of an earlier version sends all lines.
+// fetchPage fetches the next matching lines of a member's log. It skips pages without matches,
+// which occur because a node limits its search time and earlier versions do not filter at all.
 func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster.AuditRequest) page {
 	args.Node = one.node.ID
 	args.Holder = one.holder
@@ -115,12 +115,12 @@ func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster
 	}
 }
 
-// addPage adds an answer. It prints a note if lines are missing, once for each silent
-// member.
+// addPage stores a page in its log. It prints a note if lines are missing, once for each
+// unresponsive member.
 func (t *memberLogs) addPage(p page) error {
 	if errors.Is(p.err, store.ErrNotFound) { // the member was removed; continue with the others
 		if !p.of.noted { // a server that is behind may still list it
-			t.env.Note("node %q is no member any more: its audit log is not read here", p.of.node.Name)
+			t.env.Note("node %q is no longer a member; skipping its audit log", p.of.node.Name)
 		}
 		p.of.removed = true
 		p.of.noted = true
@@ -136,7 +136,7 @@ func (t *memberLogs) addPage(p page) error {
 	one, r := p.of, p.reply
 	if r.Silent != "" {
 		if !one.silent {
-			t.env.Note("the audit log of node %q is missing here: %s", one.node.Name, r.Silent)
+			t.env.Note("cannot read the audit log of node %q: %s", one.node.Name, r.Silent)
 		}
 		one.silent = true
 		one.lines = nil
@@ -151,7 +151,7 @@ func (t *memberLogs) addPage(p page) error {
 	one.more = r.More
 	one.setNextTime()
 	if r.Damaged > 0 {
-		t.env.Note("node %q: %s left out; see: cpctl audit --verify", one.node.Name, output.Plural(r.Damaged, "damaged line"))
+		t.env.Note("node %q: %s skipped; see: cpctl audit --verify", one.node.Name, output.Plural(r.Damaged, "damaged line"))
 	}
 
 	return nil
@@ -164,7 +164,7 @@ func (o *memberLog) setNextTime() {
 	}
 }
 
-// decode returns what a line says, and an empty line for one that is damaged.
+// decode parses a line. It returns a zero Line if the line is damaged.
 func decode(line string) *audit.Line {
 	l := new(audit.Line)
 	if json.Unmarshal([]byte(line), l) != nil {
@@ -173,20 +173,21 @@ func decode(line string) *audit.Line {
 	return l
 }
 
-// isNews reports whether no other node has told of the same change.
-func (t *memberLogs) isNews(line string) bool {
+// markPrinted records a line and reports whether it is new, that is, not another node's record of a
+// change that was already shown.
+func (t *memberLogs) markPrinted(line string) bool {
 	if !strings.Contains(line, `"source":"`+auditlines.Source+`"`) {
 		return true
 	}
 	l := decode(line)
 	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %s %s", l.Revision, l.Type, l.Target, l.Message))
 	key := string(sum[:])
-	known := t.told[key]
-	t.told[key] = true
+	known := t.printed[key]
+	t.printed[key] = true
 	return !known
 }
 
-// showMerged shows all lines that exist now, sorted by time.
+// showMerged shows all existing lines, sorted by time.
 func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) error {
 	for {
 		var next *memberLog
@@ -199,7 +200,7 @@ func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) er
 		if next == nil {
 			return ctx.Err()
 		}
-		if t.isNews(next.lines[0]) {
+		if t.markPrinted(next.lines[0]) {
 			if err := show(next.lines[0]); err != nil {
 				return err
 			}
@@ -215,24 +216,24 @@ func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) er
 	}
 }
 
-// follow shows new lines until the context ends.
+// follow shows new lines until ctx is done.
 func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	pages, found := make(chan page), make(chan []cluster.MemberName)
-	var asked sync.WaitGroup
-	defer asked.Wait()
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
-	ask := func(one *memberLog) {
+	startFollowing := func(one *memberLog) {
 		own := *one
-		asked.Go(func() { t.followMember(ctx, own, one, pages) })
+		wg.Go(func() { t.followMember(ctx, own, one, pages) })
 	}
 	for _, one := range t.logs {
 		if !one.removed && one.holder == "" {
-			ask(one)
+			startFollowing(one)
 		}
 	}
 
-	asked.Go(func() { t.watchMembers(ctx, c, found) })
+	wg.Go(func() { t.watchMembers(ctx, c, found) })
 	for {
 		select {
 		case nodes := <-found:
@@ -246,14 +247,14 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 					t.logs = append(t.logs, one)
 				}
 				one.removed = false
-				ask(one)
+				startFollowing(one)
 			}
 		case p := <-pages:
 			if err := t.addPage(p); err != nil {
 				return err
 			}
 			for _, line := range p.of.lines {
-				if !t.isNews(line) {
+				if !t.markPrinted(line) {
 					continue
 				}
 				if err := show(line); err != nil {
@@ -266,7 +267,7 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 	}
 }
 
-// watchMembers regularly sends the list of members. It ignores errors, because
+// watchMembers polls the member list and sends it on found. It ignores errors, because
 // followMember reports them.
 func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan<- []cluster.MemberName) {
 	for {

@@ -19,10 +19,10 @@ import (
 // verified is the result for one log.
 type verified struct {
 	Node   string `json:"node"`   // name of the node, or the directory
-	Silent string `json:"silent"` // why the member did not answer
+	Silent string `json:"silent"` // why the member did not respond
 	audit.Report
 
-	// Holder is the name of the member that has the log, if it is the copy of a former member's.
+	// Holder names the member that stores this log, if it is a copy of a former member's log.
 	Holder string `json:"holder,omitempty"`
 }
 
@@ -76,11 +76,11 @@ func VerifyDir(e *cli.Env, dir string) error {
 	}
 	report, err := audit.Verify(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		says := cli.FileReason(dir, err)
+		reason := cli.FileReason(dir, err)
 		if _, err := os.Stat(dir); err == nil {
-			says = dir + " holds no audit log: neither audit/ nor audit*.jsonl"
+			reason = dir + " contains no audit log: found neither audit/ nor audit*.jsonl"
 		}
-		return cli.Usagef("%s", says).WithHint("--dir is a data directory, or a directory of audit*.jsonl")
+		return cli.Usagef("%s", reason).WithHint("--dir must be a data directory or a directory of audit*.jsonl files")
 	}
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func reportVerified(e *cli.Env, logs []verified) error {
 				WithHint("replace its directory in audit/members/ with an intact copy from another member")
 		case l.Fault != nil && broken == nil:
 			broken = store.Errorf(store.CodeIntegrity, "the audit log of %s is broken: %s line %d: %s", l.Node, l.Fault.File, l.Fault.Line, l.Fault.Problem).
-				WithHint("compare it with lines that were sent elsewhere; what stands before that line is whole")
+				WithHint("compare it with a copy stored elsewhere; the lines before that one are intact")
 		}
 	}
 
@@ -123,21 +123,21 @@ func showVerified(e *cli.Env, logs []verified) error {
 
 	e.Skimmable = true
 	for _, l := range logs {
-		text := "whole"
+		text := "intact"
 		switch {
 		case l.Silent != "":
 			text = "not verified: " + output.OneLine(l.Silent)
 		case l.Fault != nil:
 			text = fmt.Sprintf("broken at %s line %d: %s", l.Fault.File, l.Fault.Line, l.Fault.Problem)
 		case l.Lines > 0:
-			text = fmt.Sprintf("whole: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
+			text = fmt.Sprintf("intact: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
 		}
 
 		if l.Holder != "" {
 			text += "; former member, copy on node/" + l.Holder
 		}
 		if l.Recovered > 0 {
-			text += fmt.Sprintf("; cut off after a crash %s", output.Plural(l.Recovered, "time"))
+			text += fmt.Sprintf("; truncated after a crash %s", output.Plural(l.Recovered, "time"))
 		}
 		if l.Lost > 0 {
 			text += fmt.Sprintf("; lines lost %s", output.Plural(l.Lost, "time"))

@@ -1,4 +1,5 @@
-// Package changes has the commands that look back and keep up: "cpctl history" shows what was changed and by whom,
-// "cpctl undo" takes a change back, and "cpctl watch" prints changes as they come. "get --revision" shows an object as
-// it was. "cpctl request get" reports the outcome of an earlier request.
+// Package changes implements the commands that use the change history. "cpctl history" shows what
+// changed and who changed it, "cpctl undo" reverts a change, and "cpctl watch" streams changes.
+// "get --revision" shows an earlier version of an object, and "cpctl request get" reports the
+// outcome of an earlier request.
 package changes

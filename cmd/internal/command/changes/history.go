@@ -21,7 +21,7 @@ const defaultSince = 24 * time.Hour
 
 const manyNames = 100
 
-// wanted are the changes that a command line is about.
+// wanted holds the flags that select changes.
 type wanted struct {
 	env          *cli.Env
 	since, until string
@@ -30,19 +30,19 @@ type wanted struct {
 
 func addPeriod(cmd *cobra.Command, w *wanted) {
 	fs := cmd.Flags()
-	fs.StringVar(&w.since, "since", "", "show changes from then on: a time, or a `DURATION` ago; 0 is everything (default 24h, or everything of an object)")
-	fs.StringVar(&w.until, "until", "", "show changes until then: a `TIME`, or a duration ago; of a date, the whole day")
+	fs.StringVar(&w.since, "since", "", "show changes since a time or a `DURATION` ago; 0 shows all (default 24h, or all with OBJECT)")
+	fs.StringVar(&w.until, "until", "", "show changes until a `TIME` or a duration ago; a date includes the whole day")
 	addBy(cmd, w)
 }
 
 func addBy(cmd *cobra.Command, w *wanted) {
-	cmd.Flags().StringVar(&w.by, "by", "", "show what `WHO` did: operator/ana, or ana")
+	cmd.Flags().StringVar(&w.by, "by", "", "show only changes made by `WHO`, such as operator/ana or ana")
 }
 
 // filter returns the filter for the objects and flags of a command line.
 func (w *wanted) filter(objects []string) (f history.Filter, err error) {
 	f.By = w.by
-	if w.env.Flags.TenantGiven { // a default tenant hides nothing
+	if w.env.Flags.TenantGiven { // only an explicit -t filters, not the default tenant
 		f.Tenant = w.env.Flags.Tenant
 	}
 	for _, name := range objects {
@@ -74,19 +74,20 @@ func (w *wanted) filter(objects []string) (f history.Filter, err error) {
 // NewHistory returns the command "cpctl history".
 func NewHistory(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "history [OBJECT]...", SuggestFor: []string{"changes", "blame"}, Short: "Show what was changed, by whom, and what it was before",
-		Long: `Show the changes of tenants, clients, scopes and keys, the newest first: who made them, and
-what each field was before. Secrets never stand there, only that there is another one.
+		Use: "history [OBJECT]...", SuggestFor: []string{"changes", "blame"}, Short: "Show the change history",
+		Long: `Show changes to tenants, clients, scopes and keys, newest first, with who made each change and
+the previous value of each field. The history shows that a secret changed, but never its value.
 
-OBJECT is a name such as client/acme/web or tenant/acme, or web with the tenant of -t. Then
-everything on record is shown, otherwise the last 24 hours. -t shows the changes in one
-tenant. Each node keeps them for 90 days, or up to 256 MiB (cpctl node --history-keep).
+OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
+With OBJECT, the command shows the object's whole history; otherwise, the last 24 hours. Use -t
+to show one tenant's changes. Each node keeps its history for 90 days, or up to 256 MiB
+(cpctl node --history-keep).
 
-A time is 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or 2026-12-20T14:00:00Z.
-Without a zone it is local.
+Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday, or
+2026-12-20T14:00:00Z. A time without a zone is local.
 
-"cpctl client get web -t acme --revision N" shows the whole object as it was, "cpctl undo N"
-takes a change back, and "cpctl watch" prints new ones.`,
+Use "cpctl client get web -t acme --revision N" to see an earlier version of an object,
+"cpctl undo N" to revert a change, and "cpctl watch" to stream new changes.`,
 		Example: `  cpctl history client/acme/web --since 7d
   cpctl history -t acme --by operator/ana
   cpctl history --from /var/lib/cpctl --since 0
@@ -95,30 +96,30 @@ takes a change back, and "cpctl watch" prints new ones.`,
 	}
 	w := &wanted{env: env}
 	addPeriod(cmd, w)
-	limit := cmd.Flags().Int("limit", 0, "show only the newest `N`; 0 is all")
-	from := cmd.Flags().String("from", "", "read the data directory of a stopped node instead of the cluster: `DIR`")
+	limit := cmd.Flags().Int("limit", 0, "show only the newest `N` changes; 0 means no limit")
+	from := cmd.Flags().String("from", "", "read from a stopped node's data directory `DIR` instead of the cluster")
 	read := reading.NewFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, objects []string) error {
 		if *limit < 0 {
-			return cli.Usagef("%d is no value of --limit", *limit).WithHint("it is the number of changes to show")
+			return cli.Usagef("invalid --limit %d", *limit).WithHint("pass the number of changes to show, or 0 for all")
 		}
 		filter, err := w.filter(objects)
 		if err != nil {
 			return err
 		}
-		show := func(ctx context.Context, ask source, c cli.Cluster) error {
+		show := func(ctx context.Context, src source, c cli.Cluster) error {
 			if format := env.Flags.Output; format == cli.FormatTable || format == cli.FormatWide {
-				ask = ask.withoutGiven()
+				src = src.withoutSystemScopes()
 			}
-			all := ask.all
+			all := src.all
 			if *limit > 0 && *from == "" {
-				all = ask.newest
+				all = src.newest
 			}
 			f, err := all(ctx, cluster.HistoryRequest{Query: history.Query{Filter: filter}, Read: read.ReadOptions}, *limit)
 			if err != nil {
 				return err
 			}
-			if len(f.changes) == 0 && filter.Tenant != "" && c != nil { // a mistyped tenant has none
+			if len(f.changes) == 0 && filter.Tenant != "" && c != nil { // check for a mistyped tenant
 				if _, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Tenant: filter.Tenant, Name: filter.Tenant, Read: read.ReadOptions}); err != nil {
 					return err
 				}
@@ -127,11 +128,11 @@ takes a change back, and "cpctl watch" prints new ones.`,
 			return showHistory(env, f, filter)
 		}
 		if *from != "" {
-			ask, err := directory(*from)
+			src, err := directory(*from)
 			if err != nil {
 				return err
 			}
-			return show(cmd.Context(), ask, nil)
+			return show(cmd.Context(), src, nil)
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error { return show(ctx, c.History, c) })
 	}
@@ -176,21 +177,21 @@ func showHistory(e *cli.Env, f *found, filter history.Filter) error {
 			t.Rows = append(t.Rows, row)
 		}
 	}
-	if err := e.List(l, "changes on record", func() []string { return names }, func() output.Table { return t }); err != nil {
+	if err := e.List(l, "recorded changes", func() []string { return names }, func() output.Table { return t }); err != nil {
 		return err
 	}
 	noteHoles(e, f.holes)
 	return nil
 }
 
-// changeRow returns the cells for one line of what a change has done.
+// changeRow returns the table row for one line of a change's description.
 func changeRow(c *history.Change, line string) []string {
 	return []string{strconv.FormatUint(c.Revision, 10), c.Time.Std().Format(time.RFC3339), c.Actor, c.Object, line}
 }
 
-// noteHoles says which changes are missing.
+// noteHoles reports gaps in the history.
 func noteHoles(e *cli.Env, holes []history.Hole) {
 	for _, h := range holes {
-		e.Note("the changes of revisions %d to %d are not on record here; another node may have them: --server", h.From.Revision+1, h.To.Revision)
+		e.Note("revisions %d to %d are missing from this node's history; try another node with --server", h.From.Revision+1, h.To.Revision)
 	}
 }

@@ -22,9 +22,9 @@ func tenantName(c *history.Change) string {
 	return store.Ref{Kind: "tenant", Tenant: c.Ref().Tenant}.String()
 }
 
-// checkIdentity returns a conflict unless the object of a change and its tenant are still the ones
-// that were changed, and not others with the same names. It returns the uids that the leader must
-// find when it applies the undo.
+// checkIdentity returns a conflict if the changed object or its tenant has since been replaced by
+// another with the same name. Otherwise it returns the UIDs that the leader must find when it
+// applies the undo.
 //
 // later has the object's changes after c. ofTenant has the changes of the tenant document from c's
 // revision on.
@@ -44,7 +44,7 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 		deletedByChange := first.Revision == c.Revision && first.After == nil
 		switch {
 		case last.After == nil && !deletedByChange:
-			return nil, store.Errorf(store.CodeConflict, "%s was deleted since, at revision %d; nothing was changed", last.Object, last.Revision).
+			return nil, store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", last.Object, last.Revision).
 				WithHint("to restore it: cpctl undo %d", last.Revision)
 		case last.After != nil && uidOf(then) != expect.TenantUID:
 			return nil, errOtherUID(last.Object, uidOf(then), expect.TenantUID)
@@ -55,7 +55,7 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 		expect.UID = uidOf(later[len(later)-1].After)
 	}
 	if expect.UID == "" || c.After == nil {
-		return expect, nil // conflict reports deletions and re-creations
+		return expect, nil // checkConflict reports deletions and re-creations
 	}
 	for _, doc := range []json.RawMessage{c.Before, c.After} { // they differ if a restore replaced the object
 		if then := uidOf(doc); then != "" && then != expect.UID {
@@ -65,8 +65,8 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 	return expect, nil
 }
 
-// errOtherUID is the conflict for a name that now belongs to another object.
+// errOtherUID returns the conflict error for a name that now belongs to a different object.
 func errOtherUID(name, then, now string) error {
-	return store.Errorf(store.CodeConflict, "%s was replaced by another one with the same name (uid %s, was %s); nothing was changed", name, now, then).
+	return store.Errorf(store.CodeConflict, "%s was replaced by another object with the same name (uid %s, was %s); nothing was changed", name, now, then).
 		WithHint("see: cpctl history %s", name)
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// source answers queries: a cluster, or the directory of a node.
+// source runs history queries against a cluster or a node's data directory.
 type source func(context.Context, cluster.HistoryRequest) (*cluster.HistoryAnswer, error)
 
-// directory is the source of a data directory, or a copy of its history.
+// directory returns a source that reads a data directory, or a copy of its history directory.
 func directory(path string) (source, error) {
 	dir := filepath.Join(path, cli.HistoryDir)
 	if _, err := os.Stat(dir); err != nil {
@@ -36,10 +36,11 @@ func directory(path string) (source, error) {
 	}, nil
 }
 
-// withoutGiven leaves out the system scopes that come and go with a tenant, of which people see nothing.
-func (ask source) withoutGiven() source {
+// withoutSystemScopes returns a source that omits the creation and deletion of system scopes, which
+// happen with their tenant and are hidden in tables.
+func (src source) withoutSystemScopes() source {
 	return func(ctx context.Context, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
-		answer, err := ask(ctx, a)
+		answer, err := src(ctx, a)
 		if err == nil {
 			answer.Changes = slices.DeleteFunc(answer.Changes, func(c history.Change) bool { return comesWithTenant(&c) })
 		}
@@ -47,39 +48,39 @@ func (ask source) withoutGiven() source {
 	}
 }
 
-// found is what a query has found.
+// found is the result of a history query.
 type found struct {
 	changes []history.Change // the oldest first
 	holes   []history.Hole
-	oldest  uint64 // revision of the first command on record
+	oldest  uint64 // revision of the oldest command in the history
 	cluster.ReadInfo
 }
 
-// newest returns the newest changes for a query. It looks at the last revisions first, and then further back, since a day may
-// have many.
-func (ask source) newest(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
+// newest returns the newest limit changes that match a query. The queried period may contain many
+// changes, so it starts with the latest revisions and widens the range as needed.
+func (src source) newest(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
 	now := a
 	now.After = history.Point{Revision: math.MaxUint64}
-	f, err := ask.all(ctx, now, 0)
+	f, err := src.all(ctx, now, 0)
 	if err != nil {
 		return nil, err
 	}
 	for last := uint64(limit); last < f.Revision; last *= 8 {
 		a.After = history.Point{Revision: f.Revision - last}
-		latest, err := ask.all(ctx, a, limit)
+		latest, err := src.all(ctx, a, limit)
 		if err != nil || len(latest.changes) == limit {
 			return latest, err
 		}
 	}
 	a.After = history.Point{}
-	return ask.all(ctx, a, limit)
+	return src.all(ctx, a, limit)
 }
 
 // all returns all changes for a query, or the newest ones if limit is not 0.
-func (ask source) all(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
+func (src source) all(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
 	f := new(found)
 	for {
-		page, err := ask(ctx, a)
+		page, err := src(ctx, a)
 		if err != nil {
 			return nil, err
 		}
@@ -96,13 +97,13 @@ func (ask source) all(ctx context.Context, a cluster.HistoryRequest, limit int) 
 	}
 }
 
-// gone is the error for a revision that is not on record any more.
-func gone(revision, oldest uint64) error {
+// errNotInHistory returns the error for a revision that the history does not cover.
+func errNotInHistory(revision, oldest uint64) error {
 	if oldest == 0 {
-		return store.Errorf(store.CodeNotFound, "revision %d is not on record: there is no change on record yet", revision)
+		return store.Errorf(store.CodeNotFound, "revision %d is not in the history, which is empty", revision)
 	}
-	return store.Errorf(store.CodeNotFound, "revision %d is not on record; the oldest is %d", revision, oldest).
-		WithHint("an archive may be older: cpctl snapshot diff FILE, or get with --from FILE")
+	return store.Errorf(store.CodeNotFound, "revision %d is not in the history; the oldest is %d", revision, oldest).
+		WithHint("an archive may have older data: use cpctl snapshot diff FILE, or get with --from FILE")
 }
 
 // At returns an object as it was at a revision.
@@ -125,9 +126,9 @@ func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read
 		}
 		switch {
 		case revision > later.Revision:
-			return nil, store.Errorf(store.CodeNotFound, "revision %d is not there yet; the newest is %d", revision, later.Revision)
+			return nil, store.Errorf(store.CodeNotFound, "revision %d does not exist yet; the newest is %d", revision, later.Revision)
 		case len(later.holes) > 0:
-			return nil, gone(revision, later.oldest)
+			return nil, errNotInHistory(revision, later.oldest)
 		case len(later.changes) > 0 && later.changes[0].Before == nil:
 			return nil, store.Errorf(store.CodeNotFound, "%s did not exist at revision %d", ref, revision)
 		case len(later.changes) > 0:
@@ -143,7 +144,7 @@ func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read
 			return r, err
 		}
 		if now.Revision <= later.Revision { // the history should have had that change, so retrying cannot help
-			return nil, gone(revision, later.oldest)
+			return nil, errNotInHistory(revision, later.oldest)
 		}
 	}
 }

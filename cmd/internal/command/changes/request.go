@@ -16,21 +16,22 @@ import (
 // NewRequest returns the command "cpctl request".
 func NewRequest(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "request", Aliases: []string{"requests"}, Short: "Look up the outcome of a change by its request id",
-		Long: "Every change has a request id: the one of --request-id, or one that the command generates\n" +
-			"and prints if the outcome is unknown. Repeated with the same id, a change takes effect once.",
+		Use: "request", Aliases: []string{"requests"}, Short: "Look up the outcome of a change by its request ID",
+		Long: "Every change has a request ID. You can set it with --request-id. Otherwise the command\n" +
+			"generates one, and prints it if the outcome is unknown. A change that is repeated with the\n" +
+			"same ID takes effect only once.",
 	}, newRequestGet(env))
 }
 
 func newRequestGet(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "get REQUEST-ID...", Short: "Show the outcome of a request",
-		Long: `Show what the cluster remembers of a request: "applied", "refused", or "not seen yet".
-It remembers requests for at least ten minutes.
+		Long: `Show the state of a request: "applied", "refused", or "not seen yet". The cluster keeps a
+record of each request for at least ten minutes.
 
-"not seen yet" (exit 3) proves nothing. The request may still be on its way, the leader may
-have refused it at once, or it may be forgotten. To be sure, repeat the same command with
-the same --request-id: the change takes effect once.`,
+"not seen yet" (exit 3) is inconclusive: the request may still be in flight, the leader may
+have rejected it immediately, or its record may have expired. To be sure, repeat the command
+with the same --request-id. The change takes effect only once.`,
 		Example: "  cpctl request get 01932c4e-7b1a-7c3d-9a54-3f6f0c1d2e4b",
 		Args:    cli.SeveralArgs("REQUEST-ID"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -54,9 +55,9 @@ func showRequest(ctx context.Context, e *cli.Env, c cli.Cluster, id string, read
 	}
 
 	reading.NoteAge(e, read, r.Seen)
-	if r.State == cluster.RequestNotSeen { // a script must see that it is unknown
-		return store.Errorf(store.CodeNotFound, "request %s: %s, until index %d; that proves nothing", id, r.State, r.Seen.Index).
-			WithHint("it may be on its way; to settle it, send the same command again with --request-id %s\n(an id of your own, older than ten minutes, may be forgotten: look at the object first)", id)
+	if r.State == cluster.RequestNotSeen { // exit nonzero so that scripts notice the unknown outcome
+		return store.Errorf(store.CodeNotFound, "request %s: %s as of index %d; the outcome is still unknown", id, r.State, r.Seen.Index).
+			WithHint("it may still be in flight; to be sure, repeat the command with --request-id %s\n(if you chose the ID and it is over ten minutes old, its record may have expired: check the object first)", id)
 	}
 	return e.View(r, "request/"+id, func() error { return e.Pairs(requestLines(e, r)) })
 }
@@ -69,7 +70,7 @@ func requestLines(e *cli.Env, r *cluster.RequestState) []output.Pair {
 
 	changed := strings.Join(r.Changed, ", ")
 	if len(r.Changed) == 0 && r.ChangedTotal > 0 {
-		return append(lines, output.Pair{"changed", output.Plural(r.ChangedTotal, "document")})
+		return append(lines, output.Pair{"changed", output.Plural(r.ChangedTotal, "object")})
 	}
 	if more := r.ChangedTotal - len(r.Changed); more > 0 {
 		changed += ", and " + output.Plural(more, "other")

@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// item is the JSON of a change.
+// item is the JSON form of a change.
 type item struct {
 	history.Change
 	Cursor     string                  `json:"cursor"`
@@ -25,7 +25,8 @@ func newItem(c history.Change) (item, error) {
 	return item{c, c.Point.String(), fields}, err
 }
 
-// describe says what a change has done, on a line for each field. What comes and goes with a tenant has none.
+// describe returns one line for each field that c changed. It returns no lines for a system scope
+// that was created or deleted with its tenant.
 func describe(c *history.Change) ([]string, error) {
 	switch {
 	case c.Object == "":
@@ -33,9 +34,9 @@ func describe(c *history.Change) ([]string, error) {
 	case comesWithTenant(c):
 		return nil, nil
 	case c.Before == nil:
-		return []string{"created" + means(c)}, nil
+		return []string{"created" + operationSuffix(c)}, nil
 	case c.After == nil:
-		return []string{"deleted" + means(c)}, nil
+		return []string{"deleted" + operationSuffix(c)}, nil
 	}
 
 	fields, err := c.Difference()
@@ -53,8 +54,8 @@ func describe(c *history.Change) ([]string, error) {
 	return lines, nil
 }
 
-// means says by which other command an object was created or deleted.
-func means(c *history.Change) string {
+// operationSuffix returns " (restore)" or " (undo)" if one of those operations made the change.
+func operationSuffix(c *history.Change) string {
 	if c.Operation == "restore" || c.Operation == "undo" {
 		return " (" + c.Operation + ")"
 	}
@@ -69,7 +70,7 @@ func comesWithTenant(c *history.Change) bool {
 	return (c.Before == nil || c.After == nil) && json.Unmarshal(slices.Concat(c.Before, c.After), &scope) == nil && scope.System
 }
 
-// secretDifference returns the secrets of a client that have come, gone or got another state.
+// secretDifference returns the client secrets that were added, were removed or changed state.
 func secretDifference(c *history.Change) (fields []store.FieldDifference) {
 	before, after := secretStates(c.Before), secretStates(c.After)
 	ids := maps.Clone(before)

@@ -25,29 +25,29 @@ import (
 // NewUndo returns the command "cpctl undo".
 func NewUndo(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "undo REVISION", SuggestFor: []string{"revert", "rollback"}, Short: "Take a change back",
-		Long: `Take back what was changed at a revision, as a new change: each field gets the value that it
-had before. "cpctl history" shows the revisions. What is to be changed is shown, then undo
-asks, or wants --yes.
+		Use: "undo REVISION", SuggestFor: []string{"revert", "rollback"}, Short: "Revert a change",
+		Long: `Revert the change made at a revision, by making a new change that sets each affected field to
+its previous value. Use "cpctl history" to find the revision. The command shows the diff and
+prompts for confirmation unless you pass --yes.
 
-If one of these fields was changed since, nothing is changed (exit 5), and the later revision
-is named. Other fields stay as they are. It is also exit 5 if the object or its tenant was
-replaced by another one with the same name.
+If an affected field was modified later, the command reports the later revision, exits with 5
+and changes nothing. Later changes to other fields are kept. It also exits with 5 if the object
+or its tenant was replaced by another with the same name.
 
-A secret or a signing key that has ended never comes back. A client that was deleted comes
-back without its secrets, and a deleted tenant only from an archive: undo prints the
-command that restores it from the one that was kept when it was deleted.`,
+Revoked secrets and signing keys are never restored, and a deleted client is restored without
+its secrets. A deleted tenant can be restored only from an archive. In that case, undo prints
+the command that restores it from the archive saved before the deletion.`,
 		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
 		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	dryRun := fs.Bool("dry-run", false, "show what would change, change nothing")
-	requestID := fs.String("request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
-	yes := fs.BoolP("yes", "y", false, "do not ask")
+	dryRun := fs.Bool("dry-run", false, "show the diff without changing anything")
+	requestID := fs.String("request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
+	yes := fs.BoolP("yes", "y", false, "do not prompt for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		revision, err := strconv.ParseUint(args[0], 10, 64)
 		if err != nil || revision == 0 {
-			return cli.Usagef("%q is no revision: it is a number, such as 4712", args[0]).WithHint("see: cpctl history")
+			return cli.Usagef("invalid revision %q: must be a positive number, such as 4712", args[0]).WithHint("see: cpctl history")
 		}
 		if *requestID != "" {
 			if err := store.CheckRequestID(*requestID); err != nil {
@@ -60,13 +60,13 @@ command that restores it from the one that was kept when it was deleted.`,
 	return cmd
 }
 
-// undo takes a change back.
+// undo holds the state of one "cpctl undo" command.
 type undo struct {
 	env     *cli.Env
 	args    cluster.ApplyRequest
 	wanted  []plan.Wanted
 	newest  map[string]uint64 // revision of the last change of each object
-	notes   []string          // of what does not come back, or not for long
+	notes   []string          // warnings about what is not reverted, or what the next apply will overwrite
 	by      string            // who made the change
 	restore string            // how to restore the tenants that the change deleted
 }
@@ -77,21 +77,21 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 		Args: u.args,
 		Yes:  yes,
 		Seen: u.review,
-		What: func(*cluster.Applied) string { return "undo this change of " + u.by },
+		What: func(*cluster.Applied) string { return "undo this change by " + u.by },
 		Show: u.show,
 	}
 	err := r.Run(ctx, func(ctx context.Context, c cli.Cluster) ([]plan.Wanted, error) {
-		err := u.look(ctx, c)
+		err := u.prepare(ctx, c)
 		return u.wanted, err
 	})
 	if errors.Is(err, store.ErrInvalid) && errtext.IsUndoUnsupported(err.Error()) {
-		return store.Errorf(store.CodeUnavailable, "the leader runs an earlier version, which cannot undo").
-			WithHint("upgrade it, or have another node lead: cpctl cluster transfer NAME")
+		return store.Errorf(store.CodeUnavailable, "the leader runs an earlier version that does not support undo").
+			WithHint("upgrade it, or transfer leadership: cpctl cluster transfer NAME")
 	}
 	return err
 }
 
-// review checks the difference, and leaves out the empty fields of objects that are created again.
+// review checks the diff for conflicts, and hides the empty fields of recreated objects.
 func (u *undo) review(a *cluster.Applied) error {
 	for i := range a.Objects {
 		if o := &a.Objects[i]; o.Action == plan.Create {
@@ -101,19 +101,19 @@ func (u *undo) review(a *cluster.Applied) error {
 	return u.checkNewest(a.Objects)
 }
 
-// checkNewest returns an error if an object was changed after look has compared its fields. Later changes are found by the
-// fingerprint.
+// checkNewest returns an error if an object changed between [undo.prepare] and the preview. The
+// plan's fingerprint catches changes after the preview.
 func (u *undo) checkNewest(objects []plan.Object) error {
 	for _, o := range objects {
 		if o.Revision > u.newest[o.Name] {
-			return store.Errorf(store.CodeConflict, "%s has just been changed, at revision %d; nothing was changed", o.Name, o.Revision).
-				WithHint("try it again")
+			return store.Errorf(store.CodeConflict, "%s was modified concurrently, at revision %d; nothing was changed", o.Name, o.Revision).
+				WithHint("try again")
 		}
 	}
 	return nil
 }
 
-// show prints what was changed, or would be.
+// show prints the result of the undo or its dry run.
 func (u *undo) show(a *cluster.Applied) error {
 	names := difference.Names(a)
 	err := u.env.ShowObjects(a.DryRun, difference.New(a), fmt.Sprintf("revision/%d", u.args.Undo), names, func() error {
@@ -132,8 +132,8 @@ func (u *undo) show(a *cluster.Applied) error {
 	return err
 }
 
-// look finds out what was changed at the revision, and how to take that back.
-func (u *undo) look(ctx context.Context, c cli.Cluster) error {
+// prepare reads the changes made at the revision and builds the patches that revert them.
+func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 	u.wanted, u.notes, u.newest = nil, nil, map[string]uint64{}
 	revision := u.args.Undo
 	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: revision - 1}, Last: revision}}, 0)
@@ -142,9 +142,9 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 	}
 	switch {
 	case revision > f.Revision:
-		return store.Errorf(store.CodeNotFound, "revision %d is not there yet; the newest is %d", revision, f.Revision)
+		return store.Errorf(store.CodeNotFound, "revision %d does not exist yet; the newest is %d", revision, f.Revision)
 	case len(f.changes) == 0 || len(f.holes) > 0:
-		return gone(revision, f.oldest)
+		return errNotInHistory(revision, f.oldest)
 	}
 	u.by = f.changes[0].Actor
 	u.restore = restoreHint(ctx, c, f.changes)
@@ -169,7 +169,7 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 		if err != nil {
 			return err
 		}
-		if err := u.takeBack(c, later[c.Object], expect); err != nil {
+		if err := u.addRevert(c, later[c.Object], expect); err != nil {
 			return err
 		}
 		u.newest[c.Object] = c.Revision
@@ -178,15 +178,15 @@ func (u *undo) look(ctx context.Context, c cli.Cluster) error {
 		}
 	}
 	if len(u.wanted) == 0 {
-		return store.Errorf(store.CodeRefused, "nothing of revision %d can be taken back; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
+		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
 	}
 	return nil
 }
 
-// findLater finds what was changed after the revision, by object: the same objects, and their tenants.
+// findLater fills later, by object name, with subsequent changes to the same objects and their tenants.
 func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.Change, later map[string][]history.Change) error {
 	q := history.Query{After: changes[0].Point}
-	if len(changes) <= manyNames { // of more, everything is read
+	if len(changes) <= manyNames { // with more objects, read the history unfiltered
 		for i := range changes {
 			q.Objects = append(q.Objects, changes[i].Object)
 			if slug := changes[i].Ref().Tenant; slug != "" && slug != store.GlobalOwner {
@@ -201,7 +201,7 @@ func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.C
 	}
 	if len(f.holes) > 0 {
 		noteHoles(u.env, f.holes)
-		return store.Errorf(store.CodeUnavailable, "it is not known what has changed since; nothing was changed")
+		return store.Errorf(store.CodeUnavailable, "cannot check for later changes because the history has gaps; nothing was changed")
 	}
 	for _, change := range f.changes {
 		later[change.Object] = append(later[change.Object], change)
@@ -209,31 +209,31 @@ func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.C
 	return nil
 }
 
-// takeBack adds what takes the change of one object back. later are the changes of the same object since.
-func (u *undo) takeBack(c *history.Change, later []history.Change, expect *plan.Identity) error {
+// addRevert adds the patch that reverts c to u.wanted. later holds the object's subsequent changes.
+func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan.Identity) error {
 	ref := c.Ref()
 	switch {
 	case c.Object == "":
 		return nil
 	case ref.Kind == "keyset":
 		if !strings.HasPrefix(c.Operation, "tenant.") {
-			u.notes = append(u.notes, fmt.Sprintf("undo changes no keys; see: cpctl key list -t %s", ref.Tenant))
+			u.notes = append(u.notes, fmt.Sprintf("undo does not change signing keys; see: cpctl key list -t %s", ref.Tenant))
 		}
 		return nil
 	case ref.Kind == "tenant" && c.After == nil:
-		return store.Errorf(store.CodeRefused, "tenant %q was deleted with all that it had, and comes back only from an archive; nothing was changed", ref.Tenant).
+		return store.Errorf(store.CodeRefused, "tenant %q was deleted with all its objects and can be restored only from an archive; nothing was changed", ref.Tenant).
 			WithHint("%s", u.restore)
 	case ref.Kind == "tenant" && c.Before == nil:
-		return store.Errorf(store.CodeRefused, "tenant %q was created, and undo deletes no tenant; nothing was changed", ref.Tenant).
+		return store.Errorf(store.CodeRefused, "this change created tenant %q, and undo does not delete tenants; nothing was changed", ref.Tenant).
 			WithHint("cpctl tenant delete %s", ref.Tenant)
 	}
 
 	if c.After == nil && isRegistered(c.Before) {
-		u.notes = append(u.notes, fmt.Sprintf("%s had registered itself: it comes back when it registers again, or with cpctl restore FILE %[1]s", c.Object))
-		return nil // as a client of the operators it would be trusted
+		u.notes = append(u.notes, fmt.Sprintf("%s was self-registered and is not restored; it can register again, or you can run: cpctl restore FILE %[1]s", c.Object))
+		return nil // recreating it here would make it a trusted, operator-created client
 	}
 
-	patch, notes, err := patchBack(c)
+	patch, notes, err := reversePatch(c)
 	if err != nil {
 		return err
 	}
@@ -243,11 +243,11 @@ func (u *undo) takeBack(c *history.Change, later []history.Change, expect *plan.
 	}
 	if len(patch) == 0 {
 		if len(secretDifference(c)) > 0 {
-			u.notes = append(u.notes, fmt.Sprintf("%s stays as it is: a secret that has ended never comes back; see: cpctl history %[1]s", c.Object))
+			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored; see: cpctl history %[1]s", c.Object))
 		}
-		return nil // else only who applies it was noted
+		return nil // otherwise only the ownership record changed
 	}
-	if err := conflict(c, later); err != nil {
+	if err := checkConflict(c, later); err != nil {
 		return err
 	}
 	manifest, err := json.Marshal(patch)
@@ -259,14 +259,14 @@ func (u *undo) takeBack(c *history.Change, later []history.Change, expect *plan.
 	return err
 }
 
-// noteLater says what a user has to do after the undo.
+// noteLater adds notes about the steps that the user must take after the undo.
 func (u *undo) noteLater(c *history.Change) {
 	ref := c.Ref()
 	var was struct {
 		Secrets []json.RawMessage `json:"secrets"`
 	}
 	if c.After == nil && json.Unmarshal(c.Before, &was) == nil && len(was.Secrets) > 0 {
-		u.notes = append(u.notes, fmt.Sprintf("%s has no secret now; a new one: cpctl client secret rotate %s -t %s, the old one from an archive: cpctl restore FILE %[1]s --replace",
+		u.notes = append(u.notes, fmt.Sprintf("%s has no secret; to generate one: cpctl client secret rotate %s -t %s; to restore the old one from an archive: cpctl restore FILE %[1]s --replace",
 			c.Object, ref.Name, ref.Tenant))
 	}
 
@@ -277,13 +277,13 @@ func (u *undo) noteLater(c *history.Change) {
 		return
 	}
 	if c.Before == nil {
-		u.notes = append(u.notes, fmt.Sprintf("%s has a manifest (owner %q): remove it, or the next apply creates the object again", c.Object, now.Applied.Owner))
+		u.notes = append(u.notes, fmt.Sprintf("%s has a manifest (owner %q): remove it, or the next apply will recreate the object", c.Object, now.Applied.Owner))
 		return
 	}
 	fields, _ := c.Difference()
 	fields = slices.DeleteFunc(fields, func(f store.FieldDifference) bool { return !slices.Contains(now.Applied.Fields, f.Path) })
 	if len(fields) > 0 {
-		u.notes = append(u.notes, fmt.Sprintf("%s of %s: change it in the manifest, too (owner %q), or the next apply takes the undo back", pathsOf(fields), c.Object, now.Applied.Owner))
+		u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the undo", pathsOf(fields), c.Object, now.Applied.Owner))
 	}
 }
 
@@ -295,7 +295,7 @@ func pathsOf(fields []store.FieldDifference) string {
 	return strings.Join(paths, ", ")
 }
 
-// isRegistered reports whether a client has registered itself.
+// isRegistered reports whether doc is a self-registered client.
 func isRegistered(doc json.RawMessage) bool {
 	var client struct {
 		Registered bool `json:"registered"`
@@ -303,22 +303,22 @@ func isRegistered(doc json.RawMessage) bool {
 	return json.Unmarshal(doc, &client) == nil && client.Registered
 }
 
-// conflict returns an error if one of the fields of a change was changed later, and has another value now.
-func conflict(c *history.Change, later []history.Change) error {
+// checkConflict returns an error if a field that c changed has since been set to a different value.
+func checkConflict(c *history.Change, later []history.Change) error {
 	if len(later) == 0 {
 		return nil
 	}
 	now := later[len(later)-1].After
 	refuse := func(at uint64, field string) error {
-		return store.Errorf(store.CodeConflict, "%s of %s was changed since, at revision %d; nothing was changed", field, c.Object, at).
+		return store.Errorf(store.CodeConflict, "%s of %s was later changed, at revision %d; nothing was changed", field, c.Object, at).
 			WithHint("see: cpctl history %s", c.Object)
 	}
 	switch {
 	case now == nil && c.After != nil:
-		return store.Errorf(store.CodeConflict, "%s was deleted since, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
-			WithHint("to bring it back: cpctl undo %d", later[len(later)-1].Revision)
+		return store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
+			WithHint("to restore it: cpctl undo %d", later[len(later)-1].Revision)
 	case now != nil && c.After == nil:
-		return store.Errorf(store.CodeConflict, "%s was created again since, at revision %d; nothing was changed", c.Object, later[0].Revision)
+		return store.Errorf(store.CodeConflict, "%s was later recreated, at revision %d; nothing was changed", c.Object, later[0].Revision)
 	}
 
 	fields, err := c.Difference()
@@ -354,9 +354,9 @@ func hasField(fields []store.FieldDifference, path string) bool {
 	return slices.ContainsFunc(fields, func(f store.FieldDifference) bool { return f.Path == path })
 }
 
-// patchBack returns the merge patch that gives the fields of a change their values from before, and notes on settings with
-// secrets, which do not come back.
-func patchBack(c *history.Change) (patch map[string]any, notes []string, err error) {
+// reversePatch returns the merge patch that resets the fields changed by c to their previous
+// values. Secrets in settings cannot be restored, so it returns a note for each such setting.
+func reversePatch(c *history.Change) (patch map[string]any, notes []string, err error) {
 	fields, err := c.Difference()
 	if err != nil {
 		return nil, nil, err
@@ -366,10 +366,10 @@ func patchBack(c *history.Change) (patch map[string]any, notes []string, err err
 	for _, f := range fields {
 		if bytes.Contains(f.Old, []byte(`{"sealed":true}`)) {
 			if !keepsSecrets(f.Old, f.New) {
-				notes = append(notes, fmt.Sprintf("%s of %s stays as it is: a secret that was removed never comes back", f.Path, c.Object))
+				notes = append(notes, fmt.Sprintf("%s of %s is unchanged: a removed secret cannot be restored", f.Path, c.Object))
 				continue
 			}
-			notes = append(notes, fmt.Sprintf("%s of %s keeps the secret that it has now", f.Path, c.Object))
+			notes = append(notes, fmt.Sprintf("%s of %s keeps its current secret", f.Path, c.Object))
 		}
 		group, key, inGroup := strings.Cut(f.Path, ".")
 		value := f.Old
@@ -390,8 +390,8 @@ func patchBack(c *history.Change) (patch map[string]any, notes []string, err err
 	return patch, notes, nil
 }
 
-// keepsSecrets reports whether a setting still has each of the secrets that it had, perhaps with another value: the record
-// does not know them.
+// keepsSecrets reports whether now has a secret everywhere that old has one. The values may differ;
+// the history does not store them.
 func keepsSecrets(old, now json.RawMessage) bool {
 	var was, is any
 	if json.Unmarshal(old, &was) != nil || json.Unmarshal(now, &is) != nil {

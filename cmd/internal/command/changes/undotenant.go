@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// maxRestoreCommands is the number of tenants for which a hint has the restore command.
+// maxRestoreCommands is the maximum number of restore commands in a hint.
 const maxRestoreCommands = 10
 
 // restoreHint returns the commands that restore the tenants which the changes of one request
@@ -38,12 +38,12 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 		lines = append(lines, writing.RestoreTenantCommand(*saved, slug))
 	}
 	if more := len(slugs) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("the same archive has the other %d", more))
+		lines = append(lines, fmt.Sprintf("the other %d are in the same archive", more))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// findArchive returns the archive that the leader kept before a change. It returns nil if there is
+// findArchive returns the archive that the leader saved before a change. It returns nil if there is
 // none, or if the cluster cannot list it for this caller.
 func findArchive(ctx context.Context, c cli.Cluster, change *history.Change) *cluster.Saved {
 	if change.RequestID == "" {

@@ -23,34 +23,35 @@ import (
 )
 
 const (
-	progressInterval = time.Minute
-	watchWait        = 25 * time.Second // for which a call waits for changes
-	firstRetry       = time.Second      // after a cluster or a command that fails
-	lastRetry        = time.Minute
-	callTimeout      = 30 * time.Second // of a call, besides its waiting
-	printedAtOnce    = 1000             // lines with the objects of a state
-	newClient        = time.Hour        // after which the certificate is read again, since it may have been renewed
+	progressInterval  = time.Minute
+	watchWait         = 25 * time.Second // long-poll duration
+	firstRetry        = time.Second      // initial backoff after a request or the --exec command fails
+	lastRetry         = time.Minute      // maximum backoff
+	callTimeout       = 30 * time.Second // request timeout, in addition to the long poll
+	printedAtOnce     = 1000             // batch size for printing objects after a reset
+	reconnectInterval = time.Hour        // reconnecting picks up a renewed certificate
 )
 
 // NewWatch returns the command "cpctl watch".
 func NewWatch(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "watch [OBJECT]...", SuggestFor: []string{"follow", "tail"}, Short: "Print changes as they are made, or run a command for them",
-		Long: `Print the changes of tenants, clients, scopes and keys as soon as the files of the node show
-them, until it is interrupted. OBJECT and -t choose some of them, as for "cpctl history".
+		Use: "watch [OBJECT]...", SuggestFor: []string{"follow", "tail"}, Short: "Stream changes, or run a command on each change",
+		Long: `Print changes to tenants, clients, scopes and keys as soon as they reach the node's published
+files, until interrupted. OBJECT and -t filter the changes, as for "cpctl history".
 
---state FILE remembers how far the changes were printed, so that the next start continues
-there and misses none. Without the file, it begins with "reset" and every object as it is.
-So it does if the changes since then are no longer on record, or if the cluster was recovered
-in an older state: forget then what you know, and take what follows.
+--state FILE saves the position in the stream, so that the next run resumes there and misses
+nothing. If FILE does not exist yet, the stream starts with a "reset" event followed by every
+current object. A reset also occurs if the history no longer covers the saved position, or if
+the cluster was recovered to an older state. After a reset, discard any cached objects and use
+the ones that follow.
 
---exec COMMAND is run by a shell for each batch of changes, and gets them on its stdin, as
--o json prints them. Batches come one after the other. A command that fails is run again with
-the same changes until it succeeds, so a change may come more than once.
+--exec COMMAND runs a shell command for each batch of changes, one batch at a time. The command
+receives the changes on stdin, in the format of -o json. A failed command is retried with the
+same changes until it succeeds, so a change may be delivered more than once.
 
-With -o json each line is an object with "type": "change", "reset", "object" (as it is, after
-a reset) or "progress". A line with a "cursor" is the last one of its revision, and there is a
-line of progress every minute.`,
+With -o json, each line is a JSON object whose "type" is "change", "reset", "object" (a current
+object, after a reset) or "progress". A line with a "cursor" is the last line of its revision.
+When nothing changes, a progress line is printed every minute.`,
 		Example: `  cpctl watch -t acme
   cpctl watch client/acme/web -o json
   cpctl watch --state /var/lib/signer/seen --exec 'systemctl reload signer'`,
@@ -58,8 +59,8 @@ line of progress every minute.`,
 	}
 	w := &watch{wanted: wanted{env: env}}
 	addBy(cmd, &w.wanted)
-	cmd.Flags().StringVar(&w.stateFile, "state", "", "`FILE` that remembers how far changes were printed, or the command has succeeded")
-	cmd.Flags().StringVar(&w.command, "exec", "", "`COMMAND` of a shell that gets the changes on stdin; it is repeated until it succeeds")
+	cmd.Flags().StringVar(&w.stateFile, "state", "", "save the position of the last handled change in `FILE`, and resume from it")
+	cmd.Flags().StringVar(&w.command, "exec", "", "run shell `COMMAND` with the changes on stdin, retrying until it succeeds")
 	cmd.RunE = func(cmd *cobra.Command, objects []string) error {
 		w.since = "0"
 		filter, err := w.filter(objects)
@@ -87,29 +88,29 @@ type watch struct {
 	stateFile string
 	command   string
 
-	query  history.Query // for the next changes
-	begun  bool          // query has a place to continue
-	batch  []Event       // that were not handed over yet
-	told   time.Time     // when something was last printed or saved
-	layout output.Layout
+	query        history.Query // query for the next changes
+	begun        bool          // query has a starting position
+	batch        []Event       // events not yet delivered
+	lastDelivery time.Time     // when a batch was last delivered
+	layout       output.Layout
 
-	answered bool   // by the cluster, at least once
-	problem  string // that was noted
+	answered bool   // the cluster has responded at least once
+	problem  string // last error reported, to avoid repeating it
 }
 
-// Event is a line of output.
+// Event is one line of watch output.
 type Event struct {
 	Type string `json:"type"`           // change, reset, object or progress
-	Name string `json:"name,omitempty"` // of an object
+	Name string `json:"name,omitempty"` // set for type "object"
 
 	*history.Change
-	Difference []store.FieldDifference `json:"difference,omitempty"` // of a change
-	Document   json.RawMessage         `json:"document,omitempty"`   // of an object
+	Difference []store.FieldDifference `json:"difference,omitempty"` // set for type "change"
+	Document   json.RawMessage         `json:"document,omitempty"`   // set for type "object"
 
-	Cursor string `json:"cursor,omitempty"` // everything up to this state was printed
+	Cursor string `json:"cursor,omitempty"` // everything up to this position has been printed
 }
 
-// readState finds out where to continue.
+// readState loads the starting position from the --state file, if it exists.
 func (w *watch) readState() error {
 	if w.stateFile == "" {
 		return nil
@@ -127,23 +128,23 @@ func (w *watch) readState() error {
 	}
 	w.query.After, err = history.ParsePoint(strings.TrimSpace(string(b)))
 	if err != nil {
-		return cli.Usagef("--state %s: %v", w.stateFile, err).WithHint("name another file, or remove this one to begin anew")
+		return cli.Usagef("--state %s: %v", w.stateFile, err).WithHint("use another file, or remove this one to start over")
 	}
 	w.begun = true
 	return nil
 }
 
-// run prints changes until ctx ends.
+// run prints changes until ctx is done.
 func (w *watch) run(ctx context.Context) error {
 	w.env.Skimmable = true
-	w.told = time.Now()
+	w.lastDelivery = time.Now()
 	if !w.env.Flags.TimeoutGiven {
 		w.env.Flags.Timeout = 0 // each call has its own limit
 	}
 	pause := firstRetry
 	for {
 		err := w.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-			for begun := time.Now(); time.Since(begun) < newClient; pause = firstRetry {
+			for begun := time.Now(); time.Since(begun) < reconnectInterval; pause = firstRetry {
 				if err := w.next(ctx, c); err != nil {
 					return err
 				}
@@ -167,13 +168,13 @@ func (w *watch) run(ctx context.Context) error {
 	}
 }
 
-// next waits for changes and hands them over.
+// next waits for changes and delivers them.
 func (w *watch) next(ctx context.Context, c cli.Cluster) error {
-	wait := min(watchWait, max(progressInterval-time.Since(w.told), 0))
+	wait := min(watchWait, max(progressInterval-time.Since(w.lastDelivery), 0))
 	if !w.answered {
 		wait = 0
 	}
-	wait = max(wait, time.Millisecond) // who does not wait at all hears of what no file shows yet
+	wait = max(wait, time.Millisecond) // with a zero wait, the node also returns changes that are not published yet
 	call, cancel := context.WithTimeout(ctx, wait+callTimeout)
 	defer cancel()
 	if !w.begun {
@@ -193,13 +194,13 @@ func (w *watch) next(ctx context.Context, c cli.Cluster) error {
 	}
 	w.batch = append(w.batch, events...)
 	w.query.After, w.query.Skip = a.Next, a.Skip
-	if len(w.batch) == 0 && time.Since(w.told) >= progressInterval {
+	if len(w.batch) == 0 && time.Since(w.lastDelivery) >= progressInterval {
 		w.batch = []Event{{Type: "progress", Cursor: a.Next.String()}}
 	}
-	return w.handOver(ctx, a.Skip == 0)
+	return w.deliver(ctx, a.Skip == 0)
 }
 
-// EventsOf returns the changes of an answer as events.
+// EventsOf converts the changes in a response to events.
 func EventsOf(a *cluster.HistoryAnswer) ([]Event, error) {
 	events := make([]Event, len(a.Changes))
 	for i := range a.Changes {
@@ -209,7 +210,9 @@ func EventsOf(a *cluster.HistoryAnswer) ([]Event, error) {
 		if err != nil {
 			return nil, err
 		}
-		if last := i == len(a.Changes)-1; last && a.Skip == 0 || !last && a.Changes[i+1].Revision != e.Revision {
+		last := i == len(a.Changes)-1
+		endsRevision := (last && a.Skip == 0) || (!last && a.Changes[i+1].Revision != e.Revision)
+		if endsRevision {
 			e.Cursor = e.Point.String()
 		}
 		events[i] = e
@@ -217,9 +220,9 @@ func EventsOf(a *cluster.HistoryAnswer) ([]Event, error) {
 	return events, nil
 }
 
-// begin finds the place from which to print: the present state, or all objects for a reader who remembers.
+// begin starts the stream at the current revision. With --state, it first emits a reset.
 func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
-	a, err := c.History(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: math.MaxUint64}}}) // the answer names the present state
+	a, err := c.History(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: math.MaxUint64}}}) // returns only the current position
 	if err != nil {
 		return err
 	}
@@ -236,7 +239,7 @@ func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
 	return nil
 }
 
-// reset prints all objects, for a reader who has to begin again.
+// reset emits a reset event followed by all current objects.
 func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.HistoryAnswer) error {
 	state := cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}}
 	if a.Tenant != "" {
@@ -263,13 +266,13 @@ func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.Histo
 			w.batch = append(w.batch, Event{Type: "object", Name: name, Document: o.Document})
 		}
 		if len(w.batch) == printedAtOnce {
-			if err := w.handOver(ctx, false); err != nil {
+			if err := w.deliver(ctx, false); err != nil {
 				return err
 			}
 		}
 	}
 	w.batch = append(w.batch, Event{Type: "progress", Cursor: now.Cursor})
-	return w.handOver(ctx, true)
+	return w.deliver(ctx, true)
 }
 
 // NameOf returns the name of the object in a document.
@@ -278,14 +281,15 @@ func NameOf(doc json.RawMessage) string {
 		Kind, Tenant, Slug, Name string
 		ClientID                 string `json:"client_id"`
 	}
-	_ = json.Unmarshal(doc, &d) // the server has made it
+	_ = json.Unmarshal(doc, &d) // the server sends valid JSON
 	return store.Ref{Kind: d.Kind, Tenant: d.Tenant + d.Slug, Name: d.Name + d.ClientID}.String()
 }
 
-// handOver prints the batch, has the command take it, and remembers that. A part of a revision or of a state is only printed:
-// the command gets all of it at once.
-func (w *watch) handOver(ctx context.Context, whole bool) error {
-	if len(w.batch) == 0 || !whole && w.command != "" {
+// deliver prints the batch, runs the --exec command and saves the position. whole is false if the
+// batch ends in the middle of a revision or a reset. The position is then not saved, and with
+// --exec the batch is held back so that the command receives it in one piece.
+func (w *watch) deliver(ctx context.Context, whole bool) error {
+	if len(w.batch) == 0 || (!whole && w.command != "") {
 		return nil
 	}
 	lines, err := w.lines()
@@ -301,14 +305,14 @@ func (w *watch) handOver(ctx context.Context, whole bool) error {
 		}
 	}
 	w.batch = nil
-	w.told = time.Now()
+	w.lastDelivery = time.Now()
 	if w.stateFile == "" || !whole {
 		return nil
 	}
 	return cli.SaveFile(w.stateFile, []byte(w.query.After.String()+"\n"))
 }
 
-// lines returns the batch as lines of JSON.
+// lines returns the batch as JSON Lines.
 func (w *watch) lines() ([]byte, error) {
 	var b bytes.Buffer
 	to := json.NewEncoder(&b)
@@ -340,7 +344,7 @@ func (w *watch) print(lines []byte) error {
 	for _, e := range w.batch {
 		switch {
 		case e.Type == "reset":
-			w.env.Note("begins with revision %d as it is; changes from then on are printed", w.query.After.Revision)
+			w.env.Note("starting from the state at revision %d; printing later changes", w.query.After.Revision)
 		case e.Change == nil:
 		case w.env.Flags.Output == cli.FormatName:
 			rows = append(rows, []string{e.Object})
@@ -381,12 +385,12 @@ func (w *watch) execute(ctx context.Context, lines []byte) error {
 			w.problem = ""
 			return nil
 		}
-		w.note(fmt.Errorf("the command has failed and will get the same changes again: %w", err))
+		w.note(fmt.Errorf("the command failed and will be retried with the same changes: %w", err))
 		sleep(ctx, pause)
 	}
 }
 
-// note prints a problem once while it lasts.
+// note prints an error unless it repeats the previous one.
 func (w *watch) note(err error) {
 	if text := err.Error(); text != w.problem {
 		w.problem = text
@@ -394,7 +398,7 @@ func (w *watch) note(err error) {
 	}
 }
 
-// sleep waits, or until ctx ends.
+// sleep waits for d or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():

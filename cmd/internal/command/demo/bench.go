@@ -27,15 +27,15 @@ import (
 // NewBench returns the command "cpctl bench".
 func NewBench(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "bench", Short: "Measure how fast the cluster reads and writes",
-		Long: "Measure how many writes and linearizable reads a second the cluster does, and how long\n" +
-			"they take. Each client has a connection of its own and one call at a time. It works in a\n" +
-			"tenant of its own, bench-<random>, which it deletes at the end, also when interrupted.\n" +
-			"There is no time limit unless --timeout or CPCTL_TIMEOUT gives one.",
+		Use: "bench", Short: "Measure the cluster's read and write performance",
+		Long: "Measure the throughput and latency of writes and linearizable reads. Each client has its own\n" +
+			"connection and sends one request at a time.\n\n" +
+			"The benchmark runs in a temporary tenant, bench-<random>, which is deleted at the end, even if\n" +
+			"you interrupt it. There is no time limit unless you set --timeout or CPCTL_TIMEOUT.",
 		Example: "  cpctl bench --clients 1,16,64 --count 2000",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	clients := cmd.Flags().String("clients", "1,16,64", "how many clients at once, `N[,N]`")
+	clients := cmd.Flags().String("clients", "1,16,64", "numbers of concurrent clients to test, as `N[,N]`")
 	calls := cmd.Flags().Int("count", 1000, "`N` writes and N reads for each number of clients")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		levels, err := numbers(*clients)
@@ -43,7 +43,7 @@ func NewBench(env *cli.Env) *cobra.Command {
 			return err
 		}
 		if *calls < 1 || *calls > maxCalls {
-			return cli.Usagef("--count must be from 1 to %d", maxCalls)
+			return cli.Usagef("--count must be between 1 and %d", maxCalls)
 		}
 
 		o, err := env.ClientOptions()
@@ -73,7 +73,7 @@ func numbers(s string) ([]int, error) {
 	for _, word := range strings.Split(s, ",") {
 		n, err := strconv.Atoi(strings.TrimSpace(word))
 		if err != nil || n < 1 || n > maxClients {
-			return nil, cli.Usagef("--clients %q must be numbers from 1 to %d with commas between", s, maxClients)
+			return nil, cli.Usagef("--clients %q must be a comma-separated list of numbers between 1 and %d", s, maxClients)
 		}
 		all = append(all, n)
 	}
@@ -81,7 +81,7 @@ func numbers(s string) ([]int, error) {
 	return all, nil
 }
 
-// bench is one benchmark.
+// bench holds the state of a benchmark.
 type bench struct {
 	env     *cli.Env
 	levels  []int // numbers of clients
@@ -89,7 +89,7 @@ type bench struct {
 	dial    func() cli.Cluster
 	tenant  string
 	created bool         // the tenant may exist
-	done    atomic.Int64 // calls of the current run
+	done    atomic.Int64 // calls completed in the current run
 	first   error        // error of the first call that failed
 }
 
@@ -111,7 +111,7 @@ type benchDoc struct {
 	Runs          []benchRun `json:"runs"`
 }
 
-// run measures, deletes the tenant in any case, and prints the results.
+// run runs the benchmark, deletes the tenant even on failure, and prints the results.
 func (b *bench) run(ctx context.Context) error {
 	random := make([]byte, 6)
 	rand.Read(random) // never fails
@@ -119,9 +119,9 @@ func (b *bench) run(ctx context.Context) error {
 	runs, err := b.measure(ctx)
 	if b.created {
 		if cerr := b.cleanUp(ctx); err == nil && cerr != nil {
-			err = fmt.Errorf("tenant %q is left behind: %w", b.tenant, cerr)
+			err = fmt.Errorf("cannot delete benchmark tenant %q: %w", b.tenant, cerr)
 		} else if cerr != nil {
-			b.env.Note("tenant %q is left behind: cpctl tenant delete %[1]s --yes", b.tenant)
+			b.env.Note("benchmark tenant %q was not deleted; run: cpctl tenant delete %[1]s --yes", b.tenant)
 		}
 	}
 	if len(runs) > 0 {
@@ -138,7 +138,7 @@ func (b *bench) run(ctx context.Context) error {
 		failed += r.Errors
 	}
 	if failed > 0 {
-		return fmt.Errorf("%s failed, the first: %w", output.Plural(failed, "call"), b.first)
+		return fmt.Errorf("%s failed; first error: %w", output.Plural(failed, "request"), b.first)
 	}
 
 	return nil
@@ -180,7 +180,7 @@ func (b *bench) createTenant(ctx context.Context, c cli.Cluster) error {
 	return err
 }
 
-// cleanUp deletes the tenant, also after an interrupt. It is no error if there is none.
+// cleanUp deletes the tenant if it exists, even if ctx is canceled.
 func (b *bench) cleanUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTime)
 	defer cancel()
@@ -190,7 +190,7 @@ func (b *bench) cleanUp(ctx context.Context) error {
 	return err
 }
 
-// callTime is the time after which a call counts as failed.
+// callTime is the timeout for a single call.
 const callTime = 30 * time.Second
 
 func (b *bench) write(ctx context.Context, c cli.Cluster, i int) error {
@@ -204,7 +204,7 @@ func (b *bench) read(ctx context.Context, c cli.Cluster, i int) error {
 	return err
 }
 
-// runLevel makes the calls of an operation with a number of clients, each with its own
+// runLevel measures one operation with the given number of concurrent clients, each with its own
 // connection.
 func (b *bench) runLevel(ctx context.Context, name string, clients int, call func(context.Context, cli.Cluster, int) error) (benchRun, error) {
 	b.done.Store(0)
@@ -214,7 +214,7 @@ func (b *bench) runLevel(ctx context.Context, name string, clients int, call fun
 	defer p.Stop()
 	took := make([]time.Duration, b.calls) // each written by one goroutine; 0: failed
 	var next atomic.Int64
-	var mu sync.Mutex // of b.first
+	var mu sync.Mutex // guards b.first
 	var all sync.WaitGroup
 	start := time.Now()
 	for range min(clients, b.calls) {
@@ -261,22 +261,21 @@ func timed(ctx context.Context, c cli.Cluster, i int, call func(context.Context,
 }
 
 func summary(name string, clients int, took []time.Duration, all time.Duration) benchRun {
-	good := slices.DeleteFunc(slices.Clone(took), func(d time.Duration) bool { return d == 0 })
-	slices.Sort(good)
-	r := benchRun{Operation: name, Clients: clients, Count: len(took), Errors: len(took) - len(good)}
-	if len(good) == 0 {
+	succeeded := slices.DeleteFunc(slices.Clone(took), func(d time.Duration) bool { return d == 0 })
+	slices.Sort(succeeded)
+	r := benchRun{Operation: name, Clients: clients, Count: len(took), Errors: len(took) - len(succeeded)}
+	if len(succeeded) == 0 {
 		return r
 	}
 
-	r.PerSecond = round(float64(len(good))/all.Seconds(), 10)
-	r.P50MS = ms(percentile(good, 0.50))
-	r.P99MS = ms(percentile(good, 0.99))
-	r.MaxMS = ms(good[len(good)-1])
+	r.PerSecond = round(float64(len(succeeded))/all.Seconds(), 10)
+	r.P50MS = ms(percentile(succeeded, 0.50))
+	r.P99MS = ms(percentile(succeeded, 0.99))
+	r.MaxMS = ms(succeeded[len(succeeded)-1])
 	return r
 }
 
-// percentile returns the smallest of the sorted values that is not exceeded by at least
-// q of them (nearest rank).
+// percentile returns the q-quantile of sorted, using the nearest-rank method.
 func percentile(sorted []time.Duration, q float64) time.Duration {
 	return sorted[max(0, int(math.Ceil(q*float64(len(sorted))))-1)]
 }

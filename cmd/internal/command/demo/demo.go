@@ -24,14 +24,15 @@ import (
 // NewDemo returns the command "cpctl demo".
 func NewDemo(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "demo", Short: "Watch a change arrive on three nodes",
+		Use: "demo", Short: "Run a local three-node demo cluster",
 		Long: "Run three nodes with two sample tenants in a temporary directory, change a client, and show\n" +
-			"the change as it arrives in the files of each node. Ctrl-C ends the nodes and removes everything.",
+			"the change as it reaches each node's published files. Press Ctrl-C to stop the nodes and\n" +
+			"remove the directory.",
 		Example: "  cpctl demo --kill-leader-every 5s",
 		Args:    cli.ExactArgs(),
 	}
 	var every cli.Duration
-	cmd.Flags().Var(&every, "kill-leader-every", "kill the leader at this `DURATION`, and start it again")
+	cmd.Flags().Var(&every, "kill-leader-every", "kill and restart the leader every `DURATION`")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		env.Skimmable = true
 		return runDemo(cmd.Context(), env, time.Duration(every))
@@ -40,7 +41,7 @@ func NewDemo(env *cli.Env) *cobra.Command {
 }
 
 func runDemo(ctx context.Context, env *cli.Env, every time.Duration) error {
-	runtime.LockOSThread() // the nodes end with the thread that started them
+	runtime.LockOSThread() // Pdeathsig kills the nodes when the thread that started them exits
 	defer runtime.UnlockOSThread()
 
 	d := &demo{env: env, arrivals: make(chan arrival, 100)}
@@ -55,24 +56,24 @@ func runDemo(ctx context.Context, env *cli.Env, every time.Duration) error {
 	err := d.show(ctx, every)
 	interrupted := ctx.Err() != nil
 	if interrupted {
-		err = nil // Ctrl-C is how it ends
+		err = nil // Ctrl-C is the normal way to exit
 	}
 
 	err = errors.Join(err, d.cluster.end())
 	if interrupted && err == nil {
-		return errors.Join(d.say(""), d.text("The nodes are stopped and their files removed. In the second terminal:"),
-			d.say("  "+d.env.Painter().Title("unset CPCTL_SERVER")))
+		return errors.Join(d.printLines(""), d.text("Stopped the nodes and removed their files. In the second terminal, run:"),
+			d.printLines("  "+d.env.Painter().Title("unset CPCTL_SERVER")))
 	}
 	return err
 }
 
-// demo shows a cluster at work.
+// demo runs the demo and prints its narration.
 type demo struct {
 	env      *cli.Env
-	typed    string // how the user calls this program
+	typed    string // the command that the user types to run cpctl
 	cluster  demoCluster
 	arrivals chan arrival
-	revision uint64 // of the arrival that was printed last
+	revision uint64 // revision of the last arrival printed
 }
 
 // arrival is a change that has reached the file of a node.
@@ -80,7 +81,7 @@ type arrival struct {
 	node     string
 	revision uint64
 	took     time.Duration // since the leader accepted the change
-	line     string        // the first that is new in the file
+	line     string        // first new line in the file
 }
 
 // show starts the cluster, changes a client, and shows changes until the context ends.
@@ -101,7 +102,7 @@ func (d *demo) show(ctx context.Context, every time.Duration) error {
 	if err := d.change(ctx); err != nil {
 		return err
 	}
-	if err := d.sayNext(every > 0); err != nil {
+	if err := d.printNextSteps(every > 0); err != nil {
 		return err
 	}
 	return d.follow(ctx, every)
@@ -111,9 +112,9 @@ func (d *demo) show(ctx context.Context, every time.Duration) error {
 func (d *demo) change(ctx context.Context) error {
 	args := []string{"client", "update", "web", "-t", "acme", "--redirect-uri", "https://acme.example/new"}
 	if err := errors.Join(
-		d.text("They have two tenants, acme and globex. This changes a client of acme:"),
+		d.text("The cluster has two tenants, acme and globex. This command updates a client of acme:"),
 		d.commands(d.typed+" "+strings.Join(args, " ")),
-		d.text("It arrives in a file on each node, for an authorization server to read:")); err != nil {
+		d.text("Each node publishes the change to a file that an authorization server can read:")); err != nil {
 		return err
 	}
 
@@ -138,36 +139,36 @@ func (d *demo) change(ctx context.Context) error {
 	return nil
 }
 
-// sayNext says what to type next.
-func (d *demo) sayNext(killing bool) error {
+// printNextSteps suggests commands for the user to try.
+func (d *demo) printNextSteps(killing bool) error {
 	leader, last := d.cluster.nodes[0], d.cluster.nodes[demoNodes-1]
 	err := errors.Join(
-		d.say(""),
-		d.text("Now you. In a second terminal, in the same folder:"),
+		d.printLines(""),
+		d.text("Try it yourself. In a second terminal, in the same directory, run:"),
 		d.commands(
 			"export CPCTL_SERVER="+store.ShellWord(last.socket()),
 			d.typed+" client update web -t acme --redirect-uri https://acme.example/mine",
 			d.typed+" cluster status",
 			"cat "+store.ShellWord(last.clientFile())),
-		d.text("Your change appears here as well."))
+		d.text("Your change will appear here too."))
 	if !killing {
 		err = errors.Join(err,
-			d.text("If the leader dies, the others continue:"),
+			d.text("Kill the leader, and the other nodes take over:"),
 			d.commands("kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")"))
 	}
-	if strings.HasPrefix(d.typed, "go ") { // there is a clone
+	if strings.HasPrefix(d.typed, "go ") { // running from a clone of the repository
 		err = errors.Join(err,
 			d.text("To log in to an application in the browser:"),
 			d.commands("go -C adapter/zitadel run ./example"))
 	}
-	return errors.Join(err, d.say("Ctrl-C stops the nodes and removes their files."))
+	return errors.Join(err, d.printLines("Press Ctrl-C to stop the nodes and remove their files."))
 }
 
-// follow shows changes, and kills leaders, until the context ends.
+// follow prints changes until ctx is done. If every is positive, it kills the leader at that interval.
 func (d *demo) follow(ctx context.Context, every time.Duration) error {
 	c := rpc.NewClient(rpc.Options{Servers: d.cluster.servers()})
 	defer c.Close()
-	var kill <-chan time.Time // never, if there is no interval
+	var kill <-chan time.Time // stays nil if there is no interval
 	for {
 		if every > 0 && kill == nil {
 			kill = time.After(every)
@@ -191,8 +192,8 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 			if !end.ready {
 				return end.node.notStarted()
 			}
-			told, err := d.cluster.replace(ctx, c, end.node)
-			if err := errors.Join(err, d.say("", told)); err != nil {
+			message, err := d.cluster.replace(ctx, c, end.node)
+			if err := errors.Join(err, d.printLines("", message)); err != nil {
 				return err
 			}
 		}
@@ -202,12 +203,12 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 // arrived prints an arrival, with an empty line between two changes.
 func (d *demo) arrived(a arrival) error {
 	if d.revision != 0 && d.revision != a.revision {
-		if err := d.say(""); err != nil {
+		if err := d.printLines(""); err != nil {
 			return err
 		}
 	}
 	d.revision = a.revision
-	return d.say(fmt.Sprintf("  %s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
+	return d.printLines(fmt.Sprintf("  %s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
 }
 
 // text prints a paragraph in lines that fit the terminal.
@@ -216,7 +217,7 @@ func (d *demo) text(format string, args ...any) error {
 	if columns := d.env.Width(); columns > 0 {
 		width = min(width, columns)
 	}
-	return d.say(append(output.Wrap(output.Clean(fmt.Sprintf(format, args...)), width), "")...)
+	return d.printLines(append(output.Wrap(output.Clean(fmt.Sprintf(format, args...)), width), "")...)
 }
 
 // commands prints commands, each on one line so that it can be copied.
@@ -224,15 +225,15 @@ func (d *demo) commands(lines ...string) error {
 	for i, line := range lines {
 		lines[i] = "  " + d.env.Painter().Title(output.Clean(line))
 	}
-	return d.say(append(lines, "")...)
+	return d.printLines(append(lines, "")...)
 }
 
-func (d *demo) say(lines ...string) error {
+func (d *demo) printLines(lines ...string) error {
 	_, err := fmt.Fprintln(d.env.Out, strings.Join(lines, "\n"))
 	return err
 }
 
-// firstNewLine returns the first line of a document that it did not have before.
+// firstNewLine returns the first line of after that is not in before.
 func firstNewLine(before, after []byte) string {
 	old := map[string]bool{}
 	for line := range bytes.Lines(before) {
@@ -246,5 +247,5 @@ func firstNewLine(before, after []byte) string {
 	return ""
 }
 
-// trimLine returns a line of JSON without what depends on its place.
+// trimLine strips the indentation and trailing comma from a line of JSON.
 func trimLine(line []byte) string { return strings.TrimSuffix(strings.TrimSpace(string(line)), ",") }

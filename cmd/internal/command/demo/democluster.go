@@ -25,8 +25,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// demoCluster has the processes and the directory of a demo. All processes end with the thread
-// that called its methods.
+// demoCluster manages the demo's node processes and directory. The processes are killed when the
+// OS thread that started them exits.
 type demoCluster struct {
 	dir     string
 	nodes   []*demoNode
@@ -34,7 +34,7 @@ type demoCluster struct {
 	ended   chan demoEnd
 
 	remover *exec.Cmd // removes dir if this process is killed
-	alive   *os.File  // open in this process and in the nodes
+	alive   *os.File  // pipe held open by this process and the nodes; remover waits for EOF
 }
 
 type demoNode struct {
@@ -42,7 +42,7 @@ type demoNode struct {
 	process   *exec.Cmd
 }
 
-// demoEnd is the end of a node's process.
+// demoEnd reports that a node's process has exited.
 type demoEnd struct {
 	node  *demoNode
 	ready bool // the node had started
@@ -68,11 +68,11 @@ func (d *demoCluster) servers() []string {
 	return all
 }
 
-// demoTempMax is the longest temporary directory, in bytes, in which the paths of sockets have
-// at most the 107 bytes that Linux takes.
+// demoTempMax is the maximum length of the temporary directory's path, in bytes. It keeps socket
+// paths within Linux's limit of 107 bytes.
 const demoTempMax = 75
 
-// makeDir makes the directory. Its name is short, because it is read and typed.
+// makeDir creates the demo directory, with a short name because users have to read and type it.
 func (d *demoCluster) makeDir() error {
 	temp, err := filepath.Abs(os.TempDir())
 	if err != nil || len(temp) > demoTempMax {
@@ -89,13 +89,13 @@ func (d *demoCluster) makeDir() error {
 			return d.startRemover()
 		}
 		if !errors.Is(err, fs.ErrExist) {
-			return store.Errorf(store.CodeInternal, "no directory for the demo: %v", err).WithHint("choose another place: export TMPDIR=DIR")
+			return store.Errorf(store.CodeInternal, "cannot create the demo directory: %v", err).WithHint("choose another location: export TMPDIR=DIR")
 		}
 	}
 }
 
-// startRemover starts a shell that removes the directory if this process is killed. It waits
-// until the nodes have ended, too. Without a shell, as in the image, there is none.
+// startRemover starts a shell that removes the directory if this process is killed, once the nodes
+// have exited too. It does nothing if there is no shell, as in the container image.
 func (d *demoCluster) startRemover() error {
 	in, alive, err := os.Pipe()
 	if err != nil {
@@ -104,7 +104,7 @@ func (d *demoCluster) startRemover() error {
 	defer in.Close()
 	d.alive = alive
 
-	// It works from within the directory: another demo may have one of the same name by then.
+	// Remove files relative to the working directory: by then, another demo may have reused the path.
 	d.remover = exec.Command("sh", "-c", `read x; rm -rf ./* ./.[!.]*; rmdir "$1"`, "sh", d.dir)
 	d.remover.Dir = d.dir
 	d.remover.Stdin = in
@@ -136,7 +136,7 @@ func (d *demoCluster) end() error {
 	return err
 }
 
-// command returns a command of this program with none of the user's settings.
+// command returns a cpctl command that ignores the user's settings.
 func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -145,7 +145,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 
 	c := exec.CommandContext(ctx, self, args...)
 	c.Args[0] = "cpctl"
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // Ctrl-C is for this process alone
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // only this process receives Ctrl-C
 	c.Env = os.Environ()
 	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
@@ -154,14 +154,14 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 	return c, nil
 }
 
-// begin starts a command. The channel gets its result.
+// begin starts a cpctl command and returns a channel that receives its result.
 func (d *demoCluster) begin(ctx context.Context, args ...string) (<-chan error, error) {
 	c, err := d.command(ctx, args...)
 	if err != nil {
 		return nil, err
 	}
-	var said bytes.Buffer
-	c.Stdout, c.Stderr = &said, &said
+	var out bytes.Buffer
+	c.Stdout, c.Stderr = &out, &out
 	if err := c.Start(); err != nil {
 		return nil, err
 	}
@@ -170,7 +170,7 @@ func (d *demoCluster) begin(ctx context.Context, args ...string) (<-chan error, 
 	go func() {
 		err := c.Wait()
 		if err != nil {
-			err = store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).WithHint("%s", bytes.TrimSpace(said.Bytes()))
+			err = store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).WithHint("%s", bytes.TrimSpace(out.Bytes()))
 		}
 		done <- err
 	}()
@@ -211,7 +211,7 @@ func (d *demoCluster) start(ctx context.Context) error {
 	return nil
 }
 
-// launch starts a node. The channel gets whether it became ready.
+// launch starts a node and returns a channel that reports whether it became ready.
 func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, error) {
 	args := []string{"node", "--data-dir", n.dir, "--name", n.name, "--listen", "127.0.0.1:0"}
 	if n != d.nodes[0] {
@@ -240,32 +240,32 @@ func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, err
 	n.process = c
 	ready := make(chan bool, 1)
 	d.running.Go(func() {
-		line, _ := bufio.NewReader(out).ReadString('\n') // "" if it ends before
+		line, _ := bufio.NewReader(out).ReadString('\n') // empty if the node exits first
 		end := demoEnd{n, strings.HasPrefix(line, "ready: ")}
 		ready <- end.ready
-		c.Wait() // killed, or its log says why
+		c.Wait() // the node was killed, or its log has the reason
 		d.ended <- end
 	})
 	return ready, nil
 }
 
-// notStarted returns what the log of the node says, since the log is about to be removed.
+// notStarted returns an error that includes the node's log, which is about to be removed.
 func (n *demoNode) notStarted() error {
-	said, _ := os.ReadFile(n.log())
-	return store.Errorf(store.CodeInternal, "node %s did not start", n.name).WithHint("%s", bytes.TrimSpace(said))
+	out, _ := os.ReadFile(n.log())
+	return store.Errorf(store.CodeInternal, "node %s did not start", n.name).WithHint("%s", bytes.TrimSpace(out))
 }
 
-// demoLook is the time between two looks at the files. More looks take a lot of a processor.
-const demoLook = 5 * time.Millisecond
+// demoPollInterval is the delay between checks of the published files. Polling faster costs too much CPU.
+const demoPollInterval = 5 * time.Millisecond
 
-// watch sends each change in the files of the client, on any node. It returns when all nodes
-// have the file.
+// watch waits until every node has published the client's file. It then polls those files in the
+// background and sends each change on arrivals.
 func (d *demoCluster) watch(ctx context.Context, arrivals chan<- arrival) error {
-	tick := time.NewTicker(demoLook)
+	tick := time.NewTicker(demoPollInterval)
 	seen := make([][]byte, demoNodes)
 	for slices.ContainsFunc(seen, func(b []byte) bool { return b == nil }) {
 		for i, n := range d.nodes {
-			seen[i], _ = os.ReadFile(n.clientFile()) // not there yet
+			seen[i], _ = os.ReadFile(n.clientFile()) // the file may not exist yet
 		}
 		select {
 		case <-tick.C:
@@ -299,7 +299,7 @@ func newArrival(node string, before, after []byte) arrival {
 		Revision  uint64
 		UpdatedAt time.Time `json:"updated_at"`
 	}
-	json.Unmarshal(after, &client) // the node wrote it
+	json.Unmarshal(after, &client) // published files are valid JSON
 	return arrival{node, client.Revision, time.Since(client.UpdatedAt), firstNewLine(before, after)}
 }
 
@@ -317,20 +317,21 @@ func (d *demoCluster) killLeader(ctx context.Context, c *rpc.Client) error {
 	return nil
 }
 
-// demoElection is how long a killed node waits for the others to elect before it starts again.
+// demoElection is how long to wait for a new leader before restarting a killed node.
 const demoElection = 10 * time.Second
 
-// replace starts a killed node again, once the others continue, and says how long they needed.
+// replace waits for the remaining nodes to have a leader and then restarts a killed node. It returns
+// a message that reports how long the wait took.
 func (d *demoCluster) replace(ctx context.Context, c *rpc.Client, n *demoNode) (string, error) {
 	began := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, demoElection)
 	defer cancel()
 
-	told := n.name + " was killed, and the others are too few to continue. It starts again."
+	message := n.name + " was killed, and the remaining nodes have no quorum. Restarting it."
 	h, err := c.Health(waiting, true)
 	if err == nil && h.Ready {
-		told = fmt.Sprintf("%s was killed. %s leads after %s, and %s starts again.", n.name, h.Leader, time.Since(began).Round(10*time.Millisecond), n.name)
+		message = fmt.Sprintf("%s was killed. %s is the leader after %s. Restarting %s.", n.name, h.Leader, time.Since(began).Round(10*time.Millisecond), n.name)
 	}
 	_, err = d.launch(ctx, n)
-	return told, err
+	return message, err
 }

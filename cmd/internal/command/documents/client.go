@@ -15,20 +15,27 @@ var authMethods = []string{"none", "client_secret_basic", "client_secret_post", 
 
 var clients = &noun{
 	kind: "client", plural: "clients", arg: "ID", member: "client_id", optional: true,
-	example: `web -t acme --public --redirect-uri https://app.acme.example/cb`,
-	create:  mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,
+	example: `  # A browser app: no secret, authorization code flow
+  cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb
+
+  # A web app with a backend: the generated secret is printed once
+  cpctl client create web -t acme --confidential --redirect-uri https://www.acme.example/cb
+
+  # A machine client: no users, and the secret is written to a file
+  cpctl client create batch -t acme --confidential --grant-type client_credentials --secret-out batch.secret`,
+	create: mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,
 	enable: `{"enabled":true}`, disable: `{"enabled":false}`,
 	fields: func(in *input.Fields) {
-		in.Text("name", "client_name", "name to show")
-		in.Preset("public", "token_endpoint_auth_method", "none", "has no secret: short for --token-endpoint-auth-method none")
+		in.Text("name", "client_name", "display name")
+		in.Preset("public", "token_endpoint_auth_method", "none", "use no secret; short for --token-endpoint-auth-method none")
 		in.Preset("confidential", "token_endpoint_auth_method", "client_secret_basic",
-			"has a secret: short for --token-endpoint-auth-method client_secret_basic")
-		in.Choice("token-endpoint-auth-method", "token_endpoint_auth_method", "how it authenticates", authMethods...)
+			"use a secret; short for --token-endpoint-auth-method client_secret_basic")
+		in.Choice("token-endpoint-auth-method", "token_endpoint_auth_method", "client authentication method", authMethods...)
 		in.Command.MarkFlagsMutuallyExclusive("public", "confidential", "token-endpoint-auth-method")
-		in.List("redirect-uri", "redirect_uris", "`URI` that users come back to (repeatable)")
-		in.List("grant-type", "grant_types", "grant `TYPE` it may use (repeatable)")
-		in.List("scope", "scopes", "`SCOPE` it may ask for (repeatable)")
-		in.Switch("enabled", "enabled", "whether it may be used")
+		in.List("redirect-uri", "redirect_uris", "allowed redirect `URI` (repeatable)")
+		in.List("grant-type", "grant_types", "allowed grant `TYPE` (repeatable)")
+		in.List("scope", "scopes", "`SCOPE` that the client may request (repeatable)")
+		in.Switch("enabled", "enabled", "whether the client is enabled")
 		in.CompleteList("scope", "scope")
 		cli.CompleteFlag(in.Command, "grant-type", cli.CompleteWords("authorization_code", "refresh_token", "client_credentials"))
 	},
@@ -37,10 +44,10 @@ var clients = &noun{
 
 // NewClient returns the command "cpctl client".
 func NewClient(env *cli.Env) *cobra.Command {
-	return nounCommand(env, clients, "OAuth clients: the applications of a tenant", newSecret(env), newVerifySecret(env))
+	return nounCommand(env, clients, "Manage OAuth clients", newSecret(env), newVerifySecret(env))
 }
 
-// clientLayout is how clients are listed.
+// clientLayout defines the columns of "client list".
 var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "ID", Field: "client_id", Shown: listing.Always},
@@ -52,7 +59,7 @@ var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_type
 	listing.Column{Title: "ENABLED", Field: "enabled", Shown: listing.Always},
 )}
 
-// clientType says whether a client that authenticates with a method can keep a secret
+// clientType returns the client type that an authentication method implies
 // (RFC 6749 section 2.1).
 func clientType(method string) string {
 	if method == "none" {

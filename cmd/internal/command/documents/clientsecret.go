@@ -20,21 +20,22 @@ import (
 // newSecret returns the command "client secret" for the secrets of a confidential
 // client.
 func newSecret(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "secret", Short: "Secrets of a client"},
+	return cli.Group(&cobra.Command{Use: "secret", Short: "Manage client secrets"},
 		newSecretRotate(env), newSecretList(env), newSecretRevoke(env))
 }
 
 func newSecretRotate(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rotate ID", Short: "Give a client a new secret",
-		Long: "Give a client a new secret. The old one stays good for --overlap, which is time to roll\n" +
-			"the new one out; with --overlap 0s it ends at once. The new secret is shown this once: on\n" +
-			"stdout, with -o json as client_secret, or in the file of --secret-out.",
+		Use: "rotate ID", Short: "Generate a new secret for a client",
+		Long: "Generate a new secret for a client. The old secret stays valid for --overlap, which gives\n" +
+			"you time to deploy the new one. With --overlap 0s, the old secret is revoked immediately.\n\n" +
+			"The new secret is shown only once: on stdout, as client_secret with -o json, or in the\n" +
+			"--secret-out file.",
 		Example: "  cpctl client secret rotate web -t acme --overlap 24h --secret-out web.secret",
 		Args:    cli.ExactArgs("ID"), ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
 	overlap := cli.Duration(store.DefaultOverlap)
-	cmd.Flags().Var(&overlap, "overlap", "`DURATION` for which the old secret stays good")
+	cmd.Flags().Var(&overlap, "overlap", "keep the old secret valid for `DURATION`")
 	w, secret := writing.NewFlags(cmd, false), newSecretFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref, err := clients.resolve(env, args[0])
@@ -67,18 +68,18 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// noteOldSecret notes how long the previous secret remains valid. JSON and YAML have
-// that in the document.
+// noteOldSecret reports how long the previous secret remains valid. JSON and YAML output
+// already includes the expiration time.
 func noteOldSecret(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
 	if ans.DryRun || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		return
 	}
 
-	secrets, _ := secretsOf(ans.Document) // the answer to a repeated request has no document
+	secrets, _ := secretsOf(ans.Document) // the response to a replayed request has no document
 
 	for _, s := range secrets {
 		if s.State == "retiring" {
-			e.Note("the old secret %s is good until %s; to end it now: cpctl client secret revoke %s %s -t %s",
+			e.Note("the old secret %s is valid until %s; to revoke it now: cpctl client secret revoke %s %s -t %s",
 				s.ID, s.ExpiresAt.Std().Format(time.RFC3339), ref.Name, s.ID, ref.Tenant)
 		}
 	}
@@ -87,8 +88,8 @@ func noteOldSecret(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
 func newSecretList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list ID", Aliases: []string{"ls"}, Short: "List the secrets of a client, without their values",
-		Long: "List the secrets of a client, without their values. With --all-tenants and without ID they\n" +
-			"are those of all clients.",
+		Long: "List the secrets of a client, without their values. To list the secrets of all clients, use\n" +
+			"--all-tenants and omit ID.",
 		Example: "  cpctl client secret list web -t acme\n" +
 			"  cpctl client secret list -A --expiring 30d",
 		ValidArgsFunction: cli.CompleteNames(env, "client", 1),
@@ -138,7 +139,7 @@ func newSecretList(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// secretItem is a client secret in output. It never has the hash.
+// secretItem is the output form of a client secret. It never includes the hash.
 type secretItem struct {
 	Tenant    string     `json:"tenant,omitempty"`    // in a list of all tenants
 	ClientID  string     `json:"client_id,omitempty"` // likewise
@@ -149,7 +150,7 @@ type secretItem struct {
 	ExpiresAt store.Time `json:"expires_at"`
 }
 
-// secretLayout is how secrets are listed.
+// secretLayout defines the columns of "client secret list".
 var secretLayout = listing.Layout{Document: secretItem{}, Example: "created_at", Columns: []listing.Column{
 	listing.TenantColumn,
 	{Title: "CLIENT", Field: "client_id", Shown: listing.AllTenants},
@@ -161,7 +162,7 @@ var secretLayout = listing.Layout{Document: secretItem{}, Example: "created_at",
 	{Title: "EXPIRES", Field: "expires_at", Shown: listing.Always, Moment: true},
 }}
 
-// secretsOf are the secrets in the document of a client.
+// secretsOf returns the secrets in a client document.
 func secretsOf(client json.RawMessage) ([]secretItem, error) {
 	var doc struct {
 		Secrets []secretItem `json:"secrets"`
@@ -170,7 +171,7 @@ func secretsOf(client json.RawMessage) ([]secretItem, error) {
 	return doc.Secrets, err
 }
 
-// readAllSecrets reads the secrets of all clients, each with its client.
+// readAllSecrets returns the secrets of all clients, with Tenant and ClientID set.
 func readAllSecrets(ctx context.Context, c reading.Source, read *reading.Flags) ([]secretItem, cluster.ReadInfo, error) {
 	r, err := readList(ctx, c, cluster.ListRequest{Kind: "client", Read: read.ReadOptions}, true)
 	if err != nil {
@@ -219,10 +220,10 @@ func listSecrets(e *cli.Env, secrets []secretItem, info cluster.ReadInfo, read *
 
 func newSecretRevoke(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "revoke ID SECRET-ID", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke a secret of a client at once",
-		Long: "End a secret of a client at once; \"cpctl client secret list ID\" has their ids. The client\n" +
-			"stays. Its last secret is not taken away (exit 8). If the active secret is revoked, the one\n" +
-			"that is left becomes active, and no longer expires.",
+		Use: "revoke ID SECRET-ID", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke a client secret immediately",
+		Long: "Revoke a client secret immediately. Use \"cpctl client secret list ID\" to find its ID.\n\n" +
+			"A client's last secret cannot be revoked (exit 8). If you revoke the active secret, the\n" +
+			"remaining secret becomes active and no longer expires.",
 		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
 	w := writing.NewFlags(cmd, true)

@@ -13,14 +13,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// secretFlags are the files from which a client secret is read and to which it is
-// written. A secret is never the value of a flag, because ps and the history of the
-// shell would show it.
+// secretFlags holds the paths given by --secret-file and --secret-out. A secret is never passed
+// as a flag value, because it would appear in ps and in the shell history.
 type secretFlags struct{ in, out string }
 
 func newSecretFlags(cmd *cobra.Command) *secretFlags {
 	s := new(secretFlags)
-	cmd.Flags().StringVar(&s.in, "secret-file", "", "import the secret from `FILE`; - is stdin, without echo on a terminal")
+	cmd.Flags().StringVar(&s.in, "secret-file", "", "import the secret from `FILE`; - reads stdin, without echo on a terminal")
 	cmd.Flags().StringVar(&s.out, "secret-out", "", "write the generated secret to `FILE`, mode 0600; - is stdout")
 	cmd.MarkFlagsMutuallyExclusive("secret-file", "secret-out")
 	return s
@@ -31,19 +30,19 @@ func (s *secretFlags) check(names int) error {
 		return nil
 	}
 	if s.in != "" || s.out != "" {
-		return cli.Usagef("--secret-file and --secret-out go with one name, not %d", names)
+		return cli.Usagef("--secret-file and --secret-out require exactly one name, got %d", names)
 	}
 	return nil
 }
 
-// secretOut is the file for a generated secret; nil to print it with the answer.
+// secretOut is the destination of a generated secret. If nil, the secret is printed with the result.
 type secretOut struct {
 	file   *cli.PendingFile
 	stdout bool
 }
 
-// prepare reads the secret to import, or opens the file for the generated one. That
-// happens before the request, because a secret that cannot be written would be lost.
+// prepare reads the secret to import, or opens the file for the generated secret. It runs before
+// the request is sent, because a generated secret that cannot be written is lost.
 func (s *secretFlags) prepare(e *cli.Env, req *mutation.Request) (*secretOut, error) {
 	switch {
 	case s == nil:
@@ -85,12 +84,12 @@ func readSecret(e *cli.Env, path string) (string, error) {
 	return manifest.OneSecret(text, "--secret-file")
 }
 
-// showSecretAnswer prints the answer to a write that may have generated a secret, and
+// showSecretAnswer prints the response to a write that may have generated a secret, and
 // writes the secret to its file.
 func showSecretAnswer(e *cli.Env, ans *mutation.Answer, out *secretOut) error {
 	if out == nil {
 		if ans.Secret != "" && e.Flags.Output == cli.FormatName {
-			e.Note("%s: the secret was not shown; another is made by: cpctl client secret rotate %s", ans.Name, ans.Name)
+			e.Note("%s: the secret was not shown; to generate another: cpctl client secret rotate %s", ans.Name, ans.Name)
 			return writing.ShowAnswer(e, ans)
 		}
 		return lostSecret(ans, writing.ShowAnswer(e, ans))
@@ -104,7 +103,7 @@ func showSecretAnswer(e *cli.Env, ans *mutation.Answer, out *secretOut) error {
 	without.Secret = ""
 	if out.stdout {
 		if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
-			return lostSecret(ans, writing.ShowAnswer(e, ans)) // the answer has the secret
+			return lostSecret(ans, writing.ShowAnswer(e, ans)) // the response includes the secret
 		}
 		e.Note("%s %s", ans.Name, ans.Outcome)
 		return lostSecret(ans, e.Line(ans.Secret))
@@ -133,5 +132,5 @@ func lostSecret(ans *mutation.Answer, err error) error {
 		err = unprinted.Err
 	}
 	return store.Errorf(store.CodeInternal, "%s %s, but its secret is lost: %v", ans.Name, ans.Outcome, err).
-		WithHint("make another: cpctl client secret rotate %s", ans.Name)
+		WithHint("to generate another: cpctl client secret rotate %s", ans.Name)
 }

@@ -22,16 +22,17 @@ import (
 
 func newVerifySecret(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "verify-secret ID", Short: "Find out which secret of a client one is",
-		Long: "Read a secret from stdin, and say which secret of the client it is. Exit 3 if it is none of\n" +
-			"them, if it has expired, or if the tenant is suspended. For a disabled client it is exit 3,\n" +
-			"too, except for an admin, who gets the result with a note. --from reads an archive.",
+		Use: "verify-secret ID", Short: "Check a secret against a client's secrets",
+		Long: "Read a secret from stdin and report which of the client's secrets it matches. Use --from to\n" +
+			"check against an archive.\n\n" +
+			"The command exits with 3 if no secret matches, the secret has expired, the tenant is suspended\n" +
+			"or the client is disabled. For a disabled client, an admin gets the result with a note instead.",
 		Example:           "  cpctl client verify-secret batch -t acme < batch.secret",
 		ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 2 {
-			return cli.Usagef("the secret is read from stdin: others can see a command line").WithHint("see: %s --help", cmd.CommandPath())
+			return cli.Usagef("pass the secret on stdin: other users can see command-line arguments").WithHint("see: %s --help", cmd.CommandPath())
 		}
 		return cli.ExactArgs("ID")(cmd, args)
 	}
@@ -54,20 +55,20 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 			if env.IsAdmin() {
 				return reading.WithWhole(ctx, env, c, verify)
 			}
-			return askSecret(ctx, env, c, ref, secret)
+			return verifySecretOnNode(ctx, env, c, ref, secret)
 		})
 	}
 	return cmd
 }
 
-// askSecret has the node compare a secret, for a caller who may not read the hashes.
-func askSecret(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, secret string) error {
+// verifySecretOnNode verifies a secret on the node, for callers that are not allowed to read the hashes.
+func verifySecretOnNode(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, secret string) error {
 	answer, err := c.CheckSecret(ctx, cluster.SecretRequest{Tenant: ref.Tenant, ClientID: ref.Name, Secret: secret})
 	if err != nil {
 		return reading.Suggest(ctx, c, ref, err)
 	}
 	if !answer.Good {
-		return store.Errorf(store.CodeNotFound, "%s has no such secret, or may not authenticate now", ref).
+		return store.Errorf(store.CodeNotFound, "%s has no such secret, or is currently not allowed to authenticate", ref).
 			WithHint("see: cpctl client get %s -t %s", ref.Name, ref.Tenant)
 	}
 
@@ -108,7 +109,7 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 		err := c.CheckSecretUsable(tenant, &known, s.Now)
 		switch {
 		case errors.Is(err, store.ErrClientDisabled):
-			e.Note("%s is disabled, so this secret does not work until it is enabled", ref)
+			e.Note("%s is disabled; this secret will not work until the client is enabled", ref)
 		case err != nil:
 			missing = store.Errorf(store.CodeNotFound, "%s: this is secret %s, which is not valid: %v", ref, known.ID, err)
 			continue
@@ -118,7 +119,7 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 	return missing.WithHint("see: cpctl client secret list %s -t %s", ref.Name, ref.Tenant)
 }
 
-// showSecret prints which secret of a client one is.
+// showSecret prints the ID and state of the secret that matched.
 func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
 	item := secretItem{
 		Tenant: ref.Tenant, ClientID: ref.Name,
@@ -126,12 +127,12 @@ func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
 	}
 	line := fmt.Sprintf("%s: this is secret %s, which is %s", ref, s.ID, s.State)
 	if s.ExpiresAt != 0 {
-		line += fmt.Sprintf(" and good until %s", s.ExpiresAt)
+		line += fmt.Sprintf(" and valid until %s", s.ExpiresAt)
 	}
 	return e.View(writing.Document("client_secret", item), s.ID, func() error { return e.Line(line) })
 }
 
-// readSecretText reads a secret as it is, from a terminal without echo.
+// readSecretText reads a secret without trimming it. Terminal input is not echoed.
 func readSecretText(e *cli.Env, path string) (string, error) {
 	if path == "-" && e.InTerminal && e.ReadSecret != nil && !e.Flags.NoInput {
 		fmt.Fprint(e.Err, "client secret: ")

@@ -24,9 +24,9 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 
 	cmd := &cobra.Command{
 		Use: "create " + args, Short: "Create a " + n.kind,
-		Long: "Create a " + n.kind + ". If it already exists, that is an error, unless --if-not-exists is given.\n" +
-			"With -f FILE the name may be left out: it is in the document.",
-		Example: "  cpctl " + n.kind + " create " + n.example,
+		Long: "Create a " + n.kind + ". The command fails if the " + n.kind + " already exists, unless you pass\n" +
+			"--if-not-exists. With -f FILE, you can omit the name if the manifest contains it.",
+		Example: n.example,
 		Args:    cli.AtMostArgs(cli.ManyNames),
 	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
@@ -40,7 +40,7 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		env.FieldFlags = in.Flags()
 		if cmd.Flags().Changed("if-revision") && w.IfRevision != 0 {
-			return cli.Usagef("create makes a new object, so --if-revision can only be 0")
+			return cli.Usagef("--if-revision must be 0 when creating an object")
 		}
 		if err := n.checkNames(env, cmd, names); err != nil {
 			return err
@@ -76,8 +76,8 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 	return cmd
 }
 
-// checkNames refuses files and fields in the place of names, and names that are separated by commas
-// instead of spaces. Only the name of a scope may have a comma, a slash or an equals sign.
+// checkNames rejects arguments that look like file names, field assignments or comma-separated
+// lists. Only a scope name may contain a comma, a slash or an equals sign.
 func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error {
 	for _, name := range names {
 		if n.kind != "scope" && cli.IsManifestName(name) && (n.kind == "tenant" || strings.Contains(name, "/")) {
@@ -90,11 +90,11 @@ func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error 
 			continue
 		}
 
-		err := cli.Usagef("%q is several names in one", name)
+		err := cli.Usagef("%q looks like a comma-separated list of names", name)
 		split := strings.Join(strings.FieldsFunc(name, func(r rune) bool { return r == ',' || r == ' ' }), " ")
-		hint := "separate them by spaces: " + cmd.CommandPath() + " " + split
+		hint := "separate names with spaces: " + cmd.CommandPath() + " " + split
 		if n.kind == "scope" {
-			hint += "\na scope with a comma in its name is created from a document: -f FILE"
+			hint += "\nto create a scope with a comma in its name, use a manifest: -f FILE"
 		}
 		return err.WithHint("%s", hint)
 	}
@@ -102,7 +102,7 @@ func (n *noun) checkNames(e *cli.Env, cmd *cobra.Command, names []string) error 
 	return nil
 }
 
-// createObject sends the request and prints the answer. It writes a generated secret to
+// createObject sends the request and prints the response. It writes a generated secret to
 // the requested file.
 func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *input.Subject, secret *secretFlags) error {
 	req := s.Request
@@ -118,8 +118,8 @@ func createObject(ctx context.Context, e *cli.Env, c cli.Cluster, n *noun, s *in
 	return showSecretAnswer(e, ans, out)
 }
 
-// subjectRef returns the object of a create or update. Its name is in the command line
-// or in the document. Only a create may leave it to the server.
+// subjectRef returns the object to create or update. The name comes from the command line or
+// from the manifest. Only a create request may omit it and let the server generate one.
 func (n *noun) subjectRef(e *cli.Env, arg string, src *manifest.Document, creates bool) (store.Ref, error) {
 	if arg != "" {
 		return n.resolve(e, arg)
@@ -129,19 +129,19 @@ func (n *noun) subjectRef(e *cli.Env, arg string, src *manifest.Document, create
 	if src != nil {
 		doc = output.RefOf(withKind(src.JSON, n.kind))
 	}
-	if doc.Tenant == "" || n.inTenant() && e.Flags.TenantGiven {
+	if doc.Tenant == "" || (n.inTenant() && e.Flags.TenantGiven) {
 		s, err := e.TenantSetting()
 		if err != nil {
 			return doc, err
 		}
-		doc.Tenant = s.Value // the server compares it with the document's
+		doc.Tenant = s.Value // the server checks that it matches the manifest
 	}
 
 	switch {
 	case doc.Name == "" && src == nil && !n.optional:
 		return doc, cli.Usagef("missing %s", n.arg).WithHint("see: cpctl %s create --help", n.kind)
 	case doc.Name == "" && !(creates && n.optional):
-		return doc, cli.Usagef("missing %s", n.arg).WithHint("give it on the command line, or as %s in the document", n.member)
+		return doc, cli.Usagef("missing %s", n.arg).WithHint("pass it as an argument, or set %s in the manifest", n.member)
 	case !n.inTenant():
 		doc.Tenant = doc.Name
 	case doc.Tenant == "":

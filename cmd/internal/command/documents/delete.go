@@ -24,21 +24,21 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates and tokens that are\n" +
 			"bound to it are revoked.\n\n" +
 			"The leader first saves an archive of the state, and the command prints how to restore the tenant\n" +
-			"from it. If the archive cannot be written, the tenant is still deleted, and the command says so."
+			"from it. If the archive cannot be written, the command deletes the tenant anyway and warns you."
 	}
 
 	w := writing.NewFlags(cmd, true)
 	ignore := cmd.Flags().Bool("ignore-not-found", false, "do nothing if it does not exist (exit 0)")
 	var more func(*mutation.Request)
-	if n.erase != nil {
-		more = n.erase(cmd)
+	if n.deleteFlags != nil {
+		more = n.deleteFlags(cmd)
 	}
 
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if err := w.Check(len(names)); err != nil {
 			return err
 		}
-		// Ask before the calls, because --timeout does not include the time for answering.
+		// Prompt before sending any request, so that the user's time does not count toward --timeout.
 		var agreed []store.Ref
 		first := cli.Each(cmd.Context(), env, names, func(name string) error {
 			ref, err := n.resolve(env, name)
@@ -68,7 +68,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 				}
 				err = writing.ShowDeleted(env, ans)
 				deletedNow := ans.Outcome == mutation.Deleted && !ans.DryRun && !ans.Replayed
-				if ref.Kind == "tenant" && deletedNow || ans.Saved != nil {
+				if (ref.Kind == "tenant" && deletedNow) || ans.Saved != nil {
 					writing.NoteTenantArchive(env, ref.Name, (*cluster.Saved)(ans.Saved), ans.NotSaved)
 				}
 				return err
@@ -86,8 +86,8 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 	return cmd
 }
 
-// confirmDelete asks for confirmation. For a tenant, which is deleted with all its
-// objects, the slug must be typed.
+// confirmDelete prompts for confirmation. Deleting a tenant also deletes all its objects, so the
+// user must type the slug.
 func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.Ref) error {
 	yes := w.Yes || w.DryRun
 	if ref.Kind != "tenant" {
@@ -99,8 +99,8 @@ func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.
 		return err
 	}
 
-	// If counting fails, ask anyway: the deletion itself reports the error, or ignores it.
-	warning := "all its clients, scopes and keys go with it"
+	// If counting fails, prompt anyway: the delete request reports or ignores the same error.
+	warning := "this also deletes all its clients, scopes and keys"
 	if counts, err := CountTenant(ctx, e, ref.Name); err == nil {
 		warning += ": " + output.ContentsText(counts)
 	}

@@ -27,11 +27,12 @@ import (
 
 func newEdit(env *cli.Env, n *noun) *cobra.Command {
 	return &cobra.Command{
-		Use: "edit " + n.arg, Short: "Change a " + n.kind + " in your editor",
-		Long: "Open the manifest of a " + n.kind + " in $VISUAL or $EDITOR. Once the editor is closed, the\n" +
-			"difference is shown, and made after a yes. A field that is deleted from the text goes back\n" +
-			"to its default. If the " + n.kind + " was changed in the meantime, that is exit 5.\n" +
-			"Text that does not become a change is kept in a file.",
+		Use: "edit " + n.arg, Short: "Edit a " + n.kind + " in your editor",
+		Long: "Open the manifest of a " + n.kind + " in $VISUAL or $EDITOR. When you close the editor, the\n" +
+			"command shows the diff and applies it after you confirm. Deleting a field resets it to its\n" +
+			"default.\n\n" +
+			"If the " + n.kind + " was modified while you were editing, the command exits with 5. Edits that\n" +
+			"are not applied are saved in a file.",
 		Args: cli.ExactArgs(n.arg), ValidArgsFunction: cli.CompleteNames(env, n.kind, 1),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			ref, err := n.resolve(env, names[0])
@@ -40,28 +41,28 @@ func newEdit(env *cli.Env, n *noun) *cobra.Command {
 			}
 			if env.CanConfirm(false, "") != nil {
 				name := store.ShellWord(cli.ObjectName(ref))
-				return cli.Usagef("an editor needs a terminal").
-					WithHint("without one: cpctl %s get %s -o yaml > FILE, and cpctl %s update -f FILE", n.kind, name, n.kind)
+				return cli.Usagef("edit requires a terminal").
+					WithHint("in a script, use: cpctl %s get %s -o yaml > FILE, then cpctl %s update -f FILE", n.kind, name, n.kind)
 			}
 			return editObject(cmd.Context(), env, n, ref)
 		},
 	}
 }
 
-// editing is an object whose manifest is in an editor.
+// editing holds the state of one edit session.
 type editing struct {
 	env  *cli.Env
 	noun *noun
 	ref  store.Ref
 
-	path     string // of the text
+	path     string // temporary file with the manifest
 	original []byte
 	before   *manifest.Document
 	revision uint64
 }
 
-// editObject has the user edit the manifest of an object. The file stays if it has text that did
-// not become a change.
+// editObject lets the user edit the manifest of an object. It keeps the temporary file if the
+// file contains edits that were not applied.
 func editObject(ctx context.Context, e *cli.Env, n *noun, ref store.Ref) error {
 	x := &editing{env: e, noun: n, ref: ref}
 	if err := x.open(ctx); err != nil {
@@ -69,8 +70,8 @@ func editObject(ctx context.Context, e *cli.Env, n *noun, ref store.Ref) error {
 	}
 
 	err := x.change(ctx)
-	if text, lost := os.ReadFile(x.path); err != nil && lost == nil && !bytes.Equal(text, x.original) {
-		e.Note("your text is in %s", x.path)
+	if text, readErr := os.ReadFile(x.path); err != nil && readErr == nil && !bytes.Equal(text, x.original) {
+		e.Note("your edits are saved in %s", x.path)
 		return err
 	}
 	return errors.Join(err, os.Remove(x.path))
@@ -104,7 +105,7 @@ func (x *editing) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x.original = append(fmt.Appendf(nil, "# %s. A field that you delete goes back to its default.\n"+
+	x.original = append(fmt.Appendf(nil, "# %s. Deleting a field resets it to its default.\n"+
 		"# All fields: cpctl explain %s\n", cli.ObjectName(x.ref), x.ref.Kind), text...)
 
 	f, err := os.CreateTemp("", fmt.Sprintf("%s-%.80s-*.yaml", x.ref.Kind, store.EscapeName(x.ref.Name))) // mode 0600
@@ -123,20 +124,20 @@ func (x *editing) open(ctx context.Context) error {
 	return err
 }
 
-// change opens the editor until the text is good, and makes the change.
+// change reopens the editor until the manifest is valid, and then applies it.
 func (x *editing) change(ctx context.Context) error {
 	for {
 		if err := x.env.OpenEditor(x.path); err != nil {
 			return err
 		}
 
-		req, seen, err := x.rehearse(ctx)
+		req, preview, err := x.dryRun(ctx)
 		if err == nil {
-			return x.confirm(ctx, req, seen)
+			return x.confirm(ctx, req, preview)
 		}
 		var typed *store.Error
 		if !errors.As(err, &typed) || !slices.Contains([]store.Code{cli.CodeUsage, store.CodeInvalid, store.CodeRefused}, typed.Code) {
-			return err // another text would not help
+			return err // editing again would not help
 		}
 		x.env.ReportError(err, false)
 		if err := x.env.Ask(ctx, false, cli.Question{What: "open the editor again", Local: true}); err != nil {
@@ -145,20 +146,20 @@ func (x *editing) change(ctx context.Context) error {
 	}
 }
 
-// read reads the text.
+// read parses the temporary file.
 func (x *editing) read() (*manifest.Document, error) {
 	docs, err := manifest.Read(x.env, []string{x.path}, manifest.Limits{})
 	if err != nil {
 		return nil, err
 	}
-	if len(docs) != 1 || x.before != nil && docs[0].Ref != x.before.Ref {
-		return nil, cli.Usagef("%s must stay the manifest of %s: its kind and name cannot change", x.path, cli.ObjectName(x.ref))
+	if len(docs) != 1 || (x.before != nil && docs[0].Ref != x.before.Ref) {
+		return nil, cli.Usagef("%s must contain only the manifest of %s: the kind and name cannot be changed", x.path, cli.ObjectName(x.ref))
 	}
 	return docs[0], nil
 }
 
-// rehearse has the leader check what the text changes.
-func (x *editing) rehearse(ctx context.Context) (*mutation.Request, *mutation.Answer, error) {
+// dryRun builds the update request and validates it with a dry run on the leader.
+func (x *editing) dryRun(ctx context.Context) (*mutation.Request, *mutation.Answer, error) {
 	after, err := x.read()
 	if err != nil {
 		return nil, nil, err
@@ -186,17 +187,17 @@ func (x *editing) rehearse(ctx context.Context) (*mutation.Request, *mutation.An
 
 	trial := *req
 	trial.DryRun = true
-	seen, err := x.send(ctx, &trial)
-	return req, seen, after.Locate(err)
+	preview, err := x.send(ctx, &trial)
+	return req, preview, after.Locate(err)
 }
 
-// confirm shows what changes, and changes it after a yes.
-func (x *editing) confirm(ctx context.Context, req *mutation.Request, seen *mutation.Answer) error {
-	if seen.Outcome == mutation.Unchanged {
-		seen.DryRun = false
-		return writing.ShowAnswer(x.env, seen)
+// confirm shows the diff and sends the request if the user confirms.
+func (x *editing) confirm(ctx context.Context, req *mutation.Request, preview *mutation.Answer) error {
+	if preview.Outcome == mutation.Unchanged {
+		preview.DryRun = false
+		return writing.ShowAnswer(x.env, preview)
 	}
-	if err := difference.WriteFields(x.env.Err, x.env.Painter(), seen.Difference); err != nil {
+	if err := difference.WriteFields(x.env.Err, x.env.Painter(), preview.Difference); err != nil {
 		return err
 	}
 	if err := x.env.Confirm(ctx, false, "change "+describeRef(x.ref), "", ""); err != nil {
@@ -207,7 +208,7 @@ func (x *editing) confirm(ctx context.Context, req *mutation.Request, seen *muta
 	if err != nil {
 		return err
 	}
-	ans.Difference = nil // was shown
+	ans.Difference = nil // already shown
 	return writing.ShowAnswer(x.env, ans)
 }
 
@@ -222,8 +223,8 @@ func (x *editing) send(ctx context.Context, req *mutation.Request) (ans *mutatio
 	return ans, err
 }
 
-// mergePatch returns the merge patch (RFC 7396) that makes one object of another. path is that
-// of the objects in a document of a kind.
+// mergePatch returns the merge patch (RFC 7396) that transforms from into to. path is the
+// location of both objects within a document of the given kind.
 func mergePatch(kind, path string, from, to []output.Member) (json.RawMessage, error) {
 	patch := []output.Member{}
 	for _, m := range to {

@@ -14,10 +14,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// nouns are the kinds that create and update take.
+// nouns lists the kinds that support create and update.
 var nouns = []*noun{tenants, clients, scopes}
 
-// FieldFlags are the flags for fields, of all kinds.
+// FieldFlags returns the flags that set fields, for all kinds.
 func FieldFlags() explain.Flags {
 	flags := explain.Flags{}
 	for _, n := range nouns {
@@ -30,11 +30,11 @@ func FieldFlags() explain.Flags {
 func NewExplain(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "explain [KIND | FIELD]", Short: "Explain the fields of tenants, clients, scopes and keys",
-		Long: `Explain a kind of document, or one of its fields: what it means to an authorization server,
-which values it takes, its default, and how to give it. No server is asked.
+		Long: `Explain a kind of object or one of its fields: its meaning to an authorization server, its
+allowed values, its default, and how to set it. This command does not contact a server.
 
-A field may be named in full (client.redirect_uris), by its name alone, by the flag that
-gives it, or by what other products call it.`,
+You can identify a field by its full name (client.redirect_uris), its short name, the flag
+that sets it, or the name that other products use for it.`,
 		Example: `  cpctl explain client
   cpctl explain client.redirect_uris
   cpctl explain tenant.token_policy
@@ -51,7 +51,7 @@ gives it, or by what other products call it.`,
 	flags := FieldFlags()
 	asked := addFieldFlags(cmd, flags)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
-		found, err := explained(args, asked())
+		found, err := resolveSubject(args, asked())
 		if err != nil {
 			return err
 		}
@@ -60,17 +60,17 @@ gives it, or by what other products call it.`,
 	return cmd
 }
 
-// addFieldFlags lets a command take the flags of create and update for the fields that they
-// give. It returns the names of those fields that were asked for.
+// addFieldFlags adds the field flags of create and update to cmd as hidden Boolean flags. The
+// returned function lists the fields whose flags were passed.
 func addFieldFlags(cmd *cobra.Command, flags explain.Flags) (asked func() []string) {
 	given := map[string]*bool{}
-	names := map[string][]string{} // of the fields, by flag
+	names := map[string][]string{} // field names by flag
 	for _, n := range nouns {
 		for path, own := range flags[n.kind] {
 			for _, flag := range own {
 				names[flag] = append(names[flag], n.kind+"."+path)
 				if given[flag] == nil {
-					given[flag] = cmd.Flags().Bool(flag, false, "the field of --"+flag)
+					given[flag] = cmd.Flags().Bool(flag, false, "explain the field set by --"+flag)
 					cmd.Flags().Lookup(flag).Hidden = true
 				}
 			}
@@ -89,14 +89,14 @@ func addFieldFlags(cmd *cobra.Command, flags explain.Flags) (asked func() []stri
 	}
 }
 
-// explanation is what was asked about: all kinds, one kind, or some fields.
+// explanation is the subject to explain: one kind, some fields, or all kinds if empty.
 type explanation struct {
 	kind   *fields.Kind
 	fields []fields.Field
 }
 
-// explained finds what an argument or flags name.
-func explained(args, flagged []string) (explanation, error) {
+// resolveSubject resolves the argument and the field flags to a kind or a list of fields.
+func resolveSubject(args, flagged []string) (explanation, error) {
 	var found []fields.Field
 	for _, name := range flagged {
 		if len(args) == 0 || strings.HasPrefix(name, args[0]+".") {
@@ -115,14 +115,14 @@ func explained(args, flagged []string) (explanation, error) {
 		return explanation{fields: found}, nil
 	}
 
-	err := cli.Usagef("there is no kind or field %q", args[0])
+	err := cli.Usagef("unknown kind or field %q", args[0])
 	if near := fields.Suggest("", args[0]); near != "" {
 		return explanation{}, err.WithHint("did you mean %q?", near)
 	}
 	return explanation{}, err.WithHint("see: cpctl explain")
 }
 
-// fieldList is the JSON of explain.
+// fieldList is the JSON output of "cpctl explain".
 type fieldList struct {
 	FormatVersion string         `json:"format_version"`
 	Kind          string         `json:"kind"` // field_list

@@ -20,10 +20,10 @@ func newGet(env *cli.Env, n *noun) *cobra.Command {
 	read := reading.NewFlags(cmd)
 	from := reading.NewFromFlag(env, cmd)
 	var revision uint64
-	cmd.Flags().Var((*cli.Count)(&revision), "revision", "show it as it was at revision `N`; see cpctl history")
+	cmd.Flags().Var((*cli.Count)(&revision), "revision", "show the object as of revision `N`; see cpctl history")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		if revision > 0 && from.Path != "" {
-			return cli.Usagef("--revision is about the history of the cluster, and does not go with --from")
+			return cli.Usagef("--revision reads the cluster's history and cannot be used with --from")
 		}
 		return from.Read(func(ctx context.Context, c reading.Source) error {
 			return cli.Each(ctx, env, names, func(name string) error {

@@ -24,9 +24,9 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 	from := reading.NewFromFlag(env, cmd)
 	arrange := reading.NewListFlags(cmd, n.layout)
 	fs := cmd.Flags()
-	fs.StringArrayVarP(&labels, "selector", "l", nil, "only those with label `KEY=VALUE` (repeatable: all must match)")
-	fs.IntVar(&args.Limit, "limit", 0, "at most `N`; 0 is all")
-	fs.StringVar(&args.Continue, "continue", "", "continue after the `TOKEN` that a list with --limit gave")
+	fs.StringArrayVarP(&labels, "selector", "l", nil, "filter by label `KEY=VALUE` (repeatable: all must match)")
+	fs.IntVar(&args.Limit, "limit", 0, "list at most `N` objects; 0 means no limit")
+	fs.StringVar(&args.Continue, "continue", "", "fetch the next page, using the `TOKEN` printed by a list with --limit")
 	if n.inTenant() {
 		arrange.AddAllTenants(cmd)
 	}
@@ -39,7 +39,7 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 			return err
 		}
 		if args.Continue != "" && (arrange.All || arrange.Sort != "") {
-			return cli.Usagef("--continue follows the order of the names in one tenant, without --sort and --all-tenants")
+			return cli.Usagef("--continue cannot be used with --sort or --all-tenants")
 		}
 
 		args.Labels, err = input.Selector(labels)
@@ -63,7 +63,7 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 
 // listNoun prints the documents of a kind, or one page of them.
 func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args cluster.ListRequest, read *reading.Flags, arrange *reading.ListFlags) error {
-	// 1. The documents. The first ones of an order are known once all are.
+	// 1. Read the documents. Sorting needs all of them, so the limit is then applied locally.
 	limit := args.Limit
 	if arrange.All || arrange.Sort != "" {
 		args.Limit = 0
@@ -74,7 +74,7 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 	}
 	reading.NoteAge(e, read, r.ReadInfo)
 
-	// 2. In their order.
+	// 2. Sort and truncate.
 	objects := make([]reading.Listed, len(r.Items))
 	for i, item := range r.Items {
 		objects[i] = reading.Listed{Name: cli.ObjectName(output.RefOf(item)), Document: item}
@@ -89,13 +89,13 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 		objects = objects[:limit]
 	}
 
-	// 3. As they are asked for.
+	// 3. Print in the requested format.
 	l := cli.Listing{Kind: n.kind + "_list", Index: r.Index, Continue: r.Continue}
 	if err := arrange.Print(e, l, n.plural, objects); err != nil {
 		return err
 	}
 	if r.Continue != "" {
-		e.Note("there are more: --continue %s", store.ShellWord(r.Continue))
+		e.Note("for the next page: --continue %s", store.ShellWord(r.Continue))
 	}
 	if left > 0 {
 		e.Note("%d more; to see them, raise --limit", left)

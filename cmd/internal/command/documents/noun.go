@@ -20,23 +20,23 @@ type noun struct {
 	kind, plural string
 	arg          string // placeholder for its name: SLUG
 	member       string // field with the name: slug
-	example      string // flags for the example of create
+	example      string // examples in the help for create
 	optional     bool   // create generates a name if none is given
 
 	create, update, delete mutation.Op
 
-	enable, disable string // patches of these commands; "" if there are none
+	enable, disable string // merge patches for enable and disable; "" if unsupported
 
-	fields func(*input.Fields)                          // flags for its fields
-	layout listing.Layout                               // of a list
-	erase  func(*cobra.Command) func(*mutation.Request) // adds flags to delete; may be nil
+	fields      func(*input.Fields)                          // flags for its fields
+	layout      listing.Layout                               // columns for list
+	deleteFlags func(*cobra.Command) func(*mutation.Request) // adds flags to delete; may be nil
 }
 
 // inTenant reports whether objects of this kind belong to a tenant.
 func (n *noun) inTenant() bool { return n.kind != "tenant" }
 
-// resolve returns the object that an argument names: by its name in the tenant of -t, by
-// TENANT/NAME, or in full as -o name prints it.
+// resolve returns the object that arg refers to. arg is a bare name in the current tenant,
+// TENANT/NAME, or the full name that -o name prints.
 func (n *noun) resolve(e *cli.Env, arg string) (store.Ref, error) {
 	ref, full, err := n.fullName(e, arg)
 	if err != nil {
@@ -44,10 +44,10 @@ func (n *noun) resolve(e *cli.Env, arg string) (store.Ref, error) {
 	}
 	if full {
 		if n.inTenant() && e.Flags.TenantGiven && e.Flags.Tenant != ref.Tenant {
-			return ref, cli.Usagef("%s is not in tenant %q", arg, e.Flags.Tenant).WithHint("leave out -t, or the tenant in the name")
+			return ref, cli.Usagef("%s is not in tenant %q", arg, e.Flags.Tenant).WithHint("omit -t, or remove the tenant from the name")
 		}
 		if !n.inTenant() {
-			ref.Name = ref.Tenant // requests have the slug as the name too
+			ref.Name = ref.Tenant // requests also use the slug as the name
 		}
 		return ref, nil
 	}
@@ -63,8 +63,8 @@ func (n *noun) resolve(e *cli.Env, arg string) (store.Ref, error) {
 	return store.Ref{Kind: n.kind, Tenant: tenant, Name: arg}, n.checkBareName(arg)
 }
 
-// fullName returns the object of a name with its tenant, false if the name has none. The name
-// of a scope may contain slashes: its first part is the tenant only if no other is known.
+// fullName parses a name that includes its tenant, and reports false for a bare name. Scope names
+// may contain slashes, so their first segment is taken as the tenant only if no tenant is set.
 func (n *noun) fullName(e *cli.Env, arg string) (store.Ref, bool, error) {
 	ref, err := store.ParseRef(arg)
 	if err == nil && ref.Kind == n.kind {
@@ -82,16 +82,16 @@ func (n *noun) fullName(e *cli.Env, arg string) (store.Ref, bool, error) {
 	return ref, s.Value == "", err
 }
 
-// checkBareName refuses the full name of another object. The name of a scope may
-// contain slashes.
+// checkBareName rejects a name that contains a slash, such as the full name of another kind of
+// object. Scope names may contain slashes.
 func (n *noun) checkBareName(arg string) error {
 	if n.kind != "scope" && strings.Contains(arg, "/") {
-		return cli.Usagef("%q does not name a %s", arg, n.kind)
+		return cli.Usagef("%q is not a valid %s name", arg, n.kind)
 	}
 	return nil
 }
 
-// describeRef returns an object for a sentence: client "web" of tenant "acme".
+// describeRef formats ref for use in a message, for example: client "web" of tenant "acme".
 func describeRef(ref store.Ref) string {
 	if ref.Kind == "tenant" {
 		return "tenant " + string(output.Quoted(ref.Name))
@@ -99,7 +99,7 @@ func describeRef(ref store.Ref) string {
 	return ref.Kind + " " + string(output.Quoted(ref.Name)) + " of tenant " + string(output.Quoted(ref.Tenant))
 }
 
-// nounCommand returns the command of a noun with the common verbs and further ones.
+// nounCommand returns the command group for n, with the common subcommands followed by more.
 func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *cobra.Command {
 	verbs := []*cobra.Command{newCreate(env, n), newGet(env, n), newList(env, n), newUpdate(env, n), newEdit(env, n), newDelete(env, n)}
 	if n.enable != "" {
@@ -108,8 +108,8 @@ func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *c
 	return cli.Group(&cobra.Command{Use: n.kind, Aliases: []string{n.plural}, Short: short}, append(verbs, more...)...)
 }
 
-// fillRequest sets the document, the fields from flags, which override it, and the name
-// in a request.
+// fillRequest fills in the request from the name, the manifest and the field flags. Flags
+// override the manifest.
 func (n *noun) fillRequest(e *cli.Env, in *input.Fields, s *input.Subject) error {
 	var patch []output.Member
 	if s.Document != nil {
@@ -135,7 +135,7 @@ func (n *noun) fillRequest(e *cli.Env, in *input.Fields, s *input.Subject) error
 	return readSettingSecrets(e, s.Request)
 }
 
-// readSettingSecrets reads the files of secrets that a request is to bring into settings.
+// readSettingSecrets reads the secret files that the settings in req refer to.
 func readSettingSecrets(e *cli.Env, req *mutation.Request) (err error) {
 	req.Patch, err = manifest.ReadSettingSecrets(e, req.Patch)
 	for i := range req.Set {
@@ -153,7 +153,7 @@ func readReferencedSecret(e *cli.Env, s *input.Subject) error {
 		return nil
 	}
 	if s.Request.Op != mutation.OpClientCreate {
-		e.Note("%s: client_secret has no effect on a client that exists; to change it: cpctl client secret rotate", s.Document.Where())
+		e.Note("%s: client_secret is ignored for an existing client; to change the secret: cpctl client secret rotate", s.Document.Where())
 		return nil
 	}
 
@@ -165,7 +165,7 @@ func readReferencedSecret(e *cli.Env, s *input.Subject) error {
 	return nil
 }
 
-// withMeta adds the age to a row, and all other metadata in the format wide.
+// withMeta appends the age column, and the metadata columns that -o wide shows.
 func withMeta(columns ...listing.Column) []listing.Column {
 	return append(columns,
 		listing.Column{Title: "LABELS", Field: "labels", Shown: listing.Wide},

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NewSchema prints what package fields makes. The schema is JSON whatever -o says.
+// NewSchema returns the command "cpctl schema". It always prints JSON, regardless of -o.
 func NewSchema(env *cli.Env) *cobra.Command {
 	var kinds []string
 	for _, n := range nouns {
@@ -20,25 +20,25 @@ func NewSchema(env *cli.Env) *cobra.Command {
 
 	return &cobra.Command{
 		Use: "schema KIND", Short: "Print the JSON Schema of manifests",
-		Long: `Print the JSON Schema (2020-12) of the documents of a kind: ` + strings.Join(kinds, ", ") + `.
-Editors complete and check manifests with it, and a CI job can check them without a cluster.
-In a YAML file this line names the schema for editors with yaml-language-server:
+		Long: `Print the JSON Schema (2020-12) for one kind of manifest: ` + strings.Join(kinds, ", ") + `.
+Editors use the schema to complete and validate manifests, and CI jobs can use it without a
+cluster. For editors with yaml-language-server, add this line to a YAML file:
 
   # yaml-language-server: $schema=client.schema.json
 
-Whether a scope exists, and what the tenant's policy allows, only the cluster knows: see
---dry-run of create and update.`,
+The schema cannot check whether a scope exists or what the tenant's policy allows. To check
+those, use create or update with --dry-run.`,
 		Example: "  cpctl schema client > client.schema.json",
 		Args:    cli.ExactArgs("KIND"), ValidArgs: kinds,
 		RunE: func(_ *cobra.Command, args []string) error {
 			kind := strings.TrimSuffix(args[0], "s")
 			schema := fields.Schema(kind)
 			if schema == nil {
-				err := cli.Usagef("there is no schema of %q", args[0])
+				err := cli.Usagef("no schema for kind %q", args[0])
 				if near := store.Suggest(kind, kinds); near != "" {
 					return err.WithHint("did you mean %q?", near)
 				}
-				return err.WithHint("there is one of: %s", strings.Join(kinds, ", "))
+				return err.WithHint("valid kinds: %s", strings.Join(kinds, ", "))
 			}
 
 			text, err := output.JSON(schema)

@@ -12,36 +12,36 @@ import (
 
 var scopes = &noun{
 	kind: "scope", plural: "scopes", arg: "NAME", member: "name",
-	example: `orders:read -t acme --display-name "Read orders" --claim orders_tier`,
+	example: `  cpctl scope create orders:read -t acme --display-name "Read orders" --claim orders_tier`,
 	create:  mutation.OpScopeCreate, update: mutation.OpScopeUpdate, delete: mutation.OpScopeDelete,
 	fields: func(in *input.Fields) {
-		in.Text("display-name", "display_name", "name to show")
-		in.Text("description", "description", "what it allows, for people")
-		in.List("claim", "claims", "`CLAIM` that it puts into tokens (repeatable)")
-		in.List("depends-on", "depends_on", "`SCOPE` that it needs (repeatable)")
-		in.Switch("default", "default", "granted when a client asks for no scope")
-		in.Choice("consent", "consent", "whether users are asked", "required", "implicit", "never")
+		in.Text("display-name", "display_name", "display name")
+		in.Text("description", "description", "human-readable description of what the scope allows")
+		in.List("claim", "claims", "`CLAIM` that the scope adds to tokens (repeatable)")
+		in.List("depends-on", "depends_on", "`SCOPE` that this scope requires (repeatable)")
+		in.Switch("default", "default", "grant this scope when a client requests none")
+		in.Choice("consent", "consent", "whether users must consent", "required", "implicit", "never")
 		in.CompleteList("depends-on", "scope")
 	},
-	layout: scopeLayout,
-	erase:  detachMode,
+	layout:      scopeLayout,
+	deleteFlags: detachMode,
 }
 
 // NewScope returns the command "cpctl scope".
 func NewScope(env *cli.Env) *cobra.Command {
-	return nounCommand(env, scopes, "Scopes: what a client may ask for")
+	return nounCommand(env, scopes, "Manage OAuth scopes")
 }
 
 // detachMode adds --mode, which decides whether a scope in use is kept or removed from
 // the documents that use it.
 func detachMode(cmd *cobra.Command) func(*mutation.Request) {
 	mode := &cli.Choice{Value: "restrict", Words: []string{"restrict", "detach"}}
-	cmd.Flags().Var(mode, "mode", "a scope in use: `MODE` restrict refuses, detach takes it from its users")
+	cmd.Flags().Var(mode, "mode", "`MODE` for a scope in use: restrict fails, detach removes it from the objects that use it")
 	cli.CompleteFlag(cmd, "mode", cli.CompleteWords(mode.Words...))
 	return func(req *mutation.Request) { req.Detach = mode.Value == "detach" }
 }
 
-// scopeLayout is how scopes are listed.
+// scopeLayout defines the columns of "scope list".
 var scopeLayout = listing.Layout{Document: store.Scope{}, Example: "depends_on", Columns: withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "NAME", Field: "name", Shown: listing.Always},

@@ -12,23 +12,23 @@ import (
 
 var tenants = &noun{
 	kind: "tenant", plural: "tenants", arg: "SLUG", member: "slug",
-	example: `acme --display-name "Acme Inc."`,
+	example: `  cpctl tenant create acme --display-name "Acme Inc."`,
 	create:  mutation.OpTenantCreate, update: mutation.OpTenantUpdate, delete: mutation.OpTenantDelete,
 	enable: `{"state":"active"}`, disable: `{"state":"suspended"}`,
 	fields: func(in *input.Fields) {
-		in.Text("display-name", "display_name", "name to show")
-		in.Text("issuer", "issuer", "issuer `URL` of its tokens (https)")
-		in.Choice("state", "state", "whether it is in use", "active", "suspended")
+		in.Text("display-name", "display_name", "display name")
+		in.Text("issuer", "issuer", "issuer `URL` for the tenant's tokens (https)")
+		in.Choice("state", "state", "tenant state", "active", "suspended")
 	},
 	layout: tenantLayout,
 }
 
 // NewTenant returns the command "cpctl tenant".
 func NewTenant(env *cli.Env) *cobra.Command {
-	return nounCommand(env, tenants, "Tenants: the customers of the platform")
+	return nounCommand(env, tenants, "Manage tenants")
 }
 
-// tenantLayout is how tenants are listed.
+// tenantLayout defines the columns of "tenant list".
 var tenantLayout = listing.Layout{Document: store.Tenant{}, Example: "key_policy.alg", Columns: withMeta(
 	listing.Column{Title: "SLUG", Field: "slug", Shown: listing.Always},
 	listing.Column{Title: "STATE", Field: "state", Shown: listing.Always},

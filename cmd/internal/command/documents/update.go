@@ -19,11 +19,11 @@ import (
 
 func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "update [" + n.arg + "]...", Short: "Change fields of a " + n.kind,
-		Long: "Change the given fields and keep the others. A repeatable flag replaces the whole\n" +
-			"list; --add and --remove change one element of it. In a document (-f FILE), null resets\n" +
-			"a field to its default, and \"revision\" works like --if-revision. With -f FILE the name\n" +
-			"may be left out: it is in the document.",
+		Use: "update [" + n.arg + "]...", Short: "Update a " + n.kind,
+		Long: "Update the given fields and keep the others. A repeatable flag replaces the whole list; use\n" +
+			"--add and --remove to change a single element.\n\n" +
+			"In a manifest (-f FILE), null resets a field to its default, and \"revision\" works like\n" +
+			"--if-revision. You can omit the name if the manifest contains it.",
 		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
 	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
@@ -51,7 +51,7 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 				return err
 			}
 			if s.Request.Patch == nil && s.Request.Set == nil && s.Request.Add == nil && s.Request.Remove == nil {
-				return cli.Usagef("nothing to change").WithHint("give a field, -f FILE or --set PATH=VALUE; see: %s --help", cmd.CommandPath())
+				return cli.Usagef("nothing to change").WithHint("pass a field flag, -f FILE or --set PATH=VALUE; see: %s --help", cmd.CommandPath())
 			}
 			return nil
 		})
@@ -77,8 +77,8 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 	return cmd
 }
 
-// noteReplacedLists names the elements that lists have lost to a flag such as --redirect-uri. They may
-// have been meant to stay.
+// noteReplacedLists reports the elements that were dropped because a flag such as --redirect-uri
+// replaced a whole list. The user may have meant to append.
 func noteReplacedLists(e *cli.Env, in *input.Fields, ans *mutation.Answer) {
 	for _, f := range ans.Difference {
 		if len(f.Removed) == 0 || !in.ReplacesList(f.Path) {
@@ -88,11 +88,11 @@ func noteReplacedLists(e *cli.Env, in *input.Fields, ans *mutation.Answer) {
 		if len(f.Added) > 0 {
 			added = difference.Elements(f.Added[:1])
 		}
-		e.Note("%s is replaced and loses %s; to add to the list: --add %s", f.Path, difference.Elements(f.Removed), store.ShellWord(f.Path+"="+added))
+		e.Note("replacing %s removes %s; to append instead: --add %s", f.Path, difference.Elements(f.Removed), store.ShellWord(f.Path+"="+added))
 	}
 }
 
-// newPatch returns a command that makes one change, such as "client disable".
+// newPatch returns a command that applies a fixed patch, such as "client disable".
 func newPatch(env *cli.Env, n *noun, verb, patch string) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: verb + " " + n.arg + "...", Short: strings.ToUpper(verb[:1]) + verb[1:] + " a " + n.kind,

@@ -1,8 +1,7 @@
-// Package lint finds values in the documents of tenants that are allowed and should still be
-// changed, such as a secret that is years old.
+// Package lint finds settings that are valid but should be changed, such as a secret that is
+// years old.
 //
-// It does no I/O and reads no clock. Check is where to begin reading, and rules has the
-// rules.
+// It does no I/O and does not read the clock. Start reading at [Check]; the rules are in rules.go.
 package lint
 
 import (
@@ -13,8 +12,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Documents is what Check looks at. Documents of a tenant that is not among the tenants are
-// checked too, without the rules that need its policy.
+// Documents is the input to [Check]. Documents whose tenant is not in Tenants are still checked,
+// except by rules that need the tenant's policy.
 type Documents struct {
 	Tenants []*store.Tenant
 	Scopes  []*store.Scope
@@ -24,23 +23,23 @@ type Documents struct {
 	// OtherTenants are not checked themselves, but rules that compare tenants take them into account.
 	OtherTenants []*store.Tenant
 
-	// Manifests says that the documents are as people write them: they have no secrets, and
-	// the cluster may have others.
+	// Manifests indicates that the documents come from manifests. They then have no secrets, and
+	// the cluster may contain additional objects.
 	Manifests bool
 }
 
-// Finding is something to be put right.
+// Finding is a problem reported by a rule.
 type Finding struct {
 	Rule    string `json:"rule"`
 	Object  string `json:"object"`         // client/acme/web
 	Message string `json:"message"`        // one sentence: what to do, and why
-	File    string `json:"file,omitempty"` // of a manifest; Check leaves it empty
+	File    string `json:"file,omitempty"` // source of the manifest; Check leaves it empty
 
 	// Warning marks a finding that counts for --exit-code only with --strict.
 	Warning bool `json:"warning,omitempty"`
 }
 
-// Check returns the findings of all rules at a time, sorted by object and rule.
+// Check runs all rules as of now and returns the findings, sorted by object and rule.
 func Check(docs Documents, now time.Time) []Finding {
 	c := &check{Documents: docs, now: now}
 	all := rules
@@ -63,11 +62,11 @@ func Check(docs Documents, now time.Time) []Finding {
 	return c.findings
 }
 
-// check is a run of the rules.
+// check holds the state of one call to [Check].
 type check struct {
 	Documents
 	now      time.Time
-	rule     string // that runs
+	rule     string // name of the current rule
 	warning  bool   // whether that rule is one of warningRules
 	findings []Finding
 }
@@ -76,5 +75,5 @@ func (c *check) add(object store.Ref, message string) {
 	c.findings = append(c.findings, Finding{Rule: c.rule, Object: object.String(), Message: message, Warning: c.warning})
 }
 
-// days is how long ago a moment is.
+// days returns the number of whole days since t.
 func (c *check) days(t store.Time) int { return int(c.now.Sub(t.Std()) / (24 * time.Hour)) }

@@ -9,17 +9,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// refusedValues finds stored values that a request could not bring in any more. They stay
-// readable, since no cluster could start otherwise.
+// refusedValues finds stored values that current validation would reject. Such values remain
+// readable, because a cluster that contains them could not start otherwise.
 func refusedValues(c *check) {
-	if c.Manifests { // diff and apply say the rest
+	if c.Manifests { // diff and apply report other invalid values
 		c.refusedSecrets()
 		return
 	}
 
 	for _, t := range c.Tenants {
 		if t.FormatVersion == "" {
-			continue // not a whole document
+			continue // incomplete document
 		}
 		given := *t
 		given.Settings = withoutSealed(t.Settings)
@@ -48,7 +48,7 @@ func refusedValues(c *check) {
 func (c *check) refusedSecrets() {
 	for _, t := range c.Tenants {
 		if len(t.Settings) > 0 {
-			patch, _ := json.Marshal(map[string]any{"slug": "new", "settings": withoutSealed(t.Settings)}) // they were JSON
+			patch, _ := json.Marshal(map[string]any{"slug": "new", "settings": withoutSealed(t.Settings)}) // cannot fail: the settings are valid JSON
 			_, err := store.CompleteTenant(nil, patch)
 			c.addRefused(store.Ref{Kind: "tenant", Tenant: t.Slug}, err)
 		}
@@ -62,25 +62,25 @@ func (c *check) refusedSecrets() {
 	}
 }
 
-// addRefused adds a finding for each fault of a document.
+// addRefused adds a finding for each field error in err.
 func (c *check) addRefused(object store.Ref, err error) {
 	var refusal *store.Error
 	if !errors.As(err, &refusal) {
 		return
 	}
 	for _, f := range refusal.Fields {
-		c.add(object, fmt.Sprintf("Change %s, because a new %s would be refused: it %s.", f.Path, object.Kind, f.Message))
+		c.add(object, fmt.Sprintf("Change %s, because a new %s would be rejected: it %s.", f.Path, object.Kind, f.Message))
 	}
 }
 
-// withoutSealed returns settings without the secrets in them, which a new document cannot take
-// over from another one.
+// withoutSealed returns settings without their encrypted secrets, which are not valid input for a
+// new document.
 func withoutSealed(settings map[string]json.RawMessage) map[string]json.RawMessage {
 	return withoutSealedToDepth(settings, jsontree.MaxDepth)
 }
 
-// withoutSealedToDepth implements withoutSealed. Each level parses its text again, so it
-// stops at the depth from which a document is invalid anyway.
+// withoutSealedToDepth implements withoutSealed. Each nesting level parses its JSON again, so the
+// recursion stops at the depth beyond which a document is invalid anyway.
 func withoutSealedToDepth(settings map[string]json.RawMessage, depth int) map[string]json.RawMessage {
 	if depth == 0 {
 		return settings

@@ -10,13 +10,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rule is one rule. Its name stays, because scripts select findings by it.
+// rule is a lint rule. Its name must not change, because scripts select findings by name.
 type rule struct {
 	name string
 	find func(*check)
 }
 
-// rules hold for manifests, too.
+// rules apply to both the cluster and manifests.
 var rules = []rule{
 	{"http-redirect-uri", httpRedirectURIs},
 	{"no-pkce", publicClientsWithoutPKCE},
@@ -29,7 +29,7 @@ var rules = []rule{
 	{"refused-value", refusedValues},
 }
 
-// clusterRules look at the cluster alone: a manifest leaves what it does not name as it is.
+// clusterRules apply only to the cluster, because a field omitted from a manifest may still be set.
 var clusterRules = []rule{
 	{"no-cors-origin", browserClientsWithoutOrigin},
 	{"no-secret", clientsWithoutSecret},
@@ -56,7 +56,7 @@ func clientRef(d *store.Client) store.Ref {
 	return store.Ref{Kind: "client", Tenant: d.Tenant, Name: d.ClientID}
 }
 
-// httpRedirectURIs finds redirect URIs over which a code can be read on its way (RFC 9700
+// httpRedirectURIs finds redirect URIs that expose authorization codes in transit (RFC 9700
 // section 2.6).
 func httpRedirectURIs(c *check) {
 	for _, client := range c.Clients {
@@ -65,12 +65,12 @@ func httpRedirectURIs(c *check) {
 			if err != nil || u.Scheme != "http" || isLoopback(u.Hostname()) {
 				continue
 			}
-			c.add(clientRef(client), fmt.Sprintf("Change %s to https, because others can read what is sent over http.", uri))
+			c.add(clientRef(client), fmt.Sprintf("Change %s to https, because http traffic can be intercepted.", uri))
 		}
 	}
 }
 
-// isLoopback knows the loopback hosts that redirect URIs may have (RFC 8252 section 7.3).
+// isLoopback reports whether host is a loopback host for redirect URIs (RFC 8252 section 7.3).
 func isLoopback(host string) bool {
 	return host == "127.0.0.1" || host == "::1" || host == "localhost"
 }
@@ -78,13 +78,13 @@ func isLoopback(host string) bool {
 func publicClientsWithoutPKCE(c *check) {
 	for _, client := range c.Clients {
 		if client.TokenEndpointAuthMethod == store.AuthNone && !client.RequirePKCE {
-			c.add(clientRef(client), "Set require_pkce to true, because nothing else protects the codes of a public client.")
+			c.add(clientRef(client), "Set require_pkce to true, because nothing else protects a public client's authorization codes.")
 		}
 	}
 }
 
-// browserClientsWithoutOrigin finds applications in the browser whose scripts cannot read what a token
-// endpoint answers. Clients of strangers are left out: an operator does not know where their pages are.
+// browserClientsWithoutOrigin finds browser apps that CORS prevents from reading token responses.
+// It skips self-registered clients, because an operator does not know their origins.
 func browserClientsWithoutOrigin(c *check) {
 	for _, client := range c.Clients {
 		inBrowser := client.ApplicationType == "web" && client.TokenEndpointAuthMethod == store.AuthNone
@@ -92,14 +92,14 @@ func browserClientsWithoutOrigin(c *check) {
 			continue
 		}
 		if origin := firstOrigin(client.RedirectURIs); origin != "" {
-			c.add(clientRef(client), fmt.Sprintf("Name the origin of its pages with %q, because a browser asks for it before it gets tokens.",
+			c.add(clientRef(client), fmt.Sprintf("Allow the app's origin with %q, because browsers block token responses without CORS.",
 				"cpctl client update "+client.ClientID+" -t "+client.Tenant+" --add allowed_cors_origins="+origin))
 		}
 	}
 }
 
-// firstOrigin returns the origin of the first redirect URI that is not on the loopback interface,
-// where command-line programs listen too.
+// firstOrigin returns the origin of the first non-loopback redirect URI. Loopback URIs may belong
+// to command-line programs rather than browser apps.
 func firstOrigin(uris []string) string {
 	for _, uri := range uris {
 		if u, err := url.Parse(uri); err == nil && u.Host != "" && !isLoopback(u.Hostname()) {
@@ -109,8 +109,8 @@ func firstOrigin(uris []string) string {
 	return ""
 }
 
-// importedClientsStillDisabled finds clients that "cpctl import" has disabled until they get
-// their redirect URIs.
+// importedClientsStillDisabled finds clients that "cpctl import" disabled because they had no
+// usable redirect URI.
 func importedClientsStillDisabled(c *check) {
 	for _, client := range c.Clients {
 		if client.Enabled {
@@ -118,14 +118,14 @@ func importedClientsStillDisabled(c *check) {
 		}
 		invalid := slices.ContainsFunc(client.RedirectURIs, func(uri string) bool { return strings.HasSuffix(uri, ".invalid/") })
 		if invalid || client.Annotations["import.disabled"] != "" {
-			c.add(clientRef(client), "Put right redirect_uris and take out \"enabled: false\", because the client was imported as disabled.")
+			c.add(clientRef(client), "Fix redirect_uris and remove \"enabled: false\", because the client was imported as disabled.")
 		}
 	}
 }
 
-// unusedScopes finds scopes that no client may ask for, neither directly nor through
-// another scope. Among manifests a scope counts only if there are clients of its tenant,
-// since the others may be elsewhere.
+// unusedScopes finds scopes that no client may request, either directly or as a dependency. In
+// manifests, a scope is reported only if they include a client of its tenant, since the clients
+// may be defined elsewhere.
 func unusedScopes(c *check) {
 	type name struct{ tenant, scope string }
 	used := map[name]bool{}
@@ -135,7 +135,7 @@ func unusedScopes(c *check) {
 		needs[name{s.Tenant, s.Name}] = s.DependsOn
 	}
 
-	// 1. What clients may ask for or are given, with what that depends on.
+	// 1. Mark the scopes that clients may request or get by default, and their dependencies.
 	var use func(tenant, scope string)
 	use = func(tenant, scope string) {
 		n := name{tenant, scope}
@@ -159,22 +159,22 @@ func unusedScopes(c *check) {
 		}
 	}
 	for _, s := range c.Scopes {
-		if s.Default || isGiven(s) {
+		if s.Default || isBuiltIn(s) {
 			use(s.Tenant, s.Name)
 		}
 	}
 
-	// 2. The rest.
+	// 2. Report the unmarked scopes.
 	for _, s := range c.Scopes {
-		if used[name{s.Tenant, s.Name}] || c.Manifests && !hasClients[s.Tenant] {
+		if used[name{s.Tenant, s.Name}] || (c.Manifests && !hasClients[s.Tenant]) {
 			continue
 		}
-		c.add(store.Ref{Kind: "scope", Tenant: s.Tenant, Name: s.Name}, "Delete the scope or add it to a client, because no client may ask for it.")
+		c.add(store.Ref{Kind: "scope", Tenant: s.Tenant, Name: s.Name}, "Delete the scope or add it to a client, because no client may request it.")
 	}
 }
 
-// isGiven reports whether every tenant has the scope from the start.
-func isGiven(s *store.Scope) bool {
+// isBuiltIn reports whether s is one of the scopes that every tenant starts with.
+func isBuiltIn(s *store.Scope) bool {
 	return s.System || slices.ContainsFunc(store.SystemScopes(s.Tenant), func(given *store.Scope) bool { return given.Name == s.Name })
 }
 
@@ -189,7 +189,7 @@ func clientsWithoutSecret(c *check) {
 			return s.ExpiresAt == 0 || s.ExpiresAt.Std().After(c.now)
 		})
 		if usesSecret(client) && !valid {
-			c.add(clientRef(client), fmt.Sprintf("Make a secret with %q, because the client authenticates with %s and has none.",
+			c.add(clientRef(client), fmt.Sprintf("Generate a secret with %q, because the client authenticates with %s and has none.",
 				rotateSecret(client), client.TokenEndpointAuthMethod))
 		}
 	}
@@ -201,7 +201,7 @@ func oldSecrets(c *check) {
 			if !usesSecret(client) || s.State != store.SecretActive || s.CreatedAt == 0 || c.now.Sub(s.CreatedAt.Std()) <= longestSecretAge {
 				continue
 			}
-			c.add(clientRef(client), fmt.Sprintf("Replace the secret %s with %q, because it is %d days old.", s.ID, rotateSecret(client), c.days(s.CreatedAt)))
+			c.add(clientRef(client), fmt.Sprintf("Rotate secret %s with %q, because it is %d days old.", s.ID, rotateSecret(client), c.days(s.CreatedAt)))
 		}
 	}
 }
@@ -210,8 +210,7 @@ func rotateSecret(client *store.Client) string {
 	return "cpctl client secret rotate " + client.ClientID + " -t " + client.Tenant
 }
 
-// oldKeys finds active keys that have signed for longer than the policy of their tenant
-// allows.
+// oldKeys finds signing keys that have been active for longer than the tenant's rotation period.
 func oldKeys(c *check) {
 	periods := map[string]store.Duration{}
 	for _, t := range c.Tenants {
@@ -226,20 +225,20 @@ func oldKeys(c *check) {
 				continue
 			}
 			c.add(store.Ref{Kind: "key", Tenant: set.Tenant, Name: key.KID},
-				fmt.Sprintf("Replace the key with %q, because it has signed for %d days and key_policy.rotation_period is %s.",
+				fmt.Sprintf("Rotate the key with %q, because it has been active for %d days and key_policy.rotation_period is %s.",
 					"cpctl key rotate -t "+set.Tenant, c.days(since), period))
 		}
 	}
 }
 
-// tenantsWithoutKeys finds tenants that can sign no token. Where keys rotate automatically, the
-// cluster has some time to make the first ones.
+// tenantsWithoutKeys finds tenants that cannot sign tokens. With automatic rotation, the cluster
+// gets a grace period to generate the first keys.
 func tenantsWithoutKeys(c *check) {
 	algs := c.signingAlgs()
 	for _, t := range c.Tenants {
-		comes := t.KeyPolicy.Rotates && c.now.Sub(t.UpdatedAt.Std()) < firstKeysTime
-		if algs[t.Slug] == nil && !comes {
-			c.add(tenantRef(t), fmt.Sprintf("Make the first keys with %q, because the tenant has none to sign tokens with.",
+		pending := t.KeyPolicy.Rotates && c.now.Sub(t.UpdatedAt.Std()) < firstKeysTime
+		if algs[t.Slug] == nil && !pending {
+			c.add(tenantRef(t), fmt.Sprintf("Generate signing keys with %q, because the tenant cannot sign tokens without them.",
 				"cpctl key rotate -t "+t.Slug))
 		}
 	}
@@ -248,7 +247,7 @@ func tenantsWithoutKeys(c *check) {
 func tenantsWithoutIssuer(c *check) {
 	for _, t := range c.Tenants {
 		if t.Issuer == "" {
-			c.add(tenantRef(t), fmt.Sprintf("Name the issuer with %q, because tokens and the metadata of an authorization server need it.",
+			c.add(tenantRef(t), fmt.Sprintf("Set the issuer with %q, because tokens and authorization server metadata require it.",
 				"cpctl tenant update "+t.Slug+" --issuer URL"))
 		}
 	}
@@ -265,13 +264,13 @@ func collidingIssuers(c *check) {
 	for _, t := range c.Tenants {
 		sharing := byAddress[store.IssuerAddress(t.Issuer)]
 		if i := slices.IndexFunc(sharing, func(other *store.Tenant) bool { return other.Slug != t.Slug }); i >= 0 {
-			c.add(tenantRef(t), fmt.Sprintf("Change this issuer or that of tenant %q, because %s and %s have the same URLs, which serve the keys of only one tenant.",
+			c.add(tenantRef(t), fmt.Sprintf("Change this issuer or that of tenant %q, because %s and %s map to the same URLs, which can serve only one tenant's keys.",
 				sharing[i].Slug, t.Issuer, sharing[i].Issuer))
 		}
 	}
 }
 
-// missingRegistrationScopes finds scopes that clients get when they register themselves, and that do not exist.
+// missingRegistrationScopes finds entries in registration_scopes that refer to nonexistent scopes.
 func missingRegistrationScopes(c *check) {
 	exists := map[store.Ref]bool{}
 	for _, s := range c.Scopes {
@@ -280,13 +279,13 @@ func missingRegistrationScopes(c *check) {
 	for _, t := range c.Tenants {
 		for _, name := range t.RegistrationScopes {
 			if !exists[store.Ref{Kind: "scope", Tenant: t.Slug, Name: name}] {
-				c.add(tenantRef(t), fmt.Sprintf("Create the scope %q or take it out of registration_scopes, because clients that register do not get it.", name))
+				c.add(tenantRef(t), fmt.Sprintf("Create the scope %q or remove it from registration_scopes, because self-registered clients cannot get a scope that does not exist.", name))
 			}
 		}
 	}
 }
 
-// signingAlgs returns the algorithms of the keys that sign, by tenant.
+// signingAlgs returns the algorithms of the active signing keys, by tenant.
 func (c *check) signingAlgs() map[string][]string {
 	algs := map[string][]string{}
 	for _, set := range c.Keysets {
@@ -299,8 +298,8 @@ func (c *check) signingAlgs() map[string][]string {
 	return algs
 }
 
-// algsWithoutKey finds clients for which the tenant cannot sign as they want it. It also finds
-// clients that encrypt for the tenant, or want to get encrypted tokens, and have no key for that.
+// algsWithoutKey finds clients that require a signing algorithm for which the tenant has no key,
+// or an encryption algorithm for which there is no public key.
 func algsWithoutKey(c *check) {
 	tenants := map[string]*store.Tenant{}
 	for _, t := range c.Tenants {
@@ -325,7 +324,7 @@ func algsWithoutKey(c *check) {
 				c.add(clientRef(client), fmt.Sprintf("Add a key with %q, because %s is %s and the tenant has no key for it.",
 					"cpctl tenant update "+t.Slug+" --add more_key_algs="+alg, wants.field, alg))
 			case alg == t.KeyPolicy.Alg && signs != nil && !slices.Contains(signs, alg): // the policy is newer than the keys
-				c.add(clientRef(client), fmt.Sprintf("Replace the key with %q, because %s is %s and the key that signs is for %s.",
+				c.add(clientRef(client), fmt.Sprintf("Rotate the key with %q, because %s is %s and the active key uses %s.",
 					"cpctl key rotate -t "+t.Slug, wants.field, alg, signs[0]))
 			}
 		}
@@ -333,8 +332,7 @@ func algsWithoutKey(c *check) {
 	}
 }
 
-// addUnencryptable adds a finding for each thing that is to be encrypted with a public key that
-// does not exist.
+// addUnencryptable adds a finding for each encryption algorithm whose public key is missing.
 func (c *check) addUnencryptable(client *store.Client) {
 	hasKeys := client.JWKSURI != "" || len(client.JWKS) > len("null")
 	for _, wants := range []struct{ field, alg string }{
@@ -344,18 +342,18 @@ func (c *check) addUnencryptable(client *store.Client) {
 		{"authorization_encrypted_response_alg", client.AuthorizationEncryptedResponseAlg},
 	} {
 		if takesPublicKey(wants.alg) && !hasKeys {
-			c.add(clientRef(client), fmt.Sprintf("Give the client jwks or jwks_uri, because %s is %s and it has no key to encrypt for.",
+			c.add(clientRef(client), fmt.Sprintf("Set jwks or jwks_uri, because %s is %s and the client has no public key for encryption.",
 				wants.field, wants.alg))
 		}
 	}
 	if alg := client.RequestObjectEncryptionAlg; takesPublicKey(alg) {
-		c.add(clientRef(client), fmt.Sprintf("Remove request_object_encryption_alg, because it is %s and the keys of a tenant only sign.",
+		c.add(clientRef(client), fmt.Sprintf("Remove request_object_encryption_alg, because it is %s and tenants have only signing keys.",
 			alg))
 	}
 }
 
-// takesPublicKey reports whether an algorithm of JWE encrypts for the holder of a private key (RFC
-// 7518 section 4.1). The others take the secret of the client.
+// takesPublicKey reports whether a JWE algorithm encrypts with a public key (RFC 7518 section 4.1).
+// The other algorithms use the client secret.
 func takesPublicKey(alg string) bool {
 	return strings.HasPrefix(alg, "RSA") || strings.HasPrefix(alg, "ECDH")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CompleteName completes what explain takes: kinds, then the fields of one.
+// CompleteName completes the argument of "cpctl explain": a kind, or a field after "KIND.".
 func CompleteName(to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	const done = cobra.ShellCompDirectiveNoFileComp
 	var words []cobra.Completion
@@ -31,8 +31,8 @@ func CompleteName(to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return words, done
 }
 
-// CompletePaths has shells complete the values of --set, --add and --remove of a command that
-// writes documents of a kind.
+// CompletePaths registers shell completion for the --set, --add and --remove flags of cmd, using
+// the fields of the given kind.
 func CompletePaths(cmd *cobra.Command, kind string) {
 	for flag, lists := range map[string]bool{"set": false, "add": true, "remove": true} {
 		cli.CompleteFlag(cmd, flag, func(_ *cobra.Command, _ []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -41,8 +41,8 @@ func CompletePaths(cmd *cobra.Command, kind string) {
 	}
 }
 
-// CompletePath completes the PATH=VALUE of --set, or with lists alone that of --add and
-// --remove: the fields of one level, and behind "=" the values that are allowed.
+// CompletePath completes PATH=VALUE for --set or, if lists is true, for --add and --remove. It
+// offers fields one nesting level at a time, and the allowed values after "=".
 func CompletePath(kind, to string, lists bool) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if path, value, given := strings.Cut(to, "="); given {
 		return completeValue(kind, path, value, lists), cobra.ShellCompDirectiveNoFileComp
@@ -56,10 +56,10 @@ func CompletePath(kind, to string, lists bool) ([]cobra.Completion, cobra.ShellC
 			continue
 		}
 
-		switch holds := f.Type == store.TypeObject || f.Type == store.TypeMap || f.Type == store.TypeJSON && f.Path != "jwks"; {
-		case holds && (!lists || hasLists(f)):
+		switch nested := f.Type == store.TypeObject || f.Type == store.TypeMap || (f.Type == store.TypeJSON && f.Path != "jwks"); {
+		case nested && (!lists || hasLists(f)):
 			words = append(words, cobra.CompletionWithDesc(f.Path+".", f.Summary))
-		case !holds && (!lists || f.List):
+		case !nested && (!lists || f.List):
 			words = append(words, cobra.CompletionWithDesc(f.Path+"=", f.Summary))
 		}
 	}
@@ -75,8 +75,8 @@ func settable(f fields.Field) bool {
 	return !f.ServerSet
 }
 
-// hasLists reports whether an object has a list that --add can reach. Those of settings are
-// not known.
+// hasLists reports whether object contains a list field. Settings have no schema, so lists inside
+// them do not count.
 func hasLists(object fields.Field) bool {
 	for _, f := range fields.Of(object.Kind) {
 		if f.List && f.IsBelow(object.Path) {
@@ -87,8 +87,8 @@ func hasLists(object fields.Field) bool {
 }
 
 func completeValue(kind, path, value string, lists bool) []cobra.Completion {
-	f, there := fields.Lookup(kind, path)
-	if !there || f.List && !lists {
+	f, ok := fields.Lookup(kind, path)
+	if !ok || (f.List && !lists) {
 		return nil
 	}
 

@@ -1,7 +1,8 @@
-// Package explain shows what package fields knows of the fields of documents: as text for
-// people, as JSON, and as a page of the manual. It also completes their names.
+// Package explain renders the field descriptions from package fields as terminal text, as JSON,
+// and as docs/fields.md. It also provides shell completion for field names.
 //
-// It knows the flags of commands only by a table that it is given. Begin reading with Table.
+// The package does not depend on the commands; callers describe their flags with [Flags]. Start
+// reading at [View].
 package explain
 
 import (
@@ -15,17 +16,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Flags are the flags of create and update that give fields their values: by kind, then by
-// path. The one that takes any value is the first.
+// Flags maps a kind and a field path to the create and update flags that set the field. The flag
+// that accepts any value comes first.
 type Flags map[string]map[string][]string
 
-// Item is a field in JSON.
+// Item is the JSON form of a field description.
 type Item struct {
 	Of        string          `json:"of"` // the kind of document
 	Path      string          `json:"path"`
 	Type      string          `json:"type"` // string, boolean, integer, duration, time, object, map or json
 	List      bool            `json:"list"`
-	Default   json.RawMessage `json:"default"` // null: it has none
+	Default   json.RawMessage `json:"default"` // null if there is no default
 	Values    []string        `json:"values,omitempty"`
 	Never     []string        `json:"never,omitempty"`
 	Pattern   string          `json:"pattern,omitempty"`
@@ -36,10 +37,10 @@ type Item struct {
 	Summary   string          `json:"summary"`
 	Meaning   string          `json:"meaning"`
 	Source    string          `json:"source"`
-	Flags     []string        `json:"flags"` // of create and update
+	Flags     []string        `json:"flags"` // create and update flags that set the field
 }
 
-// Items returns fields as JSON has them.
+// Items converts fields to their JSON form.
 func (flags Flags) Items(found []fields.Field) []Item {
 	items := make([]Item, len(found))
 	for i, f := range found {
@@ -58,7 +59,7 @@ func (flags Flags) Items(found []fields.Field) []Item {
 	return items
 }
 
-// typeWords describes the values of a field: list of strings, at most 50.
+// typeWords describes the type of a field, for example "list of strings, at most 50".
 func typeWords(f fields.Field) string {
 	one := map[string]string{
 		store.TypeString: "string", store.TypeBoolean: "true or false", store.TypeInteger: "whole number", store.TypeDuration: "duration",
@@ -84,7 +85,7 @@ func typeWords(f fields.Field) string {
 	return one
 }
 
-// mustBe says which values a field takes, "" if all of its type.
+// mustBe describes the constraints on a field's value, or returns "" if there are none.
 func mustBe(f fields.Field) string {
 	var rules []string
 	switch {
@@ -104,7 +105,7 @@ func mustBe(f fields.Field) string {
 	return strings.Join(rules, "; ")
 }
 
-// defaultWords is the default of a field as YAML would have it, "" if there is none.
+// defaultWords formats a field's default for display. It returns "" if there is no default.
 func defaultWords(f fields.Field) string {
 	text := string(f.Default)
 	if text == `""` || text == "[]" || text == "{}" || text == "null" {
@@ -118,7 +119,7 @@ func defaultWords(f fields.Field) string {
 	return strings.Trim(text, `"`)
 }
 
-// commandLine says how a field is given on the command line.
+// commandLine returns the flags that set f, or "" if no flag can.
 func (flags Flags) commandLine(f fields.Field) string {
 	switch own := flags[f.Kind][f.Path]; {
 	case len(own) > 0:
@@ -135,13 +136,13 @@ func (flags Flags) commandLine(f fields.Field) string {
 	return "--set " + f.Path + "=VALUE"
 }
 
-// View draws for people.
+// View renders field descriptions for a terminal.
 type View struct {
 	Paint output.Painter
 	Width int // columns
 }
 
-// paragraph writes wrapped text and an empty line.
+// paragraph returns text wrapped and followed by an empty line.
 func (v View) paragraph(text string) string {
 	if text == "" {
 		return ""
@@ -156,7 +157,7 @@ func (v View) Kinds() string {
 		lines = append(lines, output.Pair{k.Name, k.Summary})
 	}
 	return output.Columns(lines, 6, v.Width, v.Paint.Title) +
-		"\nThe fields of a kind: cpctl explain client\nOne field:            cpctl explain client.redirect_uris\n"
+		"\nTo list a kind's fields: cpctl explain client\nTo explain one field:    cpctl explain client.redirect_uris\n"
 }
 
 // Kind describes a kind and lists its fields.
@@ -164,13 +165,13 @@ func (v View) Kind(k fields.Kind) string {
 	return v.Paint.Title(k.Name) + "\n\n" +
 		v.paragraph(fields.Sentence(k.Summary)+" "+k.Meaning) +
 		v.fields(fields.Of(k.Name), "") +
-		"\nMore of a field: cpctl explain " + k.Name + ".FIELD\nIts file: " + k.File + "\n"
+		"\nTo explain one field: cpctl explain " + k.Name + ".FIELD\nPublished file: " + k.File + "\n"
 }
 
-// nameRoom is the width of the column with the names of fields.
+// nameRoom is the width of the field name column.
 const nameRoom = 26
 
-// fields lists what people set, and then what the server sets.
+// fields lists the user-settable fields, followed by the fields that the server sets.
 func (v View) fields(all []fields.Field, below string) string {
 	var own, server []output.Pair
 	for _, f := range all {
@@ -191,12 +192,12 @@ func (v View) fields(all []fields.Field, below string) string {
 		return text
 	}
 	if len(own) > 0 {
-		text += "\nThe server sets:\n"
+		text += "\nSet by the server:\n"
 	}
 	return text + output.Columns(server, nameRoom, v.Width, v.Paint.Title)
 }
 
-// Field describes a field, and lists those below it.
+// Field describes a field and lists its subfields.
 func (v View) Field(f fields.Field, flags Flags) string {
 	facts := []output.Pair{
 		{"type", typeWords(f)}, {"default", defaultWords(f)}, {"one of", strings.Join(f.Values, ", ")}, {"must be", mustBe(f)},
@@ -216,11 +217,11 @@ func (v View) Field(f fields.Field, flags Flags) string {
 	return text
 }
 
-// Matches lists fields of several kinds that have the name that was asked for.
+// Matches lists the fields that match an ambiguous name.
 func (v View) Matches(found []fields.Field) string {
 	var lines []output.Pair
 	for _, f := range found {
 		lines = append(lines, output.Pair{f.Name(), f.Summary})
 	}
-	return output.Columns(lines, nameRoom, v.Width, v.Paint.Title) + "\nMore of one: cpctl explain " + found[0].Name() + "\n"
+	return output.Columns(lines, nameRoom, v.Width, v.Paint.Title) + "\nTo explain one field: cpctl explain " + found[0].Name() + "\n"
 }

@@ -7,8 +7,7 @@ import (
 	"github.com/cpctl/cpctl/internal/fields"
 )
 
-// Page returns docs/fields.md: a table of fields for each kind, and an example of each usual
-// document.
+// Page returns the content of docs/fields.md: example manifests and a table of fields for each kind.
 func (flags Flags) Page() string {
 	var b strings.Builder
 	b.WriteString(pageStart)
@@ -30,7 +29,7 @@ func (flags Flags) Page() string {
 	return b.String()
 }
 
-// row returns a field's row of a table.
+// row returns the Markdown table row for f.
 func (flags Flags) row(f fields.Field) string {
 	words := []string{fields.Sentence(f.Summary), f.Meaning}
 	if f.Values != nil && len(f.Values) < 10 {
@@ -46,7 +45,7 @@ func (flags Flags) row(f fields.Field) string {
 	standard := ""
 	switch value := defaultWords(f); {
 	case f.ServerSet:
-		standard = "the server sets it"
+		standard = "set by the server"
 	case value != "" && value != "none":
 		standard = code(strings.Split(value, ", ")...)
 	}
@@ -58,12 +57,12 @@ func code(words ...string) string { return "`" + strings.Join(words, "`, `") + "
 
 const pageStart = `# Fields
 
-This page lists every field of a document. ` + "`cpctl explain client.redirect_uris`" + ` tells the same in a terminal, and which values a
-field takes. Other fields have their defaults. ` + "`null`" + ` stands for the default, too.
+This page lists the fields of every kind of object. ` + "`cpctl explain client.redirect_uris`" + ` shows the same information in a terminal,
+along with the allowed values. A field that is omitted or set to ` + "`null`" + ` takes its default.
 
-## Check documents while you write them
+## Validate manifests as you write them
 
-` + "`cpctl schema`" + ` prints a JSON Schema for tenants, clients and scopes. Save it next to your documents, and name it in their first line:
+` + "`cpctl schema`" + ` prints a JSON Schema for tenants, clients and scopes. Save it next to your manifests and refer to it in their first line:
 
 ` + "```sh" + `
 cpctl schema client > client.schema.json
@@ -74,9 +73,9 @@ cpctl schema client > client.schema.json
 kind: client
 ` + "```" + `
 
-Editors with yaml-language-server, such as VS Code with its YAML extension, then complete fields and mark mistakes. A CI job can hold
-the documents against the schema with any validator of JSON Schema 2020-12. Whether a scope exists and what the tenant allows only the
-cluster knows: ` + "`cpctl client create -f FILE --dry-run`" + `.
+Editors with yaml-language-server, such as VS Code with its YAML extension, then complete fields and highlight errors. A CI job can check
+the manifests with any JSON Schema 2020-12 validator. The schema cannot check whether a scope exists or what the tenant's policy allows.
+To check those, run ` + "`cpctl client create -f FILE --dry-run`" + `.
 
 ## Examples
 

@@ -19,22 +19,22 @@ var ExitCodes = []struct {
 	Exit    int
 	Meaning string
 }{
-	{"", 0, "done, or nothing to do"},
+	{"", 0, "success, or nothing to do"},
 	{store.CodeInternal, 1, "any other failure"},
-	{CodeUsage, 2, "usage or invalid input; nothing was changed"},
+	{CodeUsage, 2, "invalid usage or input; nothing was changed"},
 	{store.CodeInvalid, 2, ""},
 	{store.CodeNotFound, 3, "not found"},
 	{store.CodeExists, 4, "already exists"},
-	{store.CodeConflict, 5, "conflict: changed since the revision given"},
-	{store.CodeRequestReused, 6, "request id already used for another change, or too old to be known"},
-	{store.CodeDenied, 7, "denied: no or bad credentials, not allowed"},
-	{store.CodeRefused, 8, "refused by a safety rule; the message says which, and how to override"},
-	{store.CodeUnknown, 9, "outcome unknown: sent, no answer; retry with the same --request-id"},
-	{store.CodeUnavailable, 10, "unavailable: no leader, cannot connect; retry"},
+	{store.CodeConflict, 5, "conflict: modified since the expected revision"},
+	{store.CodeRequestReused, 6, "the request ID was already used for a different change, or has expired"},
+	{store.CodeDenied, 7, "denied: missing or invalid credentials, or insufficient permissions"},
+	{store.CodeRefused, 8, "rejected by a safety rule; the message names the rule and how to override it"},
+	{store.CodeUnknown, 9, "outcome unknown: the request was sent but got no response; retry with the same --request-id"},
+	{store.CodeUnavailable, 10, "unavailable: no leader or no connection; retry"},
 	{store.CodeIntegrity, 11, "integrity: checksum, digest or decryption failed"},
-	{store.CodeNewer, 12, "an entry, archive or directory of a newer version or level"},
-	{"", 13, "the log cannot be written (cpctl node)"},
-	{"", 20, "differences or findings"},
+	{store.CodeNewer, 12, "a log entry, archive or data directory requires a newer version or level"},
+	{"", 13, "the Raft log cannot be written (cpctl node)"},
+	{"", 20, "differences or lint findings were found"},
 	{"", exitInterrupted, "interrupted"},
 }
 

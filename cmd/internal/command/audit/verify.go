@@ -123,14 +123,14 @@ func showVerified(e *cli.Env, logs []verified) error {
 
 	e.Skimmable = true
 	for _, l := range logs {
-		text := "intact"
+		text := "whole"
 		switch {
 		case l.Silent != "":
 			text = "not verified: " + output.OneLine(l.Silent)
 		case l.Fault != nil:
 			text = fmt.Sprintf("broken at %s line %d: %s", l.Fault.File, l.Fault.Line, l.Fault.Problem)
 		case l.Lines > 0:
-			text = fmt.Sprintf("intact: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
+			text = fmt.Sprintf("whole: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
 		}
 
 		if l.Holder != "" {

@@ -15,8 +15,8 @@ var authMethods = []string{"none", "client_secret_basic", "client_secret_post", 
 
 var clients = &noun{
 	kind: "client", plural: "clients", arg: "ID", member: "client_id", optional: true,
-	example: `  # A browser app: no secret, authorization code flow
-  cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb
+	example: `  # A browser app: no secret, and its origin is allowed by CORS
+  cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb --add allowed_cors_origins=https://app.acme.example
 
   # A web app with a backend: the generated secret is printed once
   cpctl client create web -t acme --confidential --redirect-uri https://www.acme.example/cb

@@ -15,13 +15,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Apply returns what manifests would change in the state. Only a dry run is possible.
+// Apply returns the changes that the manifests would make to the state. It supports only dry runs.
 func (s *State) Apply(_ context.Context, wanted []plan.Wanted, a cluster.ApplyRequest) (*cluster.Applied, error) {
 	if !a.DryRun {
 		return nil, store.Errorf(store.CodeInvalid, "an archive cannot be changed")
 	}
 
-	wanted, err := s.sealed(wanted)
+	wanted, err := s.withPlaceholders(wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -41,9 +41,10 @@ func (s *State) Apply(_ context.Context, wanted []plan.Wanted, a cluster.ApplyRe
 	return applied, nil
 }
 
-// sealed returns manifests with something sealed in the place of secrets in settings. One
-// that the archive has already counts as the same: only the cluster could open it.
-func (s *State) sealed(wanted []plan.Wanted) (_ []plan.Wanted, err error) {
+// withPlaceholders returns a copy of the manifests with placeholders for the secrets in their
+// settings. A secret that already exists in the archive is assumed to be unchanged, because only the
+// cluster can decrypt it.
+func (s *State) withPlaceholders(wanted []plan.Wanted) (_ []plan.Wanted, err error) {
 	wanted = slices.Clone(wanted)
 	for i := range wanted {
 		w := &wanted[i]
@@ -64,7 +65,7 @@ func (s *State) sealed(wanted []plan.Wanted) (_ []plan.Wanted, err error) {
 	return wanted, nil
 }
 
-// source makes the new parts of documents for a plan that is only shown.
+// source generates metadata, UIDs and dummy secrets for a plan that is never applied.
 type source struct{ now store.Time }
 
 func (s source) Meta() store.Meta {

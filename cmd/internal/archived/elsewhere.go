@@ -7,7 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// WithStoppedNode refuses: nodes run on Linux alone.
+// WithStoppedNode always returns an error, because nodes run only on Linux.
 func WithStoppedNode(string, func(*store.Image) error) error {
-	return cli.NeedsLinux("reading the directory of a node")
+	return cli.NeedsLinux("reading a node's data directory")
 }

@@ -29,14 +29,14 @@ func WithFile(e *cli.Env, path string, work func(path string) error) error {
 		case err != nil:
 			return cli.Usagef("%s", cli.FileReason(path, err))
 		case st.IsDir():
-			return cli.Usagef("%s is a directory, not a snapshot", path)
+			return cli.Usagef("%s is a directory, not an archive", path)
 		}
 		return work(path)
 	}
 
 	f, err := os.CreateTemp("", "cpctl-*.tgz") // mode 0600
 	if err != nil {
-		return cli.Usagef("an archive from stdin is first written to a file: %v", err).WithHint("name a directory for it: TMPDIR=DIR, or pass the archive as a file")
+		return cli.Usagef("cannot create a temporary file for the archive from stdin: %v", err).WithHint("set TMPDIR to a writable directory, or pass the archive as a file")
 	}
 	defer os.Remove(f.Name())
 	_, err = io.Copy(f, e.In)

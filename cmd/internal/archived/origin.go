@@ -15,46 +15,47 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// OriginHelp describes the check for the help of the commands that make it.
+// OriginHelp is the help paragraph for commands that check the origin of an archive.
 const OriginHelp = `An archive is authentic if its HMAC proves that a holder of the cluster key wrote it, and forged
-if the HMAC does not match (exit 11). Without an HMAC or without its key, it is unauthenticated:
-the command says so and continues, unless --require-authentic is given (exit 11).`
+if the HMAC does not match (exit code 11). If it has no HMAC or the key is unavailable, it is
+unauthenticated: the command prints a warning and continues, or exits with 11 if you pass
+--require-authentic.`
 
-// maxClusterKey is the maximum size of cluster.key in bytes. It has at most two lines
-// of 80 bytes.
+// maxClusterKey is the maximum size of cluster.key in bytes. A valid file has at most two lines of
+// 80 bytes.
 const maxClusterKey = 1 << 10
 
 // Origin checks the origin of the archives that a command reads.
 //
-// The client makes this decision, because it alone reads the archive in a partial restore or a
-// diff, and because an older leader would ignore an option in the request.
+// The check runs in the client, because in a partial restore or a diff only the client reads the
+// archive, and because an older leader would ignore an option in the request.
 type Origin struct {
-	// Connected is set if the command uses a cluster anyway, so that it can also ask it for the key.
-	// Other commands ask only with --require-authentic and without a key file.
+	// Connected is set if the command contacts a cluster anyway, so the cluster can verify the HMAC.
+	// Other commands contact the cluster only with --require-authentic and without a key file.
 	Connected bool
 
 	// Offline is set if the command must never contact a cluster.
 	Offline bool
 
-	// Keys are those of --cluster-key-file after ReadKeys, and nil without the flag.
+	// Keys holds the keys from --cluster-key-file after [Origin.ReadKeys]. It is nil without the flag.
 	Keys *pki.Keyring
 
 	env     *cli.Env
 	keyFile string
 	require bool
-	labels  []string // of unauthenticated archives, not printed yet
+	labels  []string // warnings about unauthenticated archives that have not been printed yet
 }
 
 // NewOrigin adds --cluster-key-file and --require-authentic to a command.
 func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
 	o := &Origin{env: env}
-	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key under which the archive was saved")
-	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive whose origin cannot be proved with the cluster key")
+	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key that the archive was saved with")
+	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive that cannot be authenticated with the cluster key")
 	cmd.PostRun = func(*cobra.Command, []string) { o.PrintLabels() }
 	return o
 }
 
-// Flags returns the flags of [NewOrigin] as they were given, for a command in a hint.
+// Flags returns the [NewOrigin] flags that the user passed, for use in a suggested command.
 func (o *Origin) Flags() (words []string) {
 	if o.require {
 		words = append(words, "--require-authentic")
@@ -85,8 +86,9 @@ func (o *Origin) ReadKeys() error {
 	return nil
 }
 
-// Check returns the origin of the archive with this name. It also returns an error if the archive
-// must be rejected. If the cluster cannot be asked, there is only the error.
+// Check determines the origin of an archive, using name in error messages. If the archive must be
+// rejected, it returns both the origin and an error. If the request to the cluster fails, it returns
+// only an error.
 func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (*cluster.Origin, error) {
 	origin, err := o.find(ctx, proof)
 	switch {
@@ -98,16 +100,17 @@ func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (
 		return origin, nil
 	}
 
-	hint := "an earlier version wrote it, or its HMAC was removed; if you trust it, omit --require-authentic"
+	hint := "the archive was written by an earlier version, or its HMAC was removed; if you trust it, omit --require-authentic"
 	if proof.KeyID != "" {
 		hint = fmt.Sprintf("pass a copy of the cluster.key with id %s: --cluster-key-file FILE", proof.KeyID)
 	}
 	return origin, store.Errorf(store.CodeIntegrity, "%s is unauthenticated: %s", name, origin.Reason).WithHint("%s", hint)
 }
 
-// Accept is Check for a command whose result is not about the origin: it labels an unauthenticated
-// archive on stderr. At a terminal it does so at once, before any prompt. Otherwise it waits until
-// the command has succeeded, because scripts expect nothing but the error on stderr after a failure.
+// Accept is like [Origin.Check], but prints a warning about an unauthenticated archive to stderr
+// instead of returning the origin. On a terminal the warning is printed immediately, before any
+// prompt. Otherwise it is deferred until the command succeeds, because scripts expect stderr to
+// contain only the error after a failure.
 func (o *Origin) Accept(ctx context.Context, name string, proof snapshot.Proof) error {
 	origin, err := o.Check(ctx, name, proof)
 	if err != nil || origin.Authenticity == snapshot.Authentic {
@@ -121,7 +124,7 @@ func (o *Origin) Accept(ctx context.Context, name string, proof snapshot.Proof) 
 	return nil
 }
 
-// PrintLabels prints the labels that Accept has deferred. Only a command that succeeds with a
+// PrintLabels prints the warnings that [Origin.Accept] deferred. Only a command that succeeds with a
 // nonzero exit code needs to call it.
 func (o *Origin) PrintLabels() {
 	for _, label := range o.labels {
@@ -130,7 +133,8 @@ func (o *Origin) PrintLabels() {
 	o.labels = nil
 }
 
-// AcceptState is Accept for a state, which may also come from the data directory of a stopped node.
+// AcceptState is like [Origin.Accept] for a [State], which may also come from the data directory of a
+// stopped node.
 func (o *Origin) AcceptState(ctx context.Context, name string, s *State) error {
 	if s.Proof != nil {
 		return o.Accept(ctx, name, *s.Proof)
@@ -142,7 +146,7 @@ func (o *Origin) AcceptState(ctx context.Context, name string, s *State) error {
 	return nil
 }
 
-// find checks a proof with the key file, and then with the keys of the cluster.
+// find verifies a proof with the key file first, and then with the cluster's keys.
 func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
 	if proof.KeyID == "" {
 		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil
@@ -153,12 +157,12 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 		if result := snapshot.Check(proof, o.Keys.Keys()); result != snapshot.Unauthenticated {
 			return &cluster.Origin{Authenticity: result}, nil
 		}
-		reason = fmt.Sprintf("it was saved under the cluster key %s, and the key file has %s", proof.KeyID, o.Keys.IDs())
+		reason = fmt.Sprintf("it was saved with the cluster key %s, but the key file contains %s", proof.KeyID, o.Keys.IDs())
 	}
 
 	origin := &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: reason}
-	onlySource := o.require && o.Keys == nil
-	if o.Offline || !o.Connected && !onlySource {
+	needsCluster := o.require && o.Keys == nil
+	if o.Offline || (!o.Connected && !needsCluster) {
 		return origin, nil
 	}
 	err := o.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
@@ -168,7 +172,7 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 	return origin, err
 }
 
-// OriginText describes an origin for people.
+// OriginText returns a human-readable description of an origin.
 func OriginText(origin *cluster.Origin) string {
 	if origin.Reason == "" {
 		return string(origin.Authenticity)

@@ -9,24 +9,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Parts say which documents of an archive are wanted.
+// Parts selects documents from an archive.
 type Parts struct {
-	Objects []store.Ref // a tenant stands for all that it has
-	Tenant  string      // all that it has; ""
-	Kinds   []string    // only tenant, client, scope or keyset; none: all
+	Objects []store.Ref // objects to select; a tenant includes all of its objects
+	Tenant  string      // tenant to select with all of its objects; may be empty
+	Kinds   []string    // limits the selection to tenant, client, scope or keyset; empty means all
 }
 
-// Wanted returns the chosen documents, whole, and the scopes that they need: these are
-// wanted only if they are gone.
+// Wanted returns the selected documents and the scopes that they depend on. Those scopes are marked
+// to be restored only if they no longer exist.
 func (s *State) Wanted(parts Parts) ([]plan.Wanted, error) {
-	// 1. The chosen documents.
+	// 1. Collect the selected documents.
 	for _, ref := range parts.Objects {
 		if s.Image.Get(ref.Path()) == nil {
-			return nil, s.missing(ref)
+			return nil, s.notFoundError(ref)
 		}
 	}
 	if tenant := (store.Ref{Kind: "tenant", Tenant: parts.Tenant}); parts.Tenant != "" && s.Image.Get(tenant.Path()) == nil {
-		return nil, s.missing(tenant)
+		return nil, s.notFoundError(tenant)
 	}
 
 	chosen := map[store.Ref]*store.Doc{}
@@ -42,7 +42,7 @@ func (s *State) Wanted(parts Parts) ([]plan.Wanted, error) {
 		}
 	}
 
-	// 2. The scopes that these need, and those that the scopes need.
+	// 2. Add the scopes that they depend on, transitively.
 	ifGone := map[store.Ref]*store.Doc{}
 	for len(needed) > 0 {
 		path := needed[0]
@@ -59,21 +59,21 @@ func (s *State) Wanted(parts Parts) ([]plan.Wanted, error) {
 	return append(s.wanted(chosen, false), s.wanted(ifGone, true)...), nil
 }
 
-func (s *State) missing(ref store.Ref) error {
+func (s *State) notFoundError(ref store.Ref) error {
 	var names []string
 	for doc := range s.Image.Scan("tenants/") {
 		if other, err := store.ParsePath(doc.Path); err == nil && other.Kind == ref.Kind {
 			names = append(names, other.String())
 		}
 	}
-	err := store.Errorf(store.CodeNotFound, "the archive has no %s", ref)
+	err := store.Errorf(store.CodeNotFound, "%s not found in the archive", ref)
 	if near := store.Suggest(ref.String(), names); near != "" {
 		return err.WithHint("did you mean %s?", near)
 	}
 	return err
 }
 
-// has reports whether an object is chosen.
+// has reports whether p selects the object.
 func (p *Parts) has(ref store.Ref) bool {
 	if len(p.Kinds) > 0 && !slices.Contains(p.Kinds, ref.Kind) {
 		return false

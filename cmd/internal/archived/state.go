@@ -1,5 +1,5 @@
-// Package archived answers what commands ask of a cluster from a state that lies in a file:
-// an archive, or what a stopped node has.
+// Package archived serves the read requests of commands from an archive or from the data directory
+// of a stopped node, instead of from a running cluster.
 package archived
 
 import (
@@ -12,12 +12,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// State is a state that does not change.
+// State is a read-only cluster state loaded from disk.
 type State struct {
 	Image *store.Image
-	Now   store.Time // by which differences are made
+	Now   store.Time // current time, for diffs and for the expiry of secrets
 
-	Proof *snapshot.Proof // of the archive that it was read from; nil for a data directory
+	Proof *snapshot.Proof // the archive's proof of origin; nil for a data directory
 }
 
 func (s *State) info() cluster.ReadInfo {
@@ -71,8 +71,7 @@ func (s *State) State(_ context.Context, a cluster.StateRequest) (*cluster.State
 	return r, nil
 }
 
-// SecretHashes returns the hashes of the secrets of a client that are good: first that of
-// the active one.
+// SecretHashes returns the hashes of a client's valid secrets, starting with the active secret.
 func (s *State) SecretHashes(ref store.Ref) ([]string, error) {
 	c, err := store.Stored[store.Client](s.Image.Get(ref.Path()))
 	if err != nil {

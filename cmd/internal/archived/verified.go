@@ -11,15 +11,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Verified is an archive that has been checked, and is read again to be sent. Somebody may replace
-// the file in between, for example while the command waits for confirmation.
+// Verified is an archive file that has been verified and must be read again to upload it. The file
+// could be replaced in between, for example while the command waits for confirmation.
 type Verified struct {
 	Path   string
-	SHA256 string // of the bytes that were checked, in hex
+	SHA256 string // hex-encoded hash of the verified content
 }
 
-// Open returns a reader that fails instead of reporting io.EOF if the content has changed. A node
-// acts on an archive only after its end. The reader can seek only to the start.
+// Open returns a reader that returns an error instead of [io.EOF] if the content has changed. That is
+// early enough, because a node reads the entire archive before acting on it. The reader can seek only
+// to the start.
 func (v Verified) Open() (io.ReadSeekCloser, error) {
 	f, err := os.Open(v.Path)
 	if err != nil {

@@ -14,10 +14,11 @@ import (
 
 func newKeyCheck(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "check", Short: "Try every signing key against the public set of every node",
-		Long: "Act as a relying party: sign a throw-away token with each key that can sign, get the public set\n" +
-			"that every node publishes, and verify the tokens with it. Exit 0 if all verify, 11 if a node\n" +
-			"publishes another set, 10 if all is well but a node did not answer.",
+		Use: "check", Short: "Verify the signing keys against every node's JWKS",
+		Long: "Check the signing keys as a relying party would: sign a test token with each key that can sign,\n" +
+			"then verify the tokens against the JWKS that each node publishes.\n\n" +
+			"Exits with 0 if all tokens verify, 11 if a node publishes a different JWKS, and 10 if no problem\n" +
+			"was found but a node did not respond.",
 		Example: "  cpctl key check -t acme",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -57,20 +58,20 @@ func showKeyCheck(e *cli.Env, r *cluster.KeyCheck) error {
 	return e.Table(t)
 }
 
-// keyCheckResult returns the error for the result of a check.
+// keyCheckResult returns an error if a node failed the check or could not be checked.
 func keyCheckResult(r *cluster.KeyCheck) error {
-	silent := ""
+	unchecked := ""
 	for _, n := range r.Nodes {
 		if len(n.Refused) > 0 {
-			return store.Errorf(store.CodeIntegrity, "node %q publishes another key set than the cluster has", n.Name).
-				WithHint("see: cpctl cluster status; put its files right with: cpctl cluster check --repair")
+			return store.Errorf(store.CodeIntegrity, "node %q publishes a JWKS that does not match the cluster's keys", n.Name).
+				WithHint("see: cpctl cluster status; repair the node's files with: cpctl cluster check --repair")
 		}
 		if !n.Checked {
-			silent = n.Name
+			unchecked = n.Name
 		}
 	}
-	if silent != "" {
-		return store.Errorf(store.CodeUnavailable, "node %q was not checked", silent).WithHint("see: cpctl cluster status")
+	if unchecked != "" {
+		return store.Errorf(store.CodeUnavailable, "node %q was not checked", unchecked).WithHint("see: cpctl cluster status")
 	}
 	return nil
 }

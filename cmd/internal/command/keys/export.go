@@ -15,21 +15,20 @@ import (
 
 func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "export", Short: "Export the private key that signs",
-		Long: "Export the private part of the active key, for the process that signs with it: into a file\n" +
-			"that only you can read (--out), or to a file descriptor that the caller has opened (--fd).\n" +
-			"It is never written to a terminal, to stdout or to stderr.\n\n" +
-			"The format is a private JWK (RFC 7517): one JSON object, the entry of \"cpctl key jwks\" with\n" +
-			"the private members added. Whoever has it can sign tokens of the tenant until the key is\n" +
-			"revoked.\n\n" +
-			"--all writes the active keys of all tenants into a directory: acme.jwk has the key of the\n" +
-			"default algorithm, and acme.ES256.jwk that of a further one. A file that has the active key\n" +
-			"already is left alone. Files of revoked keys and of deleted tenants are removed, and files\n" +
-			"that are not from this command never.\n\n" +
-			"Export again after each rotation, or let --follow do it: it stays, and replaces a file as soon\n" +
-			"as another key is the active one. It sees that in the published files of the node; a user who\n" +
-			"cannot read them waits up to five seconds. --exec tells the process that signs.\n\n" +
-			"Before the key is handed out, the cluster records who exports it, where and when.\n" +
+		Use: "export", Short: "Export a private signing key",
+		Long: "Export the active private key for the process that signs tokens. The key is written to a file\n" +
+			"that only you can read (--out) or to an open file descriptor (--fd). It is never written to a\n" +
+			"terminal, stdout or stderr.\n\n" +
+			"The output is a private JWK (RFC 7517): the key's entry in \"cpctl key jwks\", plus the private\n" +
+			"fields. Anyone who has it can sign tokens for the tenant until the key is revoked.\n\n" +
+			"--all writes the active keys of all tenants to a directory, such as acme.jwk for the default\n" +
+			"algorithm and acme.ES256.jwk for an additional one. Files that are up to date are not rewritten.\n" +
+			"The files of revoked keys and deleted tenants are removed. Files that this command did not\n" +
+			"write are never removed.\n\n" +
+			"Export again after each rotation, or use --follow to keep running and replace a file whenever\n" +
+			"the active key changes. --follow watches the node's published files, or polls every five seconds\n" +
+			"if it cannot read them. Use --exec to notify the signing process.\n\n" +
+			"Before returning a key, the cluster records who exported it, where and when.\n" +
 			"\"cpctl key get KID\" shows the latest exports. A retry counts as another export.",
 		Example: "  cpctl key export -t acme --out acme.jwk\n" +
 			"  cpctl key export -t acme --out acme.jwk --follow --exec 'systemctl reload my-signer'\n" +
@@ -39,15 +38,15 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	}
 	f := &keyExportFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.kid, "kid", "", "`KID` of the key (default the active one)")
-	fs.StringVar(&f.to.Path, "out", "", "write it to `FILE`, mode 0600, replaced in one step; links are not followed")
-	fs.StringVar(&f.to.FD, "fd", "", "write it to the open descriptor `N`, 3 or more")
-	fs.BoolVar(&f.all, "all", false, "the active keys of all tenants, into --out-dir")
-	fs.StringVar(&f.dir, "out-dir", "", "with --all, write them into `DIR`, a file each")
-	fs.StringVar(&f.group, "group", "", "`GROUP` that may read the files too, a name or a number: mode 0640")
-	fs.BoolVar(&f.follow, "follow", false, "stay, and replace the file whenever another key signs")
-	fs.StringVar(&f.command, "exec", "", "with --follow, run `COMMAND` in a shell after new keys")
-	fs.StringVar(&f.alg, "alg", "", "the active key for `ALG`, of a tenant with keys for several (more_key_algs)")
+	fs.StringVar(&f.kid, "kid", "", "`KID` of the key to export (default: the active key)")
+	fs.StringVar(&f.to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed")
+	fs.StringVar(&f.to.FD, "fd", "", "write the key to the open file descriptor `N` (3 or higher)")
+	fs.BoolVar(&f.all, "all", false, "export the active keys of all tenants to --out-dir")
+	fs.StringVar(&f.dir, "out-dir", "", "with --all, write one file per key to `DIR`")
+	fs.StringVar(&f.group, "group", "", "let `GROUP` (name or ID) read the files, with mode 0640")
+	fs.BoolVar(&f.follow, "follow", false, "keep running, and replace the file whenever the active key changes")
+	fs.StringVar(&f.command, "exec", "", "with --follow, run `COMMAND` in a shell after the keys change")
+	fs.StringVar(&f.alg, "alg", "", "export the active key for `ALG`, if the tenant uses several algorithms (more_key_algs)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
 	for _, pair := range [][]string{{"out", "fd"}, {"alg", "kid"}, {"follow", "fd"}, {"follow", "kid"}, {"group", "fd"},
 		{"all", "out"}, {"all", "fd"}, {"all", "kid"}, {"all", "alg"}} {
@@ -58,7 +57,7 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	return cmd
 }
 
-// keyExportFlags say which keys are exported, and where to.
+// keyExportFlags holds the options of "key export".
 type keyExportFlags struct {
 	env   *cli.Env
 	owner *keyOwner
@@ -73,10 +72,10 @@ type keyExportFlags struct {
 
 func (f *keyExportFlags) run(ctx context.Context) (err error) {
 	if f.command != "" && !f.follow {
-		return cli.Usagef("--exec needs --follow")
+		return cli.Usagef("--exec requires --follow")
 	}
 	if f.all != (f.dir != "") {
-		return cli.Usagef("--all and --out-dir need each other")
+		return cli.Usagef("--all and --out-dir must be used together")
 	}
 	if f.group != "" {
 		f.to.Group, err = cli.GroupID("--group", f.group)
@@ -129,9 +128,9 @@ func (f *keyExportFlags) exportOne(ctx context.Context, ref store.Ref) error {
 
 func (f *keyExportFlags) exportAll(ctx context.Context) (err error) {
 	if f.owner.global || f.env.Flags.TenantGiven {
-		return cli.Usagef("--all is for the keys of all tenants; it does not go with -t or --global")
+		return cli.Usagef("--all exports the keys of all tenants and cannot be used with -t or --global")
 	}
-	files := &keyDir{env: f.env, path: f.dir, group: f.to.Group, checked: map[string]checkedAt{}}
+	files := &keyDir{env: f.env, path: f.dir, group: f.to.Group, checked: map[string]checkedFile{}}
 	defer func() {
 		if err != nil {
 			files.discard()
@@ -147,27 +146,27 @@ func (f *keyExportFlags) exportAll(ctx context.Context) (err error) {
 	return err
 }
 
-// activeKey returns the kid of the key that signs with an algorithm; "" is the tenant's
-// default.
+// activeKey returns the ID of the tenant's active key for alg. An empty alg selects the tenant's
+// default algorithm.
 func activeKey(ctx context.Context, c cli.Cluster, tenant, alg string) (kid string, err error) {
 	keys, _, err := readKeyset(ctx, c, tenant, cluster.ReadOptions{})
 	if err != nil {
 		return "", suggestOwner(ctx, c, tenant, err)
 	}
-	for _, k := range keys { // that of the default comes first
+	for _, k := range keys { // keys for the default algorithm come first
 		if k.State == store.KeyActive && (alg == "" || k.Alg == alg) {
 			return k.KID, nil
 		}
 	}
 	return "", store.Errorf(store.CodeNotFound, "%q has no active key for %s", tenant, alg).
-		WithHint("to have one: cpctl tenant update %s --add more_key_algs=%s", tenant, alg)
+		WithHint("add the algorithm with: cpctl tenant update %s --add more_key_algs=%s", tenant, alg)
 }
 
-// keyExport is the JSON of "key export", without the key.
+// keyExport is the JSON output of "key export". It does not include the key.
 type keyExport struct {
 	Tenant string `json:"tenant"`
 	KID    string `json:"kid"`
-	Index  uint64 `json:"index"` // of the log entry that records it
+	Index  uint64 `json:"index"` // index of the log entry that records the export
 	Out    string `json:"out"`   // the file, or fd:N
 }
 
@@ -181,10 +180,10 @@ func exportKey(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.Expo
 	err = to.Write(r.Key)
 	r.Wipe()
 	if err != nil && to.File.Done {
-		return fmt.Errorf("%s was exported, and may be gone after a power cut: %w", name, err)
+		return fmt.Errorf("%s was exported, but the file may not survive a power failure: %w", name, err)
 	}
 	if err != nil {
-		return fmt.Errorf("%s is on record as exported (index %s), but was not: %w", name, strconv.FormatUint(r.Index, 10), err)
+		return fmt.Errorf("the export of %s was recorded (index %s), but the key could not be written: %w", name, strconv.FormatUint(r.Index, 10), err)
 	}
 
 	doc := writing.Document("key_export", keyExport{r.Tenant, r.KID, r.Index, to.Name()})

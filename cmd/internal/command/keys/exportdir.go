@@ -20,31 +20,31 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// keyDir keeps the active keys of all tenants in a directory, a file each. See fileNames.
+// keyDir keeps the active keys of all tenants in a directory, one file per key. See [fileNames].
 type keyDir struct {
-	env   *cli.Env
-	path  string
-	group int  // that may read the files; 0 for none
-	made  bool // begin has made the directory
+	env     *cli.Env
+	path    string
+	group   int  // ID of the group that may read the files; 0 for none
+	created bool // whether begin created the directory
 
 	// clusterID identifies the cluster whose keys were read last.
 	clusterID string
 
-	due     keyChanges           // since the last update, or not exported because of an error
-	checked map[string]checkedAt // files with the right key, by name
+	due     keyChanges             // changes since the last update, and exports to retry
+	checked map[string]checkedFile // files known to hold the expected key, by name
 }
 
-// checkedAt is a file when it was compared with a key.
-type checkedAt struct {
+// checkedFile caches a successful key comparison: the file's metadata at that time, and the key ID.
+type checkedFile struct {
 	file fs.FileInfo
 	kid  string
 }
 
-func (d *keyDir) tenant() string      { return "" }
-func (d *keyDir) ends(err error) bool { return !passes(err) }
-func (d *keyDir) keeps() string       { return d.path + " is not up to date" }
+func (d *keyDir) tenant() string         { return "" }
+func (d *keyDir) isFatal(err error) bool { return !isTemporary(err) }
+func (d *keyDir) staleMessage() string   { return d.path + " is not up to date" }
 
-// begin makes the directory if it does not exist.
+// begin creates the directory if it does not exist.
 func (d *keyDir) begin() error {
 	if err := cli.CheckOutput(d.path); err != nil {
 		return err
@@ -54,7 +54,7 @@ func (d *keyDir) begin() error {
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
-	d.made = err == nil
+	d.created = err == nil
 	if err == nil && d.group != 0 {
 		err = errors.Join(os.Chown(d.path, -1, d.group), os.Chmod(d.path, 0o750))
 	}
@@ -64,19 +64,19 @@ func (d *keyDir) begin() error {
 	return nil
 }
 
-// discard removes the directory that begin has made, unless there are keys in it.
+// discard removes the directory if begin created it and it contains no keys.
 func (d *keyDir) discard() {
 	left, err := os.ReadDir(d.path)
 	others := slices.ContainsFunc(left, func(file fs.DirEntry) bool { return file.Name() != recordName })
-	if d.made && err == nil && !others {
+	if d.created && err == nil && !others {
 		os.Remove(d.file(recordName))
 		os.Remove(d.path)
 	}
 }
 
-// update removes the files of keys that may not sign any more, which needs no leader, and then
-// exports the active keys that are missing.
-func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, err error) {
+// update removes the files of keys that may no longer sign, and then exports the missing active
+// keys. The removal comes first because it works without a leader.
+func (d *keyDir) update(ctx context.Context, changed keyChanges) (modified bool, err error) {
 	d.due = d.due.add(changed)
 	if !d.due.all && len(d.due.owners) == 0 {
 		return false, nil
@@ -97,18 +97,18 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 	if err != nil {
 		return false, err
 	}
-	fresh = len(kept) < len(own)
+	modified = len(kept) < len(own)
 
 	missing, occupied := d.missing(kept, wanted)
 	blocked := map[string]error{}
 	for _, name := range occupied {
 		if _, recorded := record[name]; !recorded {
-			blocked[name] = store.Errorf(store.CodeExists, "%s has another key, and is not from this command", d.file(name)).
-				WithHint("remove it, or name another --out-dir")
+			blocked[name] = store.Errorf(store.CodeExists, "%s contains a different key and was not written by this command", d.file(name)).
+				WithHint("remove the file, or use another --out-dir")
 		} else if err := d.setAside(name); err != nil {
 			blocked[name] = err
 		} else {
-			missing, fresh = append(missing, name), true
+			missing, modified = append(missing, name), true
 		}
 	}
 	for name := range wanted {
@@ -117,8 +117,9 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 		}
 	}
 	next := d.nextRecord(record, kept)
-	if err := d.saveRecord(stored, next); err != nil { // first, so that every file will be removed some day
-		return fresh, err
+	// Record the files before writing them, so that a later run can always remove them.
+	if err := d.saveRecord(stored, next); err != nil {
+		return modified, err
 	}
 
 	others := 0
@@ -135,17 +136,18 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (fresh bool, er
 	var failed []error
 	for _, name := range slices.Sorted(maps.Keys(blocked)) {
 		d.due.owners = append(d.due.owners, wanted[name].Tenant)
-		failed = append(failed, passingError{blocked[name]})
+		failed = append(failed, temporaryError{blocked[name]})
 	}
 	exported, err := d.export(ctx, wanted, missing)
-	return fresh || exported, errors.Join(append(failed, err)...)
+	return modified || exported, errors.Join(append(failed, err)...)
 }
 
-// clean removes the command's files whose keys may not sign any more, and returns the others.
+// clean removes the files in own whose keys may no longer sign, and returns the remaining names.
 func (d *keyDir) clean(own []string, wanted map[string]Item, keys map[string][]Item) (kept []string, err error) {
 	for _, name := range own {
 		tenant, _, _ := strings.Cut(name, ".")
-		if !d.due.all && !slices.Contains(d.due.owners, tenant) || d.mayStay(name, wanted, keys[tenant]) {
+		unchanged := !d.due.all && !slices.Contains(d.due.owners, tenant)
+		if unchanged || d.mayStay(name, wanted, keys[tenant]) {
 			kept = append(kept, name)
 			continue
 		}
@@ -156,10 +158,11 @@ func (d *keyDir) clean(own []string, wanted map[string]Item, keys map[string][]I
 	return kept, nil
 }
 
-// missing returns the names of files that need an export, and of those that others have made.
+// missing returns the names of the files to export, and the names that are needed but taken by
+// files that are not in own.
 func (d *keyDir) missing(own []string, wanted map[string]Item) (missing, foreign []string) {
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
-		if d.isRight(name, wanted[name]) {
+		if d.holdsKey(name, wanted[name]) {
 			continue
 		}
 		if _, err := os.Lstat(d.file(name)); err == nil && !slices.Contains(own, name) {
@@ -171,8 +174,8 @@ func (d *keyDir) missing(own []string, wanted map[string]Item) (missing, foreign
 	return missing, foreign
 }
 
-// read returns the keys of the tenants that are due, and updates d.clusterID. The state of the node
-// is enough: it is as new as its files, and there without a leader.
+// read returns the keys of the tenants in d.due and updates d.clusterID. A stale read is enough: the
+// node's state is at least as new as its published files, and is available without a leader.
 func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
 	keys = map[string][]Item{}
 	read := cluster.ReadOptions{Stale: true}
@@ -205,8 +208,8 @@ func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
 	return keys, err
 }
 
-// fileNames returns the active keys by the names of their files: acme.jwk for the default
-// algorithm, acme.ES256.jwk for a further one.
+// fileNames maps file names to active keys. The name is acme.jwk for the tenant's default algorithm
+// and, for example, acme.ES256.jwk for an additional algorithm.
 func fileNames(keys map[string][]Item) map[string]Item {
 	files := map[string]Item{}
 	for tenant, all := range keys {
@@ -227,11 +230,12 @@ func fileNames(keys map[string][]Item) map[string]Item {
 
 func (d *keyDir) file(name string) string { return filepath.Join(d.path, name) }
 
-// mayStay reports whether a file has the active key, or one that is good until the active key is
-// there: its tokens can still be verified.
+// mayStay reports whether a file can be kept: it holds either the active key, or an earlier key that
+// is not revoked. Signers can use the earlier key until the export of the active key succeeds,
+// because its tokens can still be verified.
 func (d *keyDir) mayStay(name string, wanted map[string]Item, keys []Item) bool {
 	k, signs := wanted[name]
-	if !signs || d.isRight(name, k) {
+	if !signs || d.holdsKey(name, k) {
 		return signs
 	}
 
@@ -244,8 +248,9 @@ func (d *keyDir) mayStay(name string, wanted map[string]Item, keys []Item) bool 
 	return slices.ContainsFunc(keys, func(k Item) bool { return k.KID == has.KID && k.State != store.KeyRevoked })
 }
 
-// isRight reports whether a file has the private part of a key. It sees to its mode, too.
-func (d *keyDir) isRight(name string, k Item) bool {
+// holdsKey reports whether the file holds the private part of k. It also sets the file's mode and
+// group.
+func (d *keyDir) holdsKey(name string, k Item) bool {
 	st, err := os.Lstat(d.file(name))
 	if err != nil || !st.Mode().IsRegular() || st.Size() > maxKeyFile {
 		return false
@@ -260,11 +265,11 @@ func (d *keyDir) isRight(name string, k Item) bool {
 	if err != nil || !isPrivatePart(b, k) || cli.ShareFile(d.file(name), d.group) != nil {
 		return false
 	}
-	d.checked[name] = checkedAt{st, k.KID}
+	d.checked[name] = checkedFile{st, k.KID}
 	return true
 }
 
-// isPrivatePart reports whether a JWK is the export of a key.
+// isPrivatePart reports whether jwk is the private key of k.
 func isPrivatePart(jwk []byte, k Item) bool {
 	kid, alg, thumbprint := identifyPrivateKey(jwk)
 	want, err := store.Thumbprint(k.PublicJWK)
@@ -286,10 +291,10 @@ func identifyPrivateKey(jwk []byte) (kid, alg, thumbprint string) {
 	return read[0].KID, read[0].Alg, thumbprint
 }
 
-// export exports the missing keys. Those that fail are due again.
-func (d *keyDir) export(ctx context.Context, wanted map[string]Item, missing []string) (fresh bool, err error) {
+// export exports the missing keys. Tenants whose export fails are added to d.due for a retry.
+func (d *keyDir) export(ctx context.Context, wanted map[string]Item, missing []string) (modified bool, err error) {
 	var failed []error
-	down := false // the cluster records no exports now
+	down := false // the cluster is unavailable, so skip the remaining exports
 	for _, name := range missing {
 		k := wanted[name]
 		if !down {
@@ -298,29 +303,29 @@ func (d *keyDir) export(ctx context.Context, wanted map[string]Item, missing []s
 				return exportToFile(ctx, d.env, c, cluster.ExportRequest{Tenant: k.Tenant, KID: k.KID}, to)
 			})
 			if err == nil {
-				fresh = true
+				modified = true
 				continue
 			}
-			down = passes(err)
+			down = isTemporary(err)
 			if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrRefused) { // the key has changed again
-				err = passingError{err}
+				err = temporaryError{err}
 			}
 			failed = append(failed, err)
 		}
 		d.due.owners = append(d.due.owners, k.Tenant)
 	}
-	return fresh, errors.Join(failed...)
+	return modified, errors.Join(failed...)
 }
 
-// remove removes a file of the command.
+// remove deletes a key file that this command wrote.
 func (d *keyDir) remove(name string) error {
 	err := os.Remove(d.file(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("remove a key that may not sign any more: %w", err)
+		return fmt.Errorf("remove the file of a key that may no longer sign: %w", err)
 	}
-	d.env.Note("%s removed: its key may not sign any more", d.file(name))
+	d.env.Note("%s removed: its key may no longer be used for signing", d.file(name))
 	return nil
 }

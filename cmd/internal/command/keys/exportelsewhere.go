@@ -8,12 +8,13 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// keyWatch asks again and again: the files of a node are on another machine.
+// keyWatch polls for key changes. Nodes run only on Linux, so there are no published files to watch
+// on this machine.
 type keyWatch struct{}
 
 func newKeyWatch(*cli.Env, string) keyWatch { return keyWatch{} }
 
 func (keyWatch) wait(ctx context.Context, _ bool) keyChanges {
-	sleep(ctx, followLook)
+	sleep(ctx, pollInterval)
 	return keyChanges{all: true}
 }

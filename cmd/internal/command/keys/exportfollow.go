@@ -14,46 +14,51 @@ import (
 )
 
 const (
-	followLook = 5 * time.Second  // between two looks at the keys, without the files of a node or after an error
-	followExec = 15 * time.Minute // after which the command for new keys has failed
+	// pollInterval is the poll interval when the node's published files cannot be watched, and the
+	// delay before a retry.
+	pollInterval = 5 * time.Second
+
+	// execTimeout limits how long the --exec command may run.
+	execTimeout = 15 * time.Minute
 )
 
-// keyFiles are exported keys that are kept current.
+// keyFiles is the destination of "key export --follow": a single file or a directory.
 type keyFiles interface {
-	// update exports what has changed, and reports whether a file is another one now.
-	update(ctx context.Context, changed keyChanges) (fresh bool, err error)
+	// update exports the changed keys and reports whether any file was written or removed.
+	update(ctx context.Context, changed keyChanges) (modified bool, err error)
 
-	// ends reports whether an error of update is one to give up with, and keeps says what the files
-	// have in the meantime.
-	ends(err error) bool
-	keeps() string
+	// isFatal reports whether an error from update should stop the command.
+	isFatal(err error) bool
 
-	// tenant is the owner of the keys; "" for all tenants.
+	// staleMessage describes the state of the files while updates are failing.
+	staleMessage() string
+
+	// tenant returns the tenant whose keys are exported, or "" for all tenants.
 	tenant() string
 }
 
-// keyChanges are the owners whose keys may have changed.
+// keyChanges lists the tenants whose keys may have changed. If all is set, any key may have changed.
 type keyChanges struct {
 	owners []string
 	all    bool
 }
 
-// keyFollower keeps files at the keys that sign.
+// keyFollower keeps exported key files up to date with the active keys.
 type keyFollower struct {
 	env     *cli.Env
 	files   keyFiles
-	command string // of the shell, after new keys; "": none
+	command string // shell command to run after the files change; may be empty
 
-	begun   bool            // the files were right once
-	due     bool            // the command does not know of all changes
-	running chan error      // gets the result of the command; nil if it does not run
-	ended   context.Context // when it does not run any more
-	failed  error           // of the last run
-	fault   string          // that was shown
+	synced      bool            // whether an update has succeeded yet
+	due         bool            // whether the files have changed since the command last started
+	running     chan error      // receives the command's result; nil if the command is not running
+	ended       context.Context // done when the command exits
+	failed      error           // error from the command's last run
+	lastMessage string          // error text that was printed last
 }
 
-// run follows the keys until ctx ends. A cluster that does not answer for a while is waited
-// for: the files have the last keys in the meantime.
+// run updates the files until ctx is done. While the cluster is unavailable it retries, and the files
+// keep their current keys.
 func (f *keyFollower) run(ctx context.Context) error {
 	if f.env.Flags.TimeoutGiven {
 		var cancel context.CancelFunc
@@ -62,25 +67,27 @@ func (f *keyFollower) run(ctx context.Context) error {
 	}
 
 	defer func() {
-		if f.running != nil { // the command ends with ctx, too
+		if f.running != nil { // canceling ctx also stops the command
 			<-f.running
 		}
 	}()
 	watch := newKeyWatch(f.env, f.files.tenant())
 	changed := keyChanges{all: true}
 	for {
-		fresh, err := f.files.update(ctx, changed)
+		modified, err := f.files.update(ctx, changed)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err != nil && f.files.ends(err) {
+		if err != nil && f.files.isFatal(err) {
 			return err
 		}
-		if err == nil && !f.begun {
-			f.begun, fresh = true, true // a process before this one may have ended before it told the command
+		if err == nil && !f.synced {
+			// Always run the command once: an earlier process may have exported a key and exited
+			// before running it.
+			f.synced, modified = true, true
 		}
-		f.due = f.due || fresh
-		f.tell(ctx)
+		f.due = f.due || modified
+		f.startCommandIfDue(ctx)
 
 		err = errors.Join(err, f.failed)
 		f.show(err)
@@ -96,39 +103,39 @@ func (f *keyFollower) run(ctx context.Context) error {
 	}
 }
 
-// show notes an error, once while it lasts.
+// show prints err unless the previous update failed with the same error.
 func (f *keyFollower) show(err error) {
-	fault := ""
+	message := ""
 	if err != nil {
-		fault = err.Error()
+		message = err.Error()
 	}
-	if fault != "" && fault != f.fault {
-		f.env.Note("%s: %v", f.files.keeps(), err)
+	if message != "" && message != f.lastMessage {
+		f.env.Note("%s: %v", f.files.staleMessage(), err)
 	}
-	f.fault = fault
+	f.lastMessage = message
 }
 
-// passingError is a temporary error: the work is tried again.
-type passingError struct{ error }
+// temporaryError marks an error as temporary, so that the export is retried.
+type temporaryError struct{ error }
 
-func (e passingError) Unwrap() error { return e.error }
+func (e temporaryError) Unwrap() error { return e.error }
 
-// passes reports whether an error may be temporary.
-func passes(err error) bool {
-	var passing passingError
-	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &passing)
+// isTemporary reports whether an error may be temporary.
+func isTemporary(err error) bool {
+	var temporary temporaryError
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &temporary)
 }
 
-// tell takes the result of the command if it has ended, and runs it if there are new keys. A slow
-// command does not delay the keys of others.
-func (f *keyFollower) tell(ctx context.Context) {
+// startCommandIfDue collects the result of a finished --exec command, and starts the command if the
+// files have changed. The command runs in the background so that it cannot delay further exports.
+func (f *keyFollower) startCommandIfDue(ctx context.Context) {
 	if f.running != nil {
 		select {
 		case err := <-f.running:
 			f.running, f.failed = nil, nil
 			if err != nil {
-				f.due = true // again after a while
-				f.failed = fmt.Errorf("the command for new keys has failed: %w", err)
+				f.due = true // retry after the next wait
+				f.failed = fmt.Errorf("the --exec command failed: %w", err)
 				f.report(ctx)
 				return
 			}
@@ -150,17 +157,17 @@ func (f *keyFollower) tell(ctx context.Context) {
 	}()
 }
 
-// execute runs the command.
+// execute runs the --exec command and waits for it to exit.
 func (f *keyFollower) execute(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, followExec)
+	ctx, cancel := context.WithTimeout(ctx, execTimeout)
 	defer cancel()
 	command := cli.Shell(ctx, f.command)
 	command.Stdout, command.Stderr = f.env.Err, f.env.Err
 	return command.Run()
 }
 
-// report has the status of the node say that the command fails. The next look at the keys says if
-// the node does not answer.
+// report notifies the node that the --exec command failed, so that the failure appears in the node's
+// status. It ignores errors, because the next update reports an unreachable node.
 func (f *keyFollower) report(ctx context.Context) {
 	owner := cmp.Or(f.files.tenant(), store.GlobalOwner) // the status does not name the tenant
 	_ = f.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
@@ -175,15 +182,17 @@ type keyFile struct {
 	to      cli.PrivateOut
 	owner   string
 	alg     string // "": the tenant's default
-	written string // kid in the file
+	written string // ID of the key in the file; empty before the first export
 }
 
-func (f *keyFile) tenant() string      { return f.owner }
-func (f *keyFile) ends(err error) bool { return f.written == "" || !passes(err) }
-func (f *keyFile) keeps() string       { return fmt.Sprintf("%s still has key %s", f.to.Path, f.written) }
+func (f *keyFile) tenant() string         { return f.owner }
+func (f *keyFile) isFatal(err error) bool { return f.written == "" || !isTemporary(err) }
+func (f *keyFile) staleMessage() string {
+	return fmt.Sprintf("%s still has key %s", f.to.Path, f.written)
+}
 
-// update exports the active key if the file has another one.
-func (f *keyFile) update(ctx context.Context, _ keyChanges) (fresh bool, err error) {
+// update exports the active key unless the file already holds it.
+func (f *keyFile) update(ctx context.Context, _ keyChanges) (modified bool, err error) {
 	err = f.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		kid, err := activeKey(ctx, c, f.owner, f.alg)
 		if err != nil || kid == f.written {
@@ -192,13 +201,13 @@ func (f *keyFile) update(ctx context.Context, _ keyChanges) (fresh bool, err err
 		if err := exportToFile(ctx, f.env, c, cluster.ExportRequest{Tenant: f.owner, KID: kid}, f.to); err != nil {
 			return err
 		}
-		f.written, fresh = kid, true
+		f.written, modified = kid, true
 		return nil
 	})
-	return fresh, err
+	return modified, err
 }
 
-// exportToFile exports a key if it can be written.
+// exportToFile exports a key, after checking that the destination file can be written.
 func exportToFile(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.ExportRequest, to cli.PrivateOut) error {
 	if err := to.BeginFile(); err != nil {
 		return err
@@ -207,7 +216,7 @@ func exportToFile(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.E
 	return exportKey(ctx, e, c, args, &to)
 }
 
-// sleep waits, or until ctx ends.
+// sleep waits until d has elapsed or ctx is done.
 func sleep(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -215,7 +224,7 @@ func sleep(ctx context.Context, d time.Duration) {
 	}
 }
 
-// add returns the changes together.
+// add returns the union of c and more.
 func (c keyChanges) add(more keyChanges) keyChanges {
 	owners := slices.Concat(c.owners, more.owners)
 	slices.Sort(owners)

@@ -15,9 +15,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recordName is the file that lists the files which "key export --all" has written. The command
-// never touches others. A line is "acme.jwk cluster/ID". Earlier versions wrote only the name, and
-// they ignore words with a slash.
+// recordName is the name of the file that lists the files written by "key export --all". The command
+// never touches unlisted files. Each line has the form "acme.jwk cluster/ID". Earlier versions wrote
+// only the file name, and they ignore words that contain a slash.
 const recordName = ".cpctl-keys"
 
 // keyRecord maps the name of each exported file to the id of its cluster, which is empty if an
@@ -40,13 +40,14 @@ func (d *keyDir) readRecord() (keyRecord, error) {
 	return record, nil
 }
 
-// unknownCluster is the id in the record for files of an earlier version that came from another
+// unknownCluster is the cluster ID recorded for files that an earlier version exported from another
 // cluster.
 const unknownCluster = "unknown"
 
-// assignUnmarked returns a copy of the record in which the entries of earlier versions have a
-// cluster id. Those versions kept the files of only one cluster in a directory. That is assumed to
-// be this cluster, unless one file proves otherwise and none has a key of this cluster.
+// assignUnmarked returns a copy of the record in which entries written by earlier versions have a
+// cluster ID. Those versions exported only one cluster into a directory. The entries are assigned to
+// the current cluster, unless some file must have come from another cluster and no file holds a key
+// of the current cluster.
 func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys map[string][]Item) keyRecord {
 	var unmarked []string
 	for name, from := range record {
@@ -74,9 +75,9 @@ func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys m
 	return assigned
 }
 
-// ownFiles returns the recorded files that the command may replace or remove, sorted. keys are
-// those of the cluster, by tenant. A file from another cluster is included only if this cluster has
-// its key too, as after "restore --offline".
+// ownFiles returns the sorted names of the recorded files that the command may replace or remove.
+// keys holds the cluster's keys by tenant. A file from another cluster is included only if this
+// cluster has the same key, as it does after "restore --offline".
 func (d *keyDir) ownFiles(record keyRecord, keys map[string][]Item) (own []string) {
 	for name, from := range record {
 		if from == d.clusterID || d.hasKeyOf(name, keys) {
@@ -102,7 +103,7 @@ func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
 
 	tenant, _, _ := strings.Cut(name, ".")
 	return slices.ContainsFunc(keys[tenant], func(k Item) bool {
-		if k.State == store.KeyRevoked { // it has no public part, but a generated kid is the thumbprint
+		if k.State == store.KeyRevoked { // its public part is gone, but a generated kid equals the thumbprint
 			return k.KID == thumbprint
 		}
 		other, err := store.Thumbprint(k.PublicJWK)
@@ -110,14 +111,14 @@ func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
 	})
 }
 
-// readKeyFile reads a file of the directory if it can be an exported key.
+// readKeyFile reads a file in the directory. It rejects anything but a small regular file.
 func (d *keyDir) readKeyFile(name string) ([]byte, error) {
 	st, err := os.Lstat(d.file(name))
 	if err != nil {
 		return nil, err
 	}
 	if !st.Mode().IsRegular() || st.Size() > maxKeyFile {
-		return nil, errors.New("it is not a key file")
+		return nil, errors.New("not a key file")
 	}
 	return os.ReadFile(d.file(name))
 }
@@ -134,15 +135,15 @@ func (d *keyDir) setAside(name string) error {
 	}
 	if err != nil {
 		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", cli.FileReason(d.file(name), err)).
-			WithHint("remove it, or name another --out-dir")
+			WithHint("remove the file, or use another --out-dir")
 	}
 
 	d.env.Note("%s came from another cluster and is kept as %s; remove it when it is no longer needed", d.file(name), aside)
 	return nil
 }
 
-// nextRecord returns the record in which the cluster has the files kept. It retains the entries
-// of other clusters while their files exist.
+// nextRecord returns a new record that assigns the files in kept to this cluster. Entries of other
+// clusters are retained as long as their files exist.
 func (d *keyDir) nextRecord(record keyRecord, kept []string) keyRecord {
 	next := keyRecord{}
 	for name, from := range record {
@@ -171,7 +172,7 @@ func (d *keyDir) saveRecord(old, next keyRecord) error {
 	}
 	err := cli.SaveFile(d.file(recordName), b)
 	if err == nil {
-		err = os.Chmod(d.file(recordName), 0o644) // another user may export the next time
+		err = os.Chmod(d.file(recordName), 0o644) // a different user may run the next export
 	}
 	if err != nil {
 		return cli.Usagef("--out-dir: %s", cli.FileReason(d.path, err))

@@ -16,14 +16,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// keyPause is between two looks at changes that are not of keys.
+// keyPause is the delay before watching again after a change that did not affect any keys.
 const keyPause = 20 * time.Millisecond
 
-// keyWatch sees in the published files of the node that is asked whose keys have changed.
+// keyWatch detects key changes by watching the published files of the contacted node.
 type keyWatch struct {
 	env    *cli.Env
-	tenant string            // whose keys matter; "" for all tenants
-	files  *published.Reader // nil if they cannot be read
+	tenant string            // tenant to watch; "" for all tenants
+	files  *published.Reader // nil if the published files cannot be read
 	seen   published.Marker
 }
 
@@ -33,7 +33,7 @@ func newKeyWatch(e *cli.Env, tenant string) *keyWatch {
 	return w
 }
 
-// open begins to watch, if the node is on this machine and its files can be read.
+// open starts watching if the node is on this machine and its published files are readable.
 func (w *keyWatch) open() {
 	w.files = nil
 	servers, err := w.env.Servers()
@@ -41,7 +41,7 @@ func (w *keyWatch) open() {
 		return
 	}
 	dir := filepath.Dir(strings.TrimPrefix(servers[0], "unix:"))
-	if other, err := os.ReadFile(filepath.Join(dir, "files-dir")); err == nil { // of a node with --files-dir
+	if other, err := os.ReadFile(filepath.Join(dir, "files-dir")); err == nil { // the node uses --files-dir
 		dir = strings.TrimSuffix(string(other), "\n")
 	}
 
@@ -54,16 +54,17 @@ func (w *keyWatch) open() {
 	}
 }
 
-// wait returns when keys may have changed. Without files that is after followLook, as with retry.
+// wait blocks until keys may have changed. If retry is set or the published files cannot be read, it
+// returns after pollInterval even if nothing has changed.
 func (w *keyWatch) wait(ctx context.Context, retry bool) keyChanges {
 	if w.files == nil {
-		sleep(ctx, cmp.Or(w.env.FollowLook, followLook))
+		sleep(ctx, cmp.Or(w.env.FollowLook, pollInterval))
 		w.open()
 		return keyChanges{all: true}
 	}
 
 	for ctx.Err() == nil {
-		soon, cancel := context.WithTimeout(ctx, followLook)
+		soon, cancel := context.WithTimeout(ctx, pollInterval)
 		_, err := w.files.Changed(soon, w.seen)
 		over := soon.Err() != nil
 		cancel()
@@ -83,7 +84,7 @@ func (w *keyWatch) wait(ctx context.Context, retry bool) keyChanges {
 	return keyChanges{}
 }
 
-// changes returns the owners whose keys have changed. If that is not known, missed is true.
+// changes returns the tenants whose keys have changed. missed is true if they cannot be determined.
 func (w *keyWatch) changes(unreadable error) (owners []string, missed bool) {
 	if unreadable != nil {
 		w.open()
@@ -97,7 +98,8 @@ func (w *keyWatch) changes(unreadable error) (owners []string, missed bool) {
 
 	w.seen = now
 	for _, ref := range refs {
-		if ref.Kind == "keyset" && (ref.Tenant == w.tenant || w.tenant == "" && ref.Tenant != store.GlobalOwner) {
+		watched := ref.Tenant == w.tenant || (w.tenant == "" && ref.Tenant != store.GlobalOwner)
+		if ref.Kind == "keyset" && watched {
 			owners = append(owners, ref.Tenant)
 		}
 	}

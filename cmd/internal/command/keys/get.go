@@ -14,7 +14,7 @@ import (
 
 func newKeyGet(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "get KID", Short: "Show a key, without its private part",
+		Use: "get KID", Short: "Show a signing key, without its private part",
 		Args: cli.ExactArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
 	}
 	read := reading.NewFlags(cmd)

@@ -12,34 +12,35 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxKeyFile bounds the file of a key, in bytes.
+// maxKeyFile is the maximum size of a key file in bytes.
 const maxKeyFile = 256 << 10
 
 func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "import FILE", Short: "Bring in a signing key of another server",
-		Long: "Bring in a signing key, so that tokens which another server has signed are still verified,\n" +
-			"and so that this one can sign with it as well. FILE is PEM (PKCS #1, PKCS #8 or SEC 1), a JWK\n" +
-			"or a JWKS; - is stdin. The kid is kept; --kid names it if the file has none.\n\n" +
-			"By default the key becomes the next one, which the next rotation activates. With --active it\n" +
-			"signs from now on. With --verify-until it only verifies what it has signed, until then; the\n" +
-			"public part is enough for that.",
+		Use: "import FILE", Short: "Import a signing key from another server",
+		Long: "Import a signing key from another server, so that the tokens it signed remain verifiable and\n" +
+			"your server can sign with the same key.\n\n" +
+			"FILE can be PEM (PKCS #1, PKCS #8 or SEC 1), a JWK or a JWKS. Use - to read from stdin. The key\n" +
+			"keeps its key ID (kid). If the file has no key ID, set one with --kid.\n\n" +
+			"By default the key becomes the next key, which the next rotation activates. With --active it\n" +
+			"starts signing immediately. With --verify-until it is only used to verify existing tokens for\n" +
+			"the given time, and the public key is enough.",
 		Example: "  cpctl key import old.pem -t acme --kid 2024-key --verify-until 30d\n  cpctl key import realm.jwks -t acme --active",
 		Args:    cli.ExactArgs("FILE"),
 	}
 	f := &keyImportFlags{env: env, owner: owner}
 	fs := cmd.Flags()
-	fs.StringVar(&f.kid, "kid", "", "`KID` of the key, if the file has none or several keys")
-	fs.StringVar(&f.alg, "alg", "", "`ALG` that it is for, if the file does not say so")
-	fs.BoolVar(&f.active, "active", false, "sign with it from now on")
-	fs.Var(&f.until, "verify-until", "only verify with it, for `DURATION` from now, such as 30d")
+	fs.StringVar(&f.kid, "kid", "", "`KID` to assign to the key, or to select from a file with several keys")
+	fs.StringVar(&f.alg, "alg", "", "signing algorithm `ALG`, if the file does not specify one")
+	fs.BoolVar(&f.active, "active", false, "start signing with the key immediately")
+	fs.Var(&f.until, "verify-until", "use the key only for verification, for `DURATION` from now, such as 30d")
 	cmd.MarkFlagsMutuallyExclusive("active", "verify-until")
 	f.write = writing.NewFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return f.run(cmd.Context(), args[0]) }
 	return cmd
 }
 
-// keyImportFlags say which key of a file is brought in, and what it is for.
+// keyImportFlags holds the options of "key import".
 type keyImportFlags struct {
 	env      *cli.Env
 	owner    *keyOwner
@@ -92,8 +93,8 @@ func (f *keyImportFlags) run(ctx context.Context, file string) error {
 	})
 }
 
-// chosenKey returns the key of a file that --kid names, or the only one, which then gets
-// that kid.
+// chosenKey returns the key with the given kid. If none matches and there is only one key, it
+// returns that key, after assigning it kid if kid is not empty.
 func chosenKey(keys []mutation.ImportedKey, kid string) (*mutation.ImportedKey, error) {
 	for i := range keys {
 		if keys[i].KID == kid {
@@ -101,7 +102,7 @@ func chosenKey(keys []mutation.ImportedKey, kid string) (*mutation.ImportedKey, 
 		}
 	}
 	if len(keys) > 1 {
-		return nil, cli.Usagef("the file has %d keys; which one?", len(keys)).WithHint("name it with --kid, such as %s", keys[0].KID)
+		return nil, cli.Usagef("the file contains %d keys", len(keys)).WithHint("select one with --kid, such as %s", keys[0].KID)
 	}
 	if kid != "" {
 		keys[0].KID = kid

@@ -12,8 +12,8 @@ import (
 
 func newKeyJWKS(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "jwks", Short: "Print the public key set (RFC 7517)",
-		Long: "Print the public key set as it is published: JSON in every format but yaml.",
+		Use: "jwks", Short: "Print the public keys as a JWKS (RFC 7517)",
+		Long: "Print the published JSON Web Key Set (JWKS). The output is JSON unless you pass -o yaml.",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)

@@ -1,5 +1,5 @@
-// Package keys has the commands about signing keys: a file for each verb of "cpctl key". Those that
-// begin with "export" belong to "key export".
+// Package keys implements "cpctl key", which manages signing keys. Each subcommand has its own file,
+// and the files named export*.go together implement "key export".
 package keys
 
 import (
@@ -14,43 +14,45 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NewKey makes the command "key".
+// NewKey returns the command "cpctl key".
 func NewKey(env *cli.Env) *cobra.Command {
 	owner := new(keyOwner)
 	cmd := cli.Group(&cobra.Command{
-		Use: "key", Aliases: []string{"keys"}, Short: "Signing keys of a tenant, or of the platform",
-		Long: "Signing keys of a tenant (-t SLUG) or of the platform itself (--global).\n" +
-			"A tenant has none until the first rotation, which makes an active and a next one.",
+		Use: "key", Aliases: []string{"keys"}, Short: "Manage signing keys",
+		Long: "Manage the signing keys of a tenant (-t SLUG) or of the platform itself (--global).\n\n" +
+			"A tenant has no keys until its first rotation, which generates an active key and a next key.",
 	},
 		newKeyRotate(env, owner), newKeyList(env, owner), newKeyGet(env, owner), newKeyJWKS(env, owner),
 		newKeyExport(env, owner), newKeyRevoke(env, owner), newKeyImport(env, owner), newKeyCheck(env, owner))
-	cmd.PersistentFlags().BoolVar(&owner.global, "global", false, "the platform's own keys")
+	cmd.PersistentFlags().BoolVar(&owner.global, "global", false, "use the platform's own keys instead of a tenant's")
 	return cmd
 }
 
-// keyOwner is the owner of the keys in a command.
+// keyOwner selects whose keys a command works on: a tenant's, or the platform's with --global.
 type keyOwner struct{ global bool }
 
 func (o *keyOwner) slug(e *cli.Env) (string, error) {
 	switch {
 	case o.global && e.Flags.TenantGiven:
-		return "", cli.Usagef("-t and --global exclude each other")
+		return "", cli.Usagef("-t and --global cannot be used together")
 	case o.global:
 		return store.GlobalOwner, nil
 	}
 
 	s, err := e.TenantSetting()
 	if err == nil && s.Value == "" {
-		err = cli.Usagef("whose keys?").WithHint("pass -t SLUG, set CPCTL_TENANT, or --global for the platform's own")
+		err = cli.Usagef("a tenant is required").WithHint("pass -t SLUG or set CPCTL_TENANT; for the platform's own keys, pass --global")
 	}
 	return s.Value, err
 }
 
-// key returns a key that is named by its id, or with its owner: acme/KID, key/acme/KID.
+// key parses a key argument, which has the form KID, acme/KID or key/acme/KID.
 func (o *keyOwner) key(e *cli.Env, arg string) (store.Ref, error) {
 	if ref, err := store.ParseRef("key/" + strings.TrimPrefix(arg, "key/")); err == nil && ref.Name != "" {
-		if e.Flags.TenantGiven && e.Flags.Tenant != ref.Tenant || o.global && ref.Tenant != store.GlobalOwner {
-			return ref, cli.Usagef("%s is not a key of the owner given", arg)
+		otherTenant := e.Flags.TenantGiven && e.Flags.Tenant != ref.Tenant
+		notGlobal := o.global && ref.Tenant != store.GlobalOwner
+		if otherTenant || notGlobal {
+			return ref, cli.Usagef("%s does not belong to the keyset selected by -t or --global", arg)
 		}
 		return ref, nil
 	}
@@ -58,12 +60,12 @@ func (o *keyOwner) key(e *cli.Env, arg string) (store.Ref, error) {
 	return store.Ref{Kind: "key", Tenant: slug, Name: arg}, err
 }
 
-// suggestOwner adds a suggestion to the error if a tenant with keys was not found.
+// suggestOwner adds a hint with a similar tenant name to err if the tenant's keyset was not found.
 func suggestOwner(ctx context.Context, c reading.Source, slug string, err error) error {
 	return reading.Suggest(ctx, c, store.Ref{Kind: "keyset", Tenant: slug, Name: slug}, err)
 }
 
-// completeKeys completes key ids, as cli.CompleteNames does.
+// completeKeys returns a shell completer for key IDs. It works like [cli.CompleteNames].
 func completeKeys(env *cli.Env, owner *keyOwner) cli.Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		const done = cobra.ShellCompDirectiveNoFileComp

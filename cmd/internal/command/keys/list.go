@@ -15,11 +15,12 @@ import (
 
 func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List keys, without their private parts",
-		Long: "List keys, without their private parts. The active key signs, and the next one follows it at\n" +
-			"the next rotation; if one is scheduled, SIGNS says how soon. VERIFIES says how long the tokens of\n" +
-			"a retiring key can still be verified: then it expires. --all-tenants lists the platform's own\n" +
-			"keys, too.",
+		Use: "list", Aliases: []string{"ls"}, Short: "List signing keys, without their private parts",
+		Long: "List signing keys, without their private parts.\n\n" +
+			"The active key signs tokens, and the next key replaces it at the next rotation. If a rotation is\n" +
+			"scheduled, SIGNS shows when the next key starts signing. VERIFIES shows the time left until a\n" +
+			"retiring key expires and its tokens can no longer be verified.\n\n" +
+			"--all-tenants also lists the platform's own keys.",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	l := &keyListFlags{env: env, owner: owner}
@@ -32,7 +33,7 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 	return cmd
 }
 
-// keyListFlags say which keys are listed, and how.
+// keyListFlags holds the options of "key list".
 type keyListFlags struct {
 	env     *cli.Env
 	owner   *keyOwner
@@ -48,7 +49,7 @@ func (l *keyListFlags) run() error {
 
 	if l.arrange.All {
 		if l.owner.global {
-			return cli.Usagef("--global and --all-tenants exclude each other")
+			return cli.Usagef("--global and --all-tenants cannot be used together")
 		}
 		return l.from.Read(func(ctx context.Context, c reading.Source) error {
 			keys, info, err := readAllKeys(ctx, c, l.read)
@@ -72,7 +73,7 @@ func (l *keyListFlags) run() error {
 	})
 }
 
-// keyLayout is how keys are listed.
+// keyLayout defines the columns of "key list".
 var keyLayout = listing.Layout{Document: Item{}, Example: "published_at", Columns: []listing.Column{
 	listing.TenantColumn,
 	{Title: "KID", Field: "kid", Shown: listing.Always},
@@ -88,7 +89,8 @@ var keyLayout = listing.Layout{Document: Item{}, Example: "published_at", Column
 	{Title: "REASON", Field: "revoke_reason", Shown: listing.Wide},
 }}
 
-// signsColumn says how soon next keys sign. A plain table has it while a rotation is scheduled.
+// signsColumn shows when the next key starts signing. It is added to the default table while a
+// rotation is scheduled.
 var signsColumn = listing.Column{Title: "SIGNS", Field: "signs_from", Moment: true}
 
 func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
@@ -100,7 +102,7 @@ func (l *keyListFlags) show(keys []Item, info cluster.ReadInfo) error {
 
 	var all []reading.Listed
 	for _, k := range keys {
-		if l.arrange.Within != 0 && k.RevokedAt != 0 || !l.arrange.Keeps(l.env, k.VerifyUntil) {
+		if (l.arrange.Within != 0 && k.RevokedAt != 0) || !l.arrange.Keeps(l.env, k.VerifyUntil) {
 			continue
 		}
 

@@ -19,7 +19,7 @@ func kidsOf(keys []Item) []string {
 	return ids
 }
 
-// Item is a key in output. It never has the private part.
+// Item is a signing key as commands print it. It never includes the private key.
 type Item struct {
 	FormatVersion string          `json:"format_version"`
 	Kind          string          `json:"kind"` // key
@@ -30,29 +30,29 @@ type Item struct {
 	PublicJWK     json.RawMessage `json:"public_jwk"`
 	CreatedAt     store.Time      `json:"created_at"`
 	PublishedAt   store.Time      `json:"published_at"`
-	SignsFrom     store.Time      `json:"signs_from,omitempty"` // of the next key, if a rotation waits
+	SignsFrom     store.Time      `json:"signs_from,omitempty"` // set on the next key while a rotation is scheduled
 	ActivatedAt   store.Time      `json:"activated_at"`
 	RetiringAt    store.Time      `json:"retiring_at"`
 	VerifyUntil   store.Time      `json:"verify_until"`
 	RevokedAt     store.Time      `json:"revoked_at"`
 	RevokeReason  string          `json:"revoke_reason"`
-	Exports       []export        `json:"exports"` // the last ones of its private part
+	Exports       []export        `json:"exports"` // most recent exports of the private key
 }
 
-// export is one export of the private part of a key.
+// export records when, where and by whom a private key was exported.
 type export struct {
 	At    store.Time `json:"exported_at"`
 	Actor string     `json:"actor"`
 	Node  string     `json:"node"`
 }
 
-// Getter reads documents, such as a client of a cluster.
+// Getter reads single documents. The RPC client implements it.
 type Getter interface {
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 }
 
-// Read returns the keys of an owner, as "key list -o json" has them. The list is empty for a tenant
-// without keys.
+// Read returns the keys of a tenant or of the platform, in the form that "key list -o json" prints.
+// The list is empty for a tenant without keys.
 func Read(ctx context.Context, c Getter, slug string, read cluster.ReadOptions) ([]Item, cluster.ReadInfo, error) {
 	keys, info, err := readKeyset(ctx, c, slug, read)
 	if errors.Is(err, store.ErrNotFound) {
@@ -61,7 +61,7 @@ func Read(ctx context.Context, c Getter, slug string, read cluster.ReadOptions) 
 	return keys, info, err
 }
 
-// readKeys is Read for a command.
+// readKeys is like [Read], but suggests a similar name if the tenant is not found.
 func readKeys(ctx context.Context, c reading.Source, slug string, read *reading.Flags) ([]Item, cluster.ReadInfo, error) {
 	keys, info, err := Read(ctx, c, slug, read.ReadOptions)
 	if errors.Is(err, store.ErrNotFound) {
@@ -70,7 +70,7 @@ func readKeys(ctx context.Context, c reading.Source, slug string, read *reading.
 	return keys, info, err
 }
 
-// readKeyset reads the keys of an owner that has some.
+// readKeyset is like [Read], but returns a not-found error if there is no keyset.
 func readKeyset(ctx context.Context, c Getter, slug string, read cluster.ReadOptions) ([]Item, cluster.ReadInfo, error) {
 	r, err := c.Get(ctx, cluster.GetRequest{Kind: "keyset", Tenant: slug, Read: read})
 	if err != nil {
@@ -94,7 +94,7 @@ func Count(ctx context.Context, c Getter, slug string) (int, error) {
 func keysOf(slug string, keyset json.RawMessage, exports []mutation.Exported) ([]Item, error) {
 	var set struct {
 		Keys []Item `json:"keys"`
-		More []Item `json:"more"` // of further algorithms
+		More []Item `json:"more"` // keys for additional algorithms
 
 		Rotation *store.Rotation `json:"rotation"`
 	}
@@ -133,7 +133,7 @@ func noKeys(ctx context.Context, c Getter, slug string, read cluster.ReadOptions
 	return nil, r.ReadInfo, nil
 }
 
-// readAllKeys reads the keys of all tenants, and those of the platform at the end.
+// readAllKeys returns the keys of all tenants, followed by the platform's keys.
 func readAllKeys(ctx context.Context, c reading.Source, read *reading.Flags) ([]Item, cluster.ReadInfo, error) {
 	sets, info, err := reading.ReadState(ctx, c, nil, read.ReadOptions, "keyset")
 	if err != nil {

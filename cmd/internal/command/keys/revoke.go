@@ -15,8 +15,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// fullKID returns a key whose id may be given by its beginning. An owner without keys is left to
-// the command itself.
+// fullKID expands a key ID prefix in ref to the full ID. A missing keyset is not an error here,
+// because the caller's own request reports it.
 func fullKID(ctx context.Context, c reading.Source, ref store.Ref) (store.Ref, error) {
 	keys, _, err := readKeyset(ctx, c, ref.Tenant, cluster.ReadOptions{})
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
@@ -28,14 +28,15 @@ func fullKID(ctx context.Context, c reading.Source, ref store.Ref) (store.Ref, e
 
 func newKeyRevoke(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "revoke KID...", Short: "Revoke a key at once",
-		Long: "Revoke a key: it leaves the public set now. What it signed no longer verifies where the\n" +
-			"new set is known; relying parties may hold the old one for the jwks_max_age of the tenant's\n" +
-			"key policy. When the active key is revoked the next one takes its place. The beginning of\n" +
-			"KID is enough.",
+		Use: "revoke KID...", Short: "Revoke a signing key immediately",
+		Long: "Revoke a signing key and remove it from the JWKS immediately.\n\n" +
+			"Relying parties reject the key's tokens once they fetch the new JWKS. They may cache the old\n" +
+			"JWKS for up to jwks_max_age, which is set in the tenant's key policy. If you revoke the active\n" +
+			"key, the next key replaces it.\n\n" +
+			"KID can be a unique prefix of the key ID.",
 		Args: cli.SeveralArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
 	}
-	reason := cmd.Flags().String("reason", "", "`TEXT` that is kept with the key")
+	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return runKeyRevoke(cmd.Context(), env, owner, w, args, *reason)
@@ -48,7 +49,7 @@ func runKeyRevoke(ctx context.Context, env *cli.Env, owner *keyOwner, w *writing
 		return err
 	}
 
-	// 1. The keys, by their full ids.
+	// 1. Resolve the arguments to full key IDs.
 	yes := w.Yes || w.DryRun
 	question := func(ref store.Ref) string {
 		return "revoke key " + string(output.Quoted(ref.Name)) + " of " + string(output.Quoted(ref.Tenant))
@@ -77,7 +78,7 @@ func runKeyRevoke(ctx context.Context, env *cli.Env, owner *keyOwner, w *writing
 		return err
 	}
 
-	// 2. Their revocation.
+	// 2. Ask for confirmation, then revoke the keys.
 	for _, ref := range refs {
 		if err := env.Confirm(ctx, yes, question(ref), "", ""); err != nil {
 			return err

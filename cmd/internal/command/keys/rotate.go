@@ -15,15 +15,16 @@ import (
 
 func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rotate", Short: "Activate the next key and generate its successor",
-		Long: "Activate the next key and generate its successor. The first call creates both keys.\n\n" +
-			"Relying parties hold the public set for up to the jwks_max_age of the tenant's key policy. If\n" +
-			"the next key is younger, the rotation takes effect later, once they know it, and the answer\n" +
-			"says when (effective_at); --wait waits for it. --emergency does it at once: some tokens may not\n" +
-			"verify for a while. If a key is in wrong hands, revoke it: cpctl key revoke.\n\n" +
-			"The key that was active no longer signs, but it stays in the public set for the\n" +
-			"verification_ttl of the policy, so that its tokens can still be verified. A process that signs\n" +
-			"with an exported key needs the new one: cpctl key export --follow.",
+		Use: "rotate", Short: "Activate the next signing key and generate its successor",
+		Long: "Activate the next signing key and generate its successor. The first rotation creates both keys.\n\n" +
+			"Relying parties cache the JWKS for up to jwks_max_age, which is set in the tenant's key policy.\n" +
+			"If the next key was published more recently than that, the rotation is scheduled for the time\n" +
+			"when those caches have expired (effective_at in the output). Use --wait to wait until then.\n" +
+			"With --emergency the rotation is immediate, and some tokens may fail verification for a while.\n" +
+			"If a key has leaked, revoke it with \"cpctl key revoke\".\n\n" +
+			"The previous key stops signing, but stays in the JWKS for the policy's verification_ttl so\n" +
+			"that its tokens can still be verified. A process that signs with an exported key needs the\n" +
+			"new key: see \"cpctl key export --follow\".",
 		Example: "  cpctl key rotate -t acme\n" +
 			"  cpctl key rotate -t acme --emergency --reason 'the signer was replaced'",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
@@ -32,15 +33,15 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&f.alg, "alg", "", "`ALG` of the new key (default: the tenant's key policy)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
-	fs.BoolVar(&f.wait, "wait", false, "wait until the rotation has taken effect and the node that you ask has published it")
-	fs.BoolVar(&f.emergency, "emergency", false, "take effect at once, though relying parties may not know the key yet")
-	fs.StringVar(&f.reason, "reason", "", "with --emergency, `TEXT` for the audit log")
+	fs.BoolVar(&f.wait, "wait", false, "wait until the rotation has taken effect and the contacted node has published it")
+	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
+	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")
 	f.write = writing.NewFlags(cmd, false)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) }
 	return cmd
 }
 
-// keyRotateFlags say how the keys of an owner are rotated.
+// keyRotateFlags holds the options of "key rotate".
 type keyRotateFlags struct {
 	env             *cli.Env
 	owner           *keyOwner
@@ -58,12 +59,12 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 		return err
 	}
 	if f.emergency != (f.reason != "") {
-		return cli.Usagef("--emergency and --reason TEXT go together")
+		return cli.Usagef("--emergency and --reason must be used together")
 	}
 
 	req := f.write.Request(mutation.OpKeyRotate, store.Ref{Tenant: slug})
 	req.Alg = f.alg
-	if req.Alg == "Ed25519" { // RFC 9864 has this name for it
+	if req.Alg == "Ed25519" { // the name of this algorithm in RFC 9864
 		req.Alg = "EdDSA"
 	}
 	req.Safe = !f.emergency
@@ -82,8 +83,8 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 	return writing.ShowAnswer(f.env, ans)
 }
 
-// awaitRotation returns when the files of the node that was asked have the keys of an answer,
-// and no rotation waits any more. That is not bounded by the default of --timeout.
+// awaitRotation waits until the contacted node has published the change in ans and no rotation is
+// pending. It times out only if the user set --timeout explicitly.
 func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.Answer) error {
 	if e.Flags.TimeoutGiven {
 		var cancel context.CancelFunc
@@ -95,16 +96,19 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 	}
 
 	for {
-		waits := false
+		pending := false
 		err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 			keys, _, err := readKeyset(ctx, c, slug, cluster.ReadOptions{MinIndex: ans.Index})
 			for i := range keys {
-				waits = waits || keys[i].SignsFrom != 0
+				pending = pending || keys[i].SignsFrom != 0
 			}
 			return err
 		})
-		if err != nil && !passes(err) || err == nil && !waits {
+		if err != nil && !isTemporary(err) {
 			return err
+		}
+		if err == nil && !pending {
+			return nil
 		}
 		select {
 		case <-ctx.Done():

@@ -17,21 +17,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// NewCert makes the command "cert".
+// NewCert returns the command "cpctl cert".
 func NewCert(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "cert", Short: "Certificates of nodes and people"}, newCertList(env), newCertRevoke(env))
+	return cli.Group(&cobra.Command{Use: "cert", Short: "Manage the certificates of nodes and people"}, newCertList(env), newCertRevoke(env))
 }
 
 func newCertList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the certificates on record and when they expire",
+		Use: "list", Aliases: []string{"ls"}, Short: "List issued certificates and when they expire",
 		Long: `List the certificates that this cluster has issued, by role and name, and when they expire.
 
-Certificates are renewed automatically after two thirds of their time. The previous one is
-then "renewed", and stays valid until it expires. "retired" means that the authority which
-signed it is no longer trusted (cpctl cluster rotate-ca --retire), so its holder is shut
-out. Expired certificates disappear from the list after a day. -o wide also shows which
-authority signed each. --expiring leaves out those that no longer count: revoked and retired.`,
+Certificates are renewed automatically after two thirds of their lifetime. The previous
+certificate then has the state "renewed" and stays valid until it expires. The state "retired"
+means that the issuing CA is no longer trusted (cpctl cluster rotate-ca --retire), so the
+holder cannot connect. Expired certificates are removed from the list after a day.
+
+-o wide also shows the issuing CA. --expiring omits revoked and retired certificates.`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
@@ -48,7 +49,7 @@ authority signed each. --expiring leaves out those that no longer count: revoked
 	return cmd
 }
 
-// certLayout is how certificates are listed.
+// certLayout defines the columns of "cert list".
 var certLayout = listing.Layout{Document: cluster.CertInfo{}, Example: "node_id", Columns: []listing.Column{
 	{Title: "SERIAL", Field: "serial", Shown: listing.Always},
 	{Title: "ROLE", Field: "role", Shown: listing.Always},
@@ -71,8 +72,8 @@ func runCertList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.F
 
 	var all []reading.Listed
 	for _, i := range r.Items {
-		ended := i.State == cluster.CertRevoked || i.State == cluster.CertRetired
-		if arrange.Within != 0 && ended || !arrange.Keeps(e, i.NotAfter) {
+		invalid := i.State == cluster.CertRevoked || i.State == cluster.CertRetired
+		if (arrange.Within != 0 && invalid) || !arrange.Keeps(e, i.NotAfter) {
 			continue
 		}
 
@@ -88,18 +89,21 @@ func runCertList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.F
 
 func newCertRevoke(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "revoke NAME|SERIAL...", Short: "Revoke the certificates of a person, or one certificate",
-		Long: `Revoke the certificates of a person, and the open tokens with which that person could log in
-again; or one certificate by its serial number, with the ones that it was renewed from and the ones
-renewed from it. Within a second every node disconnects the holder and accepts no new connection.
+		Use: "revoke NAME|SERIAL...", Short: "Revoke certificates by person or serial number",
+		Long: `Revoke certificates by person or serial number.
 
-The certificate of a voter cannot be revoked alone: its vote would still count, but it could no longer
-take part. "cpctl cluster remove" removes the member and revokes its certificate.`,
+With a NAME, the command revokes all of that person's certificates and unused login tokens. With a
+SERIAL, it revokes that certificate and all earlier and later renewals of it. Within a second, every
+node disconnects the holder and rejects new connections.
+
+You cannot revoke a voter's certificate with this command, because the voter would still count toward
+the quorum but could no longer connect. Use "cpctl cluster remove", which removes the member and
+revokes its certificate.`,
 		Example: "  cpctl cert revoke bob\n  cpctl cert revoke operator/bob@acme",
 		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: completeCerts(env),
 	}
 	var yes bool
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return runCertRevoke(cmd.Context(), env, args, yes) }
 	return cmd
 }
@@ -118,7 +122,7 @@ func runCertRevoke(ctx context.Context, env *cli.Env, args []string, yes bool) e
 		return err
 	}
 	for _, a := range all {
-		if err := env.Confirm(ctx, yes, "revoke "+a.String(), a.list()+"the holder is disconnected at once", ""); err != nil {
+		if err := env.Confirm(ctx, yes, "revoke "+a.String(), a.list()+"the holder will be disconnected immediately", ""); err != nil {
 			return err
 		}
 	}

@@ -15,15 +15,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// certHolder is what "cert revoke" ends: all that lets a person in, or one certificate.
+// certHolder is the target of "cert revoke": all credentials of one person, or a single certificate.
 type certHolder struct {
-	name    string   // operator/bob@acme; "" of one certificate
-	serials []string // of the newest certificate of each line
-	tokens  []string // that are open
+	name    string   // such as operator/bob@acme; empty for a single certificate
+	serials []string // serial number of the newest certificate in each renewal chain
+	tokens  []string // IDs of unused tokens
 }
 
-// findHolders finds what each argument means: the serial number of a certificate, a person, or the
-// beginning of a serial number.
+// findHolders resolves each argument and stores the result in found. It tries a full serial number
+// first, then a person's name, then a serial number prefix.
 func findHolders(ctx context.Context, c cli.Cluster, args []string, found []*certHolder) error {
 	certs, err := c.Certs(ctx, cluster.ReadOptions{})
 	if err != nil {
@@ -53,15 +53,16 @@ func findHolders(ctx context.Context, c cli.Cluster, args []string, found []*cer
 	return nil
 }
 
-// holderNamed returns the certificate or token of a person, nil if no person has that name. The role
-// and the tenant may be left out if they are clear. A revoked person keeps the name: a command that is
-// repeated must not go to the next person.
+// holderNamed returns the certificates and tokens of the named person, or nil if nobody has that
+// name. The role and tenant may be omitted if the name is unambiguous. People whose credentials are
+// already revoked still match, so that repeating a command cannot revoke someone else with the same
+// name.
 func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) (*certHolder, error) {
 	var all []*certHolder
-	of := func(role, bare, tenant string) *certHolder {
+	holderFor := func(role, bare, tenant string) *certHolder {
 		holder := access.Actor{Role: access.Role(role), Name: bare, Tenant: tenant}.String()
 		if !slices.Contains([]string{bare, role + "/" + bare, bare + "@" + tenant, holder}, name) {
-			return new(certHolder) // of another person
+			return new(certHolder) // a different person; the value is discarded
 		}
 		i := slices.IndexFunc(all, func(a *certHolder) bool { return a.name == holder })
 		if i < 0 {
@@ -71,15 +72,15 @@ func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) 
 	}
 
 	lines := map[string]bool{}
-	for _, c := range slices.Backward(certs) { // the newest of a line is the last
-		a := of(c.Role, c.Name, c.Tenant)
+	for _, c := range slices.Backward(certs) { // visit the newest certificate of each chain first
+		a := holderFor(c.Role, c.Name, c.Tenant)
 		if (c.State == cluster.CertGood || c.State == cluster.CertRenewed) && !lines[c.Line] {
 			lines[c.Line] = true
 			a.serials = append(a.serials, c.Serial)
 		}
 	}
 	for _, t := range tokens {
-		a := of(t.Role, t.Name, t.Tenant)
+		a := holderFor(t.Role, t.Name, t.Tenant)
 		if t.State == "open" {
 			a.tokens = append(a.tokens, t.ID)
 		}
@@ -93,7 +94,7 @@ func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) 
 	}
 	if len(all) == 1 {
 		if len(all[0].serials)+len(all[0].tokens) == 0 {
-			return nil, store.Errorf(store.CodeNotFound, "%s has no certificate and no token that could be revoked", name)
+			return nil, store.Errorf(store.CodeNotFound, "%s has no certificate or token to revoke", name)
 		}
 		return all[0], nil
 	}
@@ -103,8 +104,8 @@ func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) 
 		holders[i] = store.ShellWord(a.name)
 	}
 	slices.Sort(holders)
-	return nil, cli.Usagef("%q is the name of %d holders", name, len(all)).
-		WithHint("name those that you mean: cpctl cert revoke %s", strings.Join(holders, " "))
+	return nil, cli.Usagef("%q is ambiguous: it matches %d identities", name, len(all)).
+		WithHint("use the full names of those to revoke: cpctl cert revoke %s", strings.Join(holders, " "))
 }
 
 func (a *certHolder) String() string {
@@ -122,7 +123,7 @@ func (a *certHolder) String() string {
 	return strings.Join(what, " and ") + " of " + a.name
 }
 
-// list names all that ends, in lines.
+// list returns the certificates and tokens to be revoked, one per line.
 func (a *certHolder) list() string {
 	if a.name == "" {
 		return ""
@@ -137,8 +138,8 @@ func (a *certHolder) list() string {
 	return b.String()
 }
 
-// revoke ends the tokens first, so that no login can come in between. A token that was used just now
-// does not save the certificates.
+// revoke revokes the tokens first, so that the person cannot log in again in between. It revokes the
+// certificates even if revoking a token fails, for example because the token has just been used.
 func (a *certHolder) revoke(ctx context.Context, e *cli.Env, c cli.Cluster) (err error) {
 	for _, id := range a.tokens {
 		err = errors.Join(err, revokeToken(ctx, e, c, id))

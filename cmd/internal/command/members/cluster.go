@@ -1,5 +1,6 @@
-// Package members has the commands about the members of the cluster, and about the certificates and
-// tokens with which they and people come in. Each verb of "cpctl cluster" has a file.
+// Package members implements the commands that manage cluster members, and the certificates and
+// tokens that nodes and people use to authenticate. Each subcommand of "cpctl cluster" has its own
+// file.
 package members
 
 import (
@@ -10,16 +11,16 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// NewCluster makes the command "cluster".
+// NewCluster returns the command "cpctl cluster".
 func NewCluster(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "cluster", Short: "The members of the cluster and their state"},
+	return cli.Group(&cobra.Command{Use: "cluster", Short: "Inspect and manage the cluster and its members"},
 		newClusterStatus(env), newClusterMembers(env), newClusterHealth(env), newClusterCheck(env),
 		newClusterRemove(env), newClusterPromote(env), newClusterLeave(env), newClusterAutoremove(env),
 		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newRotateCA(env))
 }
 
-// recoverHint is the hint for a majority that is lost for good.
-const recoverHint = "if a majority of the voters is lost for good: cpctl recover plan --help"
+// recoverHint is shown when no majority of the voters is reachable.
+const recoverHint = "if a majority of the voters is permanently lost, see: cpctl recover plan --help"
 
 func completeMembers(env *cli.Env) cli.Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {

@@ -15,23 +15,24 @@ import (
 
 func newClusterAutoremove(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "autoremove", Short: "Show or set whether lost members are removed automatically",
-		Long: "Have the leader remove members that have not answered for a while, one at a time; off\n" +
-			"until it is turned on. Turn it on where lost machines are replaced by new ones, which\n" +
-			"join automatically: a member that was removed does not come back with its data.\n\n" +
-			"A voter is removed only while those that answer without it are at least --min-voters,\n" +
-			"and a majority of those that would be left. A new leader begins to\n" +
-			"count the time again. Without flags the command shows the settings.",
+		Use: "autoremove", Short: "Show or configure automatic removal of lost members",
+		Long: "Show or configure automatic removal of lost members. Without flags, the command shows the\n" +
+			"current settings.\n\n" +
+			"When enabled, the leader removes members that have been unreachable for the given time, one\n" +
+			"at a time. It is off by default. Enable it if lost machines are replaced by new ones that join\n" +
+			"automatically, because a removed member cannot rejoin with its old data.\n\n" +
+			"A voter is removed only if at least --min-voters other voters are reachable and they form a\n" +
+			"majority of the remaining voters. The timer restarts when the leader changes.",
 		Example: "  cpctl cluster autoremove --after 10m --min-voters 3\n  cpctl cluster autoremove --off",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var after cli.Duration
 	var off bool
 	fs := cmd.Flags()
-	fs.Var(&after, "after", "a member is lost for this `DURATION` (at least 10s)")
+	fs.Var(&after, "after", "remove members that have been unreachable for `DURATION` (at least 10s)")
 	fs.Lookup("after").DefValue = ""
-	least := fs.Int("min-voters", 3, "`N` voters have to answer without the one that is lost")
-	fs.BoolVar(&off, "off", false, "remove no members")
+	minVoters := fs.Int("min-voters", 3, "remove a voter only if at least `N` other voters are reachable")
+	fs.BoolVar(&off, "off", false, "disable automatic removal")
 	cmd.MarkFlagsMutuallyExclusive("off", "after")
 	cmd.MarkFlagsMutuallyExclusive("off", "min-voters")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -40,12 +41,12 @@ func newClusterAutoremove(env *cli.Env) *cobra.Command {
 		case off:
 			args.Set = &cluster.Autoremove{}
 		case fs.Changed("after"):
-			args.Set = &cluster.Autoremove{After: store.Duration(after), MinVoters: *least}
+			args.Set = &cluster.Autoremove{After: store.Duration(after), MinVoters: *minVoters}
 			if after == 0 {
-				return cli.Usagef("--after 0 would remove every slow member").WithHint("to remove none: --off")
+				return cli.Usagef("--after 0 would remove every slow member").WithHint("to disable automatic removal, use --off")
 			}
 		case fs.Changed("min-voters"):
-			return cli.Usagef("--min-voters needs --after")
+			return cli.Usagef("--min-voters requires --after")
 		}
 
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {

@@ -15,27 +15,32 @@ import (
 
 func newClusterCheck(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "check", Short: "Check the files of every member, and repair them",
-		Long: `Has every member compare the files below its data/ with the state, and its log,
-snapshots, markers and keys with their checksums; digests are compared between members.
-Exit 0 if all is as it should be, 11 if not, 10 if all is well but a member did not answer.
+		Use: "check", Short: "Check and repair the files of every member",
+		Long: `Check the files of every member. Each member compares its published files (data/) with its
+state, and verifies the checksums of its log, Raft snapshots, markers and keys. State digests
+are compared between members.
 
-With --repair each member writes files again from its state, and replaces damaged
-snapshots and markers. A member whose state is not that of the majority of voters,
-which answers nothing until then, takes the state of one that has it. A damaged log,
-key or certificate cannot be repaired: the message says how such a member comes back.
+Exits with 0 if everything is intact, 11 if there are problems, and 10 if no problem was found
+but a member did not respond.
 
-In JSON each node has "drift": null, or the log index at which states were compared,
-the digest of its own, that of the majority ("right", "" if there is none), and
-whether a repair was asked for, which then continues automatically ("repair").
+With --repair, each member rewrites published files from its state and replaces damaged
+snapshots and markers. A member whose state differs from that of a majority of voters serves
+no requests until it is repaired, which copies the correct state from another member. A damaged
+log, key or certificate cannot be repaired: the error explains how to restore that member.
 
-The time of the cluster is ahead after a clock was. A repair sets it back if the clocks are
-right now. That takes ten seconds, in which changes are refused.`,
+In JSON output, each node has a "drift" field. It is null, or contains the log index at which
+the states were compared, the node's own digest, the majority's digest ("right", empty if there
+is no majority), and whether a repair was requested ("repair"). A requested repair continues
+automatically.
+
+If a node's clock was set to the future, the cluster time stays ahead. --repair resets the
+cluster time once the clocks are correct. This takes ten seconds, during which writes are
+rejected.`,
 		Example: "  cpctl cluster check\n  cpctl cluster check --repair",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.CheckRequest
-	cmd.Flags().BoolVar(&args.Repair, "repair", false, "put right what can be")
+	cmd.Flags().BoolVar(&args.Repair, "repair", false, "repair problems where possible")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			return runClusterCheck(ctx, env, c, args)
@@ -55,15 +60,15 @@ func runClusterCheck(ctx context.Context, e *cli.Env, c cli.Cluster, args cluste
 		r.Nodes = []cluster.NodeCheck{}
 	}
 
-	shown := showCheck(e, r)
-	if err := checkResult(r); err != nil { // for readers of the report, or of its beginning
+	showErr := showCheck(e, r)
+	if err := checkResult(r); err != nil { // takes precedence over an output error, such as a closed pipe
 		return err
 	}
-	return shown
+	return showErr
 }
 
-// showCheck prints a line for each member without faults, and then a table of the
-// faults. With -o name it prints the members with faults.
+// showCheck prints a line for each intact member, followed by a table of problems. With -o name it
+// prints only the members that have problems or were not checked.
 func showCheck(e *cli.Env, r *cluster.CheckReport) error {
 	switch e.Flags.Output {
 	case cli.FormatJSON, cli.FormatYAML:
@@ -108,12 +113,12 @@ func showCheck(e *cli.Env, r *cluster.CheckReport) error {
 	return e.Table(t)
 }
 
-// checkResult returns the error for the result of a check. Damage is more important
-// than a member that does not answer.
+// checkResult returns an error if the report shows damage or an unchecked member. Damage takes
+// precedence.
 func checkResult(r *cluster.CheckReport) error {
 	faults := 0
 	damaged := 0
-	silent := ""
+	firstUnchecked := ""
 	hint := ""
 	voters, unchecked := 0, 0
 	for _, n := range r.Nodes {
@@ -121,7 +126,7 @@ func checkResult(r *cluster.CheckReport) error {
 			voters++
 		}
 		if !n.Checked {
-			silent = cmp.Or(silent, n.Name)
+			firstUnchecked = cmp.Or(firstUnchecked, n.Name)
 			if n.Voter {
 				unchecked++
 			}
@@ -144,15 +149,15 @@ func checkResult(r *cluster.CheckReport) error {
 	switch {
 	case faults > 0:
 		if hint == "" && !r.Repair {
-			hint = "put them right with: cpctl cluster check --repair"
+			hint = "repair with: cpctl cluster check --repair"
 		}
-		return store.Errorf(store.CodeIntegrity, "%s on %d of %s", output.Plural(faults, "fault"), damaged, output.Plural(len(r.Nodes), "node")).WithHint("%s", hint)
-	case silent != "":
+		return store.Errorf(store.CodeIntegrity, "%s on %d of %s", output.Plural(faults, "problem"), damaged, output.Plural(len(r.Nodes), "node")).WithHint("%s", hint)
+	case firstUnchecked != "":
 		hint = "see: cpctl cluster status"
 		if unchecked > 0 && 2*unchecked >= voters {
 			hint += "\n" + recoverHint
 		}
-		return store.Errorf(store.CodeUnavailable, "node %q was not checked", silent).WithHint("%s", hint)
+		return store.Errorf(store.CodeUnavailable, "node %q was not checked", firstUnchecked).WithHint("%s", hint)
 	}
 
 	return nil

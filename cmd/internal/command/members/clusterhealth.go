@@ -20,22 +20,23 @@ import (
 
 func newClusterHealth(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "health", Short: "Check whether the cluster accepts changes",
-		Long: "Exit 0 if a change would succeed through this server, 10 if not. With --wait the command\n" +
-			"waits until it would, or until --timeout. If the node cannot write its files, a note says\n" +
-			"why (in JSON \"files\"); changes still succeed.\n\n" +
-			"A cluster that has just enough members left is healthy in this sense. For monitoring, add\n" +
-			"--can-lose 1: exit 10 also if the loss of one more voter would stop changes, or if any\n" +
-			"member is degraded or lost. The message names it.\n\n" +
-			"--live only asks whether the process of the node works, also while it waits for its cluster.\n" +
-			"It asks /livez at the address in CPCTL_HTTP, as the health check of the image does.",
+		Use: "health", Short: "Check whether the cluster accepts writes",
+		Long: "Check whether a write through the contacted node would succeed. Exits with 0 if it would, and\n" +
+			"with 10 if not. With --wait, the command waits until the cluster is healthy or --timeout expires.\n" +
+			"If the node cannot write its published files, writes still succeed, and a note gives the reason\n" +
+			"(\"files\" in JSON output).\n\n" +
+			"A cluster with a bare quorum counts as healthy. For monitoring, add --can-lose 1: the command\n" +
+			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
+			"degraded or lost. The error names the member.\n\n" +
+			"--live only checks that the node's process responds, even while it is waiting for its cluster.\n" +
+			"It requests /livez from the address in CPCTL_HTTP, like the container image's health check.",
 		Example: "  cpctl cluster health --wait\n  cpctl cluster health --can-lose 1",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	wait := cmd.Flags().Bool("wait", false, "wait until a change would succeed")
+	wait := cmd.Flags().Bool("wait", false, "wait until a write would succeed")
 	var spare uint64
 	cmd.Flags().Var((*cli.Count)(&spare), "can-lose", "exit 0 only if all members are alive and `N` more voters could fail")
-	live := cmd.Flags().Bool("live", false, "ask only whether the process of the node works")
+	live := cmd.Flags().Bool("live", false, "only check that the node's process responds")
 	cmd.MarkFlagsMutuallyExclusive("live", "wait")
 	cmd.MarkFlagsMutuallyExclusive("live", "can-lose")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -54,11 +55,11 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// showLive reports whether the process of a node answers /livez.
+// showLive checks that the node's process responds to /livez.
 func showLive(ctx context.Context, e *cli.Env) error {
 	address := e.Getenv("CPCTL_HTTP")
 	if address == "" {
-		return cli.Usagef("--live needs to know where the node answers").WithHint("set CPCTL_HTTP=HOST:PORT, for the node as well")
+		return cli.Usagef("--live requires the node's monitoring address").WithHint("set CPCTL_HTTP=HOST:PORT for both the node and this command")
 	}
 
 	ctx, cancel := e.WithTimeout(ctx)
@@ -67,21 +68,21 @@ func showLive(ctx context.Context, e *cli.Env) error {
 	if err != nil {
 		return cli.Usagef("CPCTL_HTTP: %v", err)
 	}
-	r, err := new(http.Transport).RoundTrip(req) // not through a proxy
+	r, err := new(http.Transport).RoundTrip(req) // bypass any configured proxy
 	if err != nil {
-		return store.Errorf(store.CodeUnavailable, "no node answers at %s: %v", address, err)
+		return store.Errorf(store.CodeUnavailable, "cannot reach a node at %s: %v", address, err)
 	}
 	defer r.Body.Close()
 	if r.StatusCode != http.StatusOK {
-		return store.Errorf(store.CodeUnavailable, "what answers at %s is no node that works: %s", address, r.Status)
+		return store.Errorf(store.CodeUnavailable, "the server at %s is not a live node: %s", address, r.Status)
 	}
 
 	doc := writing.Document("cluster_health", map[string]bool{"live": true})
-	return e.View(doc, "node/"+address, func() error { return e.Line("the node lives") })
+	return e.View(doc, "node/"+address, func() error { return e.Line("the node is live") })
 }
 
-// runClusterHealth reports whether a write would succeed, and, if canLose is given, whether
-// it still would without that many voters.
+// runClusterHealth checks that a write would succeed. If canLose is not nil, it also checks that the
+// cluster can lose that many voters.
 func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool, canLose *int) error {
 	h, err := c.Health(ctx, wait)
 	if err != nil {
@@ -96,7 +97,7 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 	var more []output.Field
 	line := fmt.Sprintf("node %s is ready: leader %s, index %d", h.Node, h.Leader, h.Index)
 	if canLose != nil {
-		st, err := withSpare(ctx, c, *canLose, wait)
+		st, err := checkFailureTolerance(ctx, c, *canLose, wait)
 		if err != nil {
 			return err
 		}
@@ -112,14 +113,13 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 	return e.View(doc, "node/"+h.Node, func() error { return e.Line(line) })
 }
 
-// spareInterval is how often "cluster health --can-lose --wait" checks the members.
-const spareInterval = 500 * time.Millisecond
+// healthPollInterval is how often "cluster health --can-lose --wait" checks the members.
+const healthPollInterval = 500 * time.Millisecond
 
-// withSpare returns the status of a cluster in which all members are alive and that
-// many voters may fail. Otherwise it returns an error. With wait it tries again until
-// the time is over.
-func withSpare(ctx context.Context, c cli.Cluster, voters int, wait bool) (*cluster.Status, error) {
-	var last error // more useful than the end of the time
+// checkFailureTolerance returns the cluster status if all members are alive and the given number of voters can
+// fail, and an error otherwise. If wait is set, it retries until ctx is done.
+func checkFailureTolerance(ctx context.Context, c cli.Cluster, voters int, wait bool) (*cluster.Status, error) {
+	var last error // returned on timeout, because it is more useful than the context's error
 	for {
 		st, err := c.Status(ctx)
 		if err != nil && ctx.Err() != nil && last != nil {
@@ -129,7 +129,7 @@ func withSpare(ctx context.Context, c cli.Cluster, voters int, wait bool) (*clus
 			return nil, err
 		}
 
-		missing := missingSpare(st, voters)
+		missing := toleranceProblems(st, voters)
 		if len(missing) == 0 {
 			return st, nil
 		}
@@ -141,13 +141,13 @@ func withSpare(ctx context.Context, c cli.Cluster, voters int, wait bool) (*clus
 		select {
 		case <-ctx.Done():
 			return nil, last
-		case <-time.After(spareInterval):
+		case <-time.After(healthPollInterval):
 		}
 	}
 }
 
-// missingSpare lists the reasons why the cluster cannot lose that many voters.
-func missingSpare(st *cluster.Status, voters int) []string {
+// toleranceProblems lists the reasons why the cluster cannot lose that many voters.
+func toleranceProblems(st *cluster.Status, voters int) []string {
 	var all []string
 	if st.Leader == "" {
 		all = append(all, "there is no leader")
@@ -165,7 +165,7 @@ func missingSpare(st *cluster.Status, voters int) []string {
 	}
 
 	if st.CanLose < voters {
-		all = append(all, fmt.Sprintf("the cluster can lose %s now, not %d", output.Plural(st.CanLose, "voter"), voters))
+		all = append(all, fmt.Sprintf("the cluster can lose %s, but --can-lose requires %d", output.Plural(st.CanLose, "voter"), voters))
 	}
 	return all
 }

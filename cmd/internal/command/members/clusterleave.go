@@ -12,16 +12,17 @@ import (
 
 func newClusterLeave(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "leave", Short: "Remove the node that you ask from the cluster",
-		Long: "Tell a node, at its socket or with --server, to leave the cluster: it is removed as by\n" +
-			"\"cluster remove\", and then ends with exit 0, so that nothing starts it again. If it\n" +
-			"leads, another one leads first. A later start in its data directory is refused and says\n" +
-			"how to join again. It is refused (exit 8) when those that are left could not decide.",
+		Use: "leave", Short: "Remove the contacted node from the cluster",
+		Long: "Remove the local node, or the node given by --server, from the cluster. The node is removed as\n" +
+			"with \"cluster remove\", and then exits with 0 so that a service manager does not restart it. A\n" +
+			"leader transfers leadership first.\n\n" +
+			"Starting a node in the same data directory afterward fails, with instructions for rejoining.\n\n" +
+			"Exits with 8 if the remaining members would not have a quorum.",
 		Example: "  cpctl cluster leave --yes\n  cpctl cluster leave --server 10.0.0.3:7700",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var yes bool
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runClusterLeave(cmd.Context(), env, yes) }
 	return cmd
 }
@@ -32,11 +33,11 @@ func runClusterLeave(ctx context.Context, env *cli.Env, yes bool) error {
 		return err
 	}
 	if len(o.Servers) != 1 {
-		return cli.Usagef("which node is to leave? %d servers are named", len(o.Servers)).WithHint("name one with --server")
+		return cli.Usagef("leave requires exactly one server, but %d are configured", len(o.Servers)).WithHint("select the node with --server")
 	}
 
-	what := "take the node at " + o.Servers[0] + " out of the cluster"
-	if err := env.Confirm(ctx, yes, what, "its certificate will be revoked, and it ends; it cannot come back with its data", ""); err != nil {
+	action := "remove the node at " + o.Servers[0] + " from the cluster"
+	if err := env.Confirm(ctx, yes, action, "the node will stop and its certificate will be revoked; it cannot rejoin with its current data", ""); err != nil {
 		return err
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return leaveCluster(ctx, env, c) })

@@ -13,17 +13,17 @@ import (
 func newClusterPolicy(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "policy", Short: "Show or set who may import signing keys",
-		Long: "Show the policy of the cluster, or change it. Only admins may change it.\n\n" +
-			"An operator cannot export a private key, but importing one of their own gives them the same\n" +
-			"power: they can sign tokens. --key-import admins denies every \"key import\" by operators,\n" +
-			"in all tenants and including --verify-until. Keys that were imported earlier stay valid.\n" +
-			"It needs level 4, so every node must run a version that enforces it.",
+		Long: "Show or change the cluster policy. Only admins can change it.\n\n" +
+			"Operators cannot export private keys, but an operator who imports a key can sign tokens with\n" +
+			"it. --key-import admins denies \"key import\" to operators in all tenants, even with\n" +
+			"--verify-until. Keys that were already imported stay valid. The setting requires level 4, so\n" +
+			"every node must run a version that enforces it.",
 		Example: "  cpctl cluster policy\n  cpctl cluster policy --key-import admins",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	keyImport := fs.String("key-import", "", "`WHO` may import signing keys: admins, or operators (as in a new cluster)")
-	dryRun := fs.Bool("dry-run", false, "check the change without making it")
+	keyImport := fs.String("key-import", "", "`WHO` may import signing keys: admins or operators (the initial setting)")
+	dryRun := fs.Bool("dry-run", false, "validate the change without applying it")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		args := cluster.PolicyRequest{DryRun: *dryRun}
 		switch {
@@ -32,7 +32,7 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 		case fs.Changed("key-import"):
 			return cli.Usagef("--key-import must be admins or operators")
 		case *dryRun:
-			return cli.Usagef("--dry-run needs --key-import")
+			return cli.Usagef("--dry-run requires --key-import")
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			return runClusterPolicy(ctx, env, c, args)

@@ -14,11 +14,11 @@ import (
 
 func newClusterPromote(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "promote NAME", Short: "Give a vote to a member that has none",
-		Long: "Give a vote to a member that joined with --non-voter. Others get theirs automatically,\n" +
-			"once they have answered for 2 s and were hardly behind.\n\n" +
-			"Exit 8 says what keeps the member from it: it does not answer, is behind, does not have\n" +
-			"the cluster key, or cannot write. A member that votes already is exit 0 and unchanged.",
+		Use: "promote NAME", Short: "Promote a non-voter to a voter",
+		Long: "Promote a member that joined with --non-voter to a voter. Other members are promoted\n" +
+			"automatically once they have been reachable and nearly up to date for two seconds.\n\n" +
+			"Exits with 8 if the member is unreachable, is behind, lacks the cluster key, or cannot write.\n" +
+			"If the member is already a voter, the command changes nothing and exits with 0.",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {

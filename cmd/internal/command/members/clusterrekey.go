@@ -16,21 +16,21 @@ import (
 
 func newClusterRekey(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "rekey", Short: "Replace the cluster key and encrypt everything with the new one",
-		Long: "Make a new cluster key, hand it to all nodes, and encrypt every secret with it: signing\n" +
-			"keys, the private key of the authority, the cluster's own secrets. Signing keys\n" +
-			"and tokens stay as they are, and clients can write all the time. Both keys are valid until\n" +
-			"nothing is left under the old one; then all nodes forget it.\n\n" +
-			"Every voter has to answer, since it needs the key. One that does not come back has to be\n" +
-			"removed first. A node without a vote that is away gets the key when it is back. When time\n" +
-			"is over, or the leader dies, the cluster works on with both keys: repeat the command to\n" +
-			"continue. A second call while one runs joins it.\n\n" +
-			"Old archives and backups stay sealed under the old key, and so does the log of before until\n" +
-			"it is compacted: with them and the old cluster.key one can read the private keys of that\n" +
-			"time. Make a new archive, and take a new copy of cluster.key from a node's data\n" +
-			"directory. Keep the old copy, offline, for as long as an archive from before may be needed:\n" +
-			"no other key opens it. If the key was stolen, revoke the signing keys, too\n" +
-			"(cpctl key revoke), and destroy those archives.",
+		Use: "rekey", Short: "Replace the cluster key and re-encrypt all secrets",
+		Long: "Generate a new cluster key, distribute it to all nodes, and re-encrypt every secret with it:\n" +
+			"the signing keys, the CA's private key and the cluster's own secrets. Signing keys and tokens\n" +
+			"do not change, and writes continue throughout. Both cluster keys are valid until everything is\n" +
+			"re-encrypted. Then all nodes delete the old key.\n\n" +
+			"Every voter must be reachable to receive the key, so remove permanently lost voters first. An\n" +
+			"unreachable non-voter receives the key when it returns. If the command times out or the leader\n" +
+			"fails, the cluster keeps working with both keys: run the command again to continue. If a rekey\n" +
+			"is already in progress, the command joins it.\n\n" +
+			"Existing archives stay encrypted with the old key, and so do old log entries until the log is\n" +
+			"compacted. Anyone who has them and the old cluster.key can read the private keys in them.\n" +
+			"After a rekey, save a new archive and copy the new cluster.key from a node's data directory.\n" +
+			"Keep the old key offline for as long as you may need the old archives, because no other key\n" +
+			"decrypts them. If the old key has leaked, also revoke the signing keys (cpctl key revoke) and\n" +
+			"destroy the old archives.",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
@@ -40,20 +40,20 @@ func newClusterRekey(env *cli.Env) *cobra.Command {
 	}
 }
 
-// rekeyed is the JSON of "cluster rekey".
+// rekeyed is the JSON output of "cluster rekey".
 type rekeyed struct {
 	KeyID        string   `json:"key_id"`
 	RetiredKeyID string   `json:"retired_key_id"`
-	Values       int      `json:"values"` // sealed with the new key
+	Values       int      `json:"values"` // number of values encrypted with the new key
 	Index        uint64   `json:"index"`
-	Notes        []string `json:"notes"` // nodes that have not forgotten the old key yet
+	Notes        []string `json:"notes"` // nodes that have not deleted the old key yet
 }
 
 func runClusterRekey(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	var at atomic.Value
-	at.Store("asking for a new cluster key")
-	p := e.Progress(func() string { return at.Load().(string) })
-	r, err := c.Rekey(ctx, func(r *cluster.Rekeyed) { at.Store(rekeyText(r)) })
+	var progress atomic.Value
+	progress.Store("requesting a new cluster key")
+	p := e.Progress(func() string { return progress.Load().(string) })
+	r, err := c.Rekey(ctx, func(r *cluster.Rekeyed) { progress.Store(rekeyText(r)) })
 	p.Stop()
 	if err != nil {
 		return err
@@ -70,9 +70,9 @@ func runClusterRekey(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	}
 
 	for _, w := range r.Waiting {
-		e.Note("%s; it forgets it when it can", w)
+		e.Note("%s; the node will delete the old key as soon as it can", w)
 	}
-	e.Note("take a new copy of cluster.key and a new archive; keep the copy of the old key %s offline as long as archives from before may be needed", r.OldKeyID)
+	e.Note("back up the new cluster.key and save a new archive; keep the old key %s offline for as long as you may need older archives", r.OldKeyID)
 	return nil
 }
 
@@ -83,7 +83,7 @@ func rekeyText(r *cluster.Rekeyed) string {
 	case len(r.Waiting) > 0:
 		return text + strings.Join(r.Waiting, "; ")
 	case r.Phase == "begun":
-		return text + "handing it to the nodes"
+		return text + "distributing it to the nodes"
 	}
 	return text + output.Plural(r.Values, "value") + " encrypted with it"
 }

@@ -17,20 +17,20 @@ import (
 func newClusterRemove(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a member and revoke its certificate",
-		Long: "Remove a member, whether it still runs or not, and revoke its certificates. If the leader fails\n" +
-			"on the way, the next one finishes the removal. The removed node ends with exit 1 as soon as\n" +
-			"it hears of it. It can join again only with an empty data directory.\n\n" +
-			"The removal is refused (exit 8) if the remaining members that answer are no majority, or if\n" +
-			"the members have changed since the command began. The leader can be removed,\n" +
-			"too: it hands leadership over first.\n\n" +
-			"If the member is reachable, the others first copy its audit log. That may take up to half\n" +
-			"of --timeout; if it fails, the member is removed anyway and a warning says so.",
+		Long: "Remove a member, running or not, and revoke its certificates. The removed node exits with 1 as\n" +
+			"soon as it learns of the removal, and can rejoin only with an empty data directory. If you\n" +
+			"remove the leader, it transfers leadership first. If the leader fails during a removal, the\n" +
+			"next leader finishes it.\n\n" +
+			"Exits with 8 if the remaining reachable members would not form a majority, or if the membership\n" +
+			"changed after the command started.\n\n" +
+			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +
+			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}
 	var yes bool
 	args := cluster.RemoveRequest{}
-	cmd.Flags().StringVar(&args.RequestID, "request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().StringVar(&args.RequestID, "request-id", "", "request `ID`; retries with the same ID take effect only once")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		args.Name = names[0]
 		return runClusterRemove(cmd.Context(), env, args, yes)
@@ -44,8 +44,8 @@ func runClusterRemove(ctx context.Context, env *cli.Env, args cluster.RemoveRequ
 		return err
 	}
 
-	what := "remove node " + string(output.Quoted(args.Name)) + " from the cluster"
-	if err := env.Confirm(ctx, yes, what, "its certificate will be revoked; it cannot come back with its data", ""); err != nil {
+	action := "remove node " + string(output.Quoted(args.Name)) + " from the cluster"
+	if err := env.Confirm(ctx, yes, action, "its certificate will be revoked; it cannot rejoin with its current data", ""); err != nil {
 		return err
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return removeMember(ctx, env, c, args) })
@@ -54,7 +54,7 @@ func runClusterRemove(ctx context.Context, env *cli.Env, args cluster.RemoveRequ
 func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.RemoveRequest) error {
 	if before, err := c.Roster(ctx); err != nil {
 		return err
-	} else if has(before.Members, args.Name) { // otherwise an earlier attempt may have removed it
+	} else if hasMember(before.Members, args.Name) { // otherwise an earlier attempt may have removed it
 		args.Members, args.Decided = before.Index, before.Decided
 	}
 
@@ -66,18 +66,18 @@ func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.R
 	return showRemoved(e, r, "removed", archives)
 }
 
-func has(members []cluster.Member, name string) bool {
+func hasMember(members []cluster.Member, name string) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.Name == name || m.ID == name })
 }
 
-// localArchives describes the archives that would leave the cluster with a member.
+// localArchives describes the archives that the cluster would lose by removing a member.
 type localArchives struct {
-	backupNodes []string       // ids of the members that make automatic backups
+	backupNodes []string       // IDs of the members with scheduled backups
 	deletions   map[string]int // number of archives of deleted tenants, by member name
 }
 
-// findLocalArchives is called before a member is removed. leaving is its name or id, if known. It
-// ignores errors, because the result is only for warnings.
+// findLocalArchives finds out which members hold archives, before a member is removed. leaving is
+// that member's name or ID, if known. Errors are ignored, because the result is used only for warnings.
 func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (found localArchives) {
 	status, err := c.Status(ctx)
 	if err != nil {
@@ -116,13 +116,13 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 }
 
 // showRemoved prints the result of a removal.
-func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, archives localArchives) error {
+func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives localArchives) error {
 	name := "node/" + r.Removed.Name
 	if err := e.Show(writing.Document("member_removal", r), name, func() error {
 		if r.Votes == nil { // the leaving node does not know the votes
-			return e.Line(name + " " + did)
+			return e.Line(name + " " + verb)
 		}
-		return e.Line(fmt.Sprintf("%s %s, %s left", name, did, output.Plural(r.Voters, "voter")))
+		return e.Line(fmt.Sprintf("%s %s, %s left", name, verb, output.Plural(r.Voters, "voter")))
 	}); err != nil {
 		return err
 	}
@@ -131,20 +131,20 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, did string, archives local
 		noteCanLose(e, r.Voters, r.CanLose)
 	}
 	if r.AuditLogMissing != "" {
-		e.Note("warning: the audit log of node %q was not handed over; keep audit/ of its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
+		e.Note("warning: the audit log of node %q was not copied to the other members; keep audit/ from its data directory if you can (%s)", r.Removed.Name, r.AuditLogMissing)
 	}
 	if slices.Equal(archives.backupNodes, []string{r.Removed.ID}) {
-		e.Note("warning: node %q was the only one that made backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
+		e.Note("warning: node %q was the only node with scheduled backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
 	}
 	if n := archives.deletions[r.Removed.Name]; n > 0 {
-		e.Note("warning: node %q has %s of deleted tenants that no other node has; keep deleted/ of its data directory", r.Removed.Name, output.Plural(n, "archive"))
+		e.Note("warning: node %q has %s of deleted tenants that no other node has; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
 	}
 	return nil
 }
 
-// noteCanLose notes if the next failure of a voter stops the cluster.
+// noteCanLose prints a warning if one more voter failure would cost the cluster its quorum.
 func noteCanLose(e *cli.Env, voters, canLose int) {
 	if canLose == 0 {
-		e.Note("the cluster can lose no voter now: of %s %d must answer", output.Plural(voters, "voter"), voters/2+1)
+		e.Note("the cluster can no longer tolerate a failure: it has %s and needs %d for a quorum", output.Plural(voters, "voter"), voters/2+1)
 	}
 }

@@ -18,37 +18,37 @@ import (
 
 func newRotateCA(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "rotate-ca", Short: "Replace the authority that signs the cluster's certificates",
-		Long: `Replace the authority (CA) that signs the certificates of nodes and people. It takes
-two commands, with time between them:
+		Use: "rotate-ca", Short: "Replace the CA that signs the cluster's certificates",
+		Long: `Replace the certificate authority (CA) that signs the certificates of nodes and people.
+This takes two commands, run some time apart:
 
-    cpctl cluster rotate-ca           the members come to trust a new
-                                      authority, too; once all of them do,
-                                      it signs, and the nodes renew their
-                                      certificates at once
-    cpctl cluster rotate-ca --retire  the old one is forgotten
+    cpctl cluster rotate-ca           add a new CA; once all members trust
+                                      it, it starts signing and the nodes
+                                      renew their certificates
+    cpctl cluster rotate-ca --retire  stop trusting the old CA
 
-Between the two, certificates of both are valid, and people can work: they get to
-know the new authority when their certificate is renewed. The first step continues
-automatically, also under another leader; repeat the command to see whom it waits for.
-The second is refused while a person's newest certificate is still of the old authority;
-with --force it is not, and says whom it shuts out: they log in again with new tokens.`,
+Between the two steps, certificates from both CAs are valid. People keep working, and receive
+the new CA when their certificate is renewed. The first step continues automatically, even if
+the leader changes. Run the command again to see which members it is waiting for.
+
+The second step fails while anyone's newest certificate was issued by the old CA. --force
+retires the CA anyway and lists the people who must log in again with a new token.`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.RotateRequest
 	var wait, yes bool
 	fs := cmd.Flags()
-	fs.BoolVar(&args.Retire, "retire", false, "forget the authority before")
-	fs.BoolVar(&args.Force, "force", false, "with --retire: although certificates that it signed are in use")
-	fs.BoolVar(&wait, "wait", false, "until the new authority signs")
-	fs.BoolVarP(&yes, "yes", "y", false, "do not ask (--force asks)")
+	fs.BoolVar(&args.Retire, "retire", false, "stop trusting the previous CA")
+	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates are still in use")
+	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts signing")
+	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --force")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRotateCA(cmd.Context(), env, args, wait, yes) }
 	return cmd
 }
 
 func runRotateCA(ctx context.Context, env *cli.Env, args cluster.RotateRequest, wait, yes bool) error {
 	if args.Force && !args.Retire {
-		return cli.Usagef("--force is for --retire")
+		return cli.Usagef("--force requires --retire")
 	}
 	if args.Force {
 		if err := confirmRetirement(ctx, env, yes); err != nil {
@@ -76,23 +76,23 @@ func confirmRetirement(ctx context.Context, e *cli.Env, yes bool) error {
 	}
 	if a.Phase != "switched" {
 		if a.Phase == "one" {
-			e.Note("there is no authority before the one that signs: nothing to retire")
+			e.Note("there is no previous CA to retire")
 		}
 		return nil
 	}
 
-	warning := "no certificate in use was signed by it"
+	warning := "no certificate in use was signed by the previous CA"
 	if out := affectedOwners(e, certs.Items, a.Other); len(out) > 0 {
-		warning = "shut out until they log in again with a new token: " + strings.Join(out, ", ")
+		warning = "these users will lose access until they log in again with a new token: " + strings.Join(out, ", ")
 	}
 	if yes {
 		e.Note("%s", warning)
 	}
 
-	return e.Confirm(ctx, yes, "forget the authority before", warning, "")
+	return e.Confirm(ctx, yes, "retire the previous CA", warning, "")
 }
 
-// affectedOwners lists the owners whose newest certificate was signed by an authority.
+// affectedOwners lists the identities whose newest certificate was signed by the given CA.
 func affectedOwners(e *cli.Env, certs []cluster.CertInfo, authority string) (out []string) {
 	own := ""
 	if c, err := e.CurrentContext(); err == nil && c != nil {
@@ -118,7 +118,7 @@ func affectedOwners(e *cli.Env, certs []cluster.CertInfo, authority string) (out
 	return out
 }
 
-// rotateInterval is how often --wait asks for the progress.
+// rotateInterval is the poll interval of --wait.
 const rotateInterval = 200 * time.Millisecond
 
 func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.RotateRequest, wait bool) error {
@@ -126,8 +126,8 @@ func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.Rotat
 	for err == nil && wait && a.Phase == "announced" {
 		select {
 		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "the new authority does not sign yet: %s", waitingFor(a)).
-				WithHint("it continues automatically; see: cpctl cluster rotate-ca")
+			return store.Errorf(store.CodeUnavailable, "the new CA is not signing yet: %s", waitingFor(a)).
+				WithHint("the rotation continues automatically; check it with: cpctl cluster rotate-ca")
 		case <-time.After(rotateInterval):
 		}
 		a, err = c.Rotate(ctx, cluster.RotateRequest{Look: true})

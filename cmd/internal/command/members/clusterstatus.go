@@ -21,9 +21,10 @@ import (
 
 func newClusterStatus(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show the leader, the members and how up to date they are",
-		Long: "Show the cluster as the node that you ask sees it, also when there is no leader. LAG is how\n" +
-			"many log entries a member is behind; CONTACT is the time since it was last heard of.",
+		Use: "status", Short: "Show the leader and the state of each member",
+		Long: "Show the cluster as the contacted node sees it. This works even without a leader.\n\n" +
+			"LAG is the number of log entries that a member is behind. CONTACT is the time since the last\n" +
+			"contact with the member.",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
@@ -53,26 +54,26 @@ func runClusterStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
 			return err
 		}
-		if voters, here := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && here < voters/2+1 {
+		if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 {
 			e.Note("%s", recoverHint)
 		}
 		return nil
 	})
 }
 
-// countVoters returns the number of voters, and of those that answer. It leaves out the
-// node with the given id.
-func countVoters(nodes []cluster.NodeStatus, without string) (voters, here int) {
+// countVoters returns the number of voters and how many of them are reachable, excluding the node
+// whose ID is without.
+func countVoters(nodes []cluster.NodeStatus, without string) (voters, reachable int) {
 	for _, n := range nodes {
 		if n.Role != "non-voter" && (without == "" || n.ID != without) {
 			voters++
 			if n.State != "lost" {
-				here++
+				reachable++
 			}
 		}
 	}
 
-	return voters, here
+	return voters, reachable
 }
 
 func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
@@ -100,13 +101,13 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 	}
 
 	if st.NoBackup {
-		lines = append(lines, output.Pair{"backup", "no node makes any; see --backup-dir in: cpctl node --help"})
+		lines = append(lines, output.Pair{"backup", "not enabled on any node; see --backup-dir in: cpctl node --help"})
 	}
 	if len(st.Ending) > 0 {
-		lines = append(lines, output.Pair{"certificate", endingText(e, st.Ending)})
+		lines = append(lines, output.Pair{"certificate", expiringCertsText(e, st.Ending)})
 	}
 	if st.Rekey != "" {
-		lines = append(lines, output.Pair{"cluster key", "roll-over " + st.Rekey + "; continue with: cpctl cluster rekey"})
+		lines = append(lines, output.Pair{"cluster key", "rotation " + st.Rekey + "; continue with: cpctl cluster rekey"})
 	}
 	if e.Flags.Output == cli.FormatWide {
 		if st.Autoremove != nil {
@@ -118,19 +119,19 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 	return lines
 }
 
-// endingText names the certificate that ends first, and counts the others. The line fits into a
-// terminal.
-func endingText(e *cli.Env, ending []cluster.CertInfo) string {
+// expiringCertsText names the certificate that expires first. It only counts the others, so that the line
+// fits in a terminal.
+func expiringCertsText(e *cli.Env, ending []cluster.CertInfo) string {
 	first := slices.MinFunc(ending, func(a, b cluster.CertInfo) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
-	text := fmt.Sprintf("%s/%s ends in %s", first.Role, first.Name, output.Span(max(first.NotAfter.Std().Sub(e.CurrentTime()), 0)))
+	text := fmt.Sprintf("%s/%s expires in %s", first.Role, first.Name, output.Span(max(first.NotAfter.Std().Sub(e.CurrentTime()), 0)))
 	if more := len(ending) - 1; more > 0 {
 		text += fmt.Sprintf(", %d more soon", more)
 	}
 	return text + "; see: cpctl cert list"
 }
 
-// levelText lists the nodes that do not support the newest level of the others yet, as
-// in the middle of an upgrade, or returns "".
+// levelText lists the nodes that support a lower level than some other node, as happens during an
+// upgrade. It returns "" if there are none.
 func levelText(st *cluster.Status) string {
 	var newest uint32
 	for _, n := range st.Nodes {
@@ -150,26 +151,26 @@ func levelText(st *cluster.Status) string {
 	return fmt.Sprintf("; not ready for %d: %s", newest, strings.Join(behind, ", "))
 }
 
-// canLoseText says how many voters may fail, or how many are missing for a majority.
+// canLoseText describes how many voters can fail, or how far the cluster is from a majority.
 func canLoseText(st *cluster.Status) string {
-	voters, here := countVoters(st.Nodes, "")
-	if need := voters/2 + 1; st.CanLose == 0 && here < need && voters > 0 {
+	voters, reachable := countVoters(st.Nodes, "")
+	if need := voters/2 + 1; st.CanLose == 0 && reachable < need && voters > 0 {
 		is := "is"
-		if here != 1 {
+		if reachable != 1 {
 			is = "are"
 		}
-		return fmt.Sprintf("0 voters; %d of %d %s in reach, and writes need %d", here, voters, is, need)
+		return fmt.Sprintf("0 voters; %d of %d %s reachable, and writes need %d", reachable, voters, is, need)
 	}
 
 	text := output.Plural(st.CanLose, "voter")
-	if need := voters/2 + 1; st.CanLose < here-need {
+	if need := voters/2 + 1; st.CanLose < reachable-need {
 		text += uncountedText(st.Nodes)
 	}
 	return text
 }
 
-// uncountedText names the voters that answer and do not help when another one fails, or
-// returns "".
+// uncountedText lists the voters that are reachable but cannot help to form a quorum, because they
+// are lagging or their disk is full. It returns "" if there are none.
 func uncountedText(nodes []cluster.NodeStatus) string {
 	var uncounted []string
 	for _, n := range nodes {
@@ -181,23 +182,23 @@ func uncountedText(nodes []cluster.NodeStatus) string {
 	if len(uncounted) == 0 {
 		return ""
 	}
-	return "; does not count on " + strings.Join(uncounted, ", ")
+	return "; not counting " + strings.Join(uncounted, ", ")
 }
 
-// removalWaitsFor says why a decided removal is not complete.
+// removalWaitsFor explains why the pending removal of a member has not finished.
 func removalWaitsFor(all []cluster.NodeStatus, gone cluster.NodeStatus) string {
-	voters, here := countVoters(all, gone.ID)
-	led := slices.ContainsFunc(all, func(n cluster.NodeStatus) bool { return n.Role == "leader" })
+	voters, reachable := countVoters(all, gone.ID)
+	hasLeader := slices.ContainsFunc(all, func(n cluster.NodeStatus) bool { return n.Role == "leader" })
 	switch need := voters/2 + 1; {
-	case gone.Role != "non-voter" && here < need:
-		return fmt.Sprintf("waits for others, %d of %d in reach, and %d needed", here, voters, need)
-	case !led:
-		return "waits for a leader"
+	case gone.Role != "non-voter" && reachable < need:
+		return fmt.Sprintf("waiting for other voters (%d of %d reachable, %d needed)", reachable, voters, need)
+	case !hasLeader:
+		return "waiting for a leader"
 	case gone.Role == "leader":
-		return "waits for another one to lead"
+		return "waiting for a leadership transfer"
 	}
 
-	return "is being done"
+	return "in progress"
 }
 
 func storeLines(c store.Counts) []output.Pair {
@@ -230,7 +231,7 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 	return t
 }
 
-// figureText returns a number that only the node itself knows, "-" if it is lost.
+// figureText formats a number that the node itself reports. It returns "" for a lost node.
 func figureText(n cluster.NodeStatus, figure uint64) string {
 	if n.State == "lost" {
 		return ""
@@ -238,7 +239,7 @@ func figureText(n cluster.NodeStatus, figure uint64) string {
 	return strconv.FormatUint(figure, 10)
 }
 
-// levelOf returns the newest level that a node supports, "-" if it does not say.
+// levelOf returns the highest level that a node supports, or "" if it is unknown.
 func levelOf(n cluster.NodeStatus) string {
 	if n.Level == 0 {
 		return ""
@@ -246,7 +247,7 @@ func levelOf(n cluster.NodeStatus) string {
 	return strconv.FormatUint(uint64(n.Level), 10)
 }
 
-// backupAge returns how old the last backup of a node is, "-" if it makes none.
+// backupAge returns the age of a node's last backup, or "" if there is none.
 func backupAge(e *cli.Env, n cluster.NodeStatus) string {
 	if n.LastBackup == 0 {
 		return ""
@@ -254,7 +255,7 @@ func backupAge(e *cli.Env, n cluster.NodeStatus) string {
 	return output.Span(max(e.CurrentTime().Sub(n.LastBackup.Std()), 0))
 }
 
-// lagText returns the number of entries that a node still has to apply, "-" if unknown.
+// lagText returns the number of entries that a node still has to apply, or "" if it is unknown.
 func lagText(n cluster.NodeStatus) string {
 	if n.State == "lost" && n.LastContactMS < 0 {
 		return ""
@@ -262,10 +263,10 @@ func lagText(n cluster.NodeStatus) string {
 	return strconv.FormatUint(n.Lag, 10)
 }
 
-// reasonOf returns the reason of a node's state for a table. A lost node has its address there.
+// reasonOf returns the REASON column for a node. For a lost node it includes the address.
 func reasonOf(n cluster.NodeStatus) string {
 	if n.State == "lost" {
-		why := strings.TrimSpace(n.Address + " " + cmp.Or(n.Silent, "does not answer"))
+		why := strings.TrimSpace(n.Address + " " + cmp.Or(n.Silent, "does not respond"))
 		if n.Reason != "" {
 			return n.Reason + ", " + why
 		}
@@ -286,8 +287,8 @@ func reasonOf(n cluster.NodeStatus) string {
 	return "clock_skew, " + output.Span(off) + " ahead"
 }
 
-// contactText returns the time since a node was last heard of, such as 0ms or 41s, "-"
-// for never.
+// contactText formats the time since the last contact with a node, such as 0ms or 41s. It returns ""
+// if there has been no contact.
 func contactText(ms int64) string {
 	switch {
 	case ms < 0:

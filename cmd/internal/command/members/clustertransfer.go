@@ -13,20 +13,21 @@ import (
 
 func newClusterTransfer(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "transfer [NAME]", Short: "Hand leadership to another voter",
-		Long: `Hands leadership to the voter NAME, or to the best one: it answers, is not degraded, has
-the cluster key, and has applied the most. The command ends when that one leads.
+		Use: "transfer [NAME]", Short: "Transfer leadership to another voter",
+		Long: `Transfer leadership to the voter NAME, and wait until it is the leader. Without NAME, the
+command picks the most up-to-date voter that is reachable, is not degraded and has the
+cluster key.
 
-Changes that come during the transfer are not proposed, and clients send them again.
-A node that is stopped with SIGTERM hands leadership over in the same way, without this
-command.
+Writes that arrive during the transfer are rejected, and clients retry them. A leader that
+receives SIGTERM transfers leadership in the same way, so you do not need this command before
+stopping a node.
 
-Exit 0 also if NAME leads already ("unchanged"), 3 if it is no member, 8 if it cannot lead:
-it has no vote, does not answer, takes no entries, is degraded, is too far behind, or did
-not take leadership over a moment ago; the message says which.
-Exit 8 also if another one leads by then than when the command began.
+Exits with 0 if NAME is already the leader ("unchanged"), and with 3 if NAME is not a member.
+Exits with 8 if the leader changed after the command started, or if NAME cannot become the
+leader: it is a non-voter, is unreachable, does not accept log entries, is degraded, is too far
+behind, or recently failed to take over leadership. The error gives the reason.
 
-With -o json: from, leader (who leads now), term, index, changed.`,
+JSON output has the fields from, leader (the new leader), term, index and changed.`,
 		Example: `  cpctl cluster transfer
   cpctl cluster transfer n2`,
 		Args: cli.AtMostArgs(1), ValidArgsFunction: completeMembers(env),

@@ -12,7 +12,7 @@ import (
 // personRoles are the roles for people, the most privileged first.
 var personRoles = []access.Role{access.Admin, access.Operator, access.Verifier, access.Reader}
 
-// HelpRoles prints the table of rights from package access.
+// HelpRoles prints "cpctl help roles", using the permission table in package access.
 func HelpRoles(e *cli.Env) error {
 	e.Skimmable = true
 	width := e.ReadingWidth()
@@ -29,7 +29,7 @@ func HelpRoles(e *cli.Env) error {
 	for _, r := range access.Table() {
 		row := []string{r.Words}
 		for _, role := range personRoles {
-			row = append(row, yesOrNot(r.Allows(role)))
+			row = append(row, yesOrEmpty(r.Allows(role)))
 		}
 		bound := ""
 		if r.Bound {
@@ -46,35 +46,35 @@ func HelpRoles(e *cli.Env) error {
 	return err
 }
 
-func yesOrNot(is bool) string {
+func yesOrEmpty(is bool) string {
 	if is {
 		return "yes"
 	}
 	return ""
 }
 
-const rolesBefore = `Over the network, a certificate shows who you are, and it contains your role. The table
-says what each role may do. Everything else is denied (exit 7).
+const rolesBefore = `Over the network, your certificate identifies you and contains your role. The table shows
+what each role is allowed to do. Everything else is denied (exit code 7).
 
 `
 
 const rolesAfter = `
-A token can bind an operator, a verifier or a reader to one tenant (cpctl token create -t
-SLUG). What the last column lists is then allowed in that tenant, as far as the role allows
-it. They may then read the lines of the audit log about that tenant. Other tenants, the
-platform's own keys (--global) and the cluster are denied.
+A login token can bind an operator, verifier or reader to one tenant (cpctl token create -t
+SLUG). A bound user can perform the actions marked in the last column, if their role allows
+them, and can read that tenant's audit log entries. They have no access to other tenants, the
+platform's own keys (--global) or the cluster.
 
-A verifier is an authorization server that asks the node whether a client secret is good,
-because it cannot check the hashes itself.
+The verifier role is for authorization servers that cannot check secret hashes themselves and
+ask a node whether a client secret is valid.
 
-At the socket of a node no certificate is needed. Whoever may open it (root, and the user
-that the node runs as) is an admin, and only there can private keys be exported.
+A node's unix socket requires no certificate. Anyone who can open it (root and the user that
+runs the node) is an admin. Private keys can be exported only through the socket.
 
-The role registrar is for programs that register clients over HTTP, with a token and no
-certificate. It may do nothing else.
+The registrar role is for programs that register clients over HTTP, using a token instead of
+a certificate. It allows nothing else.
 
-The role node is for the members of the cluster. They pass on requests of other people, and
-these are judged by the role of the person who asked.
+The node role is for cluster members. When a member forwards a request, the role of the
+original caller applies.
 
-A role is given with a token: cpctl token create --role ROLE --name NAME
+To grant a role, create a token: cpctl token create --role ROLE --name NAME
 `

@@ -19,39 +19,42 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NewToken makes the command "token".
+// NewToken returns the command "cpctl token".
 func NewToken(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "token", Aliases: []string{"tokens"}, Short: "Tokens with which nodes join and people log in",
-		Long: "A token lets one node join (\"cpctl node --join HOST:PORT\") or one person log in\n" +
-			"(\"cpctl login\"), once. It contains the fingerprint of the cluster's certificate authority,\n" +
-			"by which the other side is recognized. The cluster keeps only a hash of the token's secret.\n\n" +
-			"The token of a registrar is another thing: programs register clients with it over HTTP\n" +
-			"(\"cpctl node --public\"), as often as they need to.",
+		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login and registration tokens",
+		Long: "Manage join, login and registration tokens.\n\n" +
+			"A join token lets one node join (\"cpctl node --join HOST:PORT\"), and a login token lets one\n" +
+			"person log in (\"cpctl login\"). Each works once. The token contains the fingerprint of the\n" +
+			"cluster's CA, so its holder can verify the cluster. The cluster stores only a hash of the\n" +
+			"token's secret.\n\n" +
+			"A registration token (role registrar) is reusable. Programs use it to register clients over\n" +
+			"HTTP (\"cpctl node --public\").",
 	}, newTokenCreate(env), newTokenList(env), newTokenRevoke(env))
 }
 
 const (
-	// tokenLife is the default validity of a token, enough to carry it to another machine.
-	tokenLife = time.Hour
+	// defaultTokenTTL is the default lifetime of a token, long enough to copy it to another machine.
+	defaultTokenTTL = time.Hour
 
-	// registrarLife is that of the token of a registrar, which programs keep.
-	registrarLife = 90 * 24 * time.Hour
+	// defaultRegistrarTTL is the default lifetime of a registration token, which programs store and reuse.
+	defaultRegistrarTTL = 90 * 24 * time.Hour
 )
 
-// roles are those for which there are tokens.
+// roles lists the roles that a token can grant.
 var roles = []string{
 	string(access.Node), string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader), string(access.Registrar),
 }
 
 func newTokenCreate(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a token for one node or person",
-		Long: "Create a token for one node or person. It is written to --out FILE (mode 0600), or printed\n" +
-			"on stdout. --name is the name of the node or person, and --role says what they may do\n" +
-			"(cpctl help roles). With -t SLUG an operator, verifier or reader is bound to one tenant.\n\n" +
-			"A registrar is always bound to a tenant. Its token is good for any number of registrations\n" +
-			"until it ends, by default for 90 days, or is revoked.",
+		Use: "create", Short: "Create a token for a node, person or registrar",
+		Long: "Create a token for a node, person or registrar. The token is printed to stdout, or written to\n" +
+			"the file given by --out (mode 0600).\n\n" +
+			"--name identifies the holder, and --role sets their permissions (see \"cpctl help roles\"). Use\n" +
+			"-t SLUG to bind an operator, verifier or reader to one tenant.\n\n" +
+			"A registrar is always bound to a tenant. Its token is valid for any number of registrations\n" +
+			"until it expires (after 90 days by default) or is revoked.",
 		Example: "  cpctl token create --role node --name n2 --out n2.token\n" +
 			"  cpctl token create --role operator --name ana -t acme --ttl 15m --out ana.token\n" +
 			"  cpctl token create --role registrar --name partners -t acme --out partners.token",
@@ -61,13 +64,13 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&args.Role, "role", "", "`ROLE` of the holder: "+strings.Join(roles, ", "))
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(roles...))
-	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique in its role")
-	ttl := cli.Duration(tokenLife)
-	fs.Var(&ttl, "ttl", "`DURATION` for which it is valid, at most 7d, or 366d for a registrar")
-	out := fs.String("out", "", "new `FILE` for the token, mode 0600 (default stdout)")
+	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique within the role")
+	ttl := cli.Duration(defaultTokenTTL)
+	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar)")
+	out := fs.String("out", "", "write the token to a new `FILE` with mode 0600 (default: stdout)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if args.Role == string(access.Registrar) && !fs.Changed("ttl") {
-			ttl = cli.Duration(registrarLife)
+			ttl = cli.Duration(defaultRegistrarTTL)
 		}
 		return runTokenCreate(cmd.Context(), env, args, ttl, *out)
 	}
@@ -77,11 +80,11 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest, ttl cli.Duration, out string) error {
 	switch {
 	case args.Role == "":
-		return cli.Usagef("which role?").WithHint("pass --role node, admin, operator, verifier, reader or registrar")
+		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader or registrar")
 	case args.Name == "":
-		return cli.Usagef("for whom?").WithHint("pass --name, that of the node or the person")
+		return cli.Usagef("--name is required").WithHint("pass --name with the name of the node or person")
 	case out == "" && env.Flags.Output == cli.FormatName:
-		return cli.Usagef("-o name shows no token").WithHint("pass --out FILE")
+		return cli.Usagef("-o name does not print the token").WithHint("pass --out FILE")
 	}
 
 	args.TTL = store.Duration(ttl)
@@ -97,7 +100,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		if err := e.CheckStdout(); err != nil {
 			return err
 		}
-	} else { // before the request, because a token that cannot be written is lost
+	} else { // create the file before the request, because a token that cannot be written is lost
 		f, err := cli.BeginNewFile(out)
 		if err != nil {
 			return err
@@ -112,21 +115,21 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 	}
 
 	args.ID, args.Hash = t.ID, t.Hash()
-	made, err := c.CreateToken(ctx, args)
+	created, err := c.CreateToken(ctx, args)
 	if err != nil {
 		return err
 	}
 
-	t.CA, err = pki.Fingerprint([]byte(made.CA))
+	t.CA, err = pki.Fingerprint([]byte(created.CA))
 	if err != nil {
-		return fmt.Errorf("the authority that the cluster sent: %w", err)
+		return fmt.Errorf("invalid CA certificate from the cluster: %w", err)
 	}
 
 	text := t.Encode()
 	if args.Role == string(access.Registrar) {
 		text = bearerToken(t)
 	}
-	more := []output.Field{{"index", made.Index}}
+	more := []output.Field{{"index", created.Index}}
 	if file != nil {
 		_, err = file.Write(text)
 		if err == nil {
@@ -140,7 +143,7 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 		more = append(more, output.Field{"token", strings.TrimSuffix(string(text), "\n")})
 	}
 
-	doc := writing.Document("token", made.Token, more...)
+	doc := writing.Document("token", created.Token, more...)
 	err = e.Print(doc, "token/"+t.ID, func() error {
 		if file != nil {
 			return e.Line("token/" + t.ID + " created, in " + out)
@@ -156,27 +159,27 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 	}
 
 	if args.Role == string(access.Registrar) {
-		e.Note("good until %s, for the header \"Authorization: Bearer TOKEN\" of registrations with %s",
-			made.ExpiresAt.Std().Format(time.RFC3339), args.Tenant)
+		e.Note("valid until %s; send it as \"Authorization: Bearer TOKEN\" to register clients in tenant %s",
+			created.ExpiresAt.Std().Format(time.RFC3339), args.Tenant)
 		return err
 	}
-	e.Note("good once, until %s; next, %s", made.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
+	e.Note("valid for one use until %s; next, %s", created.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
 	return err
 }
 
-// bearerToken returns a token as it stands in the header of an HTTP request (RFC 6750 section 2.1).
+// bearerToken encodes a token for the HTTP Authorization header (RFC 6750 section 2.1).
 func bearerToken(t pki.Token) []byte {
 	return []byte(t.ID + "." + base64.RawURLEncoding.EncodeToString(t.Secret[:]) + "\n")
 }
 
 // lostToken returns the error for a token that was created but could not be written.
 func lostToken(id string, err error) error {
-	return store.Errorf(store.CodeInternal, "token/%s created, but it is lost: %v", id, err).
-		WithHint("it was given to no one; to end it now: cpctl token revoke %s", id)
+	return store.Errorf(store.CodeInternal, "token/%s was created, but could not be written: %v", id, err).
+		WithHint("nobody received the token; revoke it with: cpctl token revoke %s", id)
 }
 
-// nextStep returns the command for the newcomer, with the addresses of the members if
-// they are available quickly.
+// nextStep returns the command that the token's holder should run. It includes the members'
+// addresses if the cluster returns them quickly.
 func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, file string) string {
 	servers := "HOST:PORT"
 	ctx, cancel := context.WithTimeout(ctx, cli.Patience)
@@ -191,12 +194,12 @@ func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, fil
 	if args.Role == string(access.Node) {
 		return fmt.Sprintf("on the new node: cpctl node --name %s --listen HOST:PORT --join %s --token-file %s", args.Name, servers, file)
 	}
-	return fmt.Sprintf("where %s works: cpctl login %s --token-file %s --name CONTEXT", args.Name, servers, file)
+	return fmt.Sprintf("on %s's machine: cpctl login %s --token-file %s --name CONTEXT", args.Name, servers, file)
 }
 
 func newTokenList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the tokens, including those that ended within the last day",
+		Use: "list", Aliases: []string{"ls"}, Short: "List tokens, including those that expired in the last day",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
@@ -241,7 +244,7 @@ func newTokenRevoke(env *cli.Env) *cobra.Command {
 		Args: cli.SeveralArgs("ID"), ValidArgsFunction: completeTokens(env),
 	}
 	var yes bool
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return runTokenRevoke(cmd.Context(), env, args, yes) }
 	return cmd
 }
@@ -268,7 +271,7 @@ func runTokenRevoke(ctx context.Context, env *cli.Env, args []string, yes bool) 
 	})
 }
 
-// fullTokenIDs completes ids of which the beginning is given.
+// fullTokenIDs replaces each prefix in ids with the full token ID.
 func fullTokenIDs(ctx context.Context, c cli.Cluster, ids []string) error {
 	all, err := c.ListTokens(ctx, cluster.ReadOptions{})
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package people has the commands about who asks, and which cluster: login, logout, whoami and
-// context. A context is what a login leaves.
+// Package people implements the commands that manage the user's identity and choice of cluster:
+// login, logout, whoami and context. A context holds the servers and credentials saved by a login.
 package people
 
 import (
@@ -17,18 +17,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NewContext makes the command "context".
+// NewContext returns the command "cpctl context".
 func NewContext(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "context", Aliases: []string{"contexts"}, Short: "The clusters that this user is logged in to",
-		Long: "A context is a cluster as one person reaches it: its servers, who that person is there\n" +
-			"(certificate, key and the cluster's authority), and perhaps a tenant. \"cpctl login\" makes\n" +
-			"one. They are kept in $XDG_CONFIG_HOME/cpctl/config.yaml (~/.config/cpctl/config.yaml),\n" +
-			"which must be readable by its owner alone. Commands use the current one, unless --context\n" +
-			"names another, or --server, --ca, --cert and --key say where to and as whom."},
+	return cli.Group(&cobra.Command{Use: "context", Aliases: []string{"contexts"}, Short: "Manage saved cluster logins",
+		Long: "Manage saved cluster logins. A context holds a cluster's server addresses and CA, your\n" +
+			"certificate and private key, and optionally a default tenant. \"cpctl login\" creates one.\n\n" +
+			"Contexts are stored in $XDG_CONFIG_HOME/cpctl/config.yaml (~/.config/cpctl/config.yaml), which\n" +
+			"must be readable only by its owner. Commands use the current context, unless you select another\n" +
+			"with --context or override it with --server, --ca, --cert and --key."},
 		newContextList(env), newContextUse(env), newContextShow(env), newContextExport(env), newContextDelete(env))
 }
 
-// contextItem is a context in a list.
+// contextItem is a context as commands print it.
 type contextItem struct {
 	Name    string      `json:"name"`
 	Current bool        `json:"current"`
@@ -47,7 +47,7 @@ func itemOf(f *config.File, c *config.Context) contextItem {
 
 func newContextList(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List the contexts; * is the current one",
+		Use: "list", Aliases: []string{"ls"}, Short: "List contexts, marking the current one with *",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error { return runContextList(env) },
 	}
@@ -76,7 +76,7 @@ func runContextList(e *cli.Env) error {
 
 	switch {
 	case e.Flags.Output == cli.FormatJSON, e.Flags.Output == cli.FormatYAML:
-		return e.Document(writing.Document("context_list", map[string]any{"items": items})) // without the log index of other lists
+		return e.Document(writing.Document("context_list", map[string]any{"items": items})) // unlike other lists, this has no log index
 	case len(items) == 0:
 		e.Note("no contexts")
 		return nil
@@ -94,7 +94,7 @@ func runContextList(e *cli.Env) error {
 
 func newContextUse(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "use NAME", Aliases: []string{"switch", "select"}, Short: "Make a context the current one",
+		Use: "use NAME", Aliases: []string{"switch", "select"}, Short: "Switch to another context",
 		Args: cli.ExactArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runContextUse(cmd.Context(), env, args[0]) },
 	}
@@ -122,14 +122,15 @@ func runContextUse(ctx context.Context, e *cli.Env, arg string) error {
 
 func newContextDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete NAME...", Short: "Delete a context with its key",
-		Long: "Delete a context with its certificate and key from the file. Copies of the certificate stay\n" +
-			"valid until it expires; to end that now: cpctl cert revoke SERIAL.",
+		Use: "delete NAME...", Short: "Delete a context and its private key",
+		Long: "Delete a context, including its certificate and private key, from the config file.\n\n" +
+			"Copies of the certificate stay valid until it expires. To revoke the certificate, use\n" +
+			"\"cpctl cert revoke SERIAL\".",
 		Args: cli.SeveralArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 0),
 	}
 	var yes, ignore bool
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
-	cmd.Flags().BoolVar(&ignore, "ignore-not-found", false, "do nothing if it does not exist (exit 0)")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&ignore, "ignore-not-found", false, "exit with 0 if the context does not exist")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		return cli.Each(cmd.Context(), env, names, func(name string) error { return deleteContext(cmd.Context(), env, name, yes, ignore) })
 	}
@@ -145,19 +146,19 @@ func deleteContext(ctx context.Context, e *cli.Env, arg string, yes, ignore bool
 	} else if err != nil {
 		return err
 	}
-	q := cli.Question{What: "delete context " + string(output.Quoted(name)), Warning: "its key cannot be brought back", Local: true}
+	q := cli.Question{What: "delete context " + string(output.Quoted(name)), Warning: "its private key cannot be recovered", Local: true}
 	if err := e.Ask(ctx, yes, q); err != nil {
 		return err
 	}
 
-	var was contextItem
+	var deleted contextItem
 	left := 0
 	err := e.UpdateContexts(ctx, func(f *config.File) error {
 		c, err := cli.FindContext(f, name)
 		if err != nil {
 			return err
 		}
-		was = itemOf(f, c)
+		deleted = itemOf(f, c)
 		f.Delete(name)
 		left = len(f.Contexts)
 		return nil
@@ -171,38 +172,38 @@ func deleteContext(ctx context.Context, e *cli.Env, arg string, yes, ignore bool
 
 	err = showContextDeleted(e, name, true)
 	switch {
-	case was.Current && left > 0:
-		e.Note("it was the current context: commands now ask the node on this machine; choose another context: cpctl context use NAME")
-	case was.Current:
-		e.Note("it was the current context: commands now ask the node on this machine")
+	case deleted.Current && left > 0:
+		e.Note("this was the current context, so commands now use the local node; switch with: cpctl context use NAME")
+	case deleted.Current:
+		e.Note("this was the current context, so commands now use the local node")
 	}
 
-	noteStillGood(e, was.Holder)
+	noteStillValid(e, deleted.Holder)
 	return err
 }
 
-// noteStillGood notes that the certificate of a deleted context is still valid, if
-// there are copies.
-func noteStillGood(e *cli.Env, h *cli.Holder) {
+// noteStillValid warns that the certificate of a deleted or replaced context is still valid, because
+// copies of it may exist.
+func noteStillValid(e *cli.Env, h *cli.Holder) {
 	if h != nil && h.NotAfter.After(e.CurrentTime()) {
-		e.Note("the certificate that was in it is good until %s; an admin can revoke it: cpctl cert revoke %s", stampOf(h.NotAfter), h.Serial)
+		e.Note("the context's old certificate is valid until %s; an admin can revoke it: cpctl cert revoke %s", formatTime(h.NotAfter), h.Serial)
 	}
 }
 
-func showContextDeleted(e *cli.Env, name string, was bool) error {
+func showContextDeleted(e *cli.Env, name string, existed bool) error {
 	d := writing.Deletion{FormatVersion: store.FormatVersion, Kind: "deletion", Deleted: []string{}}
 	line := cli.ContextName(name) + " unchanged"
-	if was {
+	if existed {
 		d.Deleted, line = []string{cli.ContextName(name)}, cli.ContextName(name)+" deleted"
 	}
 	return e.Show(d, cli.ContextName(name), func() error { return e.Line(line) })
 }
 
-// CompleteContexts completes the names of contexts.
-func CompleteContexts(env *cli.Env, most int) cli.Completer {
+// CompleteContexts returns a shell completer for up to maxArgs context names. Zero means no limit.
+func CompleteContexts(env *cli.Env, maxArgs int) cli.Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		const done = cobra.ShellCompDirectiveNoFileComp
-		if most > 0 && len(args) >= most || env.CompleteFlags(cmd) != nil {
+		if (maxArgs > 0 && len(args) >= maxArgs) || env.CompleteFlags(cmd) != nil {
 			return nil, done
 		}
 

@@ -13,16 +13,16 @@ import (
 
 func newContextExport(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "export [NAME]", Short: "Write the key and the certificates of a context into a file, for other programs",
-		Long: "Write the private key, the certificate and the cluster's authority of a context into one PEM\n" +
-			"file (mode 0600), for programs that use the HTTP interface of a node. An existing file is\n" +
-			"replaced. The certificate ends after 90 days. That of the context is renewed when a command\n" +
-			"uses it after two thirds of them. Then export it again.",
+		Use: "export [NAME]", Short: "Export a context's key and certificates to a PEM file",
+		Long: "Write a context's private key, certificate and CA certificate to one PEM file (mode 0600), for\n" +
+			"programs that use a node's HTTP API. An existing file is replaced.\n\n" +
+			"The certificate expires after 90 days. cpctl renews the context's certificate when you run a\n" +
+			"command after two thirds of that time. The exported file is not updated, so export it again.",
 		Example: "  cpctl context export prod --out prod.pem",
 		Args:    cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 	}
 	var out cli.PrivateOut
-	cmd.Flags().StringVar(&out.Path, "out", "", "`FILE` to write, mode 0600")
+	cmd.Flags().StringVar(&out.Path, "out", "", "write to `FILE`, with mode 0600")
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			env.Flags.Context = args[0]
@@ -34,7 +34,7 @@ func newContextExport(env *cli.Env) *cobra.Command {
 
 func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 	if out.Path == "" {
-		return cli.Usagef("where to?").WithHint("pass --out FILE")
+		return cli.Usagef("--out is required").WithHint("pass --out FILE")
 	}
 	c, err := e.CurrentContext()
 	if err != nil {
@@ -52,7 +52,7 @@ func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 		return err
 	}
 	defer out.Discard()
-	text := strings.Join([]string{string(c.Key), c.Certificate, c.CA}, "\n") // the key first, where every program finds it
+	text := strings.Join([]string{string(c.Key), c.Certificate, c.CA}, "\n") // putting the key first works with every program
 	if err := out.Write([]byte(text)); err != nil {
 		return err
 	}

@@ -16,10 +16,10 @@ import (
 
 func newContextShow(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "show [NAME]", Aliases: []string{"current"}, Short: "Show the settings in use and where each comes from",
-		Long: "Show the settings that commands use here and now, and where each comes from: a flag, the\n" +
-			"environment, the context, or the default. NAME works like --context NAME. No server is\n" +
-			"asked, and no key is shown.",
+		Use: "show [NAME]", Aliases: []string{"current"}, Short: "Show the effective settings and their sources",
+		Long: "Show the effective settings and where each one comes from: a flag, the environment, the context\n" +
+			"or the default. Passing NAME is the same as --context NAME.\n\n" +
+			"The command does not contact a server or print private keys.",
 		Args: cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 		RunE: func(_ *cobra.Command, args []string) error { return runContextShow(env, args) },
 	}
@@ -90,22 +90,23 @@ func settingsInUse(e *cli.Env, c *config.Context) ([]cli.Setting, error) {
 	for _, s := range []struct{ flag, kept string }{
 		{"ca", authorityText(c.CA)}, {"cert", certificateText(e, c.Certificate)}, {"key", keyText(c.Key)},
 	} {
-		is := e.GivenFlag(s.flag)
-		ofCert := s.flag != "ca" && (e.Flags.Cert != "" || e.Flags.Key != "") // the pair comes from one place
-		if is.Value == "" && s.kept != "" && !ofCert {
-			is = cli.Setting{Name: s.flag, Value: s.kept, Source: cli.FromContext, From: c.Name}
-		} else if is.Value != "" && s.flag == "cert" {
-			is.Value += certificateFileText(e, is.Value)
+		setting := e.GivenFlag(s.flag)
+		// The certificate and the key always come from the same source.
+		pairOverridden := s.flag != "ca" && (e.Flags.Cert != "" || e.Flags.Key != "")
+		if setting.Value == "" && s.kept != "" && !pairOverridden {
+			setting = cli.Setting{Name: s.flag, Value: s.kept, Source: cli.FromContext, From: c.Name}
+		} else if setting.Value != "" && s.flag == "cert" {
+			setting.Value += certificateFileText(e, setting.Value)
 		}
-		out = append(out, is)
+		out = append(out, setting)
 	}
 
 	for _, flag := range []string{"output", "timeout", "color", "no-input", "data-dir"} {
-		is := e.GivenFlag(flag)
-		if flag == "data-dir" && is.Source == cli.FromDefault {
-			is.Value, _ = e.DataDir() // "" if nothing says where it is
+		setting := e.GivenFlag(flag)
+		if flag == "data-dir" && setting.Source == cli.FromDefault {
+			setting.Value, _ = e.DataDir() // empty if there is no default location
 		}
-		out = append(out, is)
+		out = append(out, setting)
 	}
 
 	return out, nil
@@ -135,7 +136,7 @@ func certificateFileText(e *cli.Env, path string) string {
 	return " (" + certificateText(e, string(b)) + ")"
 }
 
-// authorityText returns the name of the cluster whose authority is trusted.
+// authorityText returns the common name and expiry time of each CA certificate in caPEM.
 func authorityText(caPEM string) string {
 	var names []string
 	for rest := []byte(caPEM); ; {
@@ -149,11 +150,11 @@ func authorityText(caPEM string) string {
 		if err != nil {
 			return "unreadable: " + err.Error()
 		}
-		names = append(names, cert.Subject.CommonName+", until "+stampOf(cert.NotAfter))
+		names = append(names, cert.Subject.CommonName+", until "+formatTime(cert.NotAfter))
 	}
 
 	if len(names) == 0 && caPEM != "" {
-		return "unreadable: it is no certificate in PEM"
+		return "unreadable: not a PEM certificate"
 	}
 	return strings.Join(names, "; ")
 }
@@ -165,4 +166,4 @@ func keyText(key config.PrivateKey) string {
 	return "kept, not shown"
 }
 
-func stampOf(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -17,42 +17,43 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// login is one login to a cluster.
+// login holds the state of one "cpctl login" command.
 type login struct {
 	env     *cli.Env
 	servers []string
-	name    string // of the context
+	name    string // name of the new context
 	replace bool
 	token   pki.Token
 	key     config.PrivateKey // PEM; generated here and never sent
-	csr     []byte            // DER, for the key
+	csr     []byte            // DER-encoded certificate request for key
 }
 
-// NewLogin makes the command "login".
+// NewLogin returns the command "cpctl login".
 func NewLogin(env *cli.Env) *cobra.Command {
 	l := &login{env: env}
 	cmd := &cobra.Command{
-		Use: "login HOST:PORT[,HOST:PORT]...", Short: "Log in to a cluster with a token, and save it as a context",
-		Long: "Log in with a token, which an admin of the cluster creates:\n\n" +
+		Use: "login HOST:PORT[,HOST:PORT]...", Short: "Log in to a cluster with a token",
+		Long: "Log in to a cluster with a login token. An admin creates the token with:\n\n" +
 			"  cpctl token create --role operator --name ana --out ana.token\n\n" +
-			"The command generates a private key, which never leaves this machine, and gets a certificate\n" +
-			"for it. Both are saved as a context, together with the servers, and this context becomes the\n" +
-			"current one. Later commands renew the certificate in time. If the connection breaks, repeat\n" +
-			"the command: the token is not lost. \"cpctl help roles\" says what each role may do.",
+			"The command generates a private key, which never leaves this machine, and requests a certificate\n" +
+			"for it. The key, certificate and server addresses are saved as a context, which becomes the\n" +
+			"current context. Later commands renew the certificate automatically.\n\n" +
+			"If the connection fails, run the command again with the same token. For the permissions of each\n" +
+			"role, see \"cpctl help roles\".",
 		Example: "  cpctl login 10.0.0.1:7700,10.0.0.2:7700 --token-file ana.token --name prod\n" +
 			"  ssh admin@10.0.0.1 cpctl token create --role reader --name ci | cpctl login 10.0.0.1:7700 --token-file - --name prod",
 		Args: cli.ExactArgs("HOST:PORT"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	file := fs.String("token-file", "", "`FILE` with the token; - is stdin")
+	file := fs.String("token-file", "", "read the login token from `FILE` (- for stdin)")
 	fs.StringVar(&l.name, "name", "", "`NAME` for the new context, such as prod")
-	fs.BoolVar(&l.replace, "replace", false, "replace the context of the same name")
+	fs.BoolVar(&l.replace, "replace", false, "replace an existing context with the same name")
 	cli.CompleteFlag(cmd, "name", CompleteContexts(env, 0))
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return l.run(cmd.Context(), args[0], *file) }
 	return cmd
 }
 
-// run reads the token, and logs in at some servers.
+// run validates the arguments, reads the token and logs in.
 func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) {
 	l.servers = cli.SplitServers(servers)
 	for _, s := range l.servers {
@@ -60,16 +61,16 @@ func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) 
 			return err
 		}
 		if !cli.IsRemote(s) {
-			return cli.Usagef("%q is a socket, which needs no login: everyone who can open it is an admin", s).
-				WithHint("use it as it is: cpctl -s %s", store.ShellWord(s))
+			return cli.Usagef("%q is a socket and needs no login: anyone who can open it is an admin", s).
+				WithHint("use it directly: cpctl -s %s", store.ShellWord(s))
 		}
 	}
 
 	switch {
 	case tokenFile == "":
-		return cli.Usagef("with which token?").WithHint("pass --token-file FILE, or - for stdin; an admin makes one: cpctl token create --role ROLE --name NAME")
+		return cli.Usagef("--token-file is required").WithHint("pass --token-file FILE, or - for stdin; an admin can create a token with: cpctl token create --role ROLE --name NAME")
 	case l.name == "":
-		return cli.Usagef("under which name is the cluster kept?").WithHint("pass --name CONTEXT, such as prod")
+		return cli.Usagef("--name is required").WithHint("pass --name with a name for the new context, such as prod")
 	}
 
 	l.name = strings.TrimPrefix(l.name, "context/")
@@ -87,20 +88,21 @@ func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) 
 	return l.enrol(ctx)
 }
 
-// enrol logs in. Before it uses the token, it checks that the certificate can be saved.
+// enrol exchanges the token for a certificate and saves the context. Before using the token, it
+// checks that the certificate can be saved.
 func (l *login) enrol(ctx context.Context) error {
 	path := l.env.ContextsPath()
 	if path == "" {
-		return cli.Usagef("where are contexts kept?").WithHint("set HOME, or pass --config FILE")
+		return cli.Usagef("cannot determine the location of the config file").WithHint("set HOME, or pass --config FILE")
 	}
 	if err := l.prepareKey(ctx, path); err != nil {
 		return err
 	}
 
 	answer, err := l.env.RequestCertificate(ctx, l.servers, l.token, cluster.EnrolRequest{CSR: l.csr})
-	var late *store.Error
-	if errors.As(err, &late) && (late.Code == store.CodeUnavailable || late.Code == store.CodeUnknown) {
-		return late.WithHint("%s", strings.TrimPrefix(late.Hint+"\nthe token is not lost: repeat the command to continue", "\n"))
+	var storeErr *store.Error
+	if errors.As(err, &storeErr) && (storeErr.Code == store.CodeUnavailable || storeErr.Code == store.CodeUnknown) {
+		return storeErr.WithHint("%s", strings.TrimPrefix(storeErr.Hint+"\nthe token is still usable: run the command again to continue", "\n"))
 	}
 	if err != nil {
 		return err
@@ -108,7 +110,7 @@ func (l *login) enrol(ctx context.Context) error {
 
 	h, err := cli.HolderOf(answer.CertPEM)
 	if err != nil {
-		return fmt.Errorf("the certificate that the cluster sent: %w", err)
+		return fmt.Errorf("invalid certificate from the cluster: %w", err)
 	}
 
 	c := config.Context{Name: l.name, Servers: l.servers, Tenant: h.Tenant,
@@ -134,38 +136,38 @@ func (l *login) enrol(ctx context.Context) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%s has a certificate, but it is not kept: %w", h.Identity, err)
+		return fmt.Errorf("a certificate was issued for %s, but could not be saved: %w", h.Identity, err)
 	}
 	if err := config.Done(path, l.token.ID); err != nil {
-		l.env.Note("what was kept for another attempt is still there: %v", err)
+		l.env.Note("cannot remove the temporary key file of this login: %v", err)
 	}
 
 	err = l.env.Show(writing.Document("context", item), cli.ContextName(l.name), func() error {
-		return l.env.Line(fmt.Sprintf("logged in as %s, cluster %s, until %s", h.Identity, h.ClusterID, stampOf(h.NotAfter)))
+		return l.env.Line(fmt.Sprintf("logged in as %s, cluster %s, until %s", h.Identity, h.ClusterID, formatTime(h.NotAfter)))
 	})
-	l.env.Note("context %q is the current one, in %s", l.name, path)
+	l.env.Note("the current context is now %q, saved in %s", l.name, path)
 	if wasCurrent != "" && wasCurrent != l.name {
-		l.env.Note("before it was %q; to go back: cpctl context use %s", wasCurrent, store.ShellWord(wasCurrent))
+		l.env.Note("the previous context was %q; to switch back: cpctl context use %s", wasCurrent, store.ShellWord(wasCurrent))
 	}
-	noteStillGood(l.env, before)
+	noteStillValid(l.env, before)
 	l.env.NoteOverrides(c)
 	return err
 }
 
-// checkNameFree refuses a name that another context has. A context with the same key
-// comes from an earlier attempt of this login.
+// checkNameFree returns an error if another context has the requested name. A context with the same
+// key is no conflict, because an earlier attempt of this login saved it.
 func (l *login) checkNameFree(f *config.File) error {
-	have := f.Find(l.name)
-	if have == nil || l.replace || l.key != "" && have.Key == l.key {
+	existing := f.Find(l.name)
+	if existing == nil || l.replace || (l.key != "" && existing.Key == l.key) {
 		return nil
 	}
 	return store.Errorf(store.CodeExists, "context %q already exists", l.name).
-		WithHint("choose another --name, or pass --replace to log in again in its place")
+		WithHint("choose another --name, or pass --replace to overwrite the context")
 }
 
-// prepareKey generates the key and the certificate request, or reads those of an
-// earlier attempt: the answer for a used token is only given for the same key. Saving
-// them also proves that the certificate can be saved.
+// prepareKey generates and saves the key and the certificate request, or loads them from an earlier
+// attempt. A retry must use the same key, because the cluster accepts a used token only with that
+// key. Saving them also shows that the certificate can be saved later.
 func (l *login) prepareKey(ctx context.Context, path string) error {
 	f, err := l.env.ExistingContexts()
 	if err != nil {
@@ -198,7 +200,7 @@ func (l *login) prepareKey(ctx context.Context, path string) error {
 	keyBlock, rest := pem.Decode(kept)
 	csrBlock, _ := pem.Decode(rest)
 	if keyBlock == nil || csrBlock == nil || keyBlock.Type != "PRIVATE KEY" || csrBlock.Type != "CERTIFICATE REQUEST" {
-		return store.Errorf(store.CodeInvalid, "%s is damaged: it does not hold the key of the attempt before", config.PendingFile(path, l.token.ID)).
+		return store.Errorf(store.CodeInvalid, "%s is damaged: it does not contain the key from the previous login attempt", config.PendingFile(path, l.token.ID)).
 			WithHint("remove it, and log in with a new token")
 	}
 

@@ -8,15 +8,16 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// NewLogout makes the command "logout".
+// NewLogout returns the command "cpctl logout".
 func NewLogout(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "logout [NAME]", Short: "Log out of a cluster: delete its context with the key",
-		Long: "Delete the current context, or NAME, like \"cpctl context delete\". Copies of the certificate\n" +
-			"stay valid until it expires; the command says how an admin revokes it.",
+		Use: "logout [NAME]", Short: "Log out of a cluster by deleting its context",
+		Long: "Delete the current context, or the context NAME, like \"cpctl context delete\".\n\n" +
+			"Copies of the certificate stay valid until it expires. The output shows how an admin can\n" +
+			"revoke it.",
 		Args: cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 	}
-	yes := cmd.Flags().BoolP("yes", "y", false, "do not ask")
+	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error { return runLogout(cmd.Context(), env, names, *yes) }
 	return cmd
 }
@@ -28,7 +29,7 @@ func runLogout(ctx context.Context, env *cli.Env, names []string, yes bool) erro
 			return err
 		}
 		if c == nil {
-			return cli.Usagef("log out of which cluster? there is no current context").WithHint("see: cpctl context list")
+			return cli.Usagef("there is no current context to log out of").WithHint("see: cpctl context list")
 		}
 		names = []string{c.Name}
 	}

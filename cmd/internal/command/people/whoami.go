@@ -14,12 +14,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 )
 
-// NewWhoami makes the command "whoami".
+// NewWhoami returns the command "cpctl whoami".
 func NewWhoami(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "whoami", Short: "Say who you are, and at which cluster",
-		Long: "Say who you are for the cluster that commands talk to, and which one that is. The certificate\n" +
-			"tells, so the answer comes without a server, too. \"cpctl context show\" has all settings.",
+		Use: "whoami", Short: "Show your identity and the current cluster",
+		Long: "Show your identity and the cluster that commands connect to. The identity is read from your\n" +
+			"certificate, so this works offline. To see all settings, use \"cpctl context show\".",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runWhoami(cmd.Context(), env) },
 	}
@@ -56,7 +56,7 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		lines = []output.Pair{{"certificate", e.Validity(item.Holder)}}
 	case !slices.ContainsFunc(o.Servers, cli.IsRemote):
 		who = access.Local(strconv.Itoa(os.Getuid())).String()
-		lines = []output.Pair{{"role", "admin, as everybody who may open the socket of a node"}}
+		lines = []output.Pair{{"role", "admin, like anyone who can open the node's socket"}}
 	}
 
 	return e.View(writing.Document("context", item, output.Field{"who", who}), who, func() error {

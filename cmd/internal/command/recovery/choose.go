@@ -11,13 +11,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// choose returns the best directory or the one of the named node.
+// choose returns the directory to recover from: that of the named node, or the best one if name is
+// empty. It returns an error if recovering from that directory is impossible, unnecessary or unsafe.
 func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 	best := o.Best
 	if name != "" {
 		best = nil
 		if o.Best != nil && o.Best.Begun != 0 && o.Best.Name != name {
-			return nil, store.Errorf(store.CodeRefused, "a recovery from node %q was begun: finish that one", o.Best.Name).WithHint("%s", nextCommands(o)[0])
+			return nil, store.Errorf(store.CodeRefused, "a recovery from node %q is unfinished: finish it first", o.Best.Name).WithHint("%s", nextCommands(o)[0])
 		}
 
 		for _, s := range o.All {
@@ -25,44 +26,45 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 				continue
 			}
 			if best != nil {
-				return nil, cli.Usagef("two of the directories are of node %q: %s and %s", name, best.Dir, s.Dir).WithHint("give --dir for one of them only")
+				return nil, cli.Usagef("two directories belong to node %q: %s and %s", name, best.Dir, s.Dir).WithHint("pass only one of them with --dir")
 			}
 			best = s
 		}
 
 		if best == nil {
-			return nil, store.Errorf(store.CodeInvalid, "none of the directories is of node %q", name)
+			return nil, store.Errorf(store.CodeInvalid, "none of the directories belongs to node %q", name)
 		}
 	}
 
 	switch {
 	case best != nil && best.Gone != "", best == nil && allRemoved(o.All):
 		s := cmp.Or(best, o.All[0])
-		return nil, store.Errorf(store.CodeRefused, "the cluster cannot continue from node %q (%s): %s", s.Name, s.Dir, s.Gone).
-			WithHint("its data are outdated; look for the directories of other members\nnothing was changed")
+		return nil, store.Errorf(store.CodeRefused, "cannot recover from node %q (%s): %s", s.Name, s.Dir, s.Gone).
+			WithHint("its data is outdated; use the directories of other members\nnothing was changed")
 	case best == nil, !best.Whole() && best.Begun == 0:
-		what := "all of these directories are damaged"
+		message := "all of these directories are damaged"
 		if best != nil {
-			what = fmt.Sprintf("the directory of node %q is damaged: %s", best.Name, strings.Join(faultsOf(best), "; "))
+			message = fmt.Sprintf("the directory of node %q is damaged: %s", best.Name, strings.Join(faultsOf(best), "; "))
 		}
 		if s := missingKey(o.All); s != nil && (best == nil || best == s) {
-			return nil, store.Errorf(store.CodeIntegrity, "the cluster key does not open the directory of node %q: %s", s.Name, s.Sealed).WithHint("%s\nnothing was changed", keyHint(s))
+			return nil, store.Errorf(store.CodeIntegrity, "the cluster key cannot decrypt the data of node %q: %s", s.Name, s.Sealed).WithHint("%s\nnothing was changed", keyHint(s))
 		}
-		return nil, store.Errorf(store.CodeIntegrity, "%s", what).WithHint("see: cpctl recover plan%s\nnothing was changed", dirFlags(o.All))
+		return nil, store.Errorf(store.CodeIntegrity, "%s", message).WithHint("see: cpctl recover plan%s\nnothing was changed", dirFlags(o.All))
 	case best.Begun != 0 || name != "":
+		return best, nil // the operator has already chosen, which overrides the checks below
 	case o.Majority:
-		here := "the only voter is here"
+		reason := "the only voter's directory is available"
 		if o.Voters > 1 {
-			here = fmt.Sprintf("a majority of the %d voters is here", o.Voters)
+			reason = fmt.Sprintf("the directories of a majority of the %d voters are available", o.Voters)
 		}
-		return nil, store.Errorf(store.CodeRefused, "nothing has to be recovered: %s", here).
+		return nil, store.Errorf(store.CodeRefused, "no recovery is needed: %s", reason).
 			WithHint("start these nodes, and the cluster continues with every acknowledged change:\n%s\nto recover anyway, choose a node: --node %s", "  "+strings.Join(nextCommands(o), "\n  "), best.Name)
 	case o.Costs():
-		return nil, store.Errorf(store.CodeRefused, "changes that were acknowledged would be lost: another directory has shown more, and is damaged").
+		return nil, store.Errorf(store.CodeRefused, "acknowledged changes would be lost: another directory had newer changes, but is damaged").
 			WithHint("see: cpctl recover plan%s\nto continue without them, choose a node: --node %s", dirFlags(o.All), best.Name)
 	case len(o.Differ) > 0:
 		return nil, store.Errorf(store.CodeRefused, "%s", differText(o.Differ[0])).
-			WithHint("one of them is wrong. See: cpctl recover plan%s\nchoose a node: --node NAME", dirFlags(o.All))
+			WithHint("one of the two states is wrong; see: cpctl recover plan%s\nchoose a node: --node NAME", dirFlags(o.All))
 	}
 
 	return best, nil

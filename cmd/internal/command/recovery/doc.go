@@ -1,7 +1,7 @@
-// Package recovery implements the commands "cpctl recover", for a cluster that has lost
-// a majority of its voters for good. They show which of the remaining data directories
-// is the best, what would be lost, and which commands to run next.
+// Package recovery implements "cpctl recover", for a cluster that has permanently lost a majority of
+// its voters. The commands show which of the remaining data directories is best, what would be lost,
+// and which commands to run next.
 //
-// Package node examines and changes the directories. Begin reading at showPlan. The
-// refusals are in choose.
+// Package node does the work of examining and changing the directories. Start reading at showPlan.
+// The checks that can reject a recovery are in choose.
 package recovery

@@ -7,21 +7,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// planDocument is the JSON of "recover plan".
+// planDocument is the JSON output of "recover plan".
 type planDocument struct {
 	FormatVersion string          `json:"format_version"`
 	Kind          string          `json:"kind"` // recovery_plan
 	ClusterID     string          `json:"cluster_id"`
 	Generation    uint64          `json:"generation"`
 	Directories   []planDirectory `json:"directories"`
-	Best          string          `json:"best,omitempty"` // dir
+	Best          string          `json:"best,omitempty"` // path of the best directory
 	Why           string          `json:"why,omitempty"`
 	Chosen        string          `json:"chosen,omitempty"` // directory of --node if it is not the best
 	Voters        int             `json:"voters,omitempty"` // 0 if unknown, because no directory is undamaged
 	Missing       []string        `json:"missing"`          // names of voters
 	Majority      bool            `json:"majority"`
 	Answering     []planPeer      `json:"answering"` // running nodes
-	Differ        [][2]string     `json:"differ"`    // dirs
+	Differ        [][2]string     `json:"differ"`    // directories with the same last entry but different states
 	Unsure        int             `json:"unsure"`
 	Lost          []planLoss      `json:"lost"`
 	Next          []string        `json:"next"` // commands

@@ -12,26 +12,24 @@ import (
 func lossDescriptions(o *node.Outlook) (all []string) {
 	for _, l := range o.Lost {
 		entries := fmt.Sprintf("entries %d to %d", l.From, l.To)
-		were := "were"
-		they := "they were"
+		subject := "they were"
 		if l.From == l.To {
 			entries = fmt.Sprintf("entry %d", l.To)
-			were = "was"
-			they = "it was"
+			subject = "it was"
 		}
-		who := cmp.Or(l.Of.Name, l.Of.Dir)
+		holder := cmp.Or(l.Of.Name, l.Of.Dir)
 		switch {
 		case l.Acknowledged:
-			all = append(all, fmt.Sprintf("%s, which %s has shown: %s acknowledged", entries, who, they))
+			all = append(all, fmt.Sprintf("%s, which %s had served to readers: %s acknowledged", entries, holder, subject))
 		case l.Never:
-			all = append(all, fmt.Sprintf("%s of %s, which never %s committed: no caller was told that %s done", entries, who, were, they))
+			all = append(all, fmt.Sprintf("%s of %s: %s never committed or acknowledged", entries, holder, subject))
 		default:
-			all = append(all, fmt.Sprintf("%s of %s, and it is not known whether %s acknowledged", entries, who, they))
+			all = append(all, fmt.Sprintf("%s of %s: it is not known whether %s acknowledged", entries, holder, subject))
 		}
 	}
 
 	if o.Chosen != nil {
-		all = append(all, fmt.Sprintf("what makes %s the best: it is at revision %d, and %s at %d",
+		all = append(all, fmt.Sprintf("changes that only %s has: it is at revision %d, and %s is at %d",
 			cmp.Or(o.Best.Name, o.Best.Dir), o.Best.Image.Revision(), cmp.Or(o.Chosen.Name, o.Chosen.Dir), o.Chosen.Image.Revision()))
 	}
 	return all
@@ -41,25 +39,25 @@ func lossDescriptions(o *node.Outlook) (all []string) {
 func lossText(o *node.Outlook) (lines []output.Pair) {
 	all := lossDescriptions(o)
 	if !o.Majority && len(all) == 0 {
-		all = append(all, "nothing that these directories hold")
+		all = append(all, "nothing from these directories")
 	}
 
 	switch n := len(o.Missing); {
 	case o.Majority:
 	case n == 1:
-		all = append(all, "what only the missing voter had: that cannot be known")
+		all = append(all, "any changes that only the missing voter had (cannot be determined)")
 	case n > 1:
-		all = append(all, fmt.Sprintf("what only the %d missing voters had: that cannot be known", n))
+		all = append(all, fmt.Sprintf("any changes that only the %d missing voters had (cannot be determined)", n))
 	}
 
 	lines = repeatKey("lost", all)
 	if o.Unsure > 0 && !o.Majority {
-		lines = append(lines, output.Pair{"kept", "all that it holds; " + unsureText(o.Unsure)})
+		lines = append(lines, output.Pair{"kept", "the entire log; " + unsureText(o.Unsure)})
 	}
 	return lines
 }
 
-// repeatKey returns the lines for several values of one key.
+// repeatKey returns one output line per value. Only the first line is labeled with key.
 func repeatKey(key string, values []string) (lines []output.Pair) {
 	for i, v := range values {
 		lines = append(lines, output.Pair{map[bool]string{true: key}[i == 0], v})
@@ -71,7 +69,7 @@ func repeatKey(key string, values []string) (lines []output.Pair) {
 // acknowledged.
 func unsureText(n int) string {
 	if n == 1 {
-		return "of the last change it is not known whether it was acknowledged"
+		return "the last change may not have been acknowledged"
 	}
-	return fmt.Sprintf("of %d changes at its end it is not known whether they were acknowledged", n)
+	return fmt.Sprintf("the last %d changes may not have been acknowledged", n)
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
-// RecordOffline records a change of a node's directory, made while the node was not
-// running, in its audit log. If that fails, it only prints a note.
+// RecordOffline writes an audit event for a change made to the directory of a stopped node. If the
+// write fails, it only prints a note.
 func RecordOffline(e *cli.Env, dir, name string, event audit.Event) {
 	l := audit.Open(audit.Options{Dir: filepath.Join(dir, cli.AuditDir), Node: name, Now: e.CurrentTime})
 	event.Actor = access.Local(strconv.Itoa(os.Getuid())).String()
@@ -23,6 +23,6 @@ func RecordOffline(e *cli.Env, dir, name string, event audit.Event) {
 		failing = err.Error()
 	}
 	if failing != "" {
-		e.Note("this is not in the audit log of the node: %s", failing)
+		e.Note("could not write this change to the node's audit log: %s", failing)
 	}
 }

@@ -9,14 +9,14 @@ import (
 // NewRecover returns the command "cpctl recover".
 func NewRecover(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "recover", Short: "Recover a cluster that has lost its majority for good",
-		Long: `Recover a cluster that has lost a majority of its voters for good: the machines are gone, or
-their disks cannot be read. If they can still come back, start them instead.
+		Use: "recover", Short: "Recover a cluster that has permanently lost its quorum",
+		Long: `Recover a cluster that has permanently lost a majority of its voters, because the machines
+are gone or their disks are unreadable. If the voters can still be started, start them instead.
 
-"cpctl recover plan" compares the data directories that are left. It says which one is best,
-and what would be lost. "cpctl recover run" makes that one the only member of the cluster.
-All others are shut out: empty their data directories, and join them again.
+"cpctl recover plan" compares the remaining data directories, and shows which is best and what
+would be lost. "cpctl recover run" makes that directory's node the only member of the cluster.
+All other nodes must then rejoin with empty data directories.
 
-Stop the nodes first: both commands refuse the directory of a node that runs.`,
+Stop the nodes first: both commands reject the directory of a running node.`,
 	}, NewPlan(env), NewRun(env))
 }

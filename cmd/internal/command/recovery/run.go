@@ -23,33 +23,36 @@ func NewRun(env *cli.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "run --dir DIR...", Short: "Recover the cluster from one data directory",
-		Long: `Makes the node of the best directory, or of the one that --node names, the only member
-of the next generation of the cluster. All that its log holds counts from then on, also
-what was perhaps never acknowledged; what the other directories hold beyond it is lost, and
-said before it asks. The cluster keeps its id, its authority and its
-cluster key, so people keep their certificates and contexts. The old raft/ is kept
-next to the new one.
+		Long: `Recover the cluster from the best data directory, or from that of the node given by --node.
+That node becomes the only member of a new generation of the cluster.
 
-Stop every other member first, and never start one again: they are of the generation
-before. They are refused by the new one, and stop when they meet it; but two of them that
-meet only each other would continue the old cluster. Empty their directories and join
-them again. Run it on one directory only: each run makes another recovery, and the nodes
-of one do not talk to those of the other.
+Every entry in the node's log is committed, including entries that may never have been
+acknowledged. Changes that only other directories have are lost, and are listed before the
+confirmation prompt. The cluster keeps its ID, CA and cluster key, so certificates and contexts
+stay valid. The old raft/ directory is kept next to the new one.
 
-If it is interrupted, run it again, or start the node: either does the rest.
+Stop all other members first, and never restart them with their old data. The new generation
+rejects them, and they stop when they contact it, but old members that reach only each other
+could continue the old cluster. Empty their data directories and join them again. Recover only
+one directory: each run creates a separate cluster, and their nodes do not talk to each other.
 
-It asks for the name of the node, unless --yes is given. Exit 8 if a majority of the voters
-is here and nothing has to be recovered, if something would be lost that was acknowledged,
-or if two directories end at the same entry with different states: --node overrides these.
+If the recovery is interrupted, run the command again or start the node to finish it.
 
-Exit 8, whatever is given, if a node of the cluster answers where a member was last known
-(each is asked for 2 s): stop it first, or start this one as it is. So it is for the
-directory of a node that has left or was removed, and for two begun recoveries.`,
+Unless you pass --yes, you must confirm by typing the node's name.
+
+Exits with 8 if the directories include a majority of the voters (no recovery is needed), if
+acknowledged changes would be lost, or if two directories end at the same log entry with
+different states. Use --node to override these checks.
+
+Exits with 8 regardless of flags if a node of the cluster responds within two seconds at a
+member's last known address. Stop that node first, or start this one without recovering. The
+same applies if the directory belongs to a node that left or was removed, or if two directories
+have unfinished recoveries.`,
 		Example: `  cpctl recover run --dir /srv/n1 --dir /mnt/from-n2/cpctl
   cpctl recover run --dir /var/lib/cpctl --yes && cpctl node`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o, release, err := outlook(dirs)
+			o, release, err := surveyDirs(dirs)
 			if err != nil {
 				return err
 			}
@@ -58,7 +61,7 @@ directory of a node that has left or was removed, and for two begun recoveries.`
 			if err != nil {
 				return err
 			}
-			if s.Begun == 0 { // otherwise the recovery was already begun
+			if s.Begun == 0 { // skip the check when resuming a recovery
 				o.Ask(cmd.Context(), s, dial)
 			}
 			if err := checkNoneRunning(o, s); err != nil {
@@ -70,14 +73,14 @@ directory of a node that has left or was removed, and for two begun recoveries.`
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringArrayVar(&dirs, "dir", nil, "a data `DIR` of a node that does not run; several times for several")
-	fs.StringVar(&name, "node", "", "`NAME` of the node from which the cluster continues (default the best)")
-	fs.BoolVarP(&yes, "yes", "y", false, "do not ask")
+	fs.StringArrayVar(&dirs, "dir", nil, "data directory `DIR` of a stopped node (repeatable)")
+	fs.StringVar(&name, "node", "", "`NAME` of the node to recover from (default: the best directory's node)")
+	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
 	cmd.MarkFlagDirname("dir")
 	return cmd
 }
 
-// runDocument is the JSON of "recover run".
+// runDocument is the JSON output of "recover run".
 type runDocument struct {
 	FormatVersion string     `json:"format_version"`
 	Kind          string     `json:"kind"` // recovery
@@ -100,14 +103,14 @@ type runDocument struct {
 }
 
 func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survivor, yes bool) error {
-	what := fmt.Sprintf("make %s (%s) the only member of its cluster", s.Name, s.Dir)
-	warning := "every other member is shut out: stop them first, and never start them again"
+	action := fmt.Sprintf("make %s (%s) the only member of its cluster", s.Name, s.Dir)
+	warning := "all other members will be locked out: stop them first, and never restart them with their old data"
 	lost := lossDescriptions(o)
-	if s.Begun == 0 { // otherwise it was already confirmed
+	if s.Begun == 0 { // a resumed recovery has already been confirmed
 		for _, l := range lost {
 			warning += "\nlost: " + output.Clean(l)
 		}
-		if err := e.Ask(ctx, yes, cli.Question{What: what, Warning: warning, Type: s.Name, Local: true}); err != nil {
+		if err := e.Ask(ctx, yes, cli.Question{What: action, Warning: warning, Type: s.Name, Local: true}); err != nil {
 			return err
 		}
 	}
@@ -138,15 +141,15 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 }
 
 func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
-	did := "recovered"
+	result := "recovered"
 	if r.Resumed {
-		did = "recovered: what an earlier run had begun is finished"
+		result = "recovered: finished an interrupted recovery"
 	}
-	if err := e.Line(fmt.Sprintf("cluster/%s %s", r.ClusterID, did)); err != nil {
+	if err := e.Line(fmt.Sprintf("cluster/%s %s", r.ClusterID, result)); err != nil {
 		return err
 	}
 
-	kept := fmt.Sprintf("all entries of the log, up to %d", r.Index)
+	kept := fmt.Sprintf("all log entries, up to index %d", r.Index)
 	if r.Unsure > 0 {
 		kept += "; " + unsureText(r.Unsure)
 	}
@@ -160,7 +163,7 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 	lines = append(lines, repeatKey("lost", lost)...)
 	lines = append(lines, output.Pair{"as it was", r.Aside})
 	if len(r.Behind) > 0 {
-		lines = append(lines, output.Pair{"left behind", strings.Join(r.Behind, ", ") + ": never start them again; empty their directories and join them again"})
+		lines = append(lines, output.Pair{"left behind", strings.Join(r.Behind, ", ") + ": never restart them with their old data; empty their directories and join them again"})
 	}
 
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))

@@ -11,17 +11,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// outlook reads and judges the directories that survived. They stay locked until release.
-func outlook(dirs []string) (o *node.Outlook, release func(), err error) {
+// surveyDirs reads and compares the surviving data directories. They stay locked until release is
+// called.
+func surveyDirs(dirs []string) (o *node.Outlook, release func(), err error) {
 	if len(dirs) == 0 {
-		return nil, nil, cli.Usagef("missing --dir DIR").WithHint("name the data directories that are left, each with --dir")
+		return nil, nil, cli.Usagef("--dir is required").WithHint("pass each remaining data directory with --dir DIR")
 	}
 
 	seen := map[string]bool{}
 	for _, dir := range dirs {
 		path, err := filepath.Abs(dir)
 		if err == nil {
-			path, err = real(path)
+			path, err = resolveSymlinks(path)
 		}
 		if err != nil {
 			return nil, nil, err
@@ -55,8 +56,8 @@ func outlook(dirs []string) (o *node.Outlook, release func(), err error) {
 	return o, release, nil
 }
 
-// real is a path without links, or the path itself if there is nothing.
-func real(path string) (string, error) {
+// resolveSymlinks returns path with all symlinks resolved, or path itself if it does not exist.
+func resolveSymlinks(path string) (string, error) {
 	to, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return path, nil
@@ -64,7 +65,7 @@ func real(path string) (string, error) {
 	return to, err
 }
 
-// dirFlags are the directories as they are typed again.
+// dirFlags returns the directories as --dir flags, for use in a suggested command.
 func dirFlags(all []*node.Survivor) string {
 	var b strings.Builder
 	for _, s := range all {

@@ -33,7 +33,7 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 
 	lines := []output.Pair{{"best", fmt.Sprintf("%s (%s): %s", o.Best.Name, o.Best.Dir, o.Why)}}
 	if o.Chosen != nil {
-		lines = append(lines, output.Pair{"taken", fmt.Sprintf("%s (%s), since --node names it", o.Chosen.Name, o.Chosen.Dir)})
+		lines = append(lines, output.Pair{"taken", fmt.Sprintf("%s (%s), selected by --node", o.Chosen.Name, o.Chosen.Dir)})
 	}
 	if o.Best.Begun == 0 {
 		lines = append(lines, output.Pair{"cluster", fmt.Sprintf("%s, generation %d", p.ClusterID, p.Generation)}, output.Pair{"voters", votersText(o)})
@@ -52,7 +52,7 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 	u := e.Painter()
 	t := output.Table{Titles: []string{"NODE", "TERM>", "INDEX>", "SNAPSHOT>", "SHOWN>", "REVISION>", "DIGEST", "AGE", "STATE", "DIR"},
-		Paint: map[int]func(string) string{8: func(s string) string { return paintRemains(u, s) }}}
+		Paint: map[int]func(string) string{8: func(s string) string { return paintState(u, s) }}}
 	wide := e.Flags.Output == cli.FormatWide
 	if wide {
 		t.Titles[7] = "CHANGED" // a time, not an age
@@ -89,7 +89,7 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 	return t
 }
 
-// number is nothing for 0.
+// number formats n for a table cell, which stays empty for 0.
 func number(n uint64) string {
 	if n == 0 {
 		return ""
@@ -97,8 +97,8 @@ func number(n uint64) string {
 	return strconv.FormatUint(n, 10)
 }
 
-// paintRemains marks how a directory is with a sign and a colour.
-func paintRemains(u output.Painter, s string) string {
+// paintState adds a symbol and a color to the state of a directory.
+func paintState(u output.Painter, s string) string {
 	switch s {
 	case "whole":
 		return u.Color(output.Green, "● whole")
@@ -109,8 +109,8 @@ func paintRemains(u output.Painter, s string) string {
 }
 
 func votersText(o *node.Outlook) string {
-	here := o.Voters - len(o.Missing)
-	text := fmt.Sprintf("%d of %d here", here, o.Voters)
+	available := o.Voters - len(o.Missing)
+	text := fmt.Sprintf("%d of %d available", available, o.Voters)
 	if len(o.Missing) > 0 {
 		var names []string
 		for _, m := range o.Missing {
@@ -119,7 +119,7 @@ func votersText(o *node.Outlook) string {
 		text += ", missing " + strings.Join(names, ", ")
 	}
 	if o.Majority {
-		return text + ": that is a majority. Start these nodes; nothing has to be recovered"
+		return text + ": this is a majority, so start these nodes; no recovery is needed"
 	}
 	return text
 }

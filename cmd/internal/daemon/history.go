@@ -15,28 +15,28 @@ import (
 )
 
 const (
-	// DefaultHistoryKeep and DefaultHistorySize limit the record of changes.
+	// DefaultHistoryKeep and DefaultHistorySize are the default age and size limits of the history.
 	DefaultHistoryKeep = cli.Duration(90 * 24 * time.Hour)
 	DefaultHistorySize = cli.Size(256 << 20)
 
 	minHistorySize = 1 << 20
 )
 
-// checkHistory checks the flags for the record of changes.
+// checkHistory validates the history flags.
 func (f *Options) checkHistory() error {
 	if f.HistoryKeep > 0 && f.HistorySize < minHistorySize {
-		return cli.Usagef("--history-size %s is too small", &f.HistorySize).WithHint("at least 1MiB; to keep no history: --history-keep 0")
+		return cli.Usagef("--history-size %s is too small", &f.HistorySize).WithHint("use at least 1MiB, or disable the history with --history-keep 0")
 	}
 	return nil
 }
 
-// changeRecord is the record of what changes, from before the node is open.
+// changeRecord holds the node's history of changes. It is created before the node is opened.
 type changeRecord struct {
-	*history.Record                           // nil without one
-	node            atomic.Pointer[node.Node] // nil while it starts
+	*history.Record                           // nil if the history is disabled
+	node            atomic.Pointer[node.Node] // nil while the node is starting
 }
 
-// openHistory has the node tell its changes to a record.
+// openHistory opens the history and configures the node to add its changes to it.
 func (f *Options) openHistory(config *node.Config) *changeRecord {
 	c := new(changeRecord)
 	if f.HistoryKeep == 0 {
@@ -45,9 +45,9 @@ func (f *Options) openHistory(config *node.Config) *changeRecord {
 
 	dir := filepath.Join(config.Dir, cli.HistoryDir)
 	if _, err := os.Lstat(filepath.Join(config.Dir, "node.json")); errors.Is(err, fs.ErrNotExist) {
-		// An earlier node has left files in the directory of this new one, perhaps from another cluster.
+		// This is a new node. Any history files are from an earlier node, possibly of another cluster.
 		if err := history.Forget(dir); err != nil {
-			config.Log.Warn("the history of an earlier node is not removed", "dir", dir, "error", err)
+			config.Log.Warn("cannot remove the history of an earlier node", "dir", dir, "error", err)
 		}
 	}
 	c.Record = history.New(history.Options{
@@ -67,7 +67,7 @@ func (f *Options) openHistory(config *node.Config) *changeRecord {
 	return c
 }
 
-// serve has the server answer with the changes. The node is open.
+// serve makes the history available through the server. It is called once the node is open.
 func (c *changeRecord) serve(s *rpc.Server, n *node.Node) {
 	if c.Record != nil {
 		c.node.Store(n)
@@ -83,7 +83,7 @@ func (c *changeRecord) lost() uint64 {
 	return c.Lost()
 }
 
-// close writes the last changes.
+// close flushes and closes the history.
 func (c *changeRecord) close() {
 	if c.Record != nil {
 		c.Close()

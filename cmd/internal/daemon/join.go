@@ -18,21 +18,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// joiner is the cluster in --join and the way into it: through the socket of a member,
-// or over the network with a token. It reads the token and connects only when the node
-// asks, which a node that already belongs to a cluster never does.
+// joiner joins the cluster given by --join, either through a member's socket or over the network with
+// a token. It reads the token and connects lazily, so a node that already belongs to a cluster does
+// neither.
 type joiner struct {
 	env     *cli.Env
 	servers []string
-	local   bool       // the servers are sockets
-	file    string     // with the token
-	token   *pki.Token // after it was read
+	local   bool       // whether the servers are unix sockets
+	file    string     // path of the token file
+	token   *pki.Token // nil until the file has been read
 	log     *slog.Logger
 }
 
 var _ node.Joiner = (*joiner)(nil)
 
-// joiner returns nil without --join.
+// joiner validates --join and returns a joiner for it, or nil if the flag is not set.
 func (f *Options) joiner(env *cli.Env, log *slog.Logger) (*joiner, error) {
 	if f.Join == "" {
 		return nil, f.checkTokenWithoutJoin(env, log)
@@ -47,13 +47,13 @@ func (f *Options) joiner(env *cli.Env, log *slog.Logger) (*joiner, error) {
 			sockets++
 		case local || !canDial(s):
 			return nil, cli.Usagef("--join %q is neither HOST:PORT nor unix:PATH", s).
-				WithHint("HOST:PORT is the --listen address of a member, unix:PATH the cpctl.sock in its data directory")
+				WithHint("use a member's --listen address, or unix: followed by the path of cpctl.sock in its data directory")
 		}
 	}
 
 	j.local = sockets > 0
 	if j.local && sockets < len(j.servers) {
-		return nil, cli.Usagef("--join %q names sockets and addresses", f.Join).WithHint("a socket needs no token, an address does: give the one or the other")
+		return nil, cli.Usagef("--join %q mixes sockets and network addresses", f.Join).WithHint("use either sockets, which need no token, or addresses with a token")
 	}
 	return j, nil
 }
@@ -68,9 +68,9 @@ func canDial(address string) bool {
 	return err == nil && number > 0
 }
 
-// checkTokenWithoutJoin refuses --token-file without --join in an empty directory. The
-// user wants to join a cluster, and the node would found a new one. In a directory that
-// belongs to a cluster the flag is ignored.
+// checkTokenWithoutJoin rejects --token-file without --join in an empty directory, where the node
+// would create a new cluster although the user wants to join one. The flag is ignored if the directory
+// already belongs to a cluster.
 func (f *Options) checkTokenWithoutJoin(env *cli.Env, log *slog.Logger) error {
 	if f.TokenFile == "" {
 		return nil
@@ -81,11 +81,11 @@ func (f *Options) checkTokenWithoutJoin(env *cli.Env, log *slog.Logger) error {
 		return err
 	}
 	if _, err := os.Lstat(filepath.Join(dir, "node.json")); errors.Is(err, fs.ErrNotExist) {
-		return cli.Usagef("--token-file needs --join").
-			WithHint("name members of the cluster: --join HOST:PORT[,HOST:PORT]; to found a new cluster, leave out --token-file")
+		return cli.Usagef("--token-file requires --join").
+			WithHint("pass the addresses of members with --join HOST:PORT[,HOST:PORT]; to create a new cluster, omit --token-file")
 	}
 
-	log.Info("this directory belongs to a cluster already: --token-file is ignored", "directory", dir)
+	log.Info("ignoring --token-file: the directory already belongs to a cluster", "directory", dir)
 	return nil
 }
 
@@ -97,8 +97,8 @@ func (j *joiner) addresses() []string {
 	return j.servers
 }
 
-// client returns a client for the cluster. A socket identifies it by the user id, and
-// an address by the credentials.
+// client returns an RPC client for the cluster. It authenticates with the user ID on a socket, and
+// with the given credentials over the network.
 func (j *joiner) client(own *pki.Credentials) *rpc.Client {
 	return rpc.NewClient(rpc.Options{Servers: j.servers, Credentials: own, Log: j.log, Lookup: j.env.Lookup})
 }
@@ -117,8 +117,8 @@ func (j *joiner) Enrol(ctx context.Context, req cluster.EnrolRequest) (*cluster.
 	return j.env.RequestCertificate(ctx, j.servers, token, req)
 }
 
-// Ready checks the token before the directory is prepared for joining. A prepared
-// directory could not be used to found a cluster any more.
+// Ready validates the token before the directory is prepared for joining, because a prepared
+// directory can no longer be used to create a new cluster.
 func (j *joiner) Ready() error {
 	if j.local {
 		return nil
@@ -130,8 +130,8 @@ func (j *joiner) Ready() error {
 // readToken reads the token once, because stdin cannot be read again.
 func (j *joiner) readToken() (pki.Token, error) {
 	if j.file == "" {
-		return pki.Token{}, cli.Usagef("--join %s needs a token", strings.Join(j.servers, ",")).
-			WithHint("make one at a member: cpctl token create --role node --name NAME --out FILE; then pass --token-file FILE")
+		return pki.Token{}, cli.Usagef("--join %s requires a token", strings.Join(j.servers, ",")).
+			WithHint("create one on a member: cpctl token create --role node --name NAME --out FILE; then pass --token-file FILE")
 	}
 	if j.token == nil {
 		t, err := cli.ReadToken(j.env, j.file)
@@ -155,8 +155,8 @@ func (j *joiner) Admit(ctx context.Context, req cluster.AdmitRequest, own pki.Cr
 	return retryAfterClockError(c.Join(ctx, req))
 }
 
-// retryAfterClockError makes an error that a wrong clock may explain a temporary one.
-// The node already has its certificate, and is admitted after the clock is set.
+// retryAfterClockError marks an error as temporary if a wrong clock could have caused it. The node
+// already has its certificate, and is admitted once the clock is corrected.
 func retryAfterClockError(err error) error {
 	var e *store.Error
 	if !rpc.OfClocks(err) || !errors.As(err, &e) {

@@ -13,8 +13,9 @@ const (
 	idleIntervals  = 10          // consecutive idle checks after which memory is returned
 )
 
-// returnMemory collects garbage and returns unused memory to the system when the node is idle,
-// until ctx ends. Go alone keeps the garbage of a load for two minutes.
+// returnMemory runs the garbage collector and returns unused memory to the OS whenever the node
+// becomes idle, until ctx is done. Otherwise the runtime would keep the garbage from a burst of load
+// for two minutes.
 func returnMemory(ctx context.Context, every time.Duration) {
 	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	tick := time.NewTicker(every)

@@ -7,25 +7,27 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// NewNode returns the command "cpctl node". The node reports version as its own.
+// NewNode returns the command "cpctl node". The node reports the result of version as its version.
 func NewNode(env *cli.Env, version func() string) *cobra.Command {
 	f := Options{HistoryKeep: DefaultHistoryKeep, HistorySize: DefaultHistorySize}
 	c := &cobra.Command{
 		Use: "node", Short: "Run a member of the cluster", Args: cli.ExactArgs(),
-		Long: `Run a member of the cluster. Ctrl-C or SIGTERM stops it; a second signal stops it at once.
-Closing the terminal does not stop it: on SIGHUP it only reopens the audit log.
+		Long: `Run a member of the cluster.
 
-In an empty data directory, "cpctl node" founds a new cluster, and "cpctl node --join"
-joins an existing one. Later starts in the same directory continue as that member. They
-ignore --token-file, and use --join only to find members that have moved, so both flags may
+In an empty data directory, "cpctl node" creates a new cluster, and "cpctl node --join" joins
+an existing one. Later starts in the same directory resume as the same member. They ignore
+--token-file and use --join only to find members whose address has changed, so both flags can
 stay in a unit file.
 
-To join through the socket of a member on this machine (--join unix:PATH) no token is
-needed. To join over the network, create one at a member ("cpctl token create --role node
---name NAME"). It works once, and its file must be readable by you alone (mode 0600).
+Joining through the socket of a member on the same machine (--join unix:PATH) needs no token.
+To join over the network, create a join token on a member ("cpctl token create --role node
+--name NAME"). The token works once, and its file must be readable only by you (mode 0600).
 
-One line on stdout says that the node is ready for commands. There may be no leader yet:
-"cpctl cluster health --wait" waits for one. The log goes to stderr.`,
+The node logs to stderr, and prints one line to stdout when it is ready for commands. There may
+be no leader yet at that point: use "cpctl cluster health --wait" to wait for one.
+
+Ctrl-C or SIGTERM stops the node gracefully, and a second signal stops it immediately. Closing
+the terminal does not stop it: SIGHUP only reopens the audit log.`,
 		Example: `  cpctl node
   cpctl node --data-dir /srv/n2 --name n2 --listen 127.0.0.1:7702 --join unix:/srv/n1/cpctl.sock
   cpctl node --name n3 --listen 10.0.0.3:7700 --join 10.0.0.1:7700,10.0.0.2:7700 --token-file n3.token`,
@@ -39,33 +41,33 @@ One line on stdout says that the node is ready for commands. There may be no lea
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&f.Config.Name, "name", "", "`NAME` of the node, unique in the cluster (default the host name)")
-	fs.StringVar(&f.Config.Listen, "listen", "127.0.0.1:7700", "`HOST:PORT` to listen on for other nodes and for people; port 0 picks a free port and keeps it")
-	fs.StringVar(&f.Config.Advertise, "advertise", "", "`HOST:PORT` at which others reach this node (default: --listen)")
-	fs.StringVar(&f.Join, "join", "", "`ADDR` of a member to join through, HOST:PORT or unix:PATH; several with commas")
-	fs.StringVar(&f.TokenFile, "token-file", "", "`FILE` with the token for --join HOST:PORT; - is stdin")
-	fs.BoolVar(&f.Config.NonVoter, "non-voter", false, "join as a member without a vote")
-	fs.StringVar(&f.FilesGroup, "files-group", "", "`GROUP` that may read the files in data/, a name or a number (default: only the node's user)")
-	fs.StringVar(&f.Config.FilesDir, "files-dir", "", "`DIR` to publish the files in, such as one in memory: DIR/data (default: --data-dir)")
-	fs.Var(&f.SnapshotInterval, "snapshot-interval", "`DURATION` between checks whether a snapshot is due (default 10m, or 30s with --snapshot-threshold)")
-	fs.Var((*cli.Count)(&f.SnapshotThreshold), "snapshot-threshold", "`N` new log entries after which a snapshot is due (default 1024)")
-	fs.Var((*cli.Count)(&f.TrailingLogs), "trailing-logs", "`N` log entries to keep after a snapshot (default 4096, at least 1024)")
-	fs.Var(&f.HeartbeatTimeout, "heartbeat-timeout", "`DURATION` without a heartbeat after which a follower starts an election (default 500ms)")
-	fs.Var(&f.ElectionTimeout, "election-timeout", "`DURATION` after which a candidate without a majority starts another election (default 500ms, or the heartbeat timeout if that is longer)")
-	fs.Var(&f.CertTTL, "cert-ttl", "`DURATION` for which certificates signed by this node are valid (default 90d); they are renewed automatically")
-	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "`LEVEL` of rules above which the cluster is not raised while this node is a member; 1 keeps the way back to versions that know only that")
-	fs.BoolVar(&f.AuditRequired, "audit-required", false, "refuse requests that cannot be written to the audit log first")
-	fs.Var(&f.HistoryKeep, "history-keep", "`DURATION` for which changes can be shown and undone; 0 keeps none")
-	fs.Var(&f.HistorySize, "history-size", "`SIZE` of these changes on disk, above which the oldest are removed")
-	fs.StringVar(&f.HTTP, "http", "", "`HOST:PORT` for monitoring: /livez, /readyz and /metrics; without it there is none")
-	fs.StringVar(&f.Public, "public", "", "`HOST:PORT` at which a proxy finds what everybody may read: metadata and keys of tenants; without it there is none")
-	fs.StringVar(&f.PublicProxy, "public-proxy", "", "`CIDR` of the proxies in front of --public, whose X-Forwarded headers are believed; several with commas")
-	fs.StringVar(&f.Backup.Dir, "backup-dir", "", "save the state into `DIR` at intervals")
-	fs.Var(&f.BackupEvery, "backup-every", "`DURATION` between two backups (default 1h)")
-	fs.IntVar(&f.Backup.Keep, "backup-keep", 48, "`N` backups that are kept, the newest")
-	fs.StringVar(&f.Backup.Exec, "backup-exec", "", "`COMMAND` of a shell that copies each backup elsewhere; it gets the path where $1 stands, or at its end. A backup counts once it succeeds")
-	fs.StringVar(&f.LogLevel, "log-level", "info", "`LEVEL`: debug, info, warn, error")
-	fs.StringVar(&f.LogFormat, "log-format", "text", "`FORMAT` of the log on stderr: text, json")
+	fs.StringVar(&f.Config.Name, "name", "", "`NAME` of the node, unique in the cluster (default: the host name)")
+	fs.StringVar(&f.Config.Listen, "listen", "127.0.0.1:7700", "listen for nodes and clients on `HOST:PORT`; port 0 picks a free port and reuses it after restarts")
+	fs.StringVar(&f.Config.Advertise, "advertise", "", "`HOST:PORT` that others use to reach this node (default: --listen)")
+	fs.StringVar(&f.Join, "join", "", "join the cluster through the member at `ADDR` (HOST:PORT or unix:PATH; comma-separated)")
+	fs.StringVar(&f.TokenFile, "token-file", "", "read the token for --join HOST:PORT from `FILE` (- for stdin)")
+	fs.BoolVar(&f.Config.NonVoter, "non-voter", false, "join as a non-voting member")
+	fs.StringVar(&f.FilesGroup, "files-group", "", "let `GROUP` (name or ID) read the published files (default: only the node's user)")
+	fs.StringVar(&f.Config.FilesDir, "files-dir", "", "publish the files in `DIR`/data, for example on a tmpfs (default: --data-dir)")
+	fs.Var(&f.SnapshotInterval, "snapshot-interval", "check every `DURATION` whether a Raft snapshot is due (default 10m, or 30s with --snapshot-threshold)")
+	fs.Var((*cli.Count)(&f.SnapshotThreshold), "snapshot-threshold", "take a Raft snapshot after `N` new log entries (default 1024)")
+	fs.Var((*cli.Count)(&f.TrailingLogs), "trailing-logs", "keep `N` log entries after a Raft snapshot (default 4096, at least 1024)")
+	fs.Var(&f.HeartbeatTimeout, "heartbeat-timeout", "start an election after `DURATION` without a heartbeat from the leader (default 500ms)")
+	fs.Var(&f.ElectionTimeout, "election-timeout", "retry an election after `DURATION` without a majority (default 500ms, or the heartbeat timeout if that is longer)")
+	fs.Var(&f.CertTTL, "cert-ttl", "issue certificates that are valid for `DURATION` (default 90d); they are renewed automatically")
+	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster's feature level at or below `LEVEL` while this node is a member, so that you can still downgrade")
+	fs.BoolVar(&f.AuditRequired, "audit-required", false, "reject requests that cannot be written to the audit log first")
+	fs.Var(&f.HistoryKeep, "history-keep", "keep changes for `DURATION` so that they can be shown and undone; 0 disables the history")
+	fs.Var(&f.HistorySize, "history-size", "limit the history to `SIZE` on disk by removing the oldest changes")
+	fs.StringVar(&f.HTTP, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
+	fs.StringVar(&f.Public, "public", "", "serve discovery, JWKS and client registration on `HOST:PORT`, for use behind a proxy (default: off)")
+	fs.StringVar(&f.PublicProxy, "public-proxy", "", "trust X-Forwarded headers from proxies in `CIDR` that connect to --public (comma-separated)")
+	fs.StringVar(&f.Backup.Dir, "backup-dir", "", "save scheduled backups to `DIR`")
+	fs.Var(&f.BackupEvery, "backup-every", "save a backup every `DURATION` (default 1h)")
+	fs.IntVar(&f.Backup.Keep, "backup-keep", 48, "keep the newest `N` backups")
+	fs.StringVar(&f.Backup.Exec, "backup-exec", "", "copy each backup with the shell `COMMAND`, which gets the path as $1 or as its last argument; the backup fails if the command fails")
+	fs.StringVar(&f.LogLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
+	fs.StringVar(&f.LogFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 	for _, name := range []string{"cert-ttl", "backup-every", "snapshot-interval", "snapshot-threshold", "trailing-logs", "heartbeat-timeout", "election-timeout"} {
 		fs.Lookup(name).DefValue = "" // the help text has the actual default
 	}

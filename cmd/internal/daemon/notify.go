@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// serviceManager is told the state of the node, as sd_notify(3) describes it: systemd, or another
-// program that has set NOTIFY_SOCKET. The zero value does nothing.
+// serviceManager sends sd_notify(3) messages to systemd, or to another supervisor that has set
+// NOTIFY_SOCKET. The zero value does nothing.
 type serviceManager struct {
 	conn     net.Conn
-	watchdog time.Duration // it wants a sign of life this often; 0: it wants none
+	watchdog time.Duration // watchdog timeout; 0 if the watchdog is disabled
 }
 
-// findServiceManager connects to the one that has started this process. Programs that the node
-// starts do not find it.
+// findServiceManager connects to the service manager that started this process, if any. It unsets
+// the environment variables so that child processes do not inherit them.
 func findServiceManager(log *slog.Logger) *serviceManager {
 	address, interval, pid := os.Getenv("NOTIFY_SOCKET"), os.Getenv("WATCHDOG_USEC"), os.Getenv("WATCHDOG_PID")
 	for _, name := range []string{"NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"} {
@@ -27,9 +27,9 @@ func findServiceManager(log *slog.Logger) *serviceManager {
 		return new(serviceManager)
 	}
 
-	conn, err := net.Dial("unixgram", address) // package net knows that @ begins an abstract name
+	conn, err := net.Dial("unixgram", address) // package net treats a leading @ as an abstract socket
 	if err != nil {
-		log.Warn("the service manager is not told that the node is ready", "error", err)
+		log.Warn("cannot connect to the service manager to report readiness", "error", err)
 		return new(serviceManager)
 	}
 	m := &serviceManager{conn: conn}
@@ -39,18 +39,18 @@ func findServiceManager(log *slog.Logger) *serviceManager {
 	return m
 }
 
-// tell sends a message, and does not wait long for a manager that reads none. One that is lost
-// shows in a timeout of the service manager.
-func (m *serviceManager) tell(state string) {
+// notify sends a message, with a short deadline in case the service manager is not reading. Errors
+// are ignored: a lost message shows up as a timeout in the service manager.
+func (m *serviceManager) notify(state string) {
 	if m.conn != nil && m.conn.SetWriteDeadline(time.Now().Add(time.Second)) == nil {
 		_, _ = m.conn.Write([]byte(state))
 	}
 }
 
-// ready says that the node answers, and from then on that the process works, until the context
-// ends. That says nothing of the cluster: a restart would not help a node without a leader.
+// ready reports that the node is serving, and then sends watchdog pings until ctx is done. The pings
+// do not depend on the cluster's health, because a restart would not help a node without a leader.
 func (m *serviceManager) ready(ctx context.Context) {
-	m.tell("READY=1")
+	m.notify("READY=1")
 	if m.watchdog == 0 {
 		return
 	}
@@ -58,7 +58,7 @@ func (m *serviceManager) ready(ctx context.Context) {
 		tick := time.NewTicker(m.watchdog / 3)
 		defer tick.Stop()
 		for {
-			m.tell("WATCHDOG=1")
+			m.notify("WATCHDOG=1")
 			select {
 			case <-tick.C:
 			case <-ctx.Done():

@@ -33,7 +33,7 @@ func TestAServiceManagerThatReadsNothingIsNotWaitedFor(t *testing.T) {
 	conn.SetWriteDeadline(time.Time{})
 	told := make(chan bool)
 	go func() {
-		(&serviceManager{conn: conn}).tell("READY=1")
+		(&serviceManager{conn: conn}).notify("READY=1")
 		close(told)
 	}()
 	select {

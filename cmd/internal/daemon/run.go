@@ -21,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 )
 
-// Options are the flags of "cpctl node". Each can also be set by a variable.
+// Options holds the flags of "cpctl node". Each can also be set with an environment variable.
 type Options struct {
 	Config            node.Config
 	Join              string
@@ -32,30 +32,30 @@ type Options struct {
 	TrailingLogs      uint64
 	HeartbeatTimeout  cli.Duration
 	ElectionTimeout   cli.Duration
-	AuditRequired     bool // refuse changes that cannot be recorded first
+	AuditRequired     bool // reject changes that cannot be written to the audit log first
 	CertTTL           cli.Duration
 	LogLevel          string
 	LogFormat         string
-	HTTP              string // HOST:PORT for monitoring; "": none
-	Public            string // HOST:PORT for everybody; "": none
-	PublicProxy       string // addresses of proxies in front of Public, with commas between them
+	HTTP              string // HOST:PORT of the monitoring server; empty to disable
+	Public            string // HOST:PORT of the public server; empty to disable
+	PublicProxy       string // comma-separated addresses of trusted proxies in front of Public
 	Backup            backup.Options
 	BackupEvery       cli.Duration
-	HistoryKeep       cli.Duration // 0: no history
+	HistoryKeep       cli.Duration // 0 disables the history
 	HistorySize       cli.Size
 
 	requests monitor.Requests
-	proxies  []netip.Prefix // of PublicProxy
+	proxies  []netip.Prefix // parsed from PublicProxy
 }
 
-// Run runs a member until the context ends or it cannot continue. The error has the
-// exit code, and was already printed.
+// Run runs a node until ctx is done or the node fails. It prints any error itself, and the returned
+// error carries only the exit code.
 func (f *Options) Run(ctx context.Context, env *cli.Env) error {
 	streams := bufferStreams(env, f.LogFormat)
 	defer streams.close()
 
 	err := runNode(ctx, env, f, streams, ignoreHangups())
-	env.ReportError(err, false) // while there is a buffer in front of stderr
+	env.ReportError(err, false) // print it while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }
 
@@ -72,10 +72,10 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 	c.Lookup = env.Lookup
 	var level slog.Level
 	if err := level.UnmarshalText([]byte(f.LogLevel)); err != nil {
-		return c, cli.Usagef("%q is no value of --log-level", f.LogLevel).WithHint("it is debug, info, warn or error")
+		return c, cli.Usagef("invalid value %q for --log-level", f.LogLevel).WithHint("use debug, info, warn or error")
 	}
 	if f.LogFormat != "text" && f.LogFormat != "json" {
-		return c, cli.Usagef("%q is no value of --log-format", f.LogFormat).WithHint("it is text or json")
+		return c, cli.Usagef("invalid value %q for --log-format", f.LogFormat).WithHint("use text or json")
 	}
 
 	c.Log = slog.New(logHandler(env.Err, f.LogFormat, &slog.HandlerOptions{Level: level}))
@@ -93,10 +93,10 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 	c.TrailingLogs = f.TrailingLogs
 	c.CertTTL = time.Duration(f.CertTTL)
 	if c.CertTTL != 0 && c.CertTTL < node.MinCertTTL {
-		return c, cli.Usagef("--cert-ttl %s is too short: a certificate has to be renewed in time", c.CertTTL).WithHint("at least %s", node.MinCertTTL)
+		return c, cli.Usagef("--cert-ttl %s is too short to renew certificates in time", c.CertTTL).WithHint("use at least %s", node.MinCertTTL)
 	}
 	if c.MaxLevel == 0 || c.MaxLevel > mutation.Level {
-		return c, cli.Usagef("--max-level %d is no level that this version knows", c.MaxLevel).WithHint("it is 1 to %d", mutation.Level)
+		return c, cli.Usagef("--max-level %d is not supported by this version", c.MaxLevel).WithHint("use a level from 1 to %d", mutation.Level)
 	}
 	if err := f.checkBackup(); err != nil {
 		return c, err
@@ -112,15 +112,15 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 		return c, err
 	}
 	if c.TrailingLogs != 0 && c.TrailingLogs < 1024 {
-		return c, cli.Usagef("--trailing-logs %d is too few: a follower that is slow for a moment would need a whole snapshot", c.TrailingLogs).WithHint("at least 1024")
+		return c, cli.Usagef("--trailing-logs %d is too low: a follower that briefly falls behind would need a full snapshot", c.TrailingLogs).WithHint("use at least 1024")
 	}
 
 	return c, nil
 }
 
-// runNode runs a member until the context ends or it cannot continue.
+// runNode runs a node until ctx is done or the node fails.
 func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams, hangups <-chan os.Signal) error {
-	// 1. The configuration.
+	// 1. Build the configuration.
 	config, err := f.nodeConfig(env)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 		config.Seek = join.addresses()
 	}
 
-	// 2. The settings of the process.
+	// 2. Set up the process.
 	unix.Umask(0o077)
 	slog.SetDefault(config.Log)
 	running, stopped := context.WithCancel(ctx)
@@ -148,27 +148,27 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	manager := findServiceManager(config.Log)
 	go returnMemory(running, memoryInterval)
 	if err := relaxTimers(); err != nil {
-		config.Log.Debug("timers keep their precision, which takes more processor time", "error", err)
+		config.Log.Debug("cannot set the timer slack; the node will use more CPU", "error", err)
 	}
 
-	// 3. The node and its server.
+	// 3. Start the node and its server.
 	failed := make(chan error, 1)
 	config.Stop = func(err error) {
-		if code := node.ExitCode(err); code >= 11 && code <= 13 { // damaged, unreadable, not written
+		if code := node.ExitCode(err); code >= 11 && code <= 13 { // damaged data, unreadable entry or failed write
 			env.ReportError(cli.Exit(code, err), false)
 			streams.close()
-			exit(code) // at once, because raft must not continue
+			exit(code) // immediately, because Raft must not continue
 		}
 		failed <- err
 	}
 	tasks := f.startSideTasks(config)
 	defer tasks.close()
-	around := newServices(&config)
+	svc := newServices(&config)
 	changes := f.openHistory(&config)
 	defer changes.close()
 	n, err := node.Open(ctx, config)
 	if err != nil {
-		close(around.ready)
+		close(svc.ready)
 		if ctx.Err() != nil { // stopped while it was waiting for its cluster
 			return errStopped
 		}
@@ -176,7 +176,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	}
 
 	record := openAudit(n, config, f.AuditRequired)
-	around.recordIn(record)
+	svc.recordIn(record)
 	tasks.addBackups(f.Backup, n, config)
 	server, err := rpc.NewServer(nodeServer{n, tasks, changes.Record != nil}, config.Log)
 	if err == nil {
@@ -186,23 +186,23 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 		if f.HTTP != "" {
 			server.ObserveWith(f.requests.Observe)
 		}
-		around.refusalServer.Store(server)
+		svc.refusalServer.Store(server)
 		f.servePublic(tasks, server, config)
 		err = server.Serve(socket)
 	}
 	if err != nil {
-		close(around.ready)
+		close(svc.ready)
 		return errors.Join(err, n.Close(), record.Close())
 	}
 
-	around.server = server
-	close(around.ready)
+	svc.server = server
+	close(svc.ready)
 	tasks.run(running, n, server, record, changes, socket)
 	go reopenOnHangup(running, hangups, config.Log, record)
 	fmt.Fprintf(env.Out, "ready: node %s, cluster %s, %s\n", n.Name(), n.ClusterID(), n.Address())
 	manager.ready(running)
 
-	// 4. Wait until the node is told to stop or fails.
+	// 4. Wait for a stop signal or a failure.
 	var cause error
 	select {
 	case <-ctx.Done():
@@ -210,15 +210,15 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 		defer forceExitAfter(stopLimit, config.Log, streams)()
 	case cause = <-failed:
 	}
-	manager.tell("STOPPING=1")
+	manager.notify("STOPPING=1")
 
 	err = errors.Join(n.Close(), server.Close())
 	if err := record.Close(); err != nil { // does not change the exit code
-		config.Log.Warn("stopping with an audit log that is not complete", "error", err)
+		config.Log.Warn("stopping with an incomplete audit log", "error", err)
 	}
 
 	switch {
-	case errors.Is(cause, node.ErrLeft): // as requested; a service manager must not start it again
+	case errors.Is(cause, node.ErrLeft): // exit with 0 so that a service manager does not restart the node
 		return errStopped
 	case cause != nil:
 		return startError(cause)
@@ -229,12 +229,12 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	return errStopped
 }
 
-// errStopped ends a node that was told to stop, with exit code 0 and no message.
+// errStopped is returned after a requested stop. It has exit code 0 and no message.
 var errStopped = cli.Exit(0, nil)
 
-// startError adds the exit code to the error of a node that could not start or
-// continue. Codes of the node itself come first, such as for a log that cannot be
-// written, and then that of the error's class.
+// startError attaches an exit code to the error of a node that failed to start or to keep running.
+// A node-specific code, such as the one for a failed log write, takes precedence over the code for
+// the error's class.
 func startError(err error) error {
 	code := node.ExitCode(err)
 	if code == 1 && !errors.Is(err, node.ErrRemoved) { // a removed node always exits with 1

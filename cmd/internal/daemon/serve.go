@@ -17,15 +17,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// exit ends the process at once. Tests replace it.
+// exit terminates the process. Tests replace it.
 var exit = os.Exit
 
-// nodeServer adapts a node to rpc.Node. It has the methods whose parameters differ.
-// Both packages promise theirs to other programs.
+// nodeServer adapts a node to [rpc.Node] by overriding the methods whose signatures differ. Neither
+// signature can change, because both packages are public APIs.
 type nodeServer struct {
 	*node.Node
 	tasks   *sideTasks
-	history bool // it keeps a record of changes
+	history bool // whether the node keeps a history of changes
 }
 
 var _ rpc.Node = nodeServer{}
@@ -77,8 +77,8 @@ func (s nodeServer) Rekey(ctx context.Context, args cluster.RekeyRequest, by acc
 	return s.Node.Rekey(ctx, args.Roll, by)
 }
 
-// convertGoodbye converts the Goodbye of another node to the error that this node
-// expects.
+// convertGoodbye converts another node's [rpc.Goodbye] to [node.ErrRemoved] or [node.ErrRevoked]. It
+// returns other errors unchanged.
 func convertGoodbye(err error) error {
 	var why *rpc.Goodbye
 	switch {

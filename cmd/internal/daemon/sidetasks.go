@@ -24,7 +24,7 @@ const (
 	minBackupEvery     = time.Minute
 )
 
-// checkBackup checks the flags for backups.
+// checkBackup validates the backup flags and applies the default interval.
 func (f *Options) checkBackup() error {
 	f.Backup.Every = time.Duration(f.BackupEvery)
 	if f.Backup.Every == 0 {
@@ -33,17 +33,17 @@ func (f *Options) checkBackup() error {
 
 	switch {
 	case f.Backup.Dir == "" && (f.BackupEvery != 0 || f.Backup.Exec != ""):
-		return cli.Usagef("backups need a directory").WithHint("name it with --backup-dir DIR")
+		return cli.Usagef("backups require a directory").WithHint("pass --backup-dir DIR")
 	case f.Backup.Every < minBackupEvery:
-		return cli.Usagef("--backup-every %s is too short", f.Backup.Every).WithHint("at least %s", minBackupEvery)
+		return cli.Usagef("--backup-every %s is too short", f.Backup.Every).WithHint("use at least %s", minBackupEvery)
 	case f.Backup.Keep < 1 && f.Backup.Dir != "":
 		return cli.Usagef("--backup-keep must be at least 1")
 	}
 	return nil
 }
 
-// checkAddress checks the form of a HOST:PORT for HTTP. Whether the node can listen there shows later, and does not
-// keep it from starting.
+// checkAddress validates the syntax of an HTTP listen address. It does not try to listen, because an
+// unavailable port must not prevent the node from starting.
 func checkAddress(flag, address string) error {
 	if address == "" {
 		return nil
@@ -53,44 +53,45 @@ func checkAddress(flag, address string) error {
 		_, err = net.LookupPort("tcp", port)
 	}
 	if err != nil {
-		return cli.Usagef("%s: %v", flag, err).WithHint("it is HOST:PORT, such as 127.0.0.1:7780")
+		return cli.Usagef("%s: %v", flag, err).WithHint("use HOST:PORT, such as 127.0.0.1:7780")
 	}
 	return nil
 }
 
-// readProxies reads --public-proxy.
+// readProxies parses --public-proxy.
 func (f *Options) readProxies() (proxies []netip.Prefix, err error) {
 	if f.PublicProxy == "" {
 		return nil, nil
 	}
 	if f.Public == "" {
-		return nil, cli.Usagef("--public-proxy needs --public").WithHint("say where the proxy finds this node: --public HOST:PORT")
+		return nil, cli.Usagef("--public-proxy requires --public").WithHint("pass the address that the proxy connects to: --public HOST:PORT")
 	}
 
 	for text := range strings.SplitSeq(f.PublicProxy, ",") {
 		proxy, err := netip.ParsePrefix(text)
-		if address, one := netip.ParseAddr(text); one == nil {
+		if address, addrErr := netip.ParseAddr(text); addrErr == nil {
 			proxy, err = address.Prefix(address.BitLen())
 		}
 		if err != nil {
-			return nil, cli.Usagef("--public-proxy: %q is no range of addresses", text).
-				WithHint("it is CIDR, such as 10.0.0.0/24 or 127.0.0.1, several with commas")
+			return nil, cli.Usagef("--public-proxy: invalid address range %q", text).
+				WithHint("use a comma-separated list of CIDR ranges or IP addresses, such as 10.0.0.0/24,127.0.0.1")
 		}
 		proxies = append(proxies, proxy)
 	}
 	return proxies, nil
 }
 
-// sideTasks are monitoring and backups. A node runs without them, and says if they fail.
+// sideTasks holds the optional HTTP servers and scheduled backups. If one of them fails, the node
+// keeps running and reports the failure in its status.
 type sideTasks struct {
 	http    *monitor.Server // nil without --http
 	public  *web.Server     // nil without --public, and before the node has found its cluster
-	client  *rpc.Client     // with which it asks the node
+	client  *rpc.Client     // used by the monitoring server to query the node
 	backups *backup.Keeper  // nil without --backup-dir, and before the node has found its cluster
 }
 
-// startSideTasks starts monitoring, so that it can be told from the outside that the process lives
-// while the node looks for its cluster.
+// startSideTasks starts the monitoring server early, so that liveness checks succeed while the node
+// is still looking for its cluster.
 func (f *Options) startSideTasks(config node.Config) *sideTasks {
 	t := new(sideTasks)
 	if f.HTTP != "" {
@@ -99,7 +100,7 @@ func (f *Options) startSideTasks(config node.Config) *sideTasks {
 	return t
 }
 
-// addBackups prepares the backups of a node.
+// addBackups sets up scheduled backups if a backup directory is configured.
 func (t *sideTasks) addBackups(o backup.Options, n *node.Node, config node.Config) {
 	if o.Dir == "" {
 		return
@@ -110,7 +111,8 @@ func (t *sideTasks) addBackups(o backup.Options, n *node.Node, config node.Confi
 	t.backups = backup.New(o)
 }
 
-// run starts the backups, until ctx ends, and has monitoring show the node.
+// run starts the scheduled backups, which stop when ctx is done, and connects the monitoring server
+// to the node.
 func (t *sideTasks) run(ctx context.Context, n *node.Node, s *rpc.Server, record *audit.Log, changes *changeRecord, socket string) {
 	show := monitor.Running{Name: n.Name(), Figures: func() monitor.Figures {
 		appends, took := n.LogAppends()
@@ -130,10 +132,10 @@ func (t *sideTasks) run(ctx context.Context, n *node.Node, s *rpc.Server, record
 	}
 }
 
-// maxPublicConns is how many connections of strangers are open at the same time.
+// maxPublicConns is the maximum number of concurrent connections to the public server.
 const maxPublicConns = 512
 
-// servePublic begins to answer everybody.
+// servePublic starts the public HTTP server if --public is set.
 func (f *Options) servePublic(t *sideTasks, s *rpc.Server, config node.Config) {
 	if f.Public != "" {
 		t.public = web.Serve(web.Options{
@@ -142,21 +144,23 @@ func (f *Options) servePublic(t *sideTasks, s *rpc.Server, config node.Config) {
 	}
 }
 
-// keysDue counts the tenants whose keys have to be rotated by hand, or whose keys the cluster should
-// have made or rotated.
+// keysDue counts the tenants whose keys are overdue for manual or automatic rotation, and those that
+// have automatic rotation but no keys.
 func keysDue(img *store.Image, now store.Time) (due int) {
 	for doc, slug := range query.Tenants(img, "") {
 		policy := doc.Head.(*store.Tenant).KeyPolicy
 		keys := img.Get(store.KeysetPath(slug))
-		if keys == nil && policy.Rotates || keys != nil && keys.Head.(*store.KeysetHead).Activated.Add(policy.RotationPeriod) <= now {
+		missing := keys == nil && policy.Rotates
+		overdue := keys != nil && keys.Head.(*store.KeysetHead).Activated.Add(policy.RotationPeriod) <= now
+		if missing || overdue {
 			due++
 		}
 	}
 	return due
 }
 
-// fault names the side task that fails, "" if none does.
-func (t *sideTasks) fault() string {
+// failingTask returns the name of a failing side task, or "" if there is none.
+func (t *sideTasks) failingTask() string {
 	switch {
 	case t.backups != nil && t.backups.Fault() != "":
 		return "backup"
@@ -168,10 +172,11 @@ func (t *sideTasks) fault() string {
 	return ""
 }
 
-// report adds the side task that fails to how the node is. A reason of the node's own matters more.
+// report sets p.Reason to the failing side task, if any. A problem with the node itself takes
+// precedence.
 func (t *sideTasks) report(p cluster.Progress) cluster.Progress {
 	if !p.Degraded && p.Reason == "" {
-		p.Reason = t.fault()
+		p.Reason = t.failingTask()
 	}
 	return p
 }

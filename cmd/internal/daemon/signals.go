@@ -10,9 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
-// ignoreHangups lets a node continue after its terminal is closed. Only SIGTERM and
-// SIGINT stop it. SIGHUP is sent to the returned channel, and writing to a terminal
-// does not stop a node in the background (stty tostop).
+// ignoreHangups keeps a node running after its terminal is closed, so that only SIGTERM and SIGINT
+// stop it. SIGHUP is delivered to the returned channel. SIGTTOU is ignored, so that writing to the
+// terminal does not suspend a background node (stty tostop).
 func ignoreHangups() <-chan os.Signal {
 	signal.Ignore(syscall.SIGHUP, syscall.SIGTTOU) // Main no longer gets SIGHUP
 
@@ -29,8 +29,8 @@ func reopenOnHangup(ctx context.Context, hangups <-chan os.Signal, log *slog.Log
 		case <-ctx.Done():
 			return
 		case <-hangups:
-			log.Info("SIGHUP: the audit log is opened again", "file", record.Path())
-			_ = record.Reopen() // logs an error itself, and tries again with each line
+			log.Info("SIGHUP: reopening the audit log", "file", record.Path())
+			_ = record.Reopen() // Reopen logs its own error, and the next write retries
 		}
 	}
 }

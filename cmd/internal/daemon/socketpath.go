@@ -2,13 +2,13 @@ package daemon
 
 import "github.com/cpctl/cpctl/cmd/internal/cli"
 
-// checkSocketPath refuses a path that is too long for a socket, before anything is
+// checkSocketPath rejects a path that is too long for a unix socket. It is called before anything is
 // created.
 func checkSocketPath(path string) error {
-	const most = 107 // bytes, of the kernel
-	if len(path) > most {
-		return cli.Usagef("%s is too long: the path of a socket has at most %d bytes, and this is of %d", path, most, len(path)).
-			WithHint("take a shorter --data-dir, or name it as seen from where the node is started")
+	const maxLength = 107 // the kernel's limit, in bytes
+	if len(path) > maxLength {
+		return cli.Usagef("%s is too long: a socket path can have at most %d bytes, but this one has %d", path, maxLength, len(path)).
+			WithHint("use a shorter --data-dir, or a relative path")
 	}
 	return nil
 }

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// stopLimit is how long a node may take to stop. It is shorter than the 90 seconds
-// after which systemd kills it. Only a disk that hangs makes it take that long.
+// stopLimit is the time limit for a graceful shutdown. It is shorter than the 90 seconds after which
+// systemd kills the process. Only a hung disk makes a shutdown take this long.
 const stopLimit = 60 * time.Second
 
-// forceExitAfter ends the process with exit code 1 unless stopped is called before the
-// limit. Like kill -9, that loses no acknowledged change.
+// forceExitAfter exits the process with code 1 unless stopped is called within limit. Like kill -9,
+// this loses no acknowledged changes.
 func forceExitAfter(limit time.Duration, log *slog.Logger, streams *nodeStreams) (stopped func()) {
 	late := time.AfterFunc(limit, func() {
-		log.Error("the node does not come to its end, and is ended", "after", limit)
+		log.Error("shutdown timed out; forcing exit", "after", limit)
 		streams.close()
 		exit(1)
 	})

@@ -9,17 +9,16 @@ import (
 	"github.com/cpctl/cpctl/internal/logbuffer"
 )
 
-// nodeStreams are stdout and stderr of a node. Writes to them never block: a terminal,
-// pipe or log driver without a reader would otherwise stop raft, and with it the
-// cluster.
+// nodeStreams holds a node's buffered stdout and stderr. Writes never block. Otherwise a terminal,
+// pipe or log driver that stops reading would block Raft, and with it the cluster.
 type nodeStreams struct {
 	out, err *logbuffer.Writer
 }
 
-// bufferStreams adds a buffer to both streams of env. format is the format of the log,
-// also for the line about dropped lines.
+// bufferStreams replaces env's stdout and stderr with buffered writers. format is the log format,
+// used for the warning about dropped lines.
 func bufferStreams(env *cli.Env, format string) *nodeStreams {
-	stdout := env.PlainStdout() // a node continues without a reader of its stdout
+	stdout := env.PlainStdout() // a closed stdout must not stop the node
 
 	s := &nodeStreams{
 		out: logbuffer.New(stdout, logbuffer.DefaultSize, nil),
@@ -30,7 +29,7 @@ func bufferStreams(env *cli.Env, format string) *nodeStreams {
 	return s
 }
 
-// close writes the rest of the buffers, as long as they are being read.
+// close flushes the buffers, as long as the streams are being read.
 func (s *nodeStreams) close() {
 	_ = s.out.Close() // the error cannot be reported
 	_ = s.err.Close()
@@ -39,7 +38,7 @@ func (s *nodeStreams) close() {
 // droppedLines returns the log line about dropped lines.
 func droppedLines(format string, lines int) []byte {
 	var b bytes.Buffer
-	slog.New(logHandler(&b, format, nil)).Warn("log lines were dropped: the log was not read, or could not be written", "lines", lines)
+	slog.New(logHandler(&b, format, nil)).Warn("log lines were dropped because stderr was blocked or failed", "lines", lines)
 	return b.Bytes()
 }
 

@@ -14,23 +14,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
-// services are what a node uses while it runs: the server, with which it calls other
-// members, and the audit log. Both are created after the node. Calls of the node to others
-// wait until then, and are cancelled if the node does not start.
+// services gives a node access to the RPC server, through which it calls other members, and to the
+// audit log. Both are created after the node, so the node's calls block until the server exists, and
+// are canceled if the node fails to start.
 type services struct {
 	ready  chan struct{} // closed when the server exists or the start has failed
 	server *rpc.Server   // set before ready is closed; nil if the node did not start
 
-	mu     sync.Mutex    // guards the fields below
+	mu     sync.Mutex    // guards record and early
 	record *audit.Log    // nil while the node is starting
-	early  []audit.Event // that came before it
+	early  []audit.Event // events buffered until record is set
 
-	// refusalServer records refused connections. It is nil while the node is starting,
-	// because the node must not wait for itself.
+	// refusalServer records rejected connections. It is nil while the node is starting. Waiting on
+	// ready instead could deadlock the start.
 	refusalServer atomic.Pointer[rpc.Server]
 }
 
-// newServices sets the functions of a configuration that use the services.
+// newServices creates the services and sets the callbacks in config that use them.
 func newServices(config *node.Config) *services {
 	s := &services{ready: make(chan struct{})}
 	config.Probe = s.probe
@@ -44,7 +44,7 @@ func newServices(config *node.Config) *services {
 	return s
 }
 
-// waitServer waits for the server.
+// waitServer blocks until the server exists. It returns an error if the node failed to start.
 func (s *services) waitServer() (*rpc.Server, error) {
 	<-s.ready
 	if s.server == nil {
@@ -103,8 +103,7 @@ func (s *services) fetchState(ctx context.Context, m cluster.Member, behind uint
 	return server.FetchState(ctx, m, behind, take)
 }
 
-// recordEvent writes to the audit log. Events of a node that is starting are written once
-// there is one.
+// recordEvent writes an event to the audit log, or buffers it if the log is not open yet.
 func (s *services) recordEvent(e audit.Event) {
 	s.mu.Lock()
 	record := s.record
@@ -117,7 +116,7 @@ func (s *services) recordEvent(e audit.Event) {
 	}
 }
 
-// recordIn sets the audit log, and writes the events that have come before.
+// recordIn sets the audit log and writes the buffered events to it.
 func (s *services) recordIn(record *audit.Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

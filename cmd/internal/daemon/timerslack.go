@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// timerSlack is how late the kernel may wake a thread that sleeps. Without it a node under load
-// takes 1.2 times the processor time: a thread of Go's runtime looks every 20 µs whether a
-// goroutine has run for too long. With this slack it looks every 5 ms.
+// timerSlack is how long the kernel may delay waking a sleeping thread. Without it, a node under load
+// uses 1.2 times as much CPU, because the Go runtime wakes up every 20 µs to check for goroutines to
+// preempt. With this slack it wakes up every 5 ms.
 const timerSlack = 5 * time.Millisecond
 
-// relaxTimers gives all threads of this process the slack, and so those that they start. The
-// kernel lets root do that; a service manager can do it for others, as the systemd unit does
-// with TimerSlackNSec.
+// relaxTimers sets the timer slack of all threads in this process, and new threads inherit it. This
+// requires root. For other users the service manager can set the slack, as the systemd unit does with
+// TimerSlackNSec.
 func relaxTimers() error {
 	threads, err := os.ReadDir("/proc/self/task")
 	if err != nil {

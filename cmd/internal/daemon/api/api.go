@@ -19,7 +19,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Calls are what requests ask the cluster for, in the name of their caller.
+// Calls is the set of cluster operations that handlers perform on behalf of the caller.
 type Calls = interface {
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
@@ -29,21 +29,23 @@ type Calls = interface {
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
 }
 
-// route is what a path answers.
+// route describes one endpoint of the API.
 type route struct {
-	pattern string // as http.ServeMux has it
-	id      string // of the operation, for those who generate a client
-	summary string
-	serve   func(Calls, *request) (any, error) // returns the answer
-	query   []parameter
-	takes   string // schema of the body; "" if there is none
-	answers string // schema of the answer
+	pattern        string // in the syntax of [http.ServeMux]
+	id             string // OpenAPI operationId
+	summary        string
+	serve          func(Calls, *request) (any, error) // returns the response body, or a stream
+	query          []parameter
+	requestSchema  string // name of the request body's schema; empty if there is no body
+	responseSchema string // name of the response body's schema
 }
 
-// stream is an answer that is written while it comes to be. What could be refused is decided before.
+// stream writes a response incrementally. A handler must do all validation before returning a stream,
+// because an error status can no longer be sent.
 type stream func(http.ResponseWriter)
 
-// New returns the handler for the requests of a caller. If there is a refusal, that is the answer to each of them.
+// New returns the handler for one caller's requests. If refusal is not nil, the handler responds to
+// every request with that error.
 func New(calls Calls, refusal error) http.Handler {
 	refuse := func(w http.ResponseWriter, _ *http.Request) { writeError(w, refusal) }
 	if refusal != nil {
@@ -58,12 +60,12 @@ func New(calls Calls, refusal error) http.Handler {
 				writeError(w, err)
 				return
 			}
-			answer, err := r.serve(calls, &request{Request: req, query: q, answer: w.Header()})
+			answer, err := r.serve(calls, &request{Request: req, query: q, responseHeader: w.Header()})
 			if err != nil {
 				writeError(w, err)
 				return
 			}
-			if stream, is := answer.(stream); is {
+			if stream, ok := answer.(stream); ok {
 				stream(w)
 				return
 			}
@@ -73,32 +75,33 @@ func New(calls Calls, refusal error) http.Handler {
 		mux.HandleFunc(path, func(w http.ResponseWriter, req *http.Request) { refuseMethod(w, req, method) })
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, req *http.Request) {
-		writeError(w, store.Errorf(store.CodeNotFound, "there is no %s %s", req.Method, req.URL.Path))
+		writeError(w, store.Errorf(store.CodeNotFound, "no route for %s %s", req.Method, req.URL.Path))
 	})
-	return notForBrowsers(mux)
+	return rejectBrowsers(mux)
 }
 
-// notForBrowsers refuses requests that a page has made: it could use the certificate of the operator who looks at it. Browsers
-// send Origin with whatever changes something, and Sec-Fetch-Site with the rest.
-func notForBrowsers(next http.Handler) http.Handler {
+// rejectBrowsers rejects requests from web pages, which could otherwise use the client certificate of
+// an operator who visits them. Browsers send Origin with state-changing requests, and Sec-Fetch-Site
+// with the others.
+func rejectBrowsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-			writeError(w, store.Errorf(store.CodeDenied, "this is for programs, and not for pages in a browser"))
+			writeError(w, store.Errorf(store.CodeDenied, "this API does not accept requests from web browsers"))
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// refuseMethod answers a request with a method that its path does not know. Programs take a 404 for a deleted object.
+// refuseMethod responds with status 405. A 404 would make clients assume that the object was deleted.
 func refuseMethod(w http.ResponseWriter, r *http.Request, allowed string) {
 	w.Header().Set("Allow", allowed)
-	err := cli.Usagef("%s takes %s, and not %s", r.URL.Path, allowed, r.Method).
-		WithHint("POST /v1/apply changes tenants, clients and scopes, and with ?prune=true it deletes them")
+	err := cli.Usagef("%s accepts only %s, not %s", r.URL.Path, allowed, r.Method).
+		WithHint("use POST /v1/apply to change tenants, clients and scopes; add ?prune=true to delete them")
 	writeBytes(w, http.StatusMethodNotAllowed, cli.ErrorJSON(err))
 }
 
-// statuses has the HTTP status for each class of error. It is 500 for the others.
+// statuses maps error codes to HTTP status codes. All other errors map to 500.
 var statuses = map[store.Code]int{
 	cli.CodeUsage:           http.StatusBadRequest,
 	store.CodeInvalid:       http.StatusBadRequest,
@@ -112,47 +115,47 @@ var statuses = map[store.Code]int{
 	store.CodeUnknown:       http.StatusGatewayTimeout,
 }
 
-// writeError answers with an error as commands print it.
+// writeError responds with err in the JSON format that commands use.
 func writeError(w http.ResponseWriter, err error) {
-	status := cmp.Or(statuses[cli.CodeOf(err)], http.StatusInternalServerError) // the leader may know more classes
+	status := cmp.Or(statuses[cli.CodeOf(err)], http.StatusInternalServerError) // a newer leader may send unknown codes
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
 		status = http.StatusRequestEntityTooLarge
-		err = store.Errorf(store.CodeInvalid, "a request has at most %s", output.Size(large.Limit))
+		err = store.Errorf(store.CodeInvalid, "the request body must not exceed %s", output.Size(large.Limit))
 	case status == http.StatusServiceUnavailable:
 		w.Header().Set("Retry-After", "1")
 	}
-	writeBytes(w, status, []byte(inRequests.Replace(string(cli.ErrorJSON(err)))))
+	writeBytes(w, status, []byte(flagReplacer.Replace(string(cli.ErrorJSON(err)))))
 }
 
-// inRequests says what an error says of flags in the words of a request.
-var inRequests = strings.NewReplacer(
+// flagReplacer replaces advice about command-line flags in error texts with its HTTP equivalent.
+var flagReplacer = strings.NewReplacer(
 	errtext.SecretAdvice, "write it into the manifest",
 	manifest.TenantAdvice, "write it into the manifest",
 	errtext.MaxDeletesFlag, "max_deletes=",
 	errtext.TakeOverFlag, "take_over=true",
 )
 
-// refused returns why an apply would be refused, in the words of a request.
-func refused(e *store.Error) *store.Error {
+// translateRefusal returns a copy of e with [flagReplacer] applied to its texts.
+func translateRefusal(e *store.Error) *store.Error {
 	if e == nil {
 		return nil
 	}
-	said := *e
-	said.Message, said.Hint = inRequests.Replace(e.Message), inRequests.Replace(e.Hint)
-	said.Fields = slices.Clone(e.Fields)
-	for i := range said.Fields {
-		said.Fields[i].Message = inRequests.Replace(said.Fields[i].Message)
+	translated := *e
+	translated.Message, translated.Hint = flagReplacer.Replace(e.Message), flagReplacer.Replace(e.Hint)
+	translated.Fields = slices.Clone(e.Fields)
+	for i := range translated.Fields {
+		translated.Fields[i].Message = flagReplacer.Replace(translated.Fields[i].Message)
 	}
-	return &said
+	return &translated
 }
 
-// write answers with a document.
+// write responds with doc as JSON.
 func write(w http.ResponseWriter, doc any) {
 	b, err := output.JSON(doc)
 	if err != nil {
-		writeError(w, fmt.Errorf("encode the answer: %w", err))
+		writeError(w, fmt.Errorf("encode the response: %w", err))
 		return
 	}
 	writeBytes(w, http.StatusOK, b)
@@ -161,5 +164,5 @@ func write(w http.ResponseWriter, doc any) {
 func writeBytes(w http.ResponseWriter, status int, b []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	w.Write(b) // the caller may be gone
+	w.Write(b) // an error only means that the caller has disconnected
 }

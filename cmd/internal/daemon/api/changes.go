@@ -22,20 +22,20 @@ import (
 )
 
 const (
-	changeWait       = 25 * time.Second // for which a call waits for changes
-	progressInterval = time.Minute      // after which a line says that there were none
+	changeWait       = 25 * time.Second // how long one long-poll call waits for changes
+	progressInterval = time.Minute      // idle time after which a progress event is sent
 )
 
-// follower sends the changes of a cluster as "cpctl watch -o json" prints them.
+// follower streams a cluster's changes in the format of "cpctl watch -o json".
 type follower struct {
-	calls  Calls
-	query  history.Query // for the next changes
-	writer http.ResponseWriter
-	events bool      // server-sent events, in place of lines of JSON
-	told   time.Time // when something was last sent
+	calls    Calls
+	query    history.Query // query for the next batch of changes
+	writer   http.ResponseWriter
+	events   bool      // send server-sent events instead of JSON lines
+	lastSent time.Time // when the last event was sent
 }
 
-// follow answers with changes until the caller is gone.
+// follow streams changes until the caller disconnects.
 func follow(c Calls, r *request) (any, error) {
 	f := &follower{calls: c, events: strings.Contains(r.Header.Get("Accept"), "text/event-stream")}
 	f.query.Tenant = r.query["tenant"]
@@ -48,9 +48,10 @@ func follow(c Calls, r *request) (any, error) {
 		f.query.Objects = []string{object}
 	}
 
-	// 1. Where to begin. Behind the end there are no changes, but a hole: then all objects follow.
+	// 1. Find the starting point. Without a cursor, start past the end of the history. The node
+	// reports that as a gap, which makes the follower send all objects.
 	f.query.After = history.Point{Revision: math.MaxUint64}
-	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // the first is that of a connection that broke
+	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // a reconnecting client sends the header
 	if cursor != "" && cursor != "now" {
 		var err error
 		f.query.After, err = history.ParsePoint(cursor)
@@ -59,8 +60,8 @@ func follow(c Calls, r *request) (any, error) {
 		}
 	}
 
-	// 2. Refusals come before the stream begins.
-	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // 0 would not wait for the files
+	// 2. Make the first call before streaming, while an error status can still be sent.
+	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // 0 would not wait for the published files
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +80,8 @@ func follow(c Calls, r *request) (any, error) {
 	}), nil
 }
 
-// run sends an answer and those that follow. It ends when the caller is gone or the cluster has no leader for a while; the
-// caller then continues at its last cursor.
+// run sends a and all later changes. It returns when the caller disconnects or the cluster has had no
+// leader for some time. The caller can then resume from its last cursor.
 func (f *follower) run(ctx context.Context, a *cluster.HistoryAnswer) {
 	for {
 		if err := f.send(ctx, a); err != nil {
@@ -97,7 +98,7 @@ func (f *follower) run(ctx context.Context, a *cluster.HistoryAnswer) {
 	}
 }
 
-// send sends the changes of an answer, or all objects if some changes are not on record.
+// send sends the changes in a, or all objects if the history has a gap.
 func (f *follower) send(ctx context.Context, a *cluster.HistoryAnswer) error {
 	if len(a.Holes) > 0 {
 		return f.reset(ctx, a)
@@ -107,7 +108,7 @@ func (f *follower) send(ctx context.Context, a *cluster.HistoryAnswer) error {
 		return err
 	}
 	f.query.After, f.query.Skip = a.Next, a.Skip
-	if len(events) == 0 && time.Since(f.told) >= progressInterval {
+	if len(events) == 0 && time.Since(f.lastSent) >= progressInterval {
 		events = []changes.Event{{Type: "progress", Cursor: a.Next.String()}}
 	}
 	for _, e := range events {
@@ -118,14 +119,14 @@ func (f *follower) send(ctx context.Context, a *cluster.HistoryAnswer) error {
 	return nil
 }
 
-// reset sends all objects as they are, while they are read.
+// reset sends a reset event and then streams the current state of all objects.
 func (f *follower) reset(ctx context.Context, a *cluster.HistoryAnswer) error {
 	state := cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}}
 	if a.Tenant != "" {
 		state.Tenants = []string{a.Tenant}
 	}
 	documents, info, err := f.calls.State(ctx, state)
-	if errors.Is(err, store.ErrNotFound) { // the tenant is gone, with all its objects
+	if errors.Is(err, store.ErrNotFound) { // the tenant was deleted, so there are no objects
 		documents, info, err = func(func(cluster.StateItem, error) bool) {}, a.ReadInfo, nil
 	}
 	if err != nil {
@@ -164,17 +165,17 @@ func (f *follower) write(e changes.Event) error {
 		return err
 	}
 
-	f.told = time.Now()
+	f.lastSent = time.Now()
 	text := output.EscapeControls(line.Bytes())
 	if !f.events {
 		_, err := f.writer.Write(text)
 		return err
 	}
-	if e.Cursor != "" { // a program that loses the connection sends it as Last-Event-ID
+	if e.Cursor != "" { // a reconnecting client sends this back as Last-Event-ID
 		if _, err := fmt.Fprintf(f.writer, "id: %s\n", e.Cursor); err != nil {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(f.writer, "data: %s\n", text) // with an empty line behind it
+	_, err := fmt.Fprintf(f.writer, "data: %s\n", text) // text ends in a newline, so a blank line ends the event
 	return err
 }

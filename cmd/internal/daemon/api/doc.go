@@ -1,6 +1,7 @@
-// Package api is the HTTP interface of a node, /v1, for programs in languages without a client of their own: docs/http.md.
-// A request does what a command does, and its answer is what the command prints with -o json.
+// Package api implements a node's HTTP API under /v1, for programs that cannot use the Go client. See
+// docs/http.md. Each route corresponds to a command, and responds with that command's -o json output.
 //
-// package server has authenticated the caller, limits what one can take, and makes the calls. So there are no rights here,
-// only routes: begin with New. openapi.go describes them for other programs.
+// The RPC server authenticates the caller, limits resource use and performs the calls, so this
+// package contains only routes and no permission checks. Start reading at [New]. openapi.go generates
+// the OpenAPI description.
 package api

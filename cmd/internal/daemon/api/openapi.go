@@ -19,11 +19,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// object is a JSON object. Its members are written in the order of their names.
+// object is a JSON object. Its fields are encoded in sorted order.
 type object = map[string]any
 
-// OpenAPI returns the description of the routes (OpenAPI 3.1). The schemas of documents are those of package fields, and the
-// others follow the types of the answers.
+// OpenAPI returns the OpenAPI 3.1 description of the routes. Document schemas come from package
+// fields, and the other schemas are derived from the Go response types.
 func OpenAPI() ([]byte, error) {
 	paths := object{}
 	for _, r := range routes {
@@ -42,7 +42,7 @@ func OpenAPI() ([]byte, error) {
 		"info": object{
 			"title":       "cpctl",
 			"version":     store.FormatVersion,
-			"description": "The HTTP interface of a node, on its port and its unix socket. Members are only added to answers.",
+			"description": "The HTTP API of a cpctl node, served on its port and its unix socket. Later versions may add response fields, but do not remove them.",
 		},
 		"paths":      paths,
 		"components": object{"schemas": all},
@@ -51,58 +51,58 @@ func OpenAPI() ([]byte, error) {
 
 var wildcard = regexp.MustCompile(`\{(\w+)\}`)
 
-// operation describes a route.
+// operation returns the OpenAPI operation object for the route.
 func (r route) operation(path string) object {
 	parameters := []object{}
 	for _, name := range wildcard.FindAllStringSubmatch(path, -1) {
 		parameters = append(parameters, object{"name": name[1], "in": "path", "required": true, "schema": object{"type": "string"}})
 	}
 	for _, p := range r.query {
-		one := object{"name": p.name, "in": "query", "description": p.summary, "schema": object{"type": p.kind}}
-		if strings.HasSuffix(p.name, ".") { // the rest of the name is free
-			one["name"] = p.name + "KEY"
+		param := object{"name": p.name, "in": "query", "description": p.summary, "schema": object{"type": p.kind}}
+		if strings.HasSuffix(p.name, ".") { // any suffix is allowed
+			param["name"] = p.name + "KEY"
 		}
-		parameters = append(parameters, one)
+		parameters = append(parameters, param)
 	}
 	if strings.HasSuffix(path, "/apply") {
 		parameters = append(parameters, object{
-			"name": "Idempotency-Key", "in": "header", "description": "Id of the change. Repeated with the same one it takes effect once.",
+			"name": "Idempotency-Key", "in": "header", "description": "ID of the request. Retries with the same ID take effect only once.",
 			"schema": object{"type": "string", "pattern": `^"?[A-Za-z0-9._-]{1,64}"?$`},
 		})
 	}
 
-	is := object{
+	op := object{
 		"operationId": r.id,
 		"summary":     r.summary,
 		"responses": object{
-			strconv.Itoa(http.StatusOK): object{"description": "The answer.", "content": jsonOf(r.answers)},
-			"default":                   object{"description": "An error, as commands print it with -o json.", "content": jsonOf("error")},
+			strconv.Itoa(http.StatusOK): object{"description": "Success.", "content": jsonOf(r.responseSchema)},
+			"default":                   object{"description": "An error, in the format that commands print with -o json.", "content": jsonOf("error")},
 		},
 	}
-	if r.answers == "event" {
-		is["responses"].(object)["200"] = object{"description": "Lines of JSON, or events with such data.", "content": object{
-			"application/jsonl": object{"schema": ref(r.answers)},
+	if r.responseSchema == "event" {
+		op["responses"].(object)["200"] = object{"description": "JSON lines, or server-sent events with the same JSON as their data.", "content": object{
+			"application/jsonl": object{"schema": ref(r.responseSchema)},
 			"text/event-stream": object{"schema": object{"type": "string"}},
 		}}
 	}
 	if len(parameters) > 0 {
-		is["parameters"] = parameters
+		op["parameters"] = parameters
 	}
-	if r.takes != "" {
-		content := jsonOf(r.takes)
-		if r.takes == "manifests" {
+	if r.requestSchema != "" {
+		content := jsonOf(r.requestSchema)
+		if r.requestSchema == "manifests" {
 			content["application/yaml"] = content["application/json"]
 		}
-		is["requestBody"] = object{"required": true, "content": content}
+		op["requestBody"] = object{"required": true, "content": content}
 	}
-	return is
+	return op
 }
 
 func jsonOf(schema string) object { return object{"application/json": object{"schema": ref(schema)}} }
 
 func ref(schema string) object { return object{"$ref": "#/components/schemas/" + schema} }
 
-// schemas returns the schemas of all that is sent, by name.
+// schemas returns all request and response schemas by name.
 func schemas() (object, error) {
 	all := object{
 		"secret":     schemaOf(reflect.TypeFor[secretCheck]()),
@@ -115,18 +115,18 @@ func schemas() (object, error) {
 		"error": object{"type": "object", "required": []string{"error"}, "properties": object{"error": object{
 			"type": "object", "required": []string{"code", "message", "retryable"},
 			"properties": object{
-				"code":      object{"type": "string", "description": "Class of the error."},
+				"code":      object{"type": "string", "description": "Machine-readable error code."},
 				"message":   object{"type": "string"},
-				"hint":      object{"type": "string", "description": "What to do."},
+				"hint":      object{"type": "string", "description": "Suggestion for resolving the error."},
 				"fields":    object{"type": "array", "items": schemaOf(reflect.TypeFor[cli.Fault]())},
 				"retryable": object{"type": "boolean"},
 			},
 		}}},
 	}
 	answer := schemaOf(reflect.TypeFor[cluster.SecretAnswer]())
-	members := answer["properties"].(object)
-	members["format_version"] = object{"type": "string"}
-	members["kind"] = object{"const": "secret_check"}
+	properties := answer["properties"].(object)
+	properties["format_version"] = object{"type": "string"}
+	properties["kind"] = object{"const": "secret_check"}
 	all["secret_check"] = answer
 
 	var documents []object
@@ -137,20 +137,21 @@ func schemas() (object, error) {
 		documents = append(documents, ref(kind))
 	}
 	all["manifests"] = object{
-		"description": "One document or several, as in a file for cpctl apply.",
+		"description": "One or more objects, as in a manifest for cpctl apply.",
 		"anyOf":       append(slices.Clip(documents), object{"type": "array", "items": object{"anyOf": documents}}),
 	}
 	for _, kind := range []string{"tenant", "client", "scope", "key"} {
 		list := schemaOf(reflect.TypeFor[cli.Listing]())
-		members := list["properties"].(object)
-		members["kind"] = object{"const": kind + "_list"}
-		members["items"] = object{"type": "array", "items": ref(kind)}
+		properties := list["properties"].(object)
+		properties["kind"] = object{"const": kind + "_list"}
+		properties["items"] = object{"type": "array", "items": ref(kind)}
 		all[kind+"_list"] = list
 	}
 	return all, nil
 }
 
-// eventSchema returns the schema of a line of the changes. Only those of the type change have the members of a change.
+// eventSchema returns the schema of an event from /v1/changes. Only the type is required, because the
+// other fields depend on it.
 func eventSchema() object {
 	schema := schemaOf(reflect.TypeFor[changes.Event]())
 	schema["required"] = []string{"type"}
@@ -158,8 +159,8 @@ func eventSchema() object {
 	return schema
 }
 
-// addDocument adds the schema of a kind of document, and the forms that it refers to. Answers may have members that this
-// version does not know.
+// addDocument adds the schema of a document kind, and the definitions that it refers to. It allows
+// additional properties, because later versions may add response fields.
 func addDocument(all object, kind string) error {
 	b, err := json.Marshal(fields.Schema(kind))
 	if err != nil {
@@ -179,7 +180,7 @@ func addDocument(all object, kind string) error {
 	delete(schema, "$schema")
 	if kind == "client" {
 		schema["properties"].(object)["client_secret"] = object{
-			"description": "In a request: the secret that the client is to have, or hashes of it.",
+			"description": "Requests only: the client's secret, or hashes of it.",
 			"type":        []string{"string", "object", "null"}, "writeOnly": true,
 		}
 	}
@@ -187,7 +188,7 @@ func addDocument(all object, kind string) error {
 	return nil
 }
 
-// schemaOf returns the schema of what a Go type is in JSON.
+// schemaOf returns the schema of a Go type's JSON encoding.
 func schemaOf(t reflect.Type) object {
 	switch t {
 	case reflect.TypeFor[store.Time]():

@@ -11,26 +11,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// parameter is one of a route's query.
+// parameter describes a query parameter of a route.
 type parameter struct {
-	name    string // one that ends in a dot stands for all that begin with it: labels.team
+	name    string // a name that ends in a dot is a prefix: "labels." matches labels.team
 	kind    string // string, integer or boolean
 	summary string
 }
 
-// request is a request whose query was read.
+// request is an HTTP request with its validated query parameters.
 type request struct {
 	*http.Request
-	query  map[string]string
-	answer http.Header
+	query          map[string]string
+	responseHeader http.Header
 }
 
-// readQuery reads the query of a request. One that a route does not know is refused: without its filter a list would be a
-// wrong answer.
+// readQuery parses and validates a query string. It rejects unknown parameters, because ignoring a
+// misspelled filter would return the wrong list.
 func readQuery(raw string, known []parameter) (map[string]string, error) {
 	values, err := url.ParseQuery(raw)
 	if err != nil {
-		return nil, cli.Usagef("the query cannot be read: %v", err)
+		return nil, cli.Usagef("invalid query string: %v", err)
 	}
 
 	q := map[string]string{}
@@ -40,7 +40,7 @@ func readQuery(raw string, known []parameter) (map[string]string, error) {
 			return nil, unknownParameter(known, name)
 		}
 		if len(all) > 1 {
-			return nil, cli.Usagef("the query has %q twice", name)
+			return nil, cli.Usagef("duplicate query parameter %q", name)
 		}
 		if err := p.check(all[0]); err != nil {
 			return nil, err
@@ -52,7 +52,7 @@ func readQuery(raw string, known []parameter) (map[string]string, error) {
 
 func find(known []parameter, name string) (parameter, bool) {
 	for _, p := range known {
-		if name == p.name || strings.HasSuffix(p.name, ".") && strings.HasPrefix(name, p.name) {
+		if name == p.name || (strings.HasSuffix(p.name, ".") && strings.HasPrefix(name, p.name)) {
 			return p, true
 		}
 	}
@@ -60,7 +60,7 @@ func find(known []parameter, name string) (parameter, bool) {
 }
 
 func unknownParameter(known []parameter, name string) error {
-	err := cli.Usagef("the query has %q, which is not known here", name)
+	err := cli.Usagef("unknown query parameter %q", name)
 	var names []string
 	for _, p := range known {
 		names = append(names, p.name)
@@ -74,38 +74,38 @@ func unknownParameter(known []parameter, name string) error {
 	return err
 }
 
-// check refuses a value of the wrong type.
+// check returns an error if value has the wrong type.
 func (p parameter) check(value string) error {
 	var err error
 	form := ""
 	switch p.kind {
 	case "integer":
-		form = "a number from 0 on"
+		form = "a non-negative integer"
 		_, err = strconv.ParseUint(value, 10, 31)
 	case "boolean":
 		form = "true or false"
 		_, err = strconv.ParseBool(value)
 	}
 	if err != nil {
-		return cli.Usagef("%s=%s in the query must be %s", p.name, value, form)
+		return cli.Usagef("invalid query parameter %s=%s: must be %s", p.name, value, form)
 	}
 	return nil
 }
 
-// number returns a number of the query, or a default.
-func (r *request) number(name string, otherwise int) int {
+// number returns an integer query parameter, or fallback if it is absent.
+func (r *request) number(name string, fallback int) int {
 	n, err := strconv.Atoi(r.query[name])
 	if err != nil {
-		return otherwise
+		return fallback
 	}
 	return n
 }
 
-// is reports whether the query has a switch that is true.
-func (r *request) is(name string) bool {
-	is, _ := strconv.ParseBool(r.query[name]) // false, if it is not there
-	return is
+// isTrue reports whether a boolean query parameter is set to true.
+func (r *request) isTrue(name string) bool {
+	value, _ := strconv.ParseBool(r.query[name]) // false if absent
+	return value
 }
 
-// read returns how new a read must be.
-func (r *request) read() cluster.ReadOptions { return cluster.ReadOptions{Stale: r.is("stale")} }
+// read returns the consistency options of the request.
+func (r *request) read() cluster.ReadOptions { return cluster.ReadOptions{Stale: r.isTrue("stale")} }

@@ -22,51 +22,51 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// The parameters of several routes.
+// Query parameters of the routes.
 var (
-	stale   = parameter{"stale", "boolean", "answer from this node's own state, which may be out of date; needs no leader"}
-	one     = []parameter{stale}
-	several = []parameter{
-		{"labels.", "string", "only those with this label"},
-		{"limit", "integer", "at most so many; 0 is as many as fit into an answer"},
-		{"continue", "string", "continue after the value that the page before gave"},
-		stale,
+	staleParam = parameter{"stale", "boolean", "read from this node's local state, which may be out of date but works without a leader"}
+	getParams  = []parameter{staleParam}
+	listParams = []parameter{
+		{"labels.", "string", "return only objects with this label"},
+		{"limit", "integer", "maximum number of items; 0 returns as many as fit in one response"},
+		{"continue", "string", "continuation token from the previous page"},
+		staleParam,
 	}
-	followed = []parameter{
-		{"cursor", "string", "continue after the line with this cursor; now: with the next change; without it, begin with all objects"},
-		{"tenant", "string", "only what belongs to this tenant"},
-		{"object", "string", "only this object, such as client/acme/web"},
+	changesParams = []parameter{
+		{"cursor", "string", "resume after the event with this cursor, or use now for future changes only; without a cursor, the stream starts with all objects"},
+		{"tenant", "string", "return only changes in this tenant"},
+		{"object", "string", "return only changes to this object, such as client/acme/web"},
 	}
-	compared = []parameter{
-		{"owner", "string", "who applies; what another owner has applied is refused"},
-		{"take_over", "boolean", "take over what another owner has applied"},
-		{"prune", "boolean", "delete clients and scopes that this owner applied before and the manifests no longer have, in their tenants"},
-		{"prune_tenants", "boolean", "delete tenants likewise, with all that is in them"},
-		{"max_deletes", "integer", "refuse to delete more objects, what a tenant takes with it included; 10 without it"},
+	diffParams = []parameter{
+		{"owner", "string", "owner of the applied objects; objects that belong to another owner are rejected"},
+		{"take_over", "boolean", "take over objects that belong to another owner"},
+		{"prune", "boolean", "in the manifests' tenants, delete this owner's clients and scopes that are no longer in the manifests"},
+		{"prune_tenants", "boolean", "also delete this owner's tenants that are no longer in the manifests, with all their objects"},
+		{"max_deletes", "integer", "reject the request if it would delete more objects than this, including those of deleted tenants (default 10)"},
 	}
-	applied = append(slices.Clip(compared),
-		parameter{"fingerprint", "string", "that of a difference: if it would be another one by now, nothing is changed"})
+	applyParams = append(slices.Clip(diffParams),
+		parameter{"fingerprint", "string", "fingerprint from a diff response; nothing is changed if the diff no longer matches"})
 )
 
-// routes are all there is below /v1.
+// routes lists all endpoints under /v1.
 var routes = []route{
-	{"GET /v1/tenants", "listTenants", "List tenants", listOf("tenant"), several, "", "tenant_list"},
-	{"GET /v1/tenants/{tenant}", "getTenant", "Get a tenant", getOf("tenant"), one, "", "tenant"},
-	{"GET /v1/tenants/{tenant}/clients", "listClients", "List clients", listOf("client"), several, "", "client_list"},
-	{"GET /v1/tenants/{tenant}/clients/{name}", "getClient", "Get a client", getOf("client"), one, "", "client"},
-	{"POST /v1/tenants/{tenant}/clients/{name}/check", "checkSecret", "Ask whether a client may authenticate with a secret now",
+	{"GET /v1/tenants", "listTenants", "List tenants", listOf("tenant"), listParams, "", "tenant_list"},
+	{"GET /v1/tenants/{tenant}", "getTenant", "Get a tenant", getOf("tenant"), getParams, "", "tenant"},
+	{"GET /v1/tenants/{tenant}/clients", "listClients", "List clients", listOf("client"), listParams, "", "client_list"},
+	{"GET /v1/tenants/{tenant}/clients/{name}", "getClient", "Get a client", getOf("client"), getParams, "", "client"},
+	{"POST /v1/tenants/{tenant}/clients/{name}/check", "checkSecret", "Check whether a client can authenticate with a secret",
 		checkSecret, nil, "secret", "secret_check"},
-	{"GET /v1/tenants/{tenant}/scopes", "listScopes", "List scopes", listOf("scope"), several, "", "scope_list"},
-	{"GET /v1/tenants/{tenant}/scopes/{name}", "getScope", "Get a scope", getOf("scope"), one, "", "scope"},
-	{"GET /v1/tenants/{tenant}/keys", "listKeys", "List signing keys, without their private parts", listKeys, one, "", "key_list"},
-	{"GET /v1/tenants/{tenant}/jwks", "getKeySet", "Get the public key set (RFC 7517)", getOf("jwks"), one, "", "jwks"},
-	{"GET /v1/changes", "followChanges", "Follow changes, without an end", follow, followed, "", "event"},
-	{"POST /v1/diff", "diff", "Show what apply would change", diff, compared, "manifests", "difference"},
-	{"POST /v1/apply", "apply", "Make tenants, clients and scopes what manifests say, all at once or not at all",
-		apply, applied, "manifests", "difference"},
+	{"GET /v1/tenants/{tenant}/scopes", "listScopes", "List scopes", listOf("scope"), listParams, "", "scope_list"},
+	{"GET /v1/tenants/{tenant}/scopes/{name}", "getScope", "Get a scope", getOf("scope"), getParams, "", "scope"},
+	{"GET /v1/tenants/{tenant}/keys", "listKeys", "List signing keys, without their private parts", listKeys, getParams, "", "key_list"},
+	{"GET /v1/tenants/{tenant}/jwks", "getKeySet", "Get the public keys as a JWKS (RFC 7517)", getOf("jwks"), getParams, "", "jwks"},
+	{"GET /v1/changes", "followChanges", "Stream changes", follow, changesParams, "", "event"},
+	{"POST /v1/diff", "diff", "Show what apply would change", diff, diffParams, "manifests", "difference"},
+	{"POST /v1/apply", "apply", "Apply manifests of tenants, clients and scopes atomically",
+		apply, applyParams, "manifests", "difference"},
 }
 
-// getOf returns the route to a document.
+// getOf returns a handler that gets one document of the given kind.
 func getOf(kind string) func(Calls, *request) (any, error) {
 	return func(c Calls, r *request) (any, error) {
 		args := cluster.GetRequest{Kind: kind, Tenant: r.PathValue("tenant"), Name: r.PathValue("name"), Read: r.read()}
@@ -81,13 +81,13 @@ func getOf(kind string) func(Calls, *request) (any, error) {
 	}
 }
 
-// listOf returns the route to a page of the documents of a kind.
+// listOf returns a handler that lists one page of documents of the given kind.
 func listOf(kind string) func(Calls, *request) (any, error) {
 	return func(c Calls, r *request) (any, error) {
 		args := cluster.ListRequest{Kind: kind, Tenant: r.PathValue("tenant"), Labels: map[string]string{},
 			Limit: r.number("limit", 0), Continue: r.query["continue"], Read: r.read()}
 		for name, value := range r.query {
-			if label, is := strings.CutPrefix(name, "labels."); is {
+			if label, ok := strings.CutPrefix(name, "labels."); ok {
 				args.Labels[label] = value
 			}
 		}
@@ -121,7 +121,7 @@ func listKeys(c Calls, r *request) (any, error) {
 	return listing("key", info.Index, items, ""), nil
 }
 
-// secretCheck is what a program sends to have a secret checked.
+// secretCheck is the request body of checkSecret.
 type secretCheck struct {
 	Secret string `json:"client_secret"`
 }
@@ -131,7 +131,7 @@ func checkSecret(c Calls, r *request) (any, error) {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
 	if err := d.Decode(&sent); err != nil || sent.Secret == "" {
-		return nil, cli.Usagef(`the body must be {"client_secret": SECRET}`) // the error could quote the secret
+		return nil, cli.Usagef(`the body must be {"client_secret": SECRET}`) // omit err, which could quote the secret
 	}
 
 	args := cluster.SecretRequest{Tenant: r.PathValue("tenant"), ClientID: r.PathValue("name"), Secret: sent.Secret}
@@ -146,16 +146,16 @@ func diff(c Calls, r *request) (any, error) {
 	return send(c, r, cluster.ApplyRequest{DryRun: true, Check: true, RequestID: newID()})
 }
 
-// apply applies manifests under the id in Idempotency-Key, at most once.
+// apply applies manifests at most once for each Idempotency-Key.
 func apply(c Calls, r *request) (any, error) {
-	id := strings.Trim(r.Header.Get("Idempotency-Key"), `"`) // the draft of the header has quotes, and few programs do
+	id := strings.Trim(r.Header.Get("Idempotency-Key"), `"`) // the IETF draft requires quotes, but few clients send them
 	if id == "" {
 		id = newID()
 	}
 	if err := store.CheckRequestID(id); err != nil {
 		return nil, cli.Usagef("Idempotency-Key: %v", err)
 	}
-	r.answer.Set("Idempotency-Key", id)
+	r.responseHeader.Set("Idempotency-Key", id)
 
 	answer, err := send(c, r, cluster.ApplyRequest{RequestID: id, Fingerprint: r.query["fingerprint"]})
 	var typed *store.Error
@@ -165,15 +165,15 @@ func apply(c Calls, r *request) (any, error) {
 	return answer, err
 }
 
-func newID() string { return uuid.Must(uuid.NewV7()).String() } // only randomness could fail, and it never does
+func newID() string { return uuid.Must(uuid.NewV7()).String() } // fails only if crypto/rand does, which it never does
 
 // send sends the manifests of a request to the leader.
 func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 	args.Options = plan.Options{
 		Owner:        cmp.Or(r.query["owner"], "default"),
-		TakeOver:     r.is("take_over"),
-		Prune:        r.is("prune"),
-		PruneTenants: r.is("prune_tenants"),
+		TakeOver:     r.isTrue("take_over"),
+		Prune:        r.isTrue("prune"),
+		PruneTenants: r.isTrue("prune_tenants"),
 	}
 	args.MaxDeletes = r.number("max_deletes", 10)
 	if err := store.CheckOwner(args.Owner); err != nil {
@@ -186,40 +186,42 @@ func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 	}
 	wanted, of, err := readManifests(body)
 	if err != nil && isForm(r, body) {
-		err = cli.Usagef("the body came as a form: %v", err).WithHint("to send a file as it is: curl --data-binary @FILE")
+		err = cli.Usagef("the body was sent as form data: %v", err).WithHint("to send a file unchanged, use: curl --data-binary @FILE")
 	}
 	if err != nil {
 		return nil, err
 	}
 	answer, err := c.Apply(r.Context(), wanted, args)
 	if err != nil {
-		parsing.Lock()
-		defer parsing.Unlock()
+		parseMu.Lock()
+		defer parseMu.Unlock()
 		return nil, manifest.LocateObjects(err, of)
 	}
-	answer.Refused = refused(answer.Refused)
+	answer.Refused = translateRefusal(answer.Refused)
 	return difference.New(answer), nil
 }
 
-// isForm reports whether manifests were sent as a form. "curl -d @FILE" does that, and joins the lines of the file.
+// isForm reports whether the manifests were sent as form data. "curl -d @FILE" does that, and strips
+// the file's newlines.
 func isForm(r *request, body []byte) bool {
 	kind := r.Header.Get("Content-Type")
 	return strings.HasPrefix(kind, "multipart/") ||
-		strings.HasPrefix(kind, "application/x-www-form-urlencoded") && !bytes.ContainsAny(body, "{\n")
+		(strings.HasPrefix(kind, "application/x-www-form-urlencoded") && !bytes.ContainsAny(body, "{\n"))
 }
 
-// parsing is held by the request whose manifests are being read: YAML takes many times its size in memory.
-var parsing sync.Mutex
+// parseMu lets only one request parse manifests at a time, because parsing YAML takes many times the
+// input's size in memory.
+var parseMu sync.Mutex
 
-// readManifests reads the manifests of a request, with the secrets in them.
+// readManifests parses the manifests in a request body, including their inline secrets.
 func readManifests(body []byte) ([]plan.Wanted, map[string]*manifest.Document, error) {
-	parsing.Lock()
-	defer parsing.Unlock()
+	parseMu.Lock()
+	defer parseMu.Unlock()
 	docs, err := manifest.Parse("body", body)
 	if err != nil {
 		return nil, nil, err
 	}
-	wanted, of, err := manifest.WantedOf(docs, func() (string, error) { return "", errors.New("a request has no default") })
+	wanted, of, err := manifest.WantedOf(docs, func() (string, error) { return "", errors.New("HTTP requests have no default tenant") })
 	if err != nil {
 		return nil, nil, err
 	}
@@ -230,7 +232,7 @@ func readManifests(body []byte) ([]plan.Wanted, map[string]*manifest.Document, e
 		if from == nil {
 			continue
 		}
-		secret, hashes, err := from.ReadAny(nil) // it is in the request
+		secret, hashes, err := from.ReadAny(nil) // the secret is inline, so no file is read
 		if err != nil {
 			return nil, nil, err
 		}

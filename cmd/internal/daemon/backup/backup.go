@@ -1,6 +1,6 @@
-// Package backup saves the state of a running node at intervals. Each archive is read back
-// before it gets its name, and old ones go only after a good new one that was copied, if there is a
-// command for that. Several nodes and clusters may save into one folder.
+// Package backup saves scheduled backups of a running node. Each archive is verified before it gets
+// its final name. Old backups are deleted only after a new one has been verified and, if there is a
+// copy command, copied. Several nodes and clusters can share one backup directory.
 package backup
 
 import (
@@ -27,41 +27,41 @@ type Node interface {
 	Image() *store.Image
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
-	SinceContact() time.Duration                 // since it heard of a leader; negative: never
-	Space(dir string) (spare bool, total uint64) // spare: files there do not take the room of raft's log
+	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
+	Space(dir string) (spare bool, total uint64) // spare is false if writing to dir would use space reserved for the Raft log
 }
 
-// Options say where backups go, and how many are kept.
+// Options configures a [Keeper].
 type Options struct {
 	Dir   string
 	Every time.Duration
 	Keep  int
-	Exec  string // a command of the shell that gets each file where $1 stands, or at its end; "": none
+	Exec  string // optional shell command that copies each backup; gets the path as $1 or as its last argument
 	Node  Node
 	Now   func() time.Time
 	Log   *slog.Logger
 }
 
-// maxAge is how old a state may be that is saved: a node that is cut off would put old
-// states in the place of newer ones.
+// maxAge is how long a node may be without a leader and still save backups. Otherwise a partitioned
+// node would replace newer backups with stale state.
 const maxAge = time.Minute
 
-// The first attempt comes after minRetry, when a node may know no leader yet. After one that
-// failed the pauses grow up to maxRetry.
+// The first attempt is delayed by minRetry, because a node may not know a leader right after it
+// starts. After each failure the delay doubles, up to maxRetry.
 const (
 	minRetry = 5 * time.Second
 	maxRetry = 5 * time.Minute
 )
 
-// Keeper makes backups while its node runs.
+// Keeper saves scheduled backups while its node runs.
 type Keeper struct {
 	Options
-	last  atomic.Int64 // seconds since 1970
+	last  atomic.Int64 // time of the last successful backup, in Unix seconds
 	fault atomic.Pointer[string]
 }
 
-// New returns a keeper. It does not look at the directory, whose disk may be missing or hang: the
-// node runs anyway, and the keeper has a fault until there is a backup.
+// New returns a Keeper. It does not access the directory, because the node must start even if that
+// disk is missing or hung. [Keeper.Fault] reports such problems later.
 func New(o Options) *Keeper {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -69,17 +69,17 @@ func New(o Options) *Keeper {
 	return &Keeper{Options: o}
 }
 
-// findLast finds out when the last good backup was made, before a restart.
+// findLast looks up the time of the last successful backup from before a restart.
 func (k *Keeper) findLast() {
 	if _, err := os.Stat(k.file(unfinished)); err == nil {
 		return // the node was stopped before its last backup was done
 	}
-	if made := k.made(); len(made) > 0 {
-		k.last.Store(min(made[len(made)-1].modified, k.Now().Unix()))
+	if backups := k.listBackups(); len(backups) > 0 {
+		k.last.Store(min(backups[len(backups)-1].modified, k.Now().Unix()))
 	}
 }
 
-// Last returns when the last good backup was made, the zero time if there is none.
+// Last returns the time of the last successful backup, or the zero time if there is none.
 func (k *Keeper) Last() time.Time {
 	if at := k.last.Load(); at != 0 {
 		return time.Unix(at, 0)
@@ -87,7 +87,7 @@ func (k *Keeper) Last() time.Time {
 	return time.Time{}
 }
 
-// Fault returns why the last attempt failed, "" if it did not.
+// Fault returns the error message of the last attempt, or "" if it did not fail.
 func (k *Keeper) Fault() string {
 	if fault := k.fault.Load(); fault != nil {
 		return *fault
@@ -95,7 +95,7 @@ func (k *Keeper) Fault() string {
 	return ""
 }
 
-// Run makes a backup whenever one is due, until ctx ends.
+// Run saves a backup whenever one is due, until ctx is done.
 func (k *Keeper) Run(ctx context.Context) {
 	k.findLast()
 	pause := minRetry
@@ -109,20 +109,20 @@ func (k *Keeper) Run(ctx context.Context) {
 			return
 		case <-time.After(wait):
 		}
-		if now := k.Now().Unix(); k.last.Load() > now { // the clock was ahead when the last one was made
+		if now := k.Now().Unix(); k.last.Load() > now { // the clock was ahead at the last backup
 			k.last.Store(now)
 		}
 
 		path, err := k.Save(ctx)
 		switch {
 		case err == nil:
-			k.Log.Info("backup is made", "file", path)
+			k.Log.Info("backup saved", "file", path)
 			pause = minRetry
 			k.fault.Store(nil)
-		case ctx.Err() != nil: // the node stops
+		case ctx.Err() != nil: // the node is stopping
 		default:
-			if fault := err.Error(); fault != k.Fault() { // one that lasts is logged once
-				k.Log.Error("no backup was made; the node tries again", "dir", k.Dir, "error", err)
+			if fault := err.Error(); fault != k.Fault() { // log a repeated error only once
+				k.Log.Error("backup failed; retrying", "dir", k.Dir, "error", err)
 				k.fault.Store(&fault)
 			}
 			pause = min(2*pause, maxRetry)
@@ -130,31 +130,31 @@ func (k *Keeper) Run(ctx context.Context) {
 	}
 }
 
-// Save makes a backup now, and returns its file.
+// Save saves a backup immediately and returns its path.
 func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	defer func() {
-		if cause := recover(); cause != nil { // the node is worth more than a backup
-			err = fmt.Errorf("this is a fault of cpctl: %v\n%s", cause, debug.Stack())
+		if cause := recover(); cause != nil { // a failed backup must not crash the node
+			err = fmt.Errorf("this is a bug in cpctl: %v\n%s", cause, debug.Stack())
 		}
 	}()
 
-	// 1. The state is that of the cluster.
+	// 1. Check that the node's state is recent.
 	if age := k.Node.SinceContact(); !k.Node.Leads() && (age < 0 || age > maxAge) {
-		return "", errors.New("the node has not heard of a leader for a minute, so its state may be old")
+		return "", errors.New("the node has had no contact with a leader for a minute, so its state may be stale")
 	}
 
 	if _, err := os.Stat(k.Dir); errors.Is(err, fs.ErrNotExist) {
-		return "", errors.New("the directory does not exist: make it, or mount its disk")
+		return "", errors.New("the directory does not exist: create it, or mount its disk")
 	}
 
-	// 2. The archive, read back before it gets its name.
+	// 2. Write the archive, verify it, and rename it.
 	img := k.Node.Image()
 	scratch := k.file(unfinished)
 	if err := k.write(scratch, img); err != nil {
 		return "", errors.Join(err, remove(scratch))
 	}
 	if _, err := snapshot.Verify(scratch); err != nil {
-		return "", errors.Join(fmt.Errorf("the archive cannot be read back: %w", err), remove(scratch))
+		return "", errors.Join(fmt.Errorf("verify the archive: %w", err), remove(scratch))
 	}
 	now := k.Now().UTC()
 	path = k.file(fmt.Sprintf("-%s-r%d.tgz", now.Format("20060102T150405Z"), img.Revision()))
@@ -162,7 +162,7 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 		return "", errors.Join(err, remove(scratch))
 	}
 
-	// 3. Its copy in another place, without which it does not count.
+	// 3. Run the copy command. The backup counts as successful only if the command succeeds.
 	if k.Exec != "" {
 		if err := k.copy(ctx, path); err != nil {
 			return "", err
@@ -170,18 +170,18 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	}
 	k.last.Store(now.Unix())
 
-	// 4. Old ones go.
+	// 4. Delete old backups.
 	if err := k.prune(path); err != nil {
-		k.Log.Warn("old backups stay", "dir", k.Dir, "error", err)
+		k.Log.Warn("cannot delete old backups", "dir", k.Dir, "error", err)
 	}
 	return path, nil
 }
 
-// copy has the command take a file to another place. If that fails the file stays under a name
-// that does not count as a backup, in the place of the last such file: however long the command
-// fails, no old backup goes and the directory does not fill up.
+// copy runs the copy command for path. If the command fails, copy renames the file to a fixed name
+// that does not count as a backup, replacing any earlier file with that name. Repeated failures
+// therefore neither delete old backups nor fill the directory.
 func (k *Keeper) copy(ctx context.Context, path string) error {
-	mark := k.file(unfinished) // for the next start, if the node ends before the command does
+	mark := k.file(unfinished) // lets the next start detect that the copy was interrupted
 	if err := os.WriteFile(mark, nil, 0o600); err != nil {
 		return err
 	}
@@ -208,7 +208,7 @@ func (k *Keeper) write(path string, img *store.Image) error {
 	return errors.Join(err, f.Close())
 }
 
-// spareWriter writes to a file as long as that takes nothing of the room that raft's log needs.
+// spareWriter writes to a file, but fails instead of using disk space reserved for the Raft log.
 type spareWriter struct {
 	file *os.File
 	k    *Keeper
@@ -216,7 +216,7 @@ type spareWriter struct {
 
 func (w spareWriter) Write(b []byte) (int, error) {
 	if spare, _ := w.k.Node.Space(w.k.Dir); !spare {
-		return 0, errors.New("the disk has no room but what the log of the node needs")
+		return 0, errors.New("not enough disk space: the remaining space is reserved for the Raft log")
 	}
 	return w.file.Write(b)
 }

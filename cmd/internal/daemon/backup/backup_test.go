@@ -150,7 +150,7 @@ func TestAWrongClockDeletesNoNewBackup(t *testing.T) {
 	}
 
 	future := time.Now().AddDate(4, 0, 0)
-	if err := os.Chtimes(k.made()[0].path, future, future); err != nil {
+	if err := os.Chtimes(k.listBackups()[0].path, future, future); err != nil {
 		t.Fatal(err)
 	}
 	if last := lastAfterRestart(k); last.After(clock) {

@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 )
 
-// run hands a file to the command that takes it elsewhere.
+// run runs the copy command with path as its argument.
 func (k *Keeper) run(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, max(k.Every, maxAge))
 	defer cancel()
@@ -25,14 +25,14 @@ func (k *Keeper) run(ctx context.Context, path string) error {
 	err := command.Run()
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
-		return errors.New("--backup-exec needs a shell, and there is no sh here: have another container copy the directory, or make an image with a shell")
+		return errors.New("--backup-exec requires a shell, but sh was not found: copy the directory from another container, or use an image with a shell")
 	case err != nil:
-		return fmt.Errorf("the command for backups has failed: %w: %s", err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("the --backup-exec command failed: %w: %s", err, strings.TrimSpace(string(out)))
 	}
 	return nil
 }
 
-// lastBytes keeps the end of the text that is written to it.
+// lastBytes is a writer that keeps only the last keptOutput bytes.
 type lastBytes []byte
 
 const keptOutput = 1000

@@ -18,38 +18,38 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// The ends of names that do not count as backups.
+// Suffixes of files that do not count as backups.
 const (
 	unfinished = ".unfinished.tgz"
 	notCopied  = ".not-copied.tgz"
 )
 
-// stamp is the end of a backup's name: its time, for people, and the revision of the state.
-// Earlier versions put nothing but "cpctl" before it.
+// stamp matches the suffix of a backup's name: a human-readable time and the revision. In earlier
+// versions, the prefix before it was just "cpctl".
 var stamp = lazy.Regexp(`^-\d{8}T\d{6}Z-r\d+\.tgz$`)
 
-// file returns the path of a file of this node. Its name tells nodes and clusters apart that save
-// into one folder.
-func (k *Keeper) file(end string) string { return filepath.Join(k.Dir, k.prefix()+end) }
+// file returns the path of this node's file with the given suffix. The name includes the cluster ID
+// and the node name, so that several nodes and clusters can share a directory.
+func (k *Keeper) file(suffix string) string { return filepath.Join(k.Dir, k.prefix()+suffix) }
 
 func (k *Keeper) prefix() string {
 	cluster, _, _ := strings.Cut(k.Node.ClusterID(), "-") // 32 random bits
 	return "cpctl-" + cluster + "-" + k.Node.Name()
 }
 
-// madeFile is a backup in the directory.
-type madeFile struct {
+// backupFile is a backup in the directory.
+type backupFile struct {
 	path     string
-	modified int64 // seconds since 1970
+	modified int64 // in Unix seconds
 	size     int64 // in bytes
 
-	// Term and Index order backups by their states, whatever the clock was.
+	// The manifest's Term and Index order the backups independently of the clock.
 	snapshot.Manifest
 }
 
-// made returns the backups of this node, and those of its cluster that have a name of earlier
-// versions, which does not say the node. The one with the newest state comes last.
-func (k *Keeper) made() (all []madeFile) {
+// listBackups returns this node's backups, oldest state first. It includes this cluster's backups
+// from earlier versions, whose names do not identify the node.
+func (k *Keeper) listBackups() (all []backupFile) {
 	entries, _ := os.ReadDir(k.Dir) // if it cannot be read, saving fails as well
 	for _, e := range entries {
 		end, own := strings.CutPrefix(e.Name(), k.prefix())
@@ -60,9 +60,12 @@ func (k *Keeper) made() (all []madeFile) {
 			continue
 		}
 
-		f := madeFile{path: filepath.Join(k.Dir, e.Name())}
+		f := backupFile{path: filepath.Join(k.Dir, e.Name())}
 		var err error
-		if f.Manifest, err = readManifest(f.path); err != nil && !own || err == nil && f.ClusterID != k.Node.ClusterID() {
+		f.Manifest, err = readManifest(f.path)
+		unknownOrigin := err != nil && !own
+		otherCluster := err == nil && f.ClusterID != k.Node.ClusterID()
+		if unknownOrigin || otherCluster {
 			continue
 		}
 		if st, err := e.Info(); err == nil {
@@ -71,7 +74,7 @@ func (k *Keeper) made() (all []madeFile) {
 		all = append(all, f)
 	}
 
-	slices.SortFunc(all, func(a, b madeFile) int {
+	slices.SortFunc(all, func(a, b backupFile) int {
 		return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), cmp.Compare(a.modified, b.modified))
 	})
 	return all
@@ -84,7 +87,7 @@ func (k *Keeper) List() ([]cluster.Archive, error) {
 	}
 
 	var archives []cluster.Archive
-	for _, f := range k.made() {
+	for _, f := range k.listBackups() {
 		path, err := filepath.Abs(f.path)
 		if err != nil {
 			return nil, err
@@ -101,7 +104,7 @@ func (k *Keeper) List() ([]cluster.Archive, error) {
 	return archives, nil
 }
 
-// readManifest reads the first member of an archive.
+// readManifest reads the manifest, which is the first file in an archive.
 func readManifest(path string) (m snapshot.Manifest, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -109,22 +112,21 @@ func readManifest(path string) (m snapshot.Manifest, err error) {
 	}
 	defer f.Close()
 
-	const most = 1 << 20
-	unpacked, err := gzip.NewReader(io.LimitReader(f, most))
+	const maxSize = 1 << 20
+	unpacked, err := gzip.NewReader(io.LimitReader(f, maxSize))
 	if err != nil {
 		return m, err
 	}
-	members := tar.NewReader(io.LimitReader(unpacked, most))
+	members := tar.NewReader(io.LimitReader(unpacked, maxSize))
 	if _, err := members.Next(); err != nil {
 		return m, err
 	}
 	return m, json.NewDecoder(members).Decode(&m)
 }
 
-// prune removes the oldest backups beyond those that are kept, and never the one that was just
-// made.
+// prune deletes the oldest backups until Keep are left. It never deletes the file newest.
 func (k *Keeper) prune(newest string) error {
-	old := slices.DeleteFunc(k.made(), func(f madeFile) bool { return f.path == newest })
+	old := slices.DeleteFunc(k.listBackups(), func(f backupFile) bool { return f.path == newest })
 	for _, f := range old[:max(len(old)-(k.Keep-1), 0)] {
 		if err := remove(f.path); err != nil {
 			return err

@@ -1,5 +1,5 @@
-// Package monitor answers monitoring systems over HTTP: whether the process works, whether
-// the node takes requests, and its metrics for Prometheus. Nothing of it changes anything.
+// Package monitor serves a node's liveness check, readiness check and Prometheus metrics over HTTP.
+// All endpoints are read-only.
 package monitor
 
 import (
@@ -15,52 +15,53 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Node is what a monitor asks. A client of the node's own socket is one.
+// Node is the source of health and status information, typically an RPC client for the node's own
+// socket.
 type Node interface {
 	Health(ctx context.Context, wait bool) (*cluster.HealthAnswer, error)
 	Status(ctx context.Context) (*cluster.Status, error)
 }
 
-// Options are what a monitor needs.
+// Options configures a [Server].
 type Options struct {
 	Address  string // HOST:PORT
 	Version  string
-	Requests *Requests // that the node has answered; nil: they are not counted
+	Requests *Requests // request statistics; may be nil
 	Log      *slog.Logger
 }
 
-// Running is a node that has found its cluster.
+// Running describes a node that has started and belongs to a cluster.
 type Running struct {
 	Name    string
 	Node    Node
-	Backup  func() (last time.Time, fault string) // the last good backup, and why there is no newer one; nil without backups
-	Every   time.Duration                         // between backups
-	Figures func() Figures                        // nil: there are none
+	Backup  func() (last time.Time, fault string) // returns the last success and the current error; nil without backups
+	Every   time.Duration                         // backup interval
+	Figures func() Figures                        // may be nil
 }
 
-// Figures are what only the process of a node can say of it.
+// Figures holds in-process statistics that are not part of the node's status.
 type Figures struct {
 	LogAppends     uint64
-	LogAppendTime  time.Duration // of all of them
+	LogAppendTime  time.Duration // total duration of all appends
 	CertificateEnd time.Time
-	AuditLost      uint64 // lines
-	HistoryLost    uint64 // commands
-	KeysDue        int    // tenants whose signing keys have to be made or rotated
+	AuditLost      uint64 // audit log lines that could not be written
+	HistoryLost    uint64 // commands that could not be written to the history
+	KeysDue        int    // tenants whose signing keys need to be generated or rotated
 }
 
-// The limits of a server that anybody may be able to reach.
+// The server is unauthenticated, so it limits requests and connections.
 const (
-	maxAtOnce = 16 // requests; more are told to come again
+	maxAtOnce = 16 // concurrent requests; further requests get status 503
 	maxConns  = 64
 )
 
-// Server answers until it is closed.
+// Server is a monitoring server that runs until it is closed.
 type Server struct {
 	*web.Server
 	running *atomic.Pointer[Running]
 }
 
-// Serve begins to answer at the address of the options.
+// Serve starts a monitoring server on o.Address.
 func Serve(o Options) *Server {
 	running := new(atomic.Pointer[Running])
 	return &Server{running: running, Server: web.Serve(web.Options{
@@ -68,13 +69,13 @@ func Serve(o Options) *Server {
 	})}
 }
 
-// Show has the server answer for a node. Before that the process lives, and is not ready.
+// Show sets the node that the server reports on. Until then, /livez succeeds and /readyz fails.
 func (s *Server) Show(n Running) { s.running.Store(&n) }
 
 func handler(o Options, running *atomic.Pointer[Running]) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintln(w, "ok") // without a look at the cluster: a node that waits for others is not to be restarted
+		fmt.Fprintln(w, "ok") // ignore the cluster: a node that is waiting for others must not be restarted
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { ready(w, r, running.Load()) })
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
@@ -83,26 +84,26 @@ func handler(o Options, running *atomic.Pointer[Running]) http.Handler {
 		var all bytes.Buffer
 		writeMetrics(ctx, &all, o, running.Load())
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
-		w.Write(all.Bytes()) // a scraper that has gone misses nothing
+		w.Write(all.Bytes()) // an error only means that the scraper has disconnected
 	})
-	return limited(mux)
+	return limitConcurrency(mux)
 }
 
-// limited answers at most maxAtOnce requests at once.
-func limited(next http.Handler) http.Handler {
-	places := make(chan struct{}, maxAtOnce)
+// limitConcurrency rejects requests while maxAtOnce others are in progress.
+func limitConcurrency(next http.Handler) http.Handler {
+	slots := make(chan struct{}, maxAtOnce)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case places <- struct{}{}:
-			defer func() { <-places }()
+		case slots <- struct{}{}:
+			defer func() { <-slots }()
 			next.ServeHTTP(w, r)
 		default:
-			http.Error(w, "too many requests at once", http.StatusServiceUnavailable)
+			http.Error(w, "too many concurrent requests", http.StatusServiceUnavailable)
 		}
 	})
 }
 
-// ready answers as "cpctl cluster health" does.
+// ready handles /readyz, with the same check as "cpctl cluster health".
 func ready(w http.ResponseWriter, r *http.Request, n *Running) {
 	if n == nil {
 		http.Error(w, "not ready: the node has not found its cluster yet", http.StatusServiceUnavailable)
@@ -120,7 +121,7 @@ func ready(w http.ResponseWriter, r *http.Request, n *Running) {
 	default:
 		fmt.Fprintf(w, "ready: leader %s, index %d\n", h.Leader, h.Index)
 		if h.Files != "" {
-			fmt.Fprintf(w, "the files of this node do not follow the state: %s\n", h.Files)
+			fmt.Fprintf(w, "this node's published files are out of date: %s\n", h.Files)
 		}
 	}
 }

@@ -12,20 +12,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// labelText is how the text format of Prometheus writes the value of a label.
+// labelText escapes a label value for the Prometheus text format.
 var labelText = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// families writes metrics with all their samples in the text format of Prometheus.
+// families writes metric families in the Prometheus text format.
 type families struct{ to io.Writer }
 
-// begin writes what comes before the samples of a metric.
+// begin writes the HELP and TYPE lines of a metric, and returns its full name.
 func (f families) begin(name, kind, help string) string {
 	name = "cpctl_" + name
 	fmt.Fprintf(f.to, "# HELP %s %s\n# TYPE %s %s\n", name, help, name, kind)
 	return name
 }
 
-// sample writes one value, with names and values of labels.
+// sample writes one sample. labels holds alternating names and values.
 func (f families) sample(name string, value float64, labels []string) {
 	var pairs []string
 	for i := 0; i < len(labels); i += 2 {
@@ -34,16 +34,17 @@ func (f families) sample(name string, value float64, labels []string) {
 	if len(pairs) > 0 {
 		name += "{" + strings.Join(pairs, ",") + "}"
 	}
-	metrics.WriteGaugeFloat64(f.to, name, value) // of any kind: it is a name and a number
+	metrics.WriteGaugeFloat64(f.to, name, value) // the sample syntax is the same for all metric types
 }
 
-// gauge begins a metric. What it returns writes a sample.
+// gauge writes the header of a gauge, and returns a function that writes its samples.
 func (f families) gauge(name, help string) func(value float64, labels ...string) {
 	name = f.begin(name, "gauge", help)
 	return func(value float64, labels ...string) { f.sample(name, value, labels) }
 }
 
-// summary begins a metric of how often something was done and how long it took.
+// summary writes the header of a summary, and returns a function that writes a count and a total
+// duration.
 func (f families) summary(name, help string) func(t total, labels ...string) {
 	name = f.begin(name, "summary", help)
 	return func(t total, labels ...string) {
@@ -52,14 +53,14 @@ func (f families) summary(name, help string) func(t total, labels ...string) {
 	}
 }
 
-const upHelp = "Whether the node answers questions about its state."
+const upHelp = "Whether the node responds to status requests."
 
-// writeMetrics asks the node for its status, and writes it with the figures of the process.
+// writeMetrics writes the process metrics and the metrics derived from the node's status.
 func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 	g := families{to}
 	one := func(name, help string, value float64) { g.gauge(name, help)(value) }
 
-	// 1. Figures that need no node.
+	// 1. Write the metrics that do not need a status request.
 	g.gauge("build_info", "Always 1; the version is in the label.")(1, "version", o.Version)
 	if o.Requests != nil {
 		o.Requests.write(g)
@@ -75,63 +76,63 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 		if !at.IsZero() {
 			last = float64(at.Unix())
 		}
-		one("backup_last_success_timestamp_seconds", "When the last good backup of this node was made and copied; 0: never.", last)
-		one("backup_interval_seconds", "Time between two backups of this node, as --backup-every says.", n.Every.Seconds())
-		one("backup_failing", "Whether the last attempt to make a backup, or to copy it, has failed.", number(fault != ""))
+		one("backup_last_success_timestamp_seconds", "Time of this node's last successful backup, including --backup-exec; 0 if there is none.", last)
+		one("backup_interval_seconds", "Interval between backups of this node (--backup-every).", n.Every.Seconds())
+		one("backup_failing", "Whether the last attempt to save or copy a backup failed.", number(fault != ""))
 	}
 	if n.Figures != nil {
 		own := n.Figures()
-		g.summary("log_append_duration_seconds", "Appends to raft's log, until they are on the disk.")(total{own.LogAppends, own.LogAppendTime})
-		one("certificate_expiry_timestamp_seconds", "When the certificate of this node ends. It is renewed before.", float64(own.CertificateEnd.Unix()))
-		one("keys_due", "Tenants whose signing key is older than key_policy wants it, or is missing though keys rotate automatically.",
+		g.summary("log_append_duration_seconds", "Duration of Raft log appends, including the sync to disk.")(total{own.LogAppends, own.LogAppendTime})
+		one("certificate_expiry_timestamp_seconds", "Expiry time of this node's certificate, which is renewed automatically.", float64(own.CertificateEnd.Unix()))
+		one("keys_due", "Number of tenants whose signing key is overdue for rotation, or is missing although automatic rotation is enabled.",
 			float64(own.KeysDue))
-		g.sample(g.begin("audit_lines_lost_total", "counter", "Lines of the audit log that could not be written."), float64(own.AuditLost), nil)
-		g.sample(g.begin("history_lost_total", "counter", "Changes that this node could not write into its history. It gets them from other nodes."), float64(own.HistoryLost), nil)
+		g.sample(g.begin("audit_lines_lost_total", "counter", "Number of audit log lines that could not be written."), float64(own.AuditLost), nil)
+		g.sample(g.begin("history_lost_total", "counter", "Number of changes that this node could not write to its history. It fetches them from other nodes."), float64(own.HistoryLost), nil)
 	}
 
-	// 2. The cluster as the node sees it.
+	// 2. Write the node's view of the cluster.
 	s, err := n.Node.Status(ctx)
 	one("up", upHelp, number(err == nil))
 	if err != nil {
 		return
 	}
 	h, err := n.Node.Health(ctx, false)
-	one("ready", "Whether a change through this node would succeed now, as /readyz says.", number(err == nil && h.Ready))
-	one("has_leader", "Whether this node knows a leader.", number(s.Leader != ""))
-	one("is_leader", "Whether this node leads.", number(s.Leader == n.Name))
-	one("raft_term", "Term of raft.", float64(s.Term))
-	one("raft_commit_index", "Index of the last committed log entry that this node knows.", float64(s.CommitIndex))
-	one("failure_tolerance", "How many voters may fail now before changes stop.", float64(s.CanLose))
-	objects := g.gauge("objects", "Objects in the state, by kind.")
+	one("ready", "Whether a write through this node would succeed, as reported by /readyz.", number(err == nil && h.Ready))
+	one("has_leader", "Whether this node knows of a leader.", number(s.Leader != ""))
+	one("is_leader", "Whether this node is the leader.", number(s.Leader == n.Name))
+	one("raft_term", "Current Raft term.", float64(s.Term))
+	one("raft_commit_index", "Index of the last committed log entry known to this node.", float64(s.CommitIndex))
+	one("failure_tolerance", "Number of voters that can fail without blocking writes.", float64(s.CanLose))
+	objects := g.gauge("objects", "Number of objects, by kind.")
 	objects(float64(s.Counts.Tenants), "kind", "tenant")
 	objects(float64(s.Counts.Clients), "kind", "client")
 	objects(float64(s.Counts.Scopes), "kind", "scope")
 	objects(float64(s.Counts.Keys), "kind", "key")
 	g.members(s.Nodes)
 	ending := g.gauge("certificate_ending_timestamp_seconds",
-		"When a certificate of a node or a person ends that should have been renewed; none if all is well.")
+		"Expiry time of each node or user certificate that is overdue for renewal. Normally there are no samples.")
 	for _, c := range s.Ending {
 		ending(float64(c.NotAfter.Std().Unix()), "role", c.Role, "name", c.Name)
 	}
 
-	// 3. What only the node can say of itself.
+	// 3. Write the metrics of this node itself.
 	for _, own := range s.Nodes {
 		if own.Name == n.Name {
-			one("applied_index", "Index of the last log entry in the state of this node.", float64(own.AppliedIndex))
-			one("published_index", "Index of the last log entry in the files of this node.", float64(own.PublishedIndex))
+			one("applied_index", "Index of the last log entry applied to this node's state.", float64(own.AppliedIndex))
+			one("published_index", "Index of the last log entry reflected in this node's published files.", float64(own.PublishedIndex))
 			one("revision", "Revision of the state of this node.", float64(own.Revision))
-			one("clock_skew_seconds", "How far the clock of this node is ahead of the voters' median; 0 if it is close.",
+			one("clock_skew_seconds", "How far this node's clock is ahead of the voters' median; 0 if the difference is small.",
 				(time.Duration(own.ClockSkewMS) * time.Millisecond).Seconds())
 		}
 	}
 }
 
 func (g families) members(nodes []cluster.NodeStatus) {
-	state := g.gauge("member_state", "1 for the state in which this node sees a member: alive, degraded or lost.")
+	state := g.gauge("member_state", "State of each member as seen by this node: alive, degraded or lost. Always 1.")
 	for _, n := range nodes {
 		state(1, "member", n.Name, "state", n.State, "reason", n.Reason)
 	}
-	lag := g.gauge("member_lag_entries", "Log entries by which a member is behind.")
+	lag := g.gauge("member_lag_entries", "Number of log entries by which a member is behind.")
 	for _, n := range nodes {
 		lag(float64(n.Lag), "member", n.Name)
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Requests counts the calls that a node has answered, by method and code.
+// Requests counts the RPC calls that a node has handled, by method and error code.
 type Requests struct {
 	mu    sync.Mutex
 	calls map[call]total
@@ -21,7 +21,7 @@ type total struct {
 	took  time.Duration
 }
 
-// Observe counts a call. There are as many pairs of methods and codes as the program knows.
+// Observe records a call. The map stays small, because the sets of methods and codes are fixed.
 func (r *Requests) Observe(method, code string, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -32,13 +32,13 @@ func (r *Requests) Observe(method, code string, took time.Duration) {
 	r.calls[call{method, code}] = total{t.count + 1, t.took + took}
 }
 
-// write writes the totals in the order of their names.
+// write writes the totals, sorted by method and code.
 func (r *Requests) write(f families) {
 	r.mu.Lock()
 	calls := maps.Clone(r.calls)
 	r.mu.Unlock()
 
-	sample := f.summary("request_duration_seconds", "Calls that this node has answered, by method and by code of the error.")
+	sample := f.summary("request_duration_seconds", "Duration of the calls handled by this node, by method and error code.")
 	for _, c := range slices.SortedFunc(maps.Keys(calls), func(a, b call) int {
 		return cmp.Or(cmp.Compare(a.method, b.method), cmp.Compare(a.code, b.code))
 	}) {

@@ -1,5 +1,5 @@
-// Package web runs the HTTP servers of a node: for monitoring, and for everybody. A node has to run without them, too, so each
-// waits for its port and bounds what callers can take of the process.
+// Package web runs a node's monitoring and public HTTP servers. They must never take the node down,
+// so each server retries until its port is free and limits the resources that callers can use.
 package web
 
 import (
@@ -15,35 +15,35 @@ import (
 )
 
 const (
-	// AnswerTime is how long a caller may take to send a request, and the node to find the answer.
+	// AnswerTime is the time limit for reading a request, and also for computing its response.
 	AnswerTime = 10 * time.Second
 
 	maxHeader = 16 << 10 // bytes
 
-	// retryListen is the time between attempts to listen, which fail while another process has the port.
+	// retryListen is the delay between attempts to listen, for example while the port is in use.
 	retryListen = time.Second
 )
 
-// Options are what a server needs.
+// Options configures a [Server].
 type Options struct {
 	Address string // HOST:PORT
-	What    string // it does, for the log: "monitoring over HTTP"
+	What    string // description for log messages, such as "monitoring over HTTP"
 	Handler http.Handler
-	Conns   int // at the same time; the oldest makes room, so that silent connections keep no caller out
+	Conns   int // connection limit; the oldest connection is closed, so idle ones cannot block callers
 	Log     *slog.Logger
 }
 
-// Server answers until it is closed.
+// Server is an HTTP server that runs until it is closed.
 type Server struct {
 	http    *http.Server
-	address atomic.Pointer[string] // nil while it cannot listen
-	closed  context.CancelFunc
+	address atomic.Pointer[string] // nil while the server is not listening
+	cancel  context.CancelFunc
 }
 
-// Serve begins to answer. If it cannot listen it tries again until it can.
+// Serve starts a server in the background. If it cannot listen, it keeps retrying.
 func Serve(o Options) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{closed: cancel}
+	s := &Server{cancel: cancel}
 	s.http = &http.Server{
 		Handler:           logPanics(o.Handler, o.Log),
 		ReadHeaderTimeout: AnswerTime,
@@ -56,20 +56,21 @@ func Serve(o Options) *Server {
 
 	l, err := net.Listen("tcp", o.Address)
 	if err == nil {
-		s.listens(l, o)
+		s.setListening(l, o)
 	}
 	go s.run(ctx, l, err, o)
 	return s
 }
 
-// listens notes where the server can be reached.
-func (s *Server) listens(l net.Listener, o Options) {
+// setListening records and logs the listener's address.
+func (s *Server) setListening(l net.Listener, o Options) {
 	address := l.Addr().String()
 	s.address.Store(&address)
 	o.Log.Info(o.What, "address", address)
 }
 
-// run serves a listener, or waits until there is one.
+// run serves on l, and listens again after any failure. err is the result of the first attempt to
+// listen.
 func (s *Server) run(ctx context.Context, l net.Listener, err error, o Options) {
 	var logged limit.Once
 	for {
@@ -81,7 +82,7 @@ func (s *Server) run(ctx context.Context, l net.Listener, err error, o Options) 
 			return
 		}
 		if logged.Changed(err) {
-			o.Log.Error("there is no "+o.What+"; the node tries again", "address", o.Address, "error", err)
+			o.Log.Error("cannot serve "+o.What+"; retrying", "address", o.Address, "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -91,12 +92,12 @@ func (s *Server) run(ctx context.Context, l net.Listener, err error, o Options) 
 
 		l, err = net.Listen("tcp", o.Address)
 		if err == nil {
-			s.listens(l, o)
+			s.setListening(l, o)
 		}
 	}
 }
 
-// Address returns where the server listens, "" while it cannot.
+// Address returns the address that the server is listening on, or "" if it is not listening.
 func (s *Server) Address() string {
 	if address := s.address.Load(); address != nil {
 		return *address
@@ -104,9 +105,9 @@ func (s *Server) Address() string {
 	return ""
 }
 
-// Close ends the server at once.
+// Close stops the server immediately.
 func (s *Server) Close() error {
-	s.closed()
+	s.cancel()
 	return s.http.Close()
 }
 
@@ -134,13 +135,13 @@ func (c *boundedConn) Close() error {
 	return c.Conn.Close()
 }
 
-// logPanics ends a request that panics, and logs the stack.
+// logPanics recovers from a panic in next, logs the stack and responds with status 500.
 func logPanics(next http.Handler, log *slog.Logger) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		defer func() {
 			if cause := recover(); cause != nil {
-				log.Error("a request over HTTP has failed; this is a fault of cpctl", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
-				http.Error(w, "this is a fault of cpctl; the log of the node has more", http.StatusInternalServerError)
+				log.Error("panic in an HTTP handler; this is a bug in cpctl", "path", r.URL.Path, "panic", cause, "stack", string(debug.Stack()))
+				http.Error(w, "this is a bug in cpctl; see the node's log for details", http.StatusInternalServerError)
 			}
 		}()
 		next.ServeHTTP(w, r)

@@ -40,7 +40,7 @@ func helpText(cmd *cobra.Command, width int) string {
 	}
 	writeCommands(&b, cmd, width)
 	if flags := ownFlags(cmd); flags.HasAvailableFlags() {
-		b.WriteString("\nFlags:\n" + flagsText(flags, width))
+		writeFlagGroups(&b, flags, cli.FlagGroups(cmd), width)
 	}
 
 	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")

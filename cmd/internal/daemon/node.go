@@ -71,6 +71,15 @@ the terminal does not stop it: SIGHUP only reopens the audit log.`,
 	for _, name := range []string{"cert-ttl", "backup-every", "snapshot-interval", "snapshot-threshold", "trailing-logs", "heartbeat-timeout", "election-timeout"} {
 		fs.Lookup(name).DefValue = "" // the help text has the actual default
 	}
+
+	cli.AddFlagGroup(c, "Cluster Flags", "listen", "join", "token-file", "name", "advertise", "non-voter", "max-level")
+	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group")
+	cli.AddFlagGroup(c, "Public HTTP Flags", "public", "public-proxy")
+	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
+	cli.AddFlagGroup(c, "Backup Flags", "backup-dir", "backup-every", "backup-keep", "backup-exec")
+	cli.AddFlagGroup(c, "History Flags", "history-keep", "history-size")
+	cli.AddFlagGroup(c, "Security Flags", "cert-ttl", "audit-required")
+	cli.AddFlagGroup(c, "Raft Tuning Flags", "heartbeat-timeout", "election-timeout", "snapshot-interval", "snapshot-threshold", "trailing-logs")
 	return c
 }
 

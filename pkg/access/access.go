@@ -21,6 +21,9 @@ type Role string
 //
 // A registrar registers clients over HTTP. It is always bound to one tenant, and has a token
 // instead of a certificate.
+//
+// A mirror receives the documents of its token's tenants over the mirror stream. The table grants it
+// nothing, and a node's port accepts its certificate for no other protocol.
 const (
 	Node     Role = "node"
 	Admin    Role = "admin"
@@ -29,6 +32,7 @@ const (
 	Verifier Role = "verifier"
 
 	Registrar Role = "registrar"
+	Mirror    Role = "mirror"
 )
 
 // Actor is an authenticated caller and the origin of its call. A node forwards the actor along with

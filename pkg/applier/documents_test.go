@@ -20,6 +20,7 @@ var systemDocuments = map[string]reflect.Type{
 	CertPath("0a"):      reflect.TypeFor[mutation.Certificate](),
 	ExportsPath("acme"): reflect.TypeFor[mutation.Exports](),
 	TokenPath("0a"):     reflect.TypeFor[mutation.TokenRecord](),
+	MirrorPath("0a"):    reflect.TypeFor[mutation.MirrorRecord](),
 	RekeyPath:           reflect.TypeFor[mutation.Rollover](),
 	LeavingPath:         reflect.TypeFor[mutation.LeavingNodes](),
 	AutoremovePath:      reflect.TypeFor[mutation.Autoremove](),

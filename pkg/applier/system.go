@@ -74,6 +74,8 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 		return ch.recordExport(*p)
 	case *mutation.Token:
 		return ch.createToken(*p)
+	case *mutation.MirrorToken:
+		return ch.createMirrorToken(*p)
 	case *mutation.TokenRevoke:
 		return ch.revokeToken(*p)
 	case *mutation.Enrol:

@@ -34,6 +34,9 @@ func (ch *change) createToken(t mutation.Token) error {
 		}
 		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
 	}
+	if ch.Get(MirrorPath(t.ID)) != nil {
+		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
+	}
 	if t.ExpiresAt <= ch.Time {
 		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
 	}
@@ -57,6 +60,11 @@ func (ch *change) createToken(t mutation.Token) error {
 // revokeToken applies sys.token.revoke. A used token cannot be revoked; the caller must revoke the
 // certificate that was issued for it instead.
 func (ch *change) revokeToken(r mutation.TokenRevoke) error {
+	var mirror mutation.MirrorRecord
+	if ch.System(MirrorPath(r.ID), &mirror) {
+		return ch.revokeMirrorToken(mirror)
+	}
+
 	var t mutation.TokenRecord
 	if !ch.System(TokenPath(r.ID), &t) {
 		return store.Errorf(store.CodeNotFound, "token %q not found", r.ID).WithHint("see: cpctl token list")

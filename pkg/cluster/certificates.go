@@ -12,6 +12,7 @@ type EnrolRequest struct {
 	Token  string // token ID; empty on the Unix socket
 	Secret []byte // token secret
 	Level  uint32 `json:",omitempty"` // highest level that the node supports; 0 means 1
+	Mirror bool   `json:",omitempty"` // the token is a mirror token, which any member can accept without the leader
 }
 
 // Enrolment is the response to an [EnrolRequest] or a [RenewRequest].

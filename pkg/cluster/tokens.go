@@ -13,7 +13,21 @@ type TokenRequest struct {
 	Role   string         `json:"role"`
 	Name   string         `json:"name"` // name of the node or user that the token is for
 	Tenant string         `json:"tenant,omitempty"`
-	TTL    store.Duration `json:"ttl"` // how long the token is valid
+	TTL    store.Duration `json:"ttl"` // how long the token is valid; 0 for a mirror token that does not expire
+
+	// Mirror is required for the role mirror, and not allowed for other roles.
+	Mirror *MirrorScope `json:"mirror,omitempty"`
+}
+
+// MirrorScope describes what the mirrors of a token receive.
+type MirrorScope struct {
+	AllTenants  bool     `json:"all_tenants"`  // every tenant, and the platform's own keyset
+	Tenants     []string `json:"tenants"`      // slugs; empty if AllTenants is set
+	SigningKeys bool     `json:"signing_keys"` // also the active private keys
+
+	// Deleted lists the elements of Tenants that were deleted or replaced after the token was
+	// created. It is set only in responses.
+	Deleted []string `json:"deleted,omitempty"`
 }
 
 // TokenAnswer is the leader's response to a request that creates or revokes a token.
@@ -21,6 +35,9 @@ type TokenAnswer struct {
 	Record mutation.TokenRecord // the token's record after the change
 	Index  uint64               // log index of the change
 	CA     string               // PEM certificate of the CA, whose fingerprint is embedded in the token
+
+	// Mirror is set instead of Record for a mirror token.
+	Mirror *mutation.MirrorRecord `json:",omitempty"`
 }
 
 // TokenRef names a token.
@@ -42,6 +59,9 @@ type Token struct {
 	Serial    string     `json:"serial"` // serial of the certificate issued for the token
 	RevokedAt store.Time `json:"revoked_at"`
 	RevokedBy string     `json:"revoked_by"`
+
+	// Mirror is set for a mirror token. Tenant is then empty.
+	Mirror *MirrorScope `json:"mirror,omitempty"`
 }
 
 // ChangedToken describes a token that was just created or revoked.

@@ -37,6 +37,7 @@ const (
 	SysExport      Kind = "sys.export"       // record the export of a private key
 	SysToken       Kind = "sys.token"        // create a token
 	SysTokenRevoke Kind = "sys.token.revoke" // revoke a token
+	SysTokenMirror Kind = "sys.token.mirror" // create a mirror token
 	SysEnrol       Kind = "sys.enrol"        // exchange a token for a certificate
 	SysRekey       Kind = "sys.rekey"        // one step of a cluster key rotation
 	SysRewrap      Kind = "sys.rewrap"       // re-encrypt values with the new cluster key
@@ -64,7 +65,8 @@ var kinds = map[Kind]uint32{
 	SysLeave: 1, SysVote: 1, SysAutoremove: 1,
 	SysStageBegin: 1, SysStagePut: 1, SysStageCommit: 1, SysStageAbort: 1,
 	SysChange: 2, SysSettings: 2,
-	SysTime: 3,
+	SysTime:        3,
+	SysTokenMirror: MirrorLevel,
 }
 
 // levelOf returns the level that introduced a kind, or 0 if the kind is unknown.

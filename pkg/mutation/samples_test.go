@@ -90,6 +90,11 @@ func samples(t testing.TB) map[string][]Command {
 		"sys.settings":  atLevel(2, sys(SysSettings, Settings{Set: map[string]json.RawMessage{"a": json.RawMessage(`{"b":1}`), "c": json.RawMessage("null")}})),
 		"sys.time":      atLevel(3, sys(SysTime, TimeSet{Time: sampleTime - 9, Was: sampleTime})),
 
+		"sys.token.mirror": atLevel(4, sys(SysTokenMirror, MirrorToken{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Name: "login",
+			Tenants: []string{"acme", "globex"}, SigningKeys: true, ExpiresAt: sampleTime + 9, Authority: strings.Repeat("cd", 32)})),
+		"mirror-all-tenants": atLevel(4, sys(SysTokenMirror, MirrorToken{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Name: "login",
+			AllTenants: true, Authority: strings.Repeat("cd", 32)})),
+
 		"restore-expecting": sys(SysStageCommit, StageCommit{Stage: "st1", Base: 7, Digest: strings.Repeat("ab", 32), Revision: 40, Expect: &seven}),
 
 		"no-command":  {},

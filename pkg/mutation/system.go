@@ -195,6 +195,7 @@ var payloads = map[Kind]func() any{
 	SysExport:      newPayload[Export],
 	SysToken:       newPayload[Token],
 	SysTokenRevoke: newPayload[TokenRevoke],
+	SysTokenMirror: newPayload[MirrorToken],
 	SysEnrol:       newPayload[Enrol],
 	SysRekey:       newPayload[Rekey],
 	SysRewrap:      newPayload[Rewrap],

@@ -104,6 +104,10 @@ func (id Identity) check() error {
 		if id.Tenant != "" {
 			return fmt.Errorf("an admin cannot be limited to a tenant")
 		}
+	case access.Mirror:
+		if id.Tenant != "" || !TokenID(id.Name) {
+			return fmt.Errorf("a mirror's certificate must name a token and no tenant")
+		}
 	case access.Operator, access.Reader, access.Verifier:
 		if id.Tenant != "" {
 			if err := checkText("tenant", id.Tenant); err != nil {

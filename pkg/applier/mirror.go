@@ -1,0 +1,64 @@
+package applier
+
+import (
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// MirrorsPrefix is the path prefix of the records of mirror tokens. They are stored apart from the
+// other tokens, so that no code path can exchange one for another kind of certificate.
+const MirrorsPrefix = "system/mirrors/"
+
+// MirrorPath returns the path of a mirror token's record.
+func MirrorPath(id string) string { return MirrorsPrefix + id + ".json" }
+
+// createMirrorToken applies sys.token.mirror. It is idempotent, so a caller whose response was lost
+// can retry. Names need not be unique, which lets a token overlap with its replacement.
+func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
+	var existing mutation.MirrorRecord
+	exists := ch.System(MirrorPath(t.ID), &existing)
+	if exists && existing.Hash == t.Hash && existing.Name == t.Name && existing.CreatedBy == ch.Actor {
+		return nil
+	}
+
+	switch {
+	case exists, ch.Get(TokenPath(t.ID)) != nil:
+		return store.Errorf(store.CodeExists, "token %s already exists", t.ID)
+	case t.ExpiresAt != 0 && t.ExpiresAt <= ch.Time:
+		return store.Errorf(store.CodeInvalid, "token %s would expire before it is created", t.ID)
+	case t.AllTenants == (len(t.Tenants) > 0):
+		return store.Errorf(store.CodeInvalid, "a mirror token is either for a list of tenants or for all tenants")
+	}
+
+	record := mutation.MirrorRecord{MirrorToken: t, TenantUIDs: map[string]string{}, CreatedAt: ch.Time, CreatedBy: ch.Actor}
+	for _, slug := range t.Tenants {
+		tenant, _, err := ch.tenant(slug)
+		if err != nil {
+			return err
+		}
+		record.TenantUIDs[slug] = tenant.UID
+	}
+
+	open := 0
+	for other := range records[mutation.MirrorRecord](ch, MirrorsPrefix) {
+		if other.State(ch.Time) == mutation.TokenOpen {
+			open++
+		}
+	}
+	if open >= MaxTokens {
+		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(open, "mirror token")).
+			WithHint("any number of mirrors can share one token; revoke the ones that are not needed: cpctl token list")
+	}
+	return ch.PutSystem(MirrorPath(t.ID), record)
+}
+
+// revokeMirrorToken applies sys.token.revoke to a mirror token. An expired token can be revoked
+// too, because only a revocation makes its mirrors withdraw their files.
+func (ch *change) revokeMirrorToken(record mutation.MirrorRecord) error {
+	if record.RevokedAt != 0 {
+		return nil
+	}
+	record.RevokedAt = ch.Time
+	record.RevokedBy = ch.Actor
+	return ch.PutSystem(MirrorPath(record.ID), record)
+}

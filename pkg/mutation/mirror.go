@@ -1,0 +1,57 @@
+package mutation
+
+import "github.com/cpctl/cpctl/pkg/store"
+
+// MirrorLevel is the level that introduced mirror tokens.
+const MirrorLevel uint32 = 4
+
+// MirrorToken is the payload of sys.token.mirror. Any number of mirrors can use the token until it
+// expires or is revoked with sys.token.revoke. The cluster stores only a hash of its secret.
+type MirrorToken struct {
+	ID          string     `json:"id"`
+	Hash        string     `json:"hash"` // SHA-256 of the secret, hex
+	Name        string     `json:"name"`
+	AllTenants  bool       `json:"all_tenants,omitempty"`
+	Tenants     []string   `json:"tenants,omitempty"` // sorted slugs; empty if AllTenants is set
+	SigningKeys bool       `json:"signing_keys,omitempty"`
+	ExpiresAt   store.Time `json:"expires_at,omitempty"` // 0 if the token does not expire
+	Authority   string     `json:"authority"`            // ID of the CA that the token pins
+}
+
+// MirrorRecord is the document system/mirrors/<id>.json. It is never deleted, so that a mirror
+// learns that its token was revoked no matter how long it was offline.
+type MirrorRecord struct {
+	MirrorToken
+
+	// TenantUIDs maps each slug in Tenants to the UID that the tenant had when the token was created.
+	TenantUIDs map[string]string `json:"tenant_uids,omitempty"`
+
+	CreatedAt store.Time `json:"created_at"`
+	CreatedBy string     `json:"created_by"`
+	RevokedAt store.Time `json:"revoked_at,omitempty"`
+	RevokedBy string     `json:"revoked_by,omitempty"`
+}
+
+// State returns TokenOpen, TokenExpired or TokenRevoked.
+func (r *MirrorRecord) State(now store.Time) string {
+	switch {
+	case r.RevokedAt != 0:
+		return TokenRevoked
+	case r.ExpiresAt != 0 && r.ExpiresAt <= now:
+		return TokenExpired
+	}
+	return TokenOpen
+}
+
+// Covers reports whether the token grants access to the documents of a tenant in img. A token for
+// all tenants also covers [store.GlobalOwner].
+//
+// Any other token covers a tenant only while it has the recorded UID. It therefore never covers a
+// new tenant with the same slug, but covers a deleted tenant again once it is restored.
+func (r *MirrorRecord) Covers(img *store.Image, slug string) bool {
+	if r.AllTenants {
+		return true
+	}
+	uid := r.TenantUIDs[slug]
+	return uid != "" && uid == img.TenantUID(slug)
+}

@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"internal/history"},
 	{"internal/auditlines"},
 	{"pkg/fsm", "pkg/cluster"},
-	{"internal/query"},
+	{"internal/query", "internal/mirror/protocol"},
 	{"pkg/node/internal/..."},
 	{"pkg/rpc/internal/..."},
 	{"pkg/rpc", "pkg/node"},

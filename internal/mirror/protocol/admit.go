@@ -1,0 +1,156 @@
+package protocol
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/binary"
+	"encoding/json"
+	"encoding/pem"
+	"io"
+	"net"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// enrolALPN is the enrollment protocol, which nodes and users share with mirrors. It carries one
+	// request and one response, each as a length (uint32, big endian) followed by JSON.
+	enrolALPN = "cpctl-enrol/1"
+
+	maxAdmission = 64 << 10
+
+	// setupTimeout limits an admission, and the time from dialing a stream until its welcome.
+	setupTimeout = 10 * time.Second
+)
+
+// DialFunc opens a TCP connection, like [net.Dialer.DialContext].
+type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
+
+// Admission is a node's response to a mirror's enrollment request. Exactly one field is set.
+type Admission struct {
+	Enrolment *cluster.Enrolment `json:"value"`
+	Goodbye   *Goodbye           `json:"goodbye,omitempty"`
+	Err       *store.Error       `json:"err,omitempty"`
+}
+
+// Admit exchanges a mirror token for a certificate at one member. The credentials have a new private
+// key, are valid at every member, and should be kept in memory only. The error is a [*Goodbye] if an
+// authenticated member rejects the token.
+//
+// The token is sent only to a node whose certificate chains to a CA in bundle, or to the CA that the
+// token pins if bundle is empty. Callers should pass the latest [Cluster.CA] that they received with
+// this same token, so that they follow CA rotations and stop trusting a retired CA.
+func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, bundle []byte) (pki.Credentials, error) {
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+
+	csr, key, err := pki.NewCSR(token.ID)
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	keyPEM, err := pki.EncodeKeyPEM(key)
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+
+	var trusted [32]byte
+	conn, err := dialTLS(ctx, dial, address, admissionTLS(token, bundle, &trusted))
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
+
+	e, err := requestAdmission(conn, cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]})
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	id, err := pki.CheckEnrolment(trusted, csr, e.CertPEM, e.CAPEM)
+	if err != nil {
+		return pki.Credentials{}, err
+	}
+	if id.Role != access.Mirror { // an older version ignores EnrolRequest.Mirror
+		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + token.ID + " is for " + id.String() + ", not for a mirror"}
+	}
+	return pki.Credentials{CertPEM: e.CertPEM, KeyPEM: keyPEM, CAPEM: e.CAPEM}, nil
+}
+
+// admissionTLS returns the TLS configuration for [Admit]. The handshake stores the fingerprint of
+// the CA that authenticated the node in trusted.
+func admissionTLS(token pki.Token, bundle []byte, trusted *[32]byte) *tls.Config {
+	var fingerprints [][32]byte
+	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
+		fingerprints = append(fingerprints, sha256.Sum256(block.Bytes))
+	}
+	if len(fingerprints) == 0 {
+		fingerprints = append(fingerprints, token.CA)
+	}
+
+	config := pki.NewcomerTLS(token.CA, enrolALPN)
+	config.VerifyConnection = func(state tls.ConnectionState) (err error) {
+		for _, *trusted = range fingerprints {
+			if err = pki.NewcomerTLS(*trusted, enrolALPN).VerifyConnection(state); err == nil {
+				break
+			}
+		}
+		return err
+	}
+	return config
+}
+
+func requestAdmission(conn net.Conn, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
+	request, err := json.Marshal(map[string]any{"args": req, "timeout_ms": setupTimeout.Milliseconds() / 2})
+	if err != nil {
+		return nil, err
+	}
+	if _, err := conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(request))), request...)); err != nil {
+		return nil, err
+	}
+
+	var size uint32
+	if err := binary.Read(conn, binary.BigEndian, &size); err != nil {
+		return nil, err
+	}
+	if size > maxAdmission {
+		return nil, malformed("the response to an admission request has %d bytes", size)
+	}
+	response := make([]byte, size)
+	if _, err := io.ReadFull(conn, response); err != nil {
+		return nil, err
+	}
+
+	var a Admission
+	switch err := decodeJSON(response, &a); {
+	case err != nil:
+		return nil, err
+	case a.Goodbye != nil:
+		return nil, a.Goodbye
+	case a.Err != nil:
+		return nil, a.Err
+	case a.Enrolment == nil:
+		return nil, malformed("the response to an admission request has no certificate")
+	}
+	return a.Enrolment, nil
+}
+
+func dialTLS(ctx context.Context, dial DialFunc, address string, config *tls.Config) (*tls.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, NodeTimeout)
+	defer cancel()
+	raw, err := dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+
+	config.ServerName, _, _ = net.SplitHostPort(address) // for proxies that route by SNI
+	conn := tls.Client(raw, config)
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
+}

@@ -1,0 +1,154 @@
+package protocol
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/pki"
+)
+
+// maxDrift is the assumed limit on the relative rate of two machines' clocks: one part in maxDrift.
+const maxDrift = 5000
+
+// Stream is a mirror's end of a stream. Ack and Close may be called concurrently with Next.
+type Stream struct {
+	// Welcome is the node's response to the hello.
+	Welcome *Welcome
+
+	conn    *tls.Conn
+	decoder *Decoder
+	timeout time.Duration // for each read
+	dropped []string      // tenants in the hello that are not in the welcome, until the first update
+
+	// origin is no later than the node's receipt of the hello, on the local clock as of lastBeat.
+	origin   time.Time
+	lastBeat time.Time
+
+	mu        sync.Mutex // guards lastAck and serializes writes
+	lastAck   Ack
+	keepAlive *time.Timer
+}
+
+// Dial opens a stream to one member with credentials from [Admit]. The error is a [*Goodbye] if an
+// authenticated member rejects the mirror. ctx applies only to the call itself.
+func Dial(ctx context.Context, dial DialFunc, address string, credentials pki.Credentials, hello Hello) (*Stream, error) {
+	id, err := credentials.Identity()
+	if err != nil {
+		return nil, err
+	}
+	config, err := pki.ClientTLS(credentials, id.ClusterID, id.Generation, nil, ALPN, "")
+	if err != nil {
+		return nil, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+	conn, err := dialTLS(ctx, dial, address, config)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
+
+	now := time.Now()
+	s := &Stream{conn: conn, timeout: setupTimeout, origin: now, lastBeat: now}
+	s.decoder = NewDecoder(timeoutReader{s})
+
+	// A node may send a goodbye without reading the hello, so read even if the write fails.
+	_, writeErr := conn.Write(AppendHello(nil, &hello))
+	if s.Welcome, err = s.decoder.Welcome(); err != nil {
+		conn.NetConn().Close()
+		if _, rejected := errors.AsType[*Goodbye](err); !rejected && writeErr != nil {
+			err = writeErr
+		}
+		return nil, err
+	}
+	s.timeout = NodeTimeout
+
+	for _, slug := range slices.Sorted(maps.Keys(hello.Digests)) {
+		if _, kept := slices.BinarySearch(s.Welcome.Tenants, slug); !kept {
+			s.dropped = append(s.dropped, slug)
+		}
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keepAlive = time.AfterFunc(AckInterval, func() { s.Ack(Ack{}) })
+	return s, nil
+}
+
+// timeoutReader fails a read if the node sends nothing for the stream's timeout.
+type timeoutReader struct{ *Stream }
+
+func (r timeoutReader) Read(p []byte) (int, error) {
+	// SetReadDeadline fails only on a closed connection, which may still have buffered data.
+	r.conn.SetReadDeadline(time.Now().Add(r.timeout))
+	return r.conn.Read(p)
+}
+
+// Next waits for the next message. The first one is always an [*Update], whose Reset includes the
+// tenants of the hello that the mirror must no longer have.
+//
+// The error is a [*Goodbye] if the node ends the stream, and a timeout if the node is silent for
+// [NodeTimeout]. After any error, the caller must close the stream.
+func (s *Stream) Next() (Message, error) {
+	m, err := s.decoder.Message()
+	if err != nil {
+		return nil, err
+	}
+
+	switch m := m.(type) {
+	case *Update:
+		m.Reset = append(m.Reset, s.dropped...)
+		s.dropped = nil
+	case *Heartbeat:
+		if delay := s.delay(m.Elapsed, time.Now()); m.Age >= 0 {
+			m.Age += delay
+		}
+	}
+	return m, nil
+}
+
+// delay returns how long ago the node sent a heartbeat. Without it, a mirror that was paused or is
+// behind a congested link would take old heartbeats for recent ones.
+func (s *Stream) delay(elapsed time.Duration, now time.Time) time.Duration {
+	delay := now.Sub(s.origin) - elapsed
+
+	// Forgive what clock drift can explain, so that it does not add up over a long connection.
+	drift := min(delay, now.Sub(s.lastBeat)/maxDrift)
+	s.origin = s.origin.Add(drift)
+	s.lastBeat = now
+	return delay - drift
+}
+
+// Ack confirms that the mirror has synced and published the state of a commit. The stream repeats
+// the latest ack every [AckInterval] by itself.
+func (s *Stream) Ack(a Ack) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if a.Index >= s.lastAck.Index {
+		s.lastAck = a
+	}
+
+	if err := s.conn.SetWriteDeadline(time.Now().Add(NodeTimeout)); err != nil {
+		return err
+	}
+	if _, err := s.conn.Write(AppendAck(nil, s.lastAck)); err != nil {
+		return err
+	}
+	s.keepAlive.Reset(AckInterval)
+	return nil
+}
+
+// Close closes the connection, which interrupts Next and Ack.
+func (s *Stream) Close() error {
+	err := s.conn.NetConn().Close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keepAlive.Stop()
+	return err
+}

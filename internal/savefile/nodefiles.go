@@ -19,7 +19,7 @@ var nodeEntries = []string{
 }
 
 // publishedEntries are created in the data directory too, or in the --files-dir.
-var publishedEntries = []string{"data", "data.changes", "restore.tmp"}
+var publishedEntries = []string{"data", "data.changes", "data.fresh", "restore.tmp"}
 
 // nodePrefixes are the prefixes of other reserved names, such as raft.before-2.
 var nodePrefixes = []string{"raft.before-", Unsaved}

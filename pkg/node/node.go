@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
@@ -105,6 +106,10 @@ type Config struct {
 	// error wraps [ErrRemoved] or [ErrRevoked] if the member rejects this node for that reason.
 	Probe func(ctx context.Context, m cluster.Member) (cluster.Progress, error)
 
+	// ReadIndex requests the read index from the leader, which may be this node. If it is nil,
+	// [Node.Age] is refreshed only while this node is the leader.
+	ReadIndex func(ctx context.Context) (uint64, error)
+
 	// DigestAt requests another member's state digest at a log index. own is this node's digest,
 	// or "". If DigestAt is nil, states are not compared.
 	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
@@ -162,6 +167,7 @@ type Node struct {
 	logs      *raftlog.Store
 	committed *publish.CommittedMarker
 	files     *publish.Publisher
+	fresh     *freshness.Writer
 	place     *disks.Place // location of the published files
 	fsm       *fsm.FSM
 	port      net.Listener // held until mux takes it over

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/auditlines"
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/fsm"
@@ -92,6 +93,7 @@ func (n *Node) openState() error {
 	if err != nil {
 		return disks.ExplainGroup(err, n.cfg.Group)
 	}
+	n.fresh = freshness.NewWriter(freshness.Config{Dir: n.place.Config.Dir, Group: n.place.Config.Group, BootID: n.cfg.boot, Log: n.cfg.Log})
 	if why := n.Sound(); why != nil {
 		n.files.Withdraw(why.Message)
 	}

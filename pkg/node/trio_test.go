@@ -146,7 +146,7 @@ func (c *trio) open(name string, join bool) *Node {
 			return time.Now().Add(time.Duration(c.clock.Load()) + off.(time.Duration))
 		},
 		Stop:  func(err error) { c.mu.Lock(); c.stops[name] = append(c.stops[name], err); c.mu.Unlock() },
-		Probe: c.probe, FetchKey: c.fetchKey, DigestAt: c.digestAt, FetchState: c.fetchState, between: c.between[name], Move: c.move, step: c.stepped, Seek: c.seek[name],
+		Probe: c.probe, ReadIndex: c.readIndex(name), FetchKey: c.fetchKey, DigestAt: c.digestAt, FetchState: c.fetchState, between: c.between[name], Move: c.move, step: c.stepped, Seek: c.seek[name],
 		Lookup: func(_ context.Context, host string) ([]string, error) { return c.names[host], nil },
 		Renew: func(ctx context.Context, _ cluster.Member, csr []byte) (*cluster.Enrolment, error) {
 			return c.renew(ctx, name, csr)

@@ -26,6 +26,9 @@ type record struct {
 	// presence also guarantees that the marker is set to "intent" before data/ is exchanged or
 	// removed, which makes it safe for readers to memory-map the marker.
 	Changes uint64 `json:"changes,omitempty"`
+
+	// Replaced is set in the marker of a former data/. Its state stays "intent" forever.
+	Replaced bool `json:"replaced,omitempty"`
 }
 
 // recordChanges writes the paths that are about to change to data.changes, and returns the Changes
@@ -80,11 +83,21 @@ func (p *Publisher) openChanges() (fd int, err error) {
 
 // retireMarker sets the open marker file to "intent" before it is replaced. Readers that have it
 // memory-mapped then reopen data/ and find the new marker.
-func (p *Publisher) retireMarker() error {
+func (p *Publisher) retireMarker() error { return p.writeApplied(p.retiredApplied()) }
+
+// markReplaced records in the open marker file that its tree is no longer data/. This is for readers
+// that have mounted data/ itself: they cannot reach the new tree, and would otherwise use the old one
+// until it is deleted. Errors are ignored, because that deletion also stops them.
+func (p *Publisher) markReplaced() {
+	_ = p.marker.Write(record{Applied: p.retiredApplied(), Changes: p.changes, Replaced: true})
+}
+
+// retiredApplied returns the current record with the state "intent".
+func (p *Publisher) retiredApplied() Applied {
 	a := p.foundApplied
 	if p.publishedImage != nil {
 		a = p.newApplied("", p.publishedImage, p.publishedIndex)
 	}
 	a.State = StateIntent
-	return p.writeApplied(a)
+	return a
 }

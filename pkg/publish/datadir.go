@@ -11,7 +11,7 @@ import (
 
 // writeApplied writes data/.applied.
 func (p *Publisher) writeApplied(a Applied) error {
-	if err := p.marker.Write(record{a, p.changes}); err != nil {
+	if err := p.marker.Write(record{Applied: a, Changes: p.changes}); err != nil {
 		return fmt.Errorf("write %s/%s: %w", dataName, appliedName, err)
 	}
 	return nil

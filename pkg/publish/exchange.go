@@ -19,6 +19,7 @@ func (p *Publisher) exchange(img *store.Image, done Applied) error {
 		return err
 	}
 
+	hadReaders := p.mayHaveReaders()
 	p.changes += changesSize // force a reload, because the new marker may reuse an old marker's inode
 	name := p.work.newName()
 	t, mark, err := p.stage(name, img, done)
@@ -40,6 +41,9 @@ func (p *Publisher) exchange(img *store.Image, done Applied) error {
 
 	p.root.close()
 	if p.marker != nil {
+		if hadReaders {
+			p.markReplaced()
+		}
 		p.marker.Close()
 	}
 	p.root = t
@@ -76,7 +80,7 @@ func (p *Publisher) stage(name string, img *store.Image, done Applied) (*tree, *
 
 	mark, err := createApplied(t)
 	if err == nil {
-		err = mark.Write(record{done, p.changes})
+		err = mark.Write(record{Applied: done, Changes: p.changes})
 	}
 	return t, mark, err
 }

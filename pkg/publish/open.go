@@ -4,30 +4,26 @@ import (
 	"crypto/rand"
 	"fmt"
 	"math"
-	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 const dataName = "data"
 
-// bootFile contains the ID of the current boot.
-const bootFile = "/proc/sys/kernel/random/boot_id"
-
 // bootID returns the ID of the current boot. If the ID cannot be read, as in a systemd service with
 // ProcSubset=pid, it returns a random ID along with the error. Readers, and the node at its next
 // start, then treat the files as left over from an earlier boot.
 func bootID(file string) (id string, err error) {
-	b, err := os.ReadFile(file)
+	id, err = freshness.ReadBootID(file)
 	if err != nil {
 		return "unknown-" + rand.Text(), err
 	}
-	return strings.TrimSpace(string(b)), nil
+	return id, nil
 }
 
 // openData prepares the data directory. It removes leftovers from a crash, makes sure that data/

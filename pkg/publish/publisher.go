@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -21,7 +22,7 @@ type Config struct {
 	ClusterID string       // Open rejects files that belong to another cluster
 	Group     int          // gid that may read data/ (0750 and 0640); -1 for the owner only (0700 and 0600)
 	Log       *slog.Logger // if nil, nothing is logged
-	BootID    string       // if empty, the kernel's boot ID is used
+	BootID    string       // if empty, the ID in $CPCTL_BOOT_ID_FILE or else the kernel's is used
 	Disk      disk.FS      // if nil, the real disk is used
 	Spare     func() bool  // reports whether the files may use more disk space; nil means always
 }
@@ -103,7 +104,7 @@ func Open(cfg Config) (_ *Publisher, err error) {
 	}
 	cfg.Disk = disk.Or(cfg.Disk)
 	if cfg.BootID == "" {
-		cfg.BootID, err = bootID(bootFile)
+		cfg.BootID, err = bootID(freshness.BootIDFile())
 		if err != nil {
 			cfg.Log.Warn("cannot read the boot ID, so readers will report the published files as not ready; under systemd, set ProcSubset=all", "err", err)
 		}

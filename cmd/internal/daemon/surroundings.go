@@ -34,6 +34,7 @@ type services struct {
 func newServices(config *node.Config) *services {
 	s := &services{ready: make(chan struct{})}
 	config.Probe = s.probe
+	config.ReadIndex = s.readIndex
 	config.Renew = s.renew
 	config.Move = s.move
 	config.FetchKey = s.fetchKey
@@ -60,6 +61,14 @@ func (s *services) probe(ctx context.Context, m cluster.Member) (cluster.Progres
 	}
 	p, err := server.Probe(ctx, m)
 	return p, convertGoodbye(err)
+}
+
+func (s *services) readIndex(ctx context.Context) (uint64, error) {
+	server, err := s.waitServer()
+	if err != nil {
+		return 0, err
+	}
+	return server.AskReadIndex(ctx)
 }
 
 func (s *services) renew(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error) {

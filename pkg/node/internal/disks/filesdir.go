@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -281,8 +282,10 @@ func remove(sys disk.FS, dir string) error {
 	if _, err := disk.RemoveAll(sys, int(f.Fd()), "restore.tmp", &whole); err != nil {
 		return err
 	}
-	if err := sys.Unlink(int(f.Fd()), "data.changes"); err != nil && err != unix.ENOENT {
-		return err
+	for _, name := range []string{"data.changes", freshness.Name} {
+		if err := sys.Unlink(int(f.Fd()), name); err != nil && err != unix.ENOENT {
+			return err
+		}
 	}
 	if !exists(dir, "data") {
 		return nil

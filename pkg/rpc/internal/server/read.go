@@ -17,6 +17,9 @@ func (s *Server) readIndex(ctx context.Context) (uint64, error) {
 	return onLeader(ctx, s, Caller{}, "Peer.ReadIndex", (*Server).readIndexHere, struct{}{})
 }
 
+// AskReadIndex requests the leader's read index on behalf of this node.
+func (s *Server) AskReadIndex(ctx context.Context) (uint64, error) { return s.readIndex(ctx) }
+
 func (s *Server) readIndexHere(ctx context.Context, _ Caller, _ struct{}) (uint64, error) {
 	return s.node.ReadIndex(ctx)
 }

@@ -1,0 +1,179 @@
+//go:build linux
+
+package freshness
+
+import (
+	"bytes"
+	"log/slog"
+	"math"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func newWriter(t *testing.T) *Writer { return NewWriter(Config{Dir: t.TempDir(), Group: -1}) }
+
+// wantAge checks that a reader sees the age of a confirmation at the given time.
+func wantAge(t *testing.T, w *Writer, boot Boot, at time.Time) {
+	t.Helper()
+	least := time.Since(at)
+	age, err := Read(w.cfg.Dir, boot)
+	if err != nil || age < least-time.Millisecond || age > least+10*time.Second {
+		t.Errorf("age = %v, %v; want about %v", age, err, least)
+	}
+}
+
+func wantUnknown(t *testing.T, w *Writer, boot Boot) {
+	t.Helper()
+	if age, err := Read(w.cfg.Dir, boot); err == nil {
+		t.Errorf("age = %v, want unknown", age)
+	}
+}
+
+func TestWriterConfirmsAndClears(t *testing.T) {
+	w := newWriter(t)
+	wantUnknown(t, w, w.boot)
+
+	at := time.Now().Add(-time.Minute)
+	w.Confirm(at)
+	w.Confirm(at.Add(-time.Hour))
+	wantAge(t, w, w.boot, at)
+	wantUnknown(t, w, Boot{ID: "next-boot"})
+	if age, known := w.Age(); !known || age < time.Minute || age > time.Hour {
+		t.Errorf("Age() = %v, %v; want about a minute", age, known)
+	}
+
+	w.Clear()
+	wantUnknown(t, w, w.boot)
+	wantUnknown(t, w, Boot{})
+	if _, known := w.Age(); known {
+		t.Error("the age is known after Clear")
+	}
+}
+
+func TestRestartKeepsTheTimeOnlyWithTheFiles(t *testing.T) {
+	w := newWriter(t)
+	marker := filepath.Join(w.cfg.Dir, "data", ".applied")
+	must(t, os.Mkdir(filepath.Dir(marker), 0o700))
+	must(t, os.WriteFile(marker, nil, 0o600))
+	at := time.Now()
+	w.Confirm(at)
+	wantAge(t, NewWriter(w.cfg), w.boot, at)
+
+	must(t, os.Remove(marker))
+	wantUnknown(t, NewWriter(w.cfg), w.boot)
+}
+
+func TestAgeUsesTheWallClockOnlyWithABorrowedBootID(t *testing.T) {
+	w := newWriter(t)
+	now := time.Now()
+	hourAgo := now.Add(-time.Hour)
+	must(t, w.write(record{BootID: "b", UptimeMS: uptime().Milliseconds(), UnixMS: hourAgo.UnixMilli()}))
+	wantAge(t, w, Boot{ID: "b"}, time.Now().Add(time.Millisecond))
+	wantAge(t, w, Boot{ID: "b", Borrowed: true}, hourAgo)
+
+	file := filepath.Join(t.TempDir(), "id")
+	must(t, os.WriteFile(file, []byte("pod-1\n"), 0o600))
+	t.Setenv(BootIDEnv, file)
+	w = newWriter(t)
+	w.Confirm(hourAgo)
+	wantAge(t, w, Boot{ID: "pod-1"}, hourAgo)
+	if b, _ := os.ReadFile(w.path()); bytes.Contains(b, []byte("uptime_ms")) {
+		t.Errorf("a writer with a borrowed boot ID wrote its boot clock: %s", b)
+	}
+
+	must(t, w.write(record{BootID: "pod-1", UnixMS: now.Add(time.Hour).UnixMilli()}))
+	wantUnknown(t, w, w.boot)
+}
+
+func TestReadSurvivesAnInterruptedWrite(t *testing.T) {
+	older := record{BootID: strings.Repeat("b", maxBootID), UptimeMS: math.MinInt64, UnixMS: math.MinInt64}
+	newer := record{BootID: "b", UptimeMS: 2, UnixMS: 2}
+	update := bytes.Repeat(newer.encode(), 2)
+	for written := range fileSize + 1 {
+		file := bytes.Repeat(older.encode(), 2)
+		copy(file, update[:written])
+		r, ok := decode(file)
+		if !ok || (r != newer && (r != older || written >= lineSize)) {
+			t.Fatalf("after %d bytes: %+v, %v", written, r, ok)
+		}
+	}
+}
+
+func TestReadDuringWrites(t *testing.T) {
+	w := newWriter(t)
+	w.Confirm(time.Now())
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	writer.Go(func() {
+		for range 2000 {
+			w.Confirm(time.Now())
+		}
+	})
+	for range 2000 {
+		_, err := Read(w.cfg.Dir, w.boot)
+		must(t, err)
+	}
+}
+
+func TestWriterRestoresTheFileButFollowsNoLink(t *testing.T) {
+	var log bytes.Buffer
+	w := NewWriter(Config{Dir: t.TempDir(), Group: os.Getgid(), Log: slog.New(slog.NewTextHandler(&log, nil))})
+	w.Confirm(time.Now())
+	must(t, os.Remove(w.path()))
+	w.Confirm(time.Now())
+	st, err := os.Stat(w.path())
+	must(t, err)
+	if st.Mode() != 0o640 || st.Size() != fileSize {
+		t.Errorf("mode %v, size %d", st.Mode(), st.Size())
+	}
+
+	must(t, os.Remove(w.path()))
+	must(t, os.Symlink("target", w.path()))
+	w.Confirm(time.Now())
+	w.Confirm(time.Now())
+	if _, err := os.Stat(w.path()); err == nil {
+		t.Error("the link was followed")
+	}
+	if n := strings.Count(log.String(), "\n"); n != 1 {
+		t.Errorf("%d log lines, want 1:\n%s", n, &log)
+	}
+}
+
+func TestReadBootIDRejectsInvalidIDs(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "id")
+	for _, id := range []string{"", "\n", "a b", `a"b`, strings.Repeat("a", maxBootID+1)} {
+		must(t, os.WriteFile(file, []byte(id), 0o600))
+		if _, err := ReadBootID(file); err == nil {
+			t.Errorf("%q was accepted", id)
+		}
+	}
+}
+
+func TestParseOffset(t *testing.T) {
+	got := parseOffset("monotonic          7         0\nboottime         -90 500000000\n")
+	if want := -89500 * time.Millisecond; got != want {
+		t.Errorf("offset = %v, want %v", got, want)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add(record{BootID: "b", UptimeMS: 1, UnixMS: 1}.encode())
+	f.Fuzz(func(t *testing.T, file []byte) {
+		if r, ok := decode(file); ok {
+			if age, err := r.age(Boot{ID: r.BootID}); err == nil && age < 0 {
+				t.Errorf("negative age %v", age)
+			}
+		}
+	})
+}

@@ -1,0 +1,82 @@
+package node
+
+import (
+	"context"
+	"time"
+)
+
+// A node proves that it is current the way a linearizable read does. It notes the time, requests the
+// read index, and waits until its files include that index. The leader returns a read index only
+// after a majority has confirmed its leadership, so the files then contain everything that was
+// committed at the noted time.
+//
+// Raft's own messages would be free, but they prove less. A heartbeat carries no commit index. A
+// request with entries may be a retry, may have waited in a buffer while the process was paused, or
+// may come from a deposed leader. None of this can make a read index look newer than it is.
+
+const (
+	// freshnessInterval is the delay between proofs, and so the usual maximum age of a healthy node.
+	freshnessInterval = time.Second
+
+	// freshnessRetry is the delay after a failed proof.
+	freshnessRetry = 200 * time.Millisecond
+
+	// readIndexTimeout limits a proof's request to the leader.
+	readIndexTimeout = 5 * time.Second
+)
+
+// Age returns how long ago this node last knew that it was current. Its files, and every image that
+// [Node.Image] returns after this call, contain all changes that were committed by then. The age of
+// a healthy node stays below about a second. It grows while the node has no leader, lags behind, or
+// cannot write its files.
+//
+// known is false from startup until the first contact with a leader, and while the node is withdrawn.
+func (n *Node) Age() (age time.Duration, known bool) {
+	if n.Sound() != nil {
+		return 0, false
+	}
+	return n.fresh.Age()
+}
+
+// keepFresh proves regularly that this node is current, until ctx is done.
+func (n *Node) keepFresh(ctx context.Context) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return
+		}
+
+		began := time.Now()
+		err := n.catchUp(ctx)
+		switch {
+		case n.Sound() != nil:
+			n.fresh.Clear()
+			timer.Reset(freshnessInterval)
+		case err != nil:
+			timer.Reset(freshnessRetry)
+		default:
+			n.fresh.Confirm(began)
+			timer.Reset(freshnessInterval)
+		}
+	}
+}
+
+// catchUp waits until the files contain everything that was committed when it was called.
+func (n *Node) catchUp(ctx context.Context) error {
+	readIndex := n.cfg.ReadIndex
+	if readIndex == nil {
+		readIndex = n.ReadIndex
+	}
+	request, cancel := context.WithTimeout(ctx, readIndexTimeout)
+	defer cancel()
+	index, err := readIndex(request)
+	if err != nil {
+		return err
+	}
+
+	// This wait has no timeout, because a later read index would be no easier to reach.
+	return n.files.Wait(ctx, index)
+}

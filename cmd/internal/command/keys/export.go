@@ -2,12 +2,15 @@ package keys
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -27,9 +30,12 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"write are never removed.\n\n" +
 			"Export again after each rotation, or use --follow to keep running and replace a file whenever\n" +
 			"the active key changes. --follow watches the node's published files, or polls every five seconds\n" +
-			"if it cannot read them. Use --exec to notify the signing process.\n\n" +
+			"if it cannot read them. It also restores a file that was removed or emptied. Use --exec to\n" +
+			"notify the signing process.\n\n" +
 			"Before returning a key, the cluster records who exported it, where and when.\n" +
-			"\"cpctl key get KID\" shows the latest exports. A retry counts as another export.",
+			"\"cpctl key get KID\" shows the latest exports. A retry counts as another export. A node that\n" +
+			"has no leader can only export an active key that it has exported before, and records that in its\n" +
+			"audit log.",
 		Example: "  cpctl key export -t acme --out acme.jwk\n" +
 			"  cpctl key export -t acme --out acme.jwk --follow --exec 'systemctl reload my-signer'\n" +
 			"  cpctl key export --all --out-dir /run/keys --group signers --follow\n" +
@@ -117,7 +123,11 @@ func (f *keyExportFlags) exportOne(ctx context.Context, ref store.Ref) error {
 			}
 		}
 		if f.kid != "" {
-			ref, err = fullKID(ctx, c, ref)
+			keys, _, err := readKeysetToExport(ctx, c, ref.Tenant)
+			if err != nil && !errors.Is(err, store.ErrNotFound) {
+				return err
+			}
+			ref.Name, err = reading.FullID(ref.Name, kidsOf(keys))
 			if err != nil {
 				return err
 			}
@@ -130,26 +140,26 @@ func (f *keyExportFlags) exportAll(ctx context.Context) (err error) {
 	if f.owner.global || f.env.Flags.TenantGiven {
 		return cli.Usagef("--all exports the keys of all tenants and cannot be used with -t or --global")
 	}
-	files := &keyDir{env: f.env, path: f.dir, group: f.to.Group, checked: map[string]checkedFile{}}
+	dir := newKeyDir(f.env, f.dir, f.to.Group)
 	defer func() {
 		if err != nil {
-			files.discard()
+			dir.files.Discard()
 		}
 	}()
-	if err := files.begin(); err != nil {
+	if err := dir.begin(); err != nil {
 		return err
 	}
 	if f.follow {
-		return (&keyFollower{env: f.env, files: files, command: f.command}).run(ctx)
+		return (&keyFollower{env: f.env, files: dir, command: f.command}).run(ctx)
 	}
-	_, err = files.update(ctx, keyChanges{all: true})
+	_, err = dir.update(ctx, keyChanges{all: true})
 	return err
 }
 
 // activeKey returns the ID of the tenant's active key for alg. An empty alg selects the tenant's
 // default algorithm.
 func activeKey(ctx context.Context, c cli.Cluster, tenant, alg string) (kid string, err error) {
-	keys, _, err := readKeyset(ctx, c, tenant, cluster.ReadOptions{})
+	keys, _, err := readKeysetToExport(ctx, c, tenant)
 	if err != nil {
 		return "", suggestOwner(ctx, c, tenant, err)
 	}
@@ -162,11 +172,31 @@ func activeKey(ctx context.Context, c cli.Cluster, tenant, alg string) (kid stri
 		WithHint("add the algorithm with: cpctl tenant update %s --add more_key_algs=%s", tenant, alg)
 }
 
+// leaderTimeout is how long an export waits for a linearizable read of the keys.
+const leaderTimeout = 2 * time.Second
+
+// readKeysetToExport reads a tenant's keys. Without a leader it reads the node's own state, because
+// the node may still be able to repeat an earlier export.
+func readKeysetToExport(ctx context.Context, c cli.Cluster, tenant string) ([]Item, cluster.ReadInfo, error) {
+	soon, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	keys, info, err := readKeyset(soon, c, tenant, cluster.ReadOptions{})
+	if !isTemporary(err) || ctx.Err() != nil {
+		return keys, info, err
+	}
+
+	keys, info, err = readKeyset(ctx, c, tenant, cluster.ReadOptions{Stale: true})
+	if errors.Is(err, store.ErrNotFound) { // only the leader can tell that the keys do not exist
+		return readKeyset(ctx, c, tenant, cluster.ReadOptions{})
+	}
+	return keys, info, err
+}
+
 // keyExport is the JSON output of "key export". It does not include the key.
 type keyExport struct {
 	Tenant string `json:"tenant"`
 	KID    string `json:"kid"`
-	Index  uint64 `json:"index"` // index of the log entry that records the export
+	Index  uint64 `json:"index"` // index of the log entry that records the export; 0 if it was repeated without a leader
 	Out    string `json:"out"`   // the file, or fd:N
 }
 

@@ -43,7 +43,7 @@ func TestExportRequestsStatusOnlyWhenAllKeysAreDue(t *testing.T) {
 		Getenv: func(name string) string { return vars[name] },
 		Dial:   func(rpc.Options) cli.Cluster { return c },
 	}
-	dir := &keyDir{env: env, path: t.TempDir()}
+	dir := newKeyDir(env, t.TempDir(), 0)
 	check := func(changed keyChanges, statuses int) {
 		t.Helper()
 		if _, err := dir.update(t.Context(), changed); err != nil {

@@ -14,7 +14,7 @@ type keyWatch struct{}
 
 func newKeyWatch(*cli.Env, string) keyWatch { return keyWatch{} }
 
-func (keyWatch) wait(ctx context.Context, _ bool) keyChanges {
+func (keyWatch) wait(ctx context.Context, _ func() bool) keyChanges {
 	sleep(ctx, pollInterval)
 	return keyChanges{all: true}
 }

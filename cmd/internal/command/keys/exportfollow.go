@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"slices"
 	"time"
 
@@ -14,8 +16,8 @@ import (
 )
 
 const (
-	// pollInterval is the poll interval when the node's published files cannot be watched, and the
-	// delay before a retry.
+	// pollInterval is the poll interval when the node's published files cannot be watched, the
+	// delay before a retry, and the delay between checks of the exported files.
 	pollInterval = 5 * time.Second
 
 	// execTimeout limits how long the --exec command may run.
@@ -26,6 +28,9 @@ const (
 type keyFiles interface {
 	// update exports the changed keys and reports whether any file was written or removed.
 	update(ctx context.Context, changed keyChanges) (modified bool, err error)
+
+	// damaged reports whether an exported file was removed or emptied. It does not contact the node.
+	damaged() bool
 
 	// isFatal reports whether an error from update should stop the command.
 	isFatal(err error) bool
@@ -96,7 +101,7 @@ func (f *keyFollower) run(ctx context.Context) error {
 		if f.running != nil {
 			until = f.ended
 		}
-		changed = watch.wait(until, err != nil)
+		changed = watch.wait(until, func() bool { return err != nil || f.files.damaged() })
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -188,14 +193,22 @@ type keyFile struct {
 func (f *keyFile) tenant() string         { return f.owner }
 func (f *keyFile) isFatal(err error) bool { return f.written == "" || !isTemporary(err) }
 func (f *keyFile) staleMessage() string {
+	if f.damaged() {
+		return f.to.Path + " is missing or empty"
+	}
 	return fmt.Sprintf("%s still has key %s", f.to.Path, f.written)
+}
+
+func (f *keyFile) damaged() bool {
+	st, err := os.Lstat(f.to.Path)
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && st.Size() == 0)
 }
 
 // update exports the active key unless the file already holds it.
 func (f *keyFile) update(ctx context.Context, _ keyChanges) (modified bool, err error) {
 	err = f.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		kid, err := activeKey(ctx, c, f.owner, f.alg)
-		if err != nil || kid == f.written {
+		if err != nil || (kid == f.written && !f.damaged()) {
 			return err
 		}
 		if err := exportToFile(ctx, f.env, c, cluster.ExportRequest{Tenant: f.owner, KID: kid}, f.to); err != nil {

@@ -54,24 +54,27 @@ func (w *keyWatch) open() {
 	}
 }
 
-// wait blocks until keys may have changed. If retry is set or the published files cannot be read, it
-// returns after pollInterval even if nothing has changed.
-func (w *keyWatch) wait(ctx context.Context, retry bool) keyChanges {
+// wait blocks until keys may have changed, or until due, which it calls every pollInterval, returns
+// true. If the published files cannot be read, it always returns after pollInterval.
+func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
+	interval := cmp.Or(w.env.FollowLook, pollInterval)
 	if w.files == nil {
-		sleep(ctx, cmp.Or(w.env.FollowLook, pollInterval))
+		sleep(ctx, interval)
 		w.open()
 		return keyChanges{all: true}
 	}
 
+	nextCheck := time.Now().Add(interval) // other changes must not postpone it
 	for ctx.Err() == nil {
-		soon, cancel := context.WithTimeout(ctx, pollInterval)
+		soon, cancel := context.WithDeadline(ctx, nextCheck)
 		_, err := w.files.Changed(soon, w.seen)
 		over := soon.Err() != nil
 		cancel()
-		if over && !errors.Is(err, published.ErrNotReady) { // nothing has changed
-			if retry {
+		if over && !errors.Is(err, published.ErrNotReady) {
+			if due() {
 				break
 			}
+			nextCheck = time.Now().Add(interval)
 			continue
 		}
 

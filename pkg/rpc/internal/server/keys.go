@@ -2,11 +2,15 @@ package server
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/parallel"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -20,6 +24,11 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 	}
 
 	r, err := onLeader(ctx, s, by, "Peer.Export", (*Server).exportHere, a)
+	if errors.Is(err, store.ErrUnavailable) {
+		if kid, ok := s.repeatableExport(by, a); ok {
+			r, err = cluster.ExportRecord{KID: kid}, nil
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -34,6 +43,45 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 
 	s.log.Warn("exported a private key", "tenant", a.Tenant, "kid", r.KID, "actor", by.String(), "index", r.Index)
 	return &cluster.ExportAnswer{Tenant: a.Tenant, KID: r.KID, Index: r.Index, Key: key}, nil
+}
+
+// leaderlessExportDelay is how long a node must have been without a leader before it repeats an
+// export. After an ordinary election or restart, the export waits and is recorded as usual.
+const leaderlessExportDelay = 2 * time.Second
+
+// repeatableExport returns the ID of the requested key if this node may export it without a log
+// entry: the node has no leader, the key is active, and the cluster has already recorded an export of
+// the key through this node. A machine that keeps its exported keys in memory can then sign again
+// after a reboot during an outage. The audit log still records the call.
+func (s *Server) repeatableExport(by Caller, a cluster.ExportRequest) (kid string, ok bool) {
+	leaderless := s.node.SinceContact()
+	if leaderless < 0 {
+		leaderless = time.Since(s.started)
+	}
+	if _, known := s.node.Leader(); known || leaderless < leaderlessExportDelay {
+		return "", false
+	}
+	if s.node.Readable() != nil || access.Check(by.Actor, access.Export, a.Tenant) != nil {
+		return "", false
+	}
+
+	img := s.node.Image()
+	keysetDoc := img.Get(store.KeysetPath(a.Tenant))
+	var exports mutation.Exports
+	if keysetDoc == nil || !img.System(applier.ExportsPath(a.Tenant), &exports) {
+		return "", false
+	}
+	keyset, err := store.Stored[store.Keyset](keysetDoc)
+	if err != nil {
+		return "", false
+	}
+	key, err := applier.Exportable(keyset, a.KID)
+	if err != nil || key.State != store.KeyActive {
+		return "", false
+	}
+
+	exportedHere := func(e mutation.Exported) bool { return e.KID == key.KID && e.Node == s.node.Name() }
+	return key.KID, slices.ContainsFunc(exports.Last, exportedHere)
 }
 
 // exportHere records that this node, or the node that forwarded the call, exports a key.

@@ -31,6 +31,8 @@ type Server struct {
 	log   *slog.Logger
 	peers *peers
 
+	started time.Time
+
 	socket    net.Listener
 	record    auditRecord
 	followed  followedLogs
@@ -65,6 +67,7 @@ func New(node Node, log *slog.Logger) (*Server, error) {
 		node:         node,
 		log:          log,
 		peers:        newPeers(node),
+		started:      time.Now(),
 		newcomers:    newNewcomers(),
 		secrets:      secretcheck.New(),
 		callers:      quota.NewCallers(),

@@ -1,4 +1,4 @@
-package keys
+package keydir
 
 import (
 	"crypto/sha256"
@@ -11,12 +11,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recordName is the name of the file that lists the files written by "key export --all". The command
-// never touches unlisted files. Each line has the form "acme.jwk cluster/ID". Earlier versions wrote
+// recordName is the name of the file that lists the key files that cpctl has written. Unlisted
+// files are never touched. Each line has the form "acme.jwk cluster/ID". Earlier versions wrote
 // only the file name, and they ignore words that contain a slash.
 const recordName = ".cpctl-keys"
 
@@ -24,10 +23,10 @@ const recordName = ".cpctl-keys"
 // earlier version wrote it.
 type keyRecord map[string]string
 
-func (d *keyDir) readRecord() (keyRecord, error) {
+func (d *Dir) readRecord() (keyRecord, error) {
 	b, err := os.ReadFile(d.file(recordName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Usagef("--out-dir: %s", cli.FileReason(d.file(recordName), err))
+		return nil, unusable(d.file(recordName), err)
 	}
 
 	record := keyRecord{}
@@ -48,7 +47,7 @@ const unknownCluster = "unknown"
 // cluster ID. Those versions exported only one cluster into a directory. The entries are assigned to
 // the current cluster, unless some file must have come from another cluster and no file holds a key
 // of the current cluster.
-func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys map[string][]Item) keyRecord {
+func (d *Dir) assignUnmarked(record keyRecord, wanted map[string]Key, keys map[string][]Key) keyRecord {
 	var unmarked []string
 	for name, from := range record {
 		if from == "" {
@@ -75,10 +74,10 @@ func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys m
 	return assigned
 }
 
-// ownFiles returns the sorted names of the recorded files that the command may replace or remove.
+// ownFiles returns the sorted names of the recorded files that a Dir may replace or remove.
 // keys holds the cluster's keys by tenant. A file from another cluster is included only if this
 // cluster has the same key, as it does after "restore --offline".
-func (d *keyDir) ownFiles(record keyRecord, keys map[string][]Item) (own []string) {
+func (d *Dir) ownFiles(record keyRecord, keys map[string][]Key) (own []string) {
 	for name, from := range record {
 		if from == d.clusterID || d.hasKeyOf(name, keys) {
 			own = append(own, name)
@@ -90,7 +89,7 @@ func (d *keyDir) ownFiles(record keyRecord, keys map[string][]Item) (own []strin
 
 // hasKeyOf reports whether a file has one of the keys of its tenant, in any state. It compares
 // thumbprints, because different imported keys can have the same kid.
-func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
+func (d *Dir) hasKeyOf(name string, keys map[string][]Key) bool {
 	b, err := d.readKeyFile(name)
 	defer clear(b)
 	if err != nil {
@@ -102,7 +101,7 @@ func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
 	}
 
 	tenant, _, _ := strings.Cut(name, ".")
-	return slices.ContainsFunc(keys[tenant], func(k Item) bool {
+	return slices.ContainsFunc(keys[tenant], func(k Key) bool {
 		if k.State == store.KeyRevoked { // its public part is gone, but a generated kid equals the thumbprint
 			return k.KID == thumbprint
 		}
@@ -112,7 +111,7 @@ func (d *keyDir) hasKeyOf(name string, keys map[string][]Item) bool {
 }
 
 // readKeyFile reads a file in the directory. It rejects anything but a small regular file.
-func (d *keyDir) readKeyFile(name string) ([]byte, error) {
+func (d *Dir) readKeyFile(name string) ([]byte, error) {
 	st, err := os.Lstat(d.file(name))
 	if err != nil {
 		return nil, err
@@ -125,7 +124,7 @@ func (d *keyDir) readKeyFile(name string) ([]byte, error) {
 
 // setAside renames a file of another cluster whose name this cluster needs. The new name depends on
 // the content, so it never replaces a different key. It does not end in .jwk, so signers ignore it.
-func (d *keyDir) setAside(name string) error {
+func (d *Dir) setAside(name string) error {
 	b, err := d.readKeyFile(name)
 	defer clear(b)
 	sum := sha256.Sum256(b)
@@ -134,17 +133,17 @@ func (d *keyDir) setAside(name string) error {
 		err = os.Rename(d.file(name), aside)
 	}
 	if err != nil {
-		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", cli.FileReason(d.file(name), err)).
-			WithHint("remove the file, or use another --out-dir")
+		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", unusable(d.file(name), err)).
+			WithHint("remove the file, or use another %s", d.Flag)
 	}
 
-	d.env.Note("%s came from another cluster and is kept as %s; remove it when it is no longer needed", d.file(name), aside)
+	d.note("%s came from another cluster and is kept as %s; remove it when it is no longer needed", d.file(name), aside)
 	return nil
 }
 
 // nextRecord returns a new record that assigns the files in kept to this cluster. Entries of other
 // clusters are retained as long as their files exist.
-func (d *keyDir) nextRecord(record keyRecord, kept []string) keyRecord {
+func (d *Dir) nextRecord(record keyRecord, kept []string) keyRecord {
 	next := keyRecord{}
 	for name, from := range record {
 		if from == d.clusterID {
@@ -161,7 +160,7 @@ func (d *keyDir) nextRecord(record keyRecord, kept []string) keyRecord {
 }
 
 // saveRecord writes the next record if it differs from the old one.
-func (d *keyDir) saveRecord(old, next keyRecord) error {
+func (d *Dir) saveRecord(old, next keyRecord) error {
 	if maps.Equal(old, next) {
 		return nil
 	}
@@ -170,12 +169,9 @@ func (d *keyDir) saveRecord(old, next keyRecord) error {
 	for _, name := range slices.Sorted(maps.Keys(next)) {
 		b = fmt.Appendf(b, "%s cluster/%s\n", name, next[name])
 	}
-	err := cli.SaveFile(d.file(recordName), b)
-	if err == nil {
-		err = os.Chmod(d.file(recordName), 0o644) // a different user may run the next export
-	}
-	if err != nil {
-		return cli.Usagef("--out-dir: %s", cli.FileReason(d.path, err))
+	share := func(path string) error { return os.Chmod(path, 0o644) } // a different user may run the next export
+	if err := d.replace(recordName, b, share); err != nil {
+		return unusable(d.Path, err)
 	}
 	return nil
 }

@@ -1,0 +1,273 @@
+// Package keydir maintains a directory of active private signing keys, for "key export --all" and
+// for mirrors. Each key is a private JWK in its own file: acme.jwk for a tenant's default algorithm
+// and, for example, acme.ES256.jwk for an additional one.
+//
+// The package decides which files must be written or removed. The caller obtains the private keys:
+// it passes the public keys to [Dir.Prepare], and then writes the files that are reported missing.
+// The directory may be shared with other programs and clusters, so a record lists the files that
+// belong to each cluster, and no other file is removed or overwritten.
+package keydir
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/savefile"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// tempPrefix starts the names of files that are being written.
+const tempPrefix = ".cpctl-tmp-"
+
+// Dir is a directory of keys. It is not safe for concurrent use.
+type Dir struct {
+	Path string
+
+	// Group is the ID of the group that may read the files, or 0 for none.
+	Group int
+
+	// Flag is the command-line flag that sets Path, for hints.
+	Flag string
+
+	// Note reports that a file was removed or renamed. It may be nil.
+	Note func(format string, args ...any)
+
+	created   bool                   // whether Create created the directory
+	clusterID string                 // cluster of the latest call of Prepare
+	expected  map[string]Key         // the key that each file should hold, by name
+	checked   map[string]checkedFile // files known to hold the expected key, by name
+}
+
+// Key is the public part of a signing key.
+type Key struct {
+	Tenant, KID, Alg, State string
+	PublicJWK               json.RawMessage
+	ActivatedAt             store.Time
+}
+
+// KeysOf returns the keys of a keyset, in the order that [State] requires.
+func KeysOf(set *store.Keyset) (keys []Key) {
+	for _, k := range set.All() {
+		keys = append(keys, Key{set.Tenant, k.KID, k.Alg, k.State, k.PublicJWK, k.ActivatedAt})
+	}
+	return keys
+}
+
+// State is the input of [Dir.Prepare].
+type State struct {
+	ClusterID string
+
+	// Keys has each tenant's keys in all states, with those of the default algorithm first.
+	Keys map[string][]Key
+
+	// Complete means that tenants that are not in Keys have no keys. Otherwise their files are left
+	// alone, and a deleted tenant needs an empty entry.
+	Complete bool
+}
+
+// covers reports whether the state has the keys of the tenant that a file belongs to.
+func (s State) covers(name string) bool {
+	tenant, _, _ := strings.Cut(name, ".")
+	_, listed := s.Keys[tenant]
+	return s.Complete || listed
+}
+
+// File is the file of an active key.
+type File struct {
+	Name string
+	Key  Key
+
+	// Err explains why a blocked file cannot be written.
+	Err error
+}
+
+// Plan is the result of [Dir.Prepare].
+type Plan struct {
+	// Missing are the files that the caller must write, sorted by name.
+	Missing []File
+
+	// Blocked are the files whose names are taken by somebody else's files.
+	Blocked []File
+
+	// Modified reports whether Prepare has removed or renamed a file. It is valid after an error too.
+	Modified bool
+
+	// Foreign is the number of files from other clusters.
+	Foreign int
+}
+
+// UnusableError reports that the directory or its record cannot be read or written.
+type UnusableError struct {
+	Path string
+	Err  error
+}
+
+func (e *UnusableError) Error() string { return fmt.Sprintf("%s: %v", e.Path, e.Err) }
+func (e *UnusableError) Unwrap() error { return e.Err }
+
+func unusable(path string, err error) error {
+	if at, ok := errors.AsType[*fs.PathError](err); ok {
+		err = at.Err
+	}
+	return &UnusableError{path, err}
+}
+
+func (d *Dir) note(format string, args ...any) {
+	if d.Note != nil {
+		d.Note(format, args...)
+	}
+}
+
+// Create creates the directory if it does not exist.
+func (d *Dir) Create() error {
+	if err := savefile.CheckOutput(d.Path); err != nil {
+		return unusable(d.Path, err)
+	}
+
+	err := os.Mkdir(d.Path, 0o700)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	d.created = err == nil
+	if err == nil && d.Group != 0 {
+		err = errors.Join(os.Chown(d.Path, -1, d.Group), os.Chmod(d.Path, 0o750))
+	}
+	if err != nil {
+		return unusable(d.Path, err)
+	}
+	return nil
+}
+
+// Discard removes the directory if Create created it and it contains no keys.
+func (d *Dir) Discard() {
+	left, err := os.ReadDir(d.Path)
+	others := slices.ContainsFunc(left, func(file fs.DirEntry) bool { return file.Name() != recordName })
+	if d.created && err == nil && !others {
+		os.Remove(d.file(recordName))
+		os.Remove(d.Path)
+	}
+}
+
+// Prepare removes the files of keys that may no longer sign, and returns the files to write. It
+// records those files first, so that a later run can always remove them. If the directory has been
+// removed, Prepare creates it again.
+func (d *Dir) Prepare(s State) (plan Plan, err error) {
+	if d.checked == nil {
+		d.expected, d.checked = map[string]Key{}, map[string]checkedFile{}
+	}
+	d.clusterID = s.ClusterID
+	if err := d.Create(); err != nil {
+		return plan, err
+	}
+	stored, err := d.readRecord()
+	if err != nil {
+		return plan, err
+	}
+
+	wanted := fileNames(s.Keys)
+	record := d.assignUnmarked(stored, wanted, s.Keys)
+	own := d.ownFiles(record, s.Keys)
+	kept, err := d.clean(own, wanted, s)
+	if err != nil {
+		return plan, err
+	}
+	plan.Modified = len(kept) < len(own)
+
+	maps.DeleteFunc(d.expected, func(name string, _ Key) bool { return s.covers(name) })
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		file := File{Name: name, Key: wanted[name]}
+		if !d.holdsKey(name, file.Key) {
+			if _, err := os.Lstat(d.file(name)); err == nil && !slices.Contains(kept, name) {
+				if file.Err = d.vacate(name, record); file.Err != nil {
+					plan.Blocked = append(plan.Blocked, file)
+					continue
+				}
+				plan.Modified = true
+			}
+			plan.Missing = append(plan.Missing, file)
+		}
+		kept = append(kept, name)
+		d.expected[name] = file.Key
+	}
+
+	next := d.nextRecord(record, kept)
+	for _, from := range next {
+		if from != d.clusterID {
+			plan.Foreign++
+		}
+	}
+	return plan, d.saveRecord(stored, next)
+}
+
+// clean removes the files in own whose keys may no longer sign, and returns the remaining names.
+func (d *Dir) clean(own []string, wanted map[string]Key, s State) (kept []string, err error) {
+	for _, name := range own {
+		tenant, _, _ := strings.Cut(name, ".")
+		if !s.covers(name) || d.mayStay(name, wanted, s.Keys[tenant]) {
+			kept = append(kept, name)
+			continue
+		}
+		if err := d.remove(name); err != nil {
+			return nil, err
+		}
+	}
+	return kept, nil
+}
+
+// vacate frees a name that is taken by a file of another cluster. It refuses to touch a file that is
+// not in the record.
+func (d *Dir) vacate(name string, record keyRecord) error {
+	if _, recorded := record[name]; !recorded {
+		return store.Errorf(store.CodeExists, "%s contains a different key and was not written by this command", d.file(name)).
+			WithHint("remove the file, or use another %s", d.Flag)
+	}
+	return d.setAside(name)
+}
+
+// Write atomically writes one of the files in [Plan.Missing]. jwk must be the file's private key.
+func (d *Dir) Write(file File, jwk []byte) error {
+	if !isPrivatePart(jwk, file.Key) {
+		return fmt.Errorf("write %s: the private key does not match key %q", d.file(file.Name), file.Key.KID)
+	}
+	return d.replace(file.Name, jwk, d.share)
+}
+
+// Damaged returns the sorted tenants that have a file that does not hold the key that the latest
+// [Dir.Prepare] expected, for example because it was removed or emptied. An unchanged file costs one
+// system call.
+func (d *Dir) Damaged() (tenants []string) {
+	for name, key := range d.expected {
+		if !d.holdsKey(name, key) {
+			tenants = append(tenants, key.Tenant)
+		}
+	}
+	slices.Sort(tenants)
+	return slices.Compact(tenants)
+}
+
+// RemoveAll removes all key files of a cluster, including those that an earlier process wrote or
+// left incomplete, and syncs the directory.
+func (d *Dir) RemoveAll(clusterID string) error {
+	entries, err := os.ReadDir(d.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		clear(d.expected)
+		return nil
+	}
+	if err != nil {
+		return unusable(d.Path, err)
+	}
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), tempPrefix) {
+			err = errors.Join(err, os.Remove(d.file(e.Name())))
+		}
+	}
+
+	_, prepareErr := d.Prepare(State{ClusterID: clusterID, Complete: true})
+	return errors.Join(err, prepareErr, savefile.SyncDir(d.Path))
+}

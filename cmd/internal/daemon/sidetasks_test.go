@@ -32,7 +32,7 @@ func TestASideTaskHidesNoReasonOfTheNode(t *testing.T) {
 	} {
 		if got := tt.tasks.report(tt.node).Reason; got != tt.want {
 			t.Errorf("a node with the reason %q, degraded %t, and the side task %q: %q, want %q",
-				tt.node.Reason, tt.node.Degraded, tt.tasks.fault(), got, tt.want)
+				tt.node.Reason, tt.node.Degraded, tt.tasks.failingTask(), got, tt.want)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func showLive(ctx context.Context, e *cli.Env) error {
 	}
 
 	doc := writing.Document("cluster_health", map[string]bool{"live": true})
-	return e.View(doc, "node/"+address, func() error { return e.Line("the node is live") })
+	return e.View(doc, "node/"+address, func() error { return e.Line("the node lives") })
 }
 
 // runClusterHealth checks that a write would succeed. If canLose is not nil, it also checks that the

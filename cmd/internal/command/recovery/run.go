@@ -143,7 +143,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 	result := "recovered"
 	if r.Resumed {
-		result = "recovered: finished an interrupted recovery"
+		result = "recovered: what an earlier run had begun is finished"
 	}
 	if err := e.Line(fmt.Sprintf("cluster/%s %s", r.ClusterID, result)); err != nil {
 		return err

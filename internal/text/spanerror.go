@@ -9,5 +9,5 @@ type SpanError struct {
 }
 
 func (e *SpanError) Error() string {
-	return fmt.Sprintf("cannot read %q as a duration; write %s", e.Input, e.Suggestion)
+	return fmt.Sprintf("invalid duration %q; write %s", e.Input, e.Suggestion)
 }

@@ -16,17 +16,20 @@ func ExactArgs(names ...string) cobra.PositionalArgs {
 			return err
 		}
 		if len(args) > len(names) {
-			return unexpected(cmd, args[len(names)])
+			return unexpectedArg(cmd, args[len(names)])
 		}
 		return nil
 	}
 }
 
-// unexpected returns the error for an argument too many. It may be the tenant.
-func unexpected(cmd *cobra.Command, arg string) error {
+// unexpectedArg returns the error for an extra argument. If the argument could be a tenant slug,
+// the hint suggests -t.
+func unexpectedArg(cmd *cobra.Command, arg string) error {
 	err := Usagef("unexpected argument %q", arg)
-	if parent := cmd.Parent(); parent != nil && slices.Contains([]string{"client", "scope", "key"}, parent.Name()) && store.CheckSlug(arg) == nil {
-		return err.WithHint("is it the tenant? -t %s; see: %s --help", arg, cmd.CommandPath())
+	parent := cmd.Parent()
+	takesTenant := parent != nil && slices.Contains([]string{"client", "scope", "key"}, parent.Name())
+	if takesTenant && store.CheckSlug(arg) == nil {
+		return err.WithHint("to select a tenant, use -t %s; see: %s --help", arg, cmd.CommandPath())
 	}
 	return err.WithHint("see: %s --help", cmd.CommandPath())
 }
@@ -40,14 +43,14 @@ func SeveralArgs(name string) cobra.PositionalArgs {
 func AtMostArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) > n {
-			return unexpected(cmd, args[n])
+			return unexpectedArg(cmd, args[n])
 		}
 		return AtLeastArgs(cmd, args)
 	}
 }
 
-// AtLeastArgs requires the named arguments and allows more. It refuses empty arguments,
-// which are probably unset variables and are never names.
+// AtLeastArgs requires the named arguments and allows more. It rejects empty arguments, which
+// usually come from unset shell variables.
 func AtLeastArgs(cmd *cobra.Command, args []string, names ...string) error {
 	for i, name := range names {
 		if i >= len(args) {
@@ -64,10 +67,10 @@ func AtLeastArgs(cmd *cobra.Command, args []string, names ...string) error {
 	return nil
 }
 
-// FilesByFlag allows no arguments, and shows how the files that were probably meant are given.
+// FilesByFlag rejects all arguments. Its hint repeats the command line with -f before each one.
 func FilesByFlag(e *Env) cobra.PositionalArgs { return argsByFlag(e, "-f") }
 
-// DirByFlag is FilesByFlag for a command that writes files.
+// DirByFlag is like [FilesByFlag], but suggests --out.
 func DirByFlag(e *Env) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if cmd.Flags().Changed("out") {
@@ -86,15 +89,16 @@ func argsByFlag(e *Env, flag string) cobra.PositionalArgs {
 	}
 }
 
-// NotName returns the error for what stands in the place of a name, such as a file, and is given by a flag.
+// NotName returns the error for an argument that should have been passed with a flag instead of as
+// a name. what describes the argument, such as "a file".
 func (e *Env) NotName(cmd *cobra.Command, word, what, flag string) error {
-	return Usagef("%q is %s and not a name", word, what).WithHint("did you mean: %s", e.withFlag(cmd, flag, []string{word}))
+	return Usagef("%q is %s, not a name", word, what).WithHint("did you mean: %s", e.withFlag(cmd, flag, []string{word}))
 }
 
-// withFlag returns the command line with a flag before some of its arguments.
+// withFlag returns the command line with flag inserted before each argument listed in files.
 func (e *Env) withFlag(cmd *cobra.Command, flag string, files []string) string {
 	words := []string{"cpctl"}
-	at := argumentsIn(cmd, e.Args)[strings.Count(cmd.CommandPath(), " "):] // without the names of the commands
+	at := argumentsIn(cmd, e.Args)[strings.Count(cmd.CommandPath(), " "):] // skip the command names
 	for i, word := range e.Args {
 		if word == "--" {
 			continue
@@ -107,16 +111,16 @@ func (e *Env) withFlag(cmd *cobra.Command, flag string, files []string) string {
 	return strings.Join(words, " ")
 }
 
-// otherNames are what other programs call a command.
-var otherNames = map[string][]string{
+// commandAliases lists the names that other CLIs use for the same commands.
+var commandAliases = map[string][]string{
 	"delete": {"rm", "remove", "del"},
 	"remove": {"rm", "delete", "del"},
 	"get":    {"show", "describe"},
 	"show":   {"get", "describe"},
 }
 
-// Group makes a command that only has subcommands. Alone it prints its help, and an
-// unknown subcommand is an error with a suggestion.
+// Group sets up cmd as a parent of subcommands. Without arguments it prints its help. An unknown
+// subcommand is an error with a suggestion.
 func Group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
@@ -126,21 +130,21 @@ func Group(cmd *cobra.Command, verbs ...*cobra.Command) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	for _, verb := range verbs {
-		verb.Aliases = append(verb.Aliases, otherNames[verb.Name()]...)
+		verb.Aliases = append(verb.Aliases, commandAliases[verb.Name()]...)
 	}
 	cmd.AddCommand(verbs...)
 	return cmd
 }
 
-// neverGuessed are the commands and flags that delete, revoke or replace. No suggestion names
-// them: who mistypes "undelete" must not be led to "delete".
-var neverGuessed = []string{"undo",
+// neverSuggested lists the destructive commands and flags. They are excluded from suggestions, so
+// that a user who types "undelete" is not pointed to "delete".
+var neverSuggested = []string{"undo",
 	"delete", "leave", "logout", "recover", "rekey", "remove", "restore", "revoke", "rotate-ca", "run",
 	"emergency", "force", "prune", "prune-tenants", "replace", "retire", "yes",
 }
 
-// guess returns the word that was probably meant, or "". A word of which every letter would
-// change is none.
+// guess returns the entry of words that is most similar to word, or "". A very short word must
+// share at least one letter with the result.
 func guess(word string, words []string) string {
 	near := store.Suggest(word, words)
 	if len(word) < 3 && !strings.ContainsAny(near, word) {
@@ -149,8 +153,8 @@ func guess(word string, words []string) string {
 	return near
 }
 
-// UnknownCommand is the function UnknownCommand for the words of this command line. If only
-// their order is wrong, the hint has them in the right one.
+// UnknownCommand is like the function [UnknownCommand], but also examines the command line. If the
+// words are only in the wrong order, the hint shows the corrected command.
 func (e *Env) UnknownCommand(cmd *cobra.Command, word string) error {
 	if line := applyInstead(cmd.Root(), e.Args); line != "" {
 		return Usagef("unknown command %q for %q", word, cmd.Root().Name()).WithHint("did you mean: %s", line)
@@ -167,8 +171,8 @@ func (e *Env) UnknownCommand(cmd *cobra.Command, word string) error {
 		WithHint("the noun comes first: cpctl %s", strings.Join(words, " "))
 }
 
-// applyInstead returns "cpctl apply -f web.yaml" for "create web.yaml" and "create -f web.yaml",
-// "" for another command line.
+// applyInstead returns "cpctl apply -f web.yaml" for "create web.yaml" and "create -f web.yaml". It
+// returns "" for other command lines.
 func applyInstead(root *cobra.Command, words []string) string {
 	at := argumentsIn(root, words)
 	if len(at) < 2 || !slices.Contains([]string{"create", "update", "replace"}, words[at[0]]) || !IsManifestName(words[at[1]]) {
@@ -188,8 +192,8 @@ func applyInstead(root *cobra.Command, words []string) string {
 	return line
 }
 
-// nounFirst returns a command line such as "get client web" as "client get web", nil if it is
-// none of that kind. The noun may be that of a full name: "get client/web".
+// nounFirst reorders a command line such as "get client web" or "get client/web" to "client get
+// web". It returns nil if the command line does not have that form.
 func nounFirst(root *cobra.Command, words []string) []string {
 	at := argumentsIn(root, words)
 	if len(at) < 2 || Subcommand(root, words[at[0]]) != nil {
@@ -223,7 +227,7 @@ func nounFirst(root *cobra.Command, words []string) []string {
 func UnknownCommand(cmd *cobra.Command, word string) error {
 	var words []string
 	for _, c := range cmd.Commands() {
-		if (c.IsAvailableCommand() || c.Name() == "help") && !slices.Contains(neverGuessed, c.Name()) {
+		if (c.IsAvailableCommand() || c.Name() == "help") && !slices.Contains(neverSuggested, c.Name()) {
 			words = append(append(words, c.Name()), c.Aliases...)
 		}
 	}
@@ -247,7 +251,7 @@ func UnknownCommand(cmd *cobra.Command, word string) error {
 	return err.WithHint("see: %s --help", cmd.CommandPath())
 }
 
-// suggestedFor returns the path of the command that says that it is meant by a word, "" if none does.
+// suggestedFor returns the path of the command whose SuggestFor field contains word, or "".
 func suggestedFor(cmd *cobra.Command, word string) string {
 	for _, c := range cmd.Commands() {
 		if slices.Contains(c.SuggestFor, word) {
@@ -282,5 +286,5 @@ func Subcommand(at *cobra.Command, word string) *cobra.Command {
 	return nil
 }
 
-// ManyNames is more than fits into a command line.
+// ManyNames is an argument limit that is higher than any command line can reach.
 const ManyNames = 1 << 20

@@ -14,22 +14,22 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// place is the cluster that commands talk to.
-type place struct {
-	name     string // of the context, or the address for people
-	context  bool   // it is a context
-	variable string // of the environment, if one decides
-	tenant   string // of the objects, if a variable decides
+// clusterTarget describes the cluster that a command connects to.
+type clusterTarget struct {
+	name     string // context name, or a description of the address
+	context  bool   // name is a context name
+	variable string // environment variable that selected the cluster, if any
+	tenant   string // describes the tenant if an environment variable selected it
 }
 
-// clusterPlace returns the cluster that commands talk to.
-func (e *Env) clusterPlace() (place, error) {
+// targetCluster returns the cluster that the command connects to.
+func (e *Env) targetCluster() (clusterTarget, error) {
 	_, s, err := e.serverList()
 	if err != nil {
-		return place{}, err
+		return clusterTarget{}, err
 	}
 
-	p := place{name: s.Value, context: s.Source == FromContext}
+	p := clusterTarget{name: s.Value, context: s.Source == FromContext}
 	switch {
 	case p.context:
 		p.name = s.From
@@ -39,21 +39,21 @@ func (e *Env) clusterPlace() (place, error) {
 	case s.From == "--data-dir", s.From == EnvVariable("data-dir"):
 		dir, err := e.DataDir()
 		if err != nil {
-			return place{}, err
+			return clusterTarget{}, err
 		}
 		p.name = "the node in " + dir
 	}
 	if s.Source == FromEnvironment {
 		p.variable = s.From
 	}
-	if t := e.GivenFlag("tenant"); e.tenantAsked && t.Source == FromEnvironment {
+	if t := e.GivenFlag("tenant"); e.tenantUsed && t.Source == FromEnvironment {
 		p.tenant = "tenant " + t.Value + " from " + t.From
 	}
 	return p, nil
 }
 
-// text returns the place with the number of its nodes, if that is known and not 0.
-func (p place) text(nodes int) string {
+// text formats the target for display. nodes is the cluster size, or 0 if unknown.
+func (p clusterTarget) text(nodes int) string {
 	var more []string
 	switch {
 	case nodes > 0 && p.context:
@@ -74,14 +74,15 @@ func (p place) text(nodes int) string {
 	return p.name + " (" + strings.Join(more, ", ") + ")"
 }
 
-// ClusterName names the cluster that commands talk to, for people: "production (3 nodes)" for
-// a context, otherwise the local node or the given address. A variable that decides is named
-// as well. c may be nil; then the method connects first. The cluster is asked once.
+// ClusterName returns a display name for the target cluster: "production (3 nodes)" for a context,
+// otherwise the local node or the given address. It also mentions the environment variable that
+// selected the cluster, if any. If c is nil, ClusterName opens its own connection. The result is
+// cached.
 func (e *Env) ClusterName(ctx context.Context, c Cluster) (string, error) {
 	if e.clusterName != "" {
 		return e.clusterName, nil
 	}
-	p, err := e.clusterPlace()
+	p, err := e.targetCluster()
 	if err != nil {
 		return "", err
 	}
@@ -89,16 +90,16 @@ func (e *Env) ClusterName(ctx context.Context, c Cluster) (string, error) {
 	return e.clusterName, nil
 }
 
-// maxCount is the longest time to wait for the number of nodes. Members that are down do not
-// delay it, only a cluster without a leader or without a node that answers.
-const maxCount = 2 * time.Second
+// countNodesTimeout limits the request for the cluster size. The request is slow only if there is
+// no leader or no node responds.
+const countNodesTimeout = 2 * time.Second
 
-// countNodes returns the number of members, or 0 if the cluster does not tell. Callers who are
-// bound to a tenant may not know it; asking would leave a refusal in the audit log.
+// countNodes returns the number of members, or 0 if it is unavailable. It sends no request for
+// tenant-bound callers, because the request would be denied and show up in the audit log.
 func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 	o, err := e.ClientOptions()
 	if err != nil {
-		return 0 // the command itself will report it
+		return 0 // the command reports this error itself
 	}
 	if o.Credentials != nil {
 		if h, err := HolderOf(o.Credentials.CertPEM); err == nil && h.Tenant != "" {
@@ -111,9 +112,9 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 		c = own
 	}
 
-	wait := maxCount
+	wait := countNodesTimeout
 	if e.Flags.Timeout > 0 {
-		wait = min(wait, time.Duration(e.Flags.Timeout)/4) // the command needs the rest
+		wait = min(wait, time.Duration(e.Flags.Timeout)/4) // leave most of the time for the command
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -124,19 +125,19 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 	return len(r.Members)
 }
 
-// NoteCluster prints a note with the name of the cluster. Commands call it whose output looks
-// the same for every cluster. With JSON the note comes at the end, and only if the command has
-// succeeded: programs read the error from stderr.
+// NoteCluster prints a note with the name of the cluster. It is for commands whose output does not
+// identify the cluster. With JSON output, the note is deferred and printed only on success, because
+// programs parse stderr for the error.
 func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 	if e.Flags.quiet {
-		return nil // and the cluster is not asked
+		return nil // also avoids the request for the cluster size
 	}
 	name, err := e.ClusterName(ctx, c)
 	if err != nil {
 		return err
 	}
 	line := "cluster: " + name
-	if e.unaskedNode() != "" {
+	if e.unusedLocalNode() != "" {
 		line += ", not the node on this machine"
 	}
 	if e.wantsJSON() {
@@ -144,31 +145,30 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 		return nil
 	}
 	e.Note("%s", line)
-	e.placeNoted = true
+	e.clusterNoted = true
 	return nil
 }
 
-// noteUnaskedNode has the command end with a note if it uses a context while a node of another
-// cluster runs on this machine. This happens to people who try something out, so every command
-// prints the note, reads included: a list of production looks like one of the test node. The note
-// is the last line, where people look. Commands that name their context and output for programs
-// go without.
-func (e *Env) noteUnaskedNode() {
-	if e.placeNoted || e.Flags.quiet || e.Flags.Output != FormatTable && e.Flags.Output != FormatWide {
+// noteUnusedLocalNode schedules a final note if the command uses a context while a node of a
+// different cluster is running on this machine. People who experiment with a local node can easily
+// mistake production output for test output, so even read commands print the note. It is omitted
+// with --context and with machine-readable output.
+func (e *Env) noteUnusedLocalNode() {
+	if e.clusterNoted || e.Flags.quiet || (e.Flags.Output != FormatTable && e.Flags.Output != FormatWide) {
 		return
 	}
-	e.placeNoted = true
-	dir := e.unaskedNode()
-	p, err := e.clusterPlace()
+	e.clusterNoted = true
+	dir := e.unusedLocalNode()
+	p, err := e.targetCluster()
 	if dir == "" || err != nil {
 		return
 	}
-	e.lastNote = p.text(0) + " was asked, not the node on this machine; to ask that one: --data-dir " + store.ShellWord(dir)
+	e.lastNote = "used " + p.text(0) + ", not the node on this machine; to use that node, pass --data-dir " + store.ShellWord(dir)
 }
 
-// unaskedNode returns the data directory of the user's node on this machine if it runs, and the
-// current context leads to another cluster. Otherwise it returns "".
-func (e *Env) unaskedNode() string {
+// unusedLocalNode returns the data directory of the user's local node if that node is running and
+// the current context points to a different cluster. Otherwise it returns "".
+func (e *Env) unusedLocalNode() string {
 	_, s, err := e.serverList()
 	if err != nil || s.Source != FromContext || e.GivenFlag("context").Source == FromFlag {
 		return ""
@@ -179,7 +179,7 @@ func (e *Env) unaskedNode() string {
 	}
 	text, err := os.ReadFile(filepath.Join(dir, "node.json"))
 	if err != nil {
-		return "" // no node, or one of another user
+		return "" // no node, or another user's node
 	}
 
 	var node struct {
@@ -190,13 +190,15 @@ func (e *Env) unaskedNode() string {
 		return ""
 	}
 	socket := filepath.Join(dir, "cpctl.sock")
-	if h := ContextHolder(c); h != nil && h.ClusterID == node.ClusterID || slices.Contains(c.Servers, "unix:"+socket) {
+	h := ContextHolder(c)
+	sameCluster := h != nil && h.ClusterID == node.ClusterID
+	if sameCluster || slices.Contains(c.Servers, "unix:"+socket) {
 		return ""
 	}
 
 	conn, err := net.Dial("unix", socket)
 	if err != nil {
-		return "" // it does not run
+		return "" // the node is not running
 	}
 	conn.Close()
 	return dir

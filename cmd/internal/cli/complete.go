@@ -15,13 +15,12 @@ import (
 // Completer is cobra's function type for completing the values of an argument or flag.
 type Completer = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective)
 
-// CompleteNames completes the names of a kind of object. It asks a server and returns
-// nothing if that does not answer in time. most is the number of arguments that the
-// command takes, 0 for any.
+// CompleteNames completes the names of objects of one kind. It queries a server and offers nothing
+// on timeout. most is the maximum number of arguments of the command, or 0 for no limit.
 func CompleteNames(env *Env, kind string, most int) Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		const done = cobra.ShellCompDirectiveNoFileComp
-		if most > 0 && len(args) >= most || env.CompleteFlags(cmd) != nil {
+		if (most > 0 && len(args) >= most) || env.CompleteFlags(cmd) != nil {
 			return nil, done
 		}
 
@@ -46,8 +45,8 @@ func CompleteNames(env *Env, kind string, most int) Completer {
 	}
 }
 
-// CompleteFromServer returns the names from ask that begin with what was typed and are
-// not among the arguments yet. It waits at most Patience for the server.
+// CompleteFromServer returns the names from ask that have the prefix to and are not already in
+// args. It times out after [Patience].
 func CompleteFromServer(e *Env, cmd *cobra.Command, args []string, to string, ask func(context.Context, Cluster) ([]string, error)) []cobra.Completion {
 	e.Flags.quiet, e.Flags.verbose = true, false
 	o, err := e.ClientOptions()
@@ -77,16 +76,15 @@ func CompleteWords(words ...string) Completer {
 	}
 }
 
-// CompleteFlag sets the completion of a flag. It panics if the command does not have
-// the flag, which every test would find.
+// CompleteFlag sets the completion function of a flag. It panics if the flag does not exist.
 func CompleteFlag(cmd *cobra.Command, flag string, f Completer) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, f); err != nil {
 		panic(err)
 	}
 }
 
-// ListNames returns the names of a kind of object for suggestions and completion. It
-// uses the state of one node, which may be old, and waits at most Patience.
+// ListNames returns the names of objects of one kind, for suggestions and completion. It uses a
+// stale read and times out after [Patience].
 func ListNames(ctx context.Context, c lister, kind, tenant string) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -102,7 +100,7 @@ func ListNames(ctx context.Context, c lister, kind, tenant string) ([]string, er
 	return names, nil
 }
 
-// Patience is how long a command waits for a suggestion or completion.
+// Patience is the timeout for requests that fetch suggestions or completions.
 const Patience = 400 * time.Millisecond
 
 // lister lists the documents of a kind.

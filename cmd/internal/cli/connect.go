@@ -59,27 +59,27 @@ type Cluster interface {
 	Close() error
 }
 
-// WithCluster calls work with a client and a context that ends after --timeout, which
-// includes connecting, retries and waiting.
+// WithCluster calls work with a client and a context that expires after --timeout. The timeout
+// covers connecting, retries and waiting.
 func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluster) error) error {
 	o, err := e.ClientOptions()
 	if err != nil {
 		return err
 	}
 
-	var met atomic.Uint64 // generation of the cluster, as a server has shown it
-	o.Met = func(id pki.Identity) { met.Store(id.Generation) }
+	var serverGeneration atomic.Uint64 // cluster generation in the server's certificate
+	o.Met = func(id pki.Identity) { serverGeneration.Store(id.Generation) }
 	c := e.Dial(o)
 	defer c.Close()
 	ctx, cancel := e.WithTimeout(ctx)
 	defer cancel()
-	defer e.startRenewal(ctx, o, &met)()
-	defer e.noteUnaskedNode()
-	e.asked = true
+	defer e.startRenewal(ctx, o, &serverGeneration)()
+	defer e.noteUnusedLocalNode()
+	e.connected = true
 	return work(ctx, c)
 }
 
-// WithTimeout returns a context that ends with --timeout.
+// WithTimeout returns a context that expires after --timeout.
 func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if e.Flags.Timeout <= 0 {
 		return context.WithCancel(ctx)
@@ -87,7 +87,7 @@ func (e *Env) WithTimeout(ctx context.Context) (context.Context, context.CancelF
 	return context.WithTimeout(ctx, time.Duration(e.Flags.Timeout))
 }
 
-// log returns the logger of --verbose, nil without it.
+// log returns the logger for --verbose, or nil if the flag is not set.
 func (e *Env) log() *slog.Logger {
 	if !e.Flags.verbose {
 		return nil
@@ -98,7 +98,7 @@ func (e *Env) log() *slog.Logger {
 // dial returns a client for real nodes.
 func dial(o rpc.Options) Cluster { return rpc.NewClient(o) }
 
-// RequestCertificate gets a certificate for the holder of a token.
+// RequestCertificate exchanges a token for a certificate.
 func (e *Env) RequestCertificate(ctx context.Context, servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	if e.Enrol != nil {
 		return e.Enrol(ctx, servers, token, req)

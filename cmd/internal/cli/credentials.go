@@ -51,12 +51,13 @@ func IsRemote(server string) bool { return !strings.HasPrefix(server, "unix:") }
 // in --context.
 func (e *Env) noteServerOverride() {
 	if e.GivenFlag("context").Source == FromFlag && e.GivenFlag("server").Source == FromEnvironment {
-		e.Note("CPCTL_SERVER goes before the servers of context %q", e.Flags.Context)
+		e.Note("CPCTL_SERVER overrides the servers of context %q", e.Flags.Context)
 	}
 }
 
-// credentials returns the given files, or else the credentials of the context, or nil
-// if there are none. Certificate and key always come from the same place.
+// credentials returns the credentials from --ca, --cert and --key, falling back to the current
+// context. It returns nil if there is no certificate. The certificate and the key always come from
+// the same source.
 func (e *Env) credentials() (*pki.Credentials, error) {
 	own := new(pki.Credentials)
 	c, err := e.CurrentContext()
@@ -71,7 +72,7 @@ func (e *Env) credentials() (*pki.Credentials, error) {
 
 	g := &e.Flags
 	if (g.Cert == "") != (g.Key == "") {
-		return nil, Usagef("--cert and --key belong together").WithHint("pass both, or set CPCTL_CERT and CPCTL_KEY")
+		return nil, Usagef("--cert and --key must be used together").WithHint("pass both, or set CPCTL_CERT and CPCTL_KEY")
 	}
 	for _, file := range []struct {
 		path string
@@ -90,21 +91,20 @@ func (e *Env) credentials() (*pki.Credentials, error) {
 	case len(own.CertPEM) == 0:
 		return nil, nil
 	case len(own.CAPEM) == 0:
-		return nil, Usagef("a certificate needs the authority of the cluster, too").
-			WithHint("pass --ca FILE, the ca.crt in tls/ of a node's data directory, or set CPCTL_CA")
+		return nil, Usagef("a client certificate also requires the cluster's CA certificate").
+			WithHint("pass --ca FILE or set CPCTL_CA; the file is tls/ca.crt in a node's data directory")
 	}
 
 	return own, nil
 }
 
-// noteCredentialFiles prints notes about problems with credential files: a mode that is
-// too open, or a certificate that expires soon.
+// noteCredentialFiles warns if other users can read the key file or the certificate expires soon.
 func (e *Env) noteCredentialFiles(own *pki.Credentials) {
 	if own == nil || e.Flags.Cert == "" {
 		return
 	}
 	if st, err := os.Stat(e.Flags.Key); err == nil && openToOthers(st) {
-		e.Note("%s has mode %04o: others could read the key; make it yours alone: chmod 600 %s", e.Flags.Key, st.Mode().Perm(), e.Flags.Key)
+		e.Note("%s has mode %04o, so other users can read the key; to fix this, run: chmod 600 %s", e.Flags.Key, st.Mode().Perm(), e.Flags.Key)
 	}
 
 	h, err := HolderOf(own.CertPEM)
@@ -112,7 +112,7 @@ func (e *Env) noteCredentialFiles(own *pki.Credentials) {
 		return // the connection will report the error
 	}
 	if left := h.NotAfter.Sub(e.CurrentTime()); left > 0 && h.needsRenewal(e.CurrentTime()) {
-		e.Note("the certificate in %s ends in %s, and files are not renewed automatically; a context is: cpctl login", e.Flags.Cert, output.Span(left))
+		e.Note("the certificate in %s expires in %s; only certificates in a context are renewed automatically; to create one, run: cpctl login", e.Flags.Cert, output.Span(left))
 	}
 }
 
@@ -130,7 +130,7 @@ func (e *Env) loginCommand() string {
 	return "cpctl login " + at + " --token-file FILE --name CONTEXT"
 }
 
-// Holder describes the owner and the validity of a certificate.
+// Holder describes the subject and the validity period of a certificate.
 type Holder struct {
 	Role      string    `json:"role"`
 	Name      string    `json:"name"`
@@ -144,7 +144,7 @@ type Holder struct {
 	issued   time.Time    `json:"-"`
 }
 
-// HolderOf reads a certificate in PEM without verifying it.
+// HolderOf parses a PEM certificate without verifying it.
 func HolderOf(certPEM []byte) (*Holder, error) {
 	own := pki.Credentials{CertPEM: certPEM}
 	cert, err := own.Leaf()
@@ -174,24 +174,24 @@ func ContextHolder(c *config.Context) *Holder {
 	return h
 }
 
-// IsReader reports whether the credentials of the command can only read.
+// IsReader reports whether the command's credentials are read-only.
 func (e *Env) IsReader() bool {
-	role := e.asker().Identity.Role
+	role := e.callerHolder().Identity.Role
 	return role == access.Reader || role == access.Verifier
 }
 
-// IsAdmin reports whether the command asks the cluster as an administrator, as everybody at a socket does.
+// IsAdmin reports whether the command connects as an admin. Socket connections always do.
 func (e *Env) IsAdmin() bool {
-	role := e.asker().Identity.Role
+	role := e.callerHolder().Identity.Role
 	return role == "" || role == access.Admin
 }
 
-// BoundTo returns the tenant to which the command is bound when it asks the cluster, "" if there is none.
-func (e *Env) BoundTo() string { return e.asker().Tenant }
+// BoundTo returns the tenant that the command's credentials are restricted to, or "".
+func (e *Env) BoundTo() string { return e.callerHolder().Tenant }
 
-// asker returns who asks the cluster. That is known while WithCluster works, and in the certificate, so
-// that no node has to be asked.
-func (e *Env) asker() *Holder {
+// callerHolder returns the caller's identity from the client certificate, without a request. The
+// result is empty for socket connections and before [Env.ClientOptions] has been called.
+func (e *Env) callerHolder() *Holder {
 	if e.caller == nil {
 		return &Holder{}
 	}
@@ -202,7 +202,7 @@ func (e *Env) asker() *Holder {
 	return h
 }
 
-// Validity describes the validity of a certificate for people.
+// Validity formats the expiry time of a certificate for display.
 func (e *Env) Validity(h *Holder) string {
 	at := h.NotAfter.Format(time.RFC3339)
 	if left := h.NotAfter.Sub(e.CurrentTime()); left > 0 {

@@ -9,9 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Describe prints a document for people, one field a line with its dotted path, in the
-// order of the document. The format table leaves out empty fields and shows times as
-// ages. The format wide shows everything.
+// Describe prints a document with one field per line, as a dotted path and a value, in document
+// order. The table format omits empty fields and shows times as ages. The wide format shows
+// everything.
 func Describe(e *Env, doc json.RawMessage) error {
 	var lines []output.Pair
 	if err := flatten(e, &lines, "", doc); err != nil {
@@ -27,7 +27,7 @@ func Describe(e *Env, doc json.RawMessage) error {
 	return e.Pairs(lines)
 }
 
-// flatten appends the fields of a document below a path.
+// flatten appends the fields of doc to lines, prefixing their names with path.
 func flatten(e *Env, lines *[]output.Pair, path string, doc json.RawMessage) error {
 	all, err := output.Members(doc)
 	if err != nil {
@@ -65,8 +65,8 @@ func flatten(e *Env, lines *[]output.Pair, path string, doc json.RawMessage) err
 	return nil
 }
 
-// fieldValues returns the lines of a field: none if it is empty, and several for a
-// list.
+// fieldValues formats a field value. It returns no lines for an empty value and one line per
+// element for a list.
 func fieldValues(e *Env, name string, raw json.RawMessage) ([]string, error) {
 	switch raw[0] {
 	case '"':
@@ -110,7 +110,7 @@ func fieldValues(e *Env, name string, raw json.RawMessage) ([]string, error) {
 	return []string{string(raw)}, nil
 }
 
-// inlineObject returns an object of a list as one line with its non-empty values.
+// inlineObject formats the non-empty fields of an object on one line.
 func inlineObject(e *Env, doc json.RawMessage) string {
 	all, err := output.Members(doc)
 	if err != nil {
@@ -134,8 +134,8 @@ func inlineObject(e *Env, doc json.RawMessage) string {
 	return strings.Join(words, "  ")
 }
 
-// formatTime returns a time for a sentence, such as "3h ago" or "in 5d". The format
-// wide has the time itself.
+// formatTime returns a relative time, such as "3h ago" or "in 5d", or the timestamp in the wide
+// format.
 func formatTime(e *Env, t store.Time) string {
 	s := e.When(t)
 	if e.Flags.Output == FormatWide || strings.HasPrefix(s, "in ") {
@@ -147,7 +147,7 @@ func formatTime(e *Env, t store.Time) string {
 // ObjectName returns the full name of an object: tenant/acme, client/acme/web.
 func ObjectName(ref store.Ref) string {
 	switch ref.Kind {
-	case "tenant", "keyset", "jwks": // in requests their name is the tenant
+	case "tenant", "keyset", "jwks": // requests repeat the tenant as the name of these kinds
 		ref.Name = ""
 	}
 	return ref.String()

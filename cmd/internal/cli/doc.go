@@ -1,7 +1,6 @@
-// Package cli has what all commands of cpctl share: the environment of the process,
-// global flags, settings and credentials from flags, variables and contexts, the
-// connection to the cluster, reading and writing of files, and exit codes.
+// Package cli contains the code that all cpctl commands share: the process environment, global
+// flags, settings and credentials, the cluster connection, file I/O, and exit codes.
 //
-// The commands themselves are in cmd/internal/command. Begin reading at Env: every command gets
-// one, and uses the rest through its methods.
+// The commands are in cmd/internal/command. Start reading at [Env]: every command receives one and
+// reaches the rest of the package through its methods.
 package cli

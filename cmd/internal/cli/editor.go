@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// OpenEditor has the user edit a file, and returns when the editor is closed. $VISUAL and $EDITOR
-// may have arguments, such as "code --wait".
+// OpenEditor opens a file in the user's editor and waits for the editor to exit. $VISUAL and
+// $EDITOR may include arguments, such as "code --wait".
 func (e *Env) OpenEditor(path string) error {
 	editor := cmp.Or(e.getenv("VISUAL"), e.getenv("EDITOR"), "vi")
 	words := []string{"sh", "-c", editor + ` "$1"`, "sh", path}
@@ -21,9 +21,9 @@ func (e *Env) OpenEditor(path string) error {
 	if terminal, isFile := e.In.(*os.File); isFile {
 		command.Stdin = terminal
 	}
-	command.Stdout, command.Stderr = e.Err, e.Err // stdout is for the answer
+	command.Stdout, command.Stderr = e.Err, e.Err // stdout is reserved for the command's result
 	if err := command.Run(); err != nil {
-		return Usagef("the editor %q has failed: %v; nothing was changed", editor, err).WithHint("set VISUAL or EDITOR to the one that you use")
+		return Usagef("editor %q failed: %v; nothing was changed", editor, err).WithHint("set VISUAL or EDITOR to your preferred editor")
 	}
 	return nil
 }

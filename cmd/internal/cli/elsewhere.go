@@ -4,7 +4,7 @@ package cli
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// NeedsLinux returns the error of a command that is not available here.
+// NeedsLinux returns the error for a command that is available only on Linux.
 func NeedsLinux(what string) error {
-	return store.Errorf(store.CodeRefused, "%s needs Linux", what).WithHint("run it on the machine of a node, or in a container")
+	return store.Errorf(store.CodeRefused, "%s requires Linux", what).WithHint("run it on a node's machine or in a container")
 }

@@ -22,19 +22,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Env is the environment of a command: everything that it uses outside of itself.
+// Env holds the external dependencies of a command, such as its streams, clock and client.
 type Env struct {
 	In       io.Reader
 	Out, Err io.Writer
 
 	InTerminal, OutTerminal, ErrTerminal bool
 
-	Columns func() int // width of the terminal that is Out, else Err; nil or 0 if unknown
+	Columns func() int // terminal width of Out, or else of Err; nil or 0 if unknown
 
-	Root   bool                // the user is root, and the default data directory is the system's
-	System string              // the system's data directory; /var/lib/cpctl if empty
+	Root   bool                // running as root, so System is the default data directory
+	System string              // system-wide data directory; /var/lib/cpctl if empty
 	Getenv func(string) string // no environment if nil
-	Now    func() time.Time    // the clock of nodes and for ages in output; time.Now if nil
+	Now    func() time.Time    // clock for nodes and for ages in output; time.Now if nil
 
 	// ReadSecret reads a line from the terminal without echo.
 	ReadSecret func() ([]byte, error)
@@ -42,7 +42,7 @@ type Env struct {
 	// Background lowers the priority of the process; may be nil.
 	Background func()
 
-	// OutLost returns the reason why output to Out is lost, or "".
+	// OutLost returns the reason why writes to Out would be lost, or "" if Out is usable.
 	OutLost func() string
 
 	// Dial returns a client for the servers. It does not connect before the first call,
@@ -53,43 +53,42 @@ type Env struct {
 	// used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 
-	// Enrol gets a certificate for the holder of a token. If it is nil, the cluster is
-	// asked.
+	// Enrol exchanges a token for a certificate. If it is nil, the request goes to the cluster.
 	Enrol func(ctx context.Context, servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error)
 
-	// FollowLook is how often "audit --follow" updates the list of members, and "key export
-	// --follow" asks for keys if it cannot see the node's files; 0 for the default.
+	// FollowLook is the poll interval of "audit --follow" (for the member list) and of "key export
+	// --follow" (when it cannot watch the node's files). Zero selects the default.
 	FollowLook time.Duration
 
-	// The fields below belong to one command line; see Begin.
+	// The remaining fields are specific to one invocation. See [Env.Begin].
 
 	Args       []string            // the command line, as given
-	Flags      GlobalFlags         // that every command has
-	Names      int                 // number of objects in the command line, if it may have several
-	FieldFlags map[string][]string // the flags that give fields of a document their values, for errors about them
-	Skimmable  bool                // the reader of Out may stop reading before the end
+	Flags      GlobalFlags         // flags shared by all commands
+	Names      int                 // number of objects named, for commands that accept several
+	FieldFlags map[string][]string // flag names by the document field they set, for error messages
+	Skimmable  bool                // a broken pipe on Out is not an error
 	HelpError  error               // set if help was requested for an unknown command
 
-	documents       int    // number of printed documents, for the separator of YAML
+	documents       int    // number of documents printed, to place separators
 	connectionNoted bool   // notes about servers and credentials were printed
-	clusterName     string // see ClusterName; "" until it is needed
-	placeNoted      bool   // a note has said which cluster is asked, or need not
-	tenantAsked     bool   // the command uses the tenant of -t or CPCTL_TENANT
-	lastNote        string // printed when the command has ended
-	asked           bool   // a cluster was asked, so that errors may be about its address
+	clusterName     string // cached result of ClusterName
+	clusterNoted    bool   // the note about the target cluster was printed or is not needed
+	tenantUsed      bool   // the command has read the tenant from -t or CPCTL_TENANT
+	lastNote        string // printed when the command ends
+	connected       bool   // a client was created, so errors may be due to a wrong address
 
-	caller *pki.Credentials // with which the cluster was asked last; nil at a socket
+	caller *pki.Credentials // credentials of the latest connection; nil for a socket
 
-	context struct { // in force, once it is needed
+	context struct { // cached result of CurrentContext
 		read bool
 		is   *config.Context
 		err  error
 	}
 }
 
-// System returns the environment of this process. A broken pipe then is an error of the
-// write, and no signal ends the process. SIGPIPE is caught instead of ignored, because
-// programs started by this one would inherit that.
+// System returns the environment of this process. It also catches SIGPIPE, so that a broken pipe
+// causes a write error instead of killing the process. The signal is caught rather than ignored
+// because child processes inherit ignored signals.
 func System() *Env {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	stdin := int(os.Stdin.Fd())
@@ -108,8 +107,8 @@ func System() *Env {
 	}
 }
 
-// terminalColumns returns the width of the terminal on stdout, else of that on stderr, 0 if there
-// is none.
+// terminalColumns returns the terminal width of stdout, or else of stderr, or 0 if neither is a
+// terminal.
 func terminalColumns() int {
 	for _, f := range []*os.File{os.Stdout, os.Stderr} {
 		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
@@ -119,13 +118,13 @@ func terminalColumns() int {
 	return 0
 }
 
-// Width returns the width of the terminal that is Out, 0 if it is none or of unknown width.
+// Width returns the terminal width of Out, or 0 if Out is not a terminal or its width is unknown.
 func (e *Env) Width() int { return e.columnsOf(e.OutTerminal) }
 
 // errWidth is Width for Err.
 func (e *Env) errWidth() int { return e.columnsOf(e.ErrTerminal) }
 
-// ReadingWidth is Width for long texts, which are no wider than is easy to read.
+// ReadingWidth is like [Env.Width], but capped so that long text stays readable.
 func (e *Env) ReadingWidth() int {
 	const widest = 100
 	return min(e.Width(), widest)
@@ -138,7 +137,7 @@ func (e *Env) columnsOf(terminal bool) int {
 	return e.Columns()
 }
 
-// getenv returns a variable of the environment, "" if it is not set.
+// getenv returns the value of an environment variable, or "" if it is not set.
 func (e *Env) getenv(name string) string {
 	if e.Getenv == nil {
 		return ""
@@ -154,10 +153,10 @@ func (e *Env) CurrentTime() time.Time {
 	return e.Now()
 }
 
-// The directories of a node's records in its data directory.
+// Subdirectories of a node's data directory.
 const (
 	AuditDir   = "audit"
-	HistoryDir = "history" // of changes
+	HistoryDir = "history" // change history
 )
 
 // DataDir returns the data directory of the local node: --data-dir, CPCTL_DATA_DIR, or
@@ -178,7 +177,7 @@ func (e *Env) DataDir() (string, error) {
 		return filepath.Join(e.getenv("LocalAppData"), "cpctl"), nil
 	}
 
-	return "", Usagef("where is the data directory of the local node? HOME names no directory").
+	return "", Usagef("cannot find the local node's data directory: HOME is not set to an absolute path").
 		WithHint("pass --data-dir DIR, or set CPCTL_DATA_DIR")
 }
 
@@ -222,16 +221,16 @@ func CheckServer(what, s string) error {
 		return nil
 	}
 	if strings.Contains(s, "/") || strings.HasSuffix(s, ".sock") {
-		return Usagef("%s %q is not an address", what, s).WithHint("a socket is written %s", store.ShellWord("unix:"+s))
+		return Usagef("%s %q is not a valid address", what, s).WithHint("for a socket, use %s", store.ShellWord("unix:"+s))
 	}
-	return Usagef("%s %q is not an address", what, s).WithHint("it is HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH")
+	return Usagef("%s %q is not a valid address", what, s).WithHint("use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH")
 }
 
 // Tenant returns the tenant for client, scope and key commands.
 func (e *Env) Tenant() (string, error) {
 	s, err := e.TenantSetting()
 	if err == nil && s.Value == "" {
-		err = Usagef("which tenant?").WithHint("pass -t SLUG or set CPCTL_TENANT")
+		err = Usagef("no tenant specified").WithHint("pass -t SLUG or set CPCTL_TENANT")
 	}
 	return s.Value, err
 }

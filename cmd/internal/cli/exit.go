@@ -15,7 +15,7 @@ const exitInterrupted = 130
 // ExitCodes has the exit code for each class of error. Scripts rely on it, and the
 // manual is generated from it.
 var ExitCodes = []struct {
-	code    store.Code // of error.code; empty: not an error of the cluster
+	code    store.Code // value of error.code; empty if the exit code has no error code
 	Exit    int
 	Meaning string
 }{
@@ -38,14 +38,14 @@ var ExitCodes = []struct {
 	{"", exitInterrupted, "interrupted"},
 }
 
-// exitError ends the process with an exit code that belongs to no class of error. A nil
-// err prints nothing.
+// exitError carries an exit code that is not derived from an error code. If err is nil, nothing is
+// printed.
 type exitError struct {
 	code int
 	err  error
 }
 
-// Exit returns an error that ends the process with a code. A nil err prints nothing.
+// Exit returns an error that makes the process exit with code. If err is nil, nothing is printed.
 func Exit(code int, err error) error { return &exitError{code, err} }
 
 func (e *exitError) Error() string {
@@ -78,7 +78,7 @@ func ExitCode(err error) int {
 	return 1
 }
 
-// CodeOf returns the class of an error; unknown errors are internal.
+// CodeOf returns the error code of err. Unrecognized errors have [store.CodeInternal].
 func CodeOf(err error) store.Code {
 	var typed *store.Error
 	switch {
@@ -90,7 +90,7 @@ func CodeOf(err error) store.Code {
 	return store.CodeInternal
 }
 
-// Usagef returns an error in the command line: exit code 2, and nothing was changed.
+// Usagef returns a usage error. Its exit code, 2, promises that nothing was changed.
 func Usagef(format string, args ...any) *store.Error {
 	return store.Errorf(CodeUsage, format, args...)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/cpctl/cpctl/internal/text"
 )
 
-// ReadText reads a text file, or stdin for "-", as UTF-8 without a byte-order mark. All
-// text files in flags are read with it.
+// ReadText reads a text file, or stdin for "-", and returns UTF-8 without a byte order mark. most
+// is the size limit in bytes. Use it for every text file that a flag names.
 func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 	b, err := e.readFile(path, most)
 	if err != nil {
@@ -30,7 +30,7 @@ func (e *Env) ReadText(path string, most int64) ([]byte, error) {
 	return decoded, nil
 }
 
-// InputName is what messages call a file of ReadText.
+// InputName returns the display name of a path passed to [Env.ReadText].
 func InputName(path string) string {
 	if path == "-" {
 		return "stdin"
@@ -74,10 +74,10 @@ func FileReason(path string, err error) string {
 	return fmt.Sprintf("%s: %v", path, err)
 }
 
-// ManifestEndings are those of the files that are read of a directory.
+// ManifestEndings lists the file extensions that are read from a manifest directory.
 var ManifestEndings = []string{".yaml", ".yml", ".json", ".jsonl"}
 
-// IsManifestName reports whether a path ends like that of a manifest.
+// IsManifestName reports whether path has one of the [ManifestEndings].
 func IsManifestName(path string) bool {
 	return slices.Contains(ManifestEndings, strings.ToLower(filepath.Ext(path)))
 }

@@ -23,7 +23,7 @@ type GlobalFlags struct {
 	Tenant    string
 	Output    string
 	NoHeaders bool
-	Timeout   Duration // of the whole command; 0 for none
+	Timeout   Duration // for the whole command; 0 means no limit
 	color     string
 	quiet     bool
 	verbose   bool
@@ -37,8 +37,8 @@ type GlobalFlags struct {
 	set    *pflag.FlagSet  // all global flags, after they are parsed
 	filled map[string]bool // flags whose value comes from the environment
 
-	TenantGiven  bool // by the flag, not by the environment
-	TimeoutGiven bool // by the flag or the environment
+	TenantGiven  bool // set by the flag, not by the environment
+	TimeoutGiven bool // set by the flag or the environment
 }
 
 // Formats of --output.
@@ -49,8 +49,7 @@ const (
 	FormatYAML  = "yaml"
 	FormatName  = "name"
 
-	// FormatMarkdown is for the comments of pull requests. Only commands that call OfferMarkdown
-	// have it.
+	// FormatMarkdown is for pull request comments. Commands opt in with [OfferMarkdown].
 	FormatMarkdown = "markdown"
 )
 
@@ -59,10 +58,10 @@ var (
 	Colors  = []string{"auto", "always", "never"}
 )
 
-// OfferMarkdown gives a command the format markdown.
+// OfferMarkdown enables -o markdown for a command.
 func OfferMarkdown(cmd *cobra.Command) { cmd.Annotations = map[string]string{FormatMarkdown: "yes"} }
 
-// FormatsOf returns the formats of a command.
+// FormatsOf returns the output formats that a command supports.
 func FormatsOf(cmd *cobra.Command) []string {
 	if cmd.Annotations[FormatMarkdown] == "" {
 		return Formats
@@ -73,24 +72,24 @@ func FormatsOf(cmd *cobra.Command) []string {
 // Add defines the flags.
 func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	g.Timeout = Duration(30 * time.Second)
-	fs.StringVarP(&g.server, "server", "s", "", "`ADDRESS` of a node, HOST:PORT or unix:PATH; several with commas (default: those of the context, else the local node)")
-	fs.StringVar(&g.Context, "context", "", "`NAME` of the context to use (default: the current one)")
-	fs.StringVar(&g.config, "config", "", "`FILE` with the contexts (default: $XDG_CONFIG_HOME/cpctl/config.yaml, else ~/.config/cpctl/config.yaml)")
-	fs.StringVar(&g.ca, "ca", "", "`FILE` with the CA certificate of the cluster, PEM (default: that of the context)")
-	fs.StringVar(&g.Cert, "cert", "", "`FILE` with your certificate, PEM (default: that of the context)")
-	fs.StringVar(&g.Key, "key", "", "`FILE` with the key of --cert, PEM (default: that of the context)")
-	fs.StringVar(&g.DataDir, "data-dir", "", "data directory `DIR` of the local node (default: /var/lib/cpctl for root, else ~/.local/state/cpctl)")
-	fs.StringVarP(&g.Tenant, "tenant", "t", "", "`SLUG` of the tenant, for client, scope and key commands (default: that of the context)")
-	fs.StringVarP(&g.Output, "output", "o", FormatTable, "`FORMAT`: "+strings.Join(Formats, ", "))
+	fs.StringVarP(&g.server, "server", "s", "", "node `ADDRESS` as HOST:PORT or unix:PATH, or a comma-separated list (default: from the context, or the local node)")
+	fs.StringVar(&g.Context, "context", "", "`NAME` of the context to use (default: the current context)")
+	fs.StringVar(&g.config, "config", "", "read contexts from `FILE` (default: $XDG_CONFIG_HOME/cpctl/config.yaml or ~/.config/cpctl/config.yaml)")
+	fs.StringVar(&g.ca, "ca", "", "PEM `FILE` with the cluster's CA certificate (default: from the context)")
+	fs.StringVar(&g.Cert, "cert", "", "PEM `FILE` with your client certificate (default: from the context)")
+	fs.StringVar(&g.Key, "key", "", "PEM `FILE` with the private key for --cert (default: from the context)")
+	fs.StringVar(&g.DataDir, "data-dir", "", "use `DIR` as the local node's data directory (default: /var/lib/cpctl for root, otherwise ~/.local/state/cpctl)")
+	fs.StringVarP(&g.Tenant, "tenant", "t", "", "tenant `SLUG` for client, scope and key commands (default: from the context)")
+	fs.StringVarP(&g.Output, "output", "o", FormatTable, "output `FORMAT`: "+strings.Join(Formats, ", "))
 	fs.BoolVar(&g.NoHeaders, "no-headers", false, "print tables without the header row")
-	fs.Var(&g.Timeout, "timeout", "longest `DURATION` of a command with all its retries; 0 is no limit")
-	fs.StringVar(&g.color, "color", "auto", "`WHEN` to use colours: "+strings.Join(Colors, ", "))
-	fs.BoolVarP(&g.quiet, "quiet", "q", false, "print no notes on stderr")
-	fs.BoolVarP(&g.verbose, "verbose", "v", false, "log on stderr what the command does")
-	fs.BoolVar(&g.NoInput, "no-input", false, "never prompt")
+	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`, including retries; 0 means no limit")
+	fs.StringVar(&g.color, "color", "auto", "`WHEN` to use color: "+strings.Join(Colors, ", "))
+	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes to stderr")
+	fs.BoolVarP(&g.verbose, "verbose", "v", false, "print debug logs to stderr")
+	fs.BoolVar(&g.NoInput, "no-input", false, "disable interactive prompts")
 }
 
-// EnvironmentFlags are the global flags that can also be set by variables.
+// EnvironmentFlags lists the global flags that can also be set through environment variables.
 var EnvironmentFlags = []string{"server", "data-dir", "tenant", "output", "timeout", "color", "no-input", "context", "config", "ca", "cert", "key"}
 
 // EnvVariable returns the environment variable for a flag.
@@ -108,7 +107,7 @@ func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 			continue
 		}
 		if err := f.Value.Set(value); err != nil {
-			return Usagef("%s=%q: %s", EnvVariable(name), value, reason(err))
+			return Usagef("invalid %s=%q: %s", EnvVariable(name), value, parseErrorText(err))
 		}
 		if e.Flags.filled == nil {
 			e.Flags.filled = map[string]bool{}
@@ -131,11 +130,11 @@ func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g.TenantGiven = fs.Changed("tenant")
 	g.TimeoutGiven = fs.Changed("timeout") || e.getenv("CPCTL_TIMEOUT") != ""
 	if formats := FormatsOf(cmd); !slices.Contains(formats, g.Output) {
-		return Usagef("%q is not a format of --output", g.Output).
-			WithHint("the formats are %s", strings.Join(formats, ", "))
+		return Usagef("invalid value %q for --output", g.Output).
+			WithHint("valid formats: %s", strings.Join(formats, ", "))
 	}
 	if !slices.Contains(Colors, g.color) {
-		return Usagef("%q is no value of --color", g.color).WithHint("it is %s", strings.Join(Colors, ", "))
+		return Usagef("invalid value %q for --color", g.color).WithHint("valid values: %s", strings.Join(Colors, ", "))
 	}
 	if err := cmd.ValidateRequiredFlags(); err != nil {
 		return Usagef("%v", err)
@@ -163,7 +162,7 @@ func groupError(fs *pflag.FlagSet, err error) error {
 	for _, group := range slices.Sorted(maps.Keys(setByGroup)) {
 		if names := setByGroup[group]; len(names) > 1 {
 			slices.Sort(names)
-			return Usagef("--%s exclude each other", strings.Join(names, " and --"))
+			return Usagef("--%s cannot be used together", strings.Join(names, " and --"))
 		}
 	}
 	return Usagef("%v", err)
@@ -181,9 +180,9 @@ func (e *Env) FlagError(cmd *cobra.Command, err error) error {
 		}
 		return unknownFlag(cmd, unknown)
 	case errors.As(err, &missing):
-		return Usagef("--%s needs a value", missing.GetFlag().Name)
+		return Usagef("--%s requires a value", missing.GetFlag().Name)
 	case errors.As(err, &wrong):
-		return Usagef("%q is no value of --%s: %s", wrong.GetValue(), wrong.GetFlag().Name, reason(wrong.Unwrap()))
+		return Usagef("invalid value %q for --%s: %s", wrong.GetValue(), wrong.GetFlag().Name, parseErrorText(wrong.Unwrap()))
 	}
 
 	return Usagef("%v", err)
@@ -197,7 +196,7 @@ func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 
 	var names []string
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
-		if !f.Hidden && !slices.Contains(neverGuessed, f.Name) {
+		if !f.Hidden && !slices.Contains(neverSuggested, f.Name) {
 			names = append(names, f.Name)
 		}
 	})
@@ -208,8 +207,8 @@ func unknownFlag(cmd *cobra.Command, unknown *pflag.NotExistError) error {
 	return Usagef("unknown flag --%s", name).WithHint("see: %s --help", cmd.CommandPath())
 }
 
-// reason returns why a value cannot be parsed, without the names of Go functions.
-func reason(err error) string {
+// parseErrorText describes why a value could not be parsed, without strconv's function names.
+func parseErrorText(err error) string {
 	var number *strconv.NumError
 	if errors.As(err, &number) {
 		switch number.Func {
@@ -224,8 +223,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// Duration is a flag for a duration in the syntax of documents: that of Go, also with d
-// and w, or whole seconds.
+// Duration is a flag value with the same syntax as durations in manifests: a Go duration that may
+// also use the units d and w, or a number of seconds.
 type Duration time.Duration
 
 func (d *Duration) String() string {
@@ -239,7 +238,7 @@ func (d *Duration) Type() string { return "duration" }
 
 func (d *Duration) Set(s string) error {
 	if s == "" {
-		return errors.New("is empty")
+		return errors.New("must not be empty")
 	}
 
 	v, err := store.ParseDuration(s)
@@ -254,7 +253,7 @@ func (d *Duration) Set(s string) error {
 	return nil
 }
 
-// Count is a flag for a whole number that is not negative.
+// Count is a flag value for a non-negative integer.
 type Count uint64
 
 func (c *Count) String() string { return strconv.FormatUint(uint64(*c), 10) }

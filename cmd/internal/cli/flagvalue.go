@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// CheckSwitches refuses "--enabled false". The value of a boolean flag must follow "=",
-// and the word would be taken for a name. It accepts the word if the command needs a
-// name and has no other, as in "tenant delete --yes no".
+// CheckSwitches rejects "--enabled false". A boolean flag takes its value only after "=", so
+// "false" would be parsed as a name. The word is accepted if it is the only name on the command
+// line, as in "tenant delete --yes no".
 func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 	for i := 0; i < len(words) && words[i] != "--"; i++ {
 		f := flagInWord(cmd, words[i])
@@ -24,8 +24,8 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 
 		isName := names == 1 && f.Annotations[FieldSwitch] == nil
 		if i+1 < len(words) && !isName && isSwitchValue(f, words[i+1]) {
-			return Usagef("%s %s: the value of --%s goes behind =", words[i], words[i+1], f.Name).
-				WithHint("write --%s=%s; if %s is a name, put it in front of the flag", f.Name, boolText(words[i+1]), words[i+1])
+			return Usagef("%s %s: the value of --%s must follow an equals sign", words[i], words[i+1], f.Name).
+				WithHint("write --%s=%s; if %s is a name, put it before the flag", f.Name, boolText(words[i+1]), words[i+1])
 		}
 	}
 
@@ -50,8 +50,8 @@ func argumentsIn(cmd *cobra.Command, words []string) (at []int) {
 	return at
 }
 
-// flagInWord returns the flag in a word of the command line, if its value is not in the
-// same word, or nil.
+// flagInWord returns the flag that word names. It returns nil if word is not a known flag or
+// already includes the flag's value.
 func flagInWord(cmd *cobra.Command, word string) *pflag.Flag {
 	if long, ok := strings.CutPrefix(word, "--"); ok {
 		return cmd.Flags().Lookup(long)
@@ -74,14 +74,14 @@ func flagInWord(cmd *cobra.Command, word string) *pflag.Flag {
 	return nil
 }
 
-// Words that people use as values of boolean flags. Numbers may also be names, for
-// example of nodes, so they are only recognized for the fields of a document.
+// Words that users pass as values of boolean flags. 0 and 1 can also be names, for example of
+// nodes, so they are recognized only for flags marked with [FieldSwitch].
 var (
 	yesWords = []string{"true", "yes", "on"}
 	noWords  = []string{"false", "no", "off"}
 )
 
-// FieldSwitch marks the boolean flags for fields of a document.
+// FieldSwitch is the annotation of boolean flags that set a document field.
 const FieldSwitch = "field"
 
 func isSwitchValue(f *pflag.Flag, word string) bool {
@@ -92,7 +92,7 @@ func isSwitchValue(f *pflag.Flag, word string) bool {
 	return f.Annotations[FieldSwitch] != nil && (word == "0" || word == "1")
 }
 
-// boolText converts such a word to "true" or "false".
+// boolText normalizes a word such as "yes" or "0" to "true" or "false".
 func boolText(word string) string {
 	word = strings.ToLower(word)
 	if word == "1" || slices.Contains(yesWords, word) {

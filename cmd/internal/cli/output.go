@@ -10,9 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Show prints the result of a command in the requested format. name is the line for -o
-// name, and people prints the formats table and wide. If printing fails, the error says
-// that the command itself has succeeded.
+// Show prints the result of a command in the requested format. name is the output for -o name, and
+// people prints the table and wide formats. If printing fails, the error states that the command
+// itself succeeded.
 func (e *Env) Show(doc any, name string, people func() error) error {
 	if err := e.Print(doc, name, people); err != nil {
 		return &UnprintedError{name, err}
@@ -20,7 +20,7 @@ func (e *Env) Show(doc any, name string, people func() error) error {
 	return nil
 }
 
-// ShowUnless is Show, or View for a dry run, which has changed nothing.
+// ShowUnless calls [Env.View] for a dry run and [Env.Show] otherwise.
 func (e *Env) ShowUnless(dryRun bool, doc any, name string, people func() error) error {
 	if dryRun {
 		return e.View(doc, name, people)
@@ -28,7 +28,8 @@ func (e *Env) ShowUnless(dryRun bool, doc any, name string, people func() error)
 	return e.Show(doc, name, people)
 }
 
-// ShowObjects is ShowUnless for several objects: -o name has a line for each of them.
+// ShowObjects is like [Env.ShowUnless] for several objects. With -o name it prints one line per
+// object.
 func (e *Env) ShowObjects(dryRun bool, doc any, summary string, names []string, people func() error) error {
 	if e.Flags.Output != FormatName {
 		return e.ShowUnless(dryRun, doc, summary, people)
@@ -50,18 +51,18 @@ func (e *Env) ShowObjects(dryRun bool, doc any, summary string, names []string, 
 // UnprintedError is the error of a command that has succeeded but could not print its
 // result.
 type UnprintedError struct {
-	name string // of the object that the answer is about
+	name string // the affected object
 	Err  error
 }
 
 func (e *UnprintedError) Error() string {
-	return fmt.Sprintf("%s: the command is done, but its answer was not printed: %v", e.name, e.Err)
+	return fmt.Sprintf("%s: the command succeeded, but its result could not be printed: %v", e.name, e.Err)
 }
 
 func (e *UnprintedError) Unwrap() error { return e.Err }
 
-// View is Show for a command that changes nothing. The reader of output for people may
-// stop early, like head or grep -q. Programs need all of JSON and YAML.
+// View is like [Env.Show] for a read-only command. It tolerates a broken pipe, as caused by head or
+// grep -q, except for JSON and YAML, which are useless when truncated.
 func (e *Env) View(doc any, name string, people func() error) error {
 	e.Skimmable = e.Flags.Output != FormatJSON && e.Flags.Output != FormatYAML
 	return e.Print(doc, name, people)
@@ -79,8 +80,7 @@ func (e *Env) Print(doc any, name string, people func() error) error {
 	return people()
 }
 
-// Document prints JSON, or the same as YAML. Several YAML documents have separators
-// between them.
+// Document prints v as JSON or YAML. Consecutive YAML documents are separated by "---".
 func (e *Env) Document(v any) error {
 	b, err := output.JSON(v)
 	if err != nil {
@@ -107,7 +107,8 @@ func (e *Env) Line(s string) error {
 	return err
 }
 
-// Wrapped returns Out for whole lines of text, which are wrapped at a terminal.
+// Wrapped returns a writer for Out that wraps lines to the terminal width. Each write must consist
+// of whole lines.
 func (e *Env) Wrapped() io.Writer { return output.Wrapper{To: e.Out, Columns: e.Width()} }
 
 // Pairs prints lines of the form "key value", with "-" for an empty value.
@@ -116,13 +117,13 @@ func (e *Env) Pairs(lines []output.Pair) error {
 	return err
 }
 
-// Listing is the JSON of a list.
+// Listing is the JSON output of a list command.
 type Listing struct {
 	FormatVersion string            `json:"format_version"`
 	Kind          string            `json:"kind"`
 	Index         uint64            `json:"index"`
 	Items         []json.RawMessage `json:"items"`
-	Continue      string            `json:"continue,omitempty"` // where --limit has cut the list
+	Continue      string            `json:"continue,omitempty"` // where to resume if --limit truncated the list
 }
 
 // List prints the items of a kind as one document, as names, or as a table. If there
@@ -152,9 +153,9 @@ func (e *Env) List(l Listing, plural string, names func() []string, t func() out
 	return e.Table(t())
 }
 
-// colored decides whether output to a stream is coloured, by --color and CPCTL_COLOR,
-// then NO_COLOR (https://no-color.org) and CLICOLOR_FORCE, and then by whether it is a
-// terminal with colours and not the log of a CI run.
+// colored reports whether to use color on a stream. --color and CPCTL_COLOR take precedence,
+// followed by NO_COLOR (https://no-color.org) and CLICOLOR_FORCE. Otherwise color is used on
+// terminals that support it, except in CI.
 func (e *Env) colored(terminal bool) bool {
 	switch {
 	case e.Flags.color == "always":
@@ -174,8 +175,8 @@ func (e *Env) Painter() output.Painter { return output.NewPainter(e.colored(e.Ou
 // Table prints a table.
 func (e *Env) Table(t output.Table) error { return t.Write(e.Out, !e.Flags.NoHeaders, e.Width()) }
 
-// When formats a time: as an age in the format table, and as the time itself in wide.
-// It returns "" for no time, and "in 3h" for one in the future.
+// When formats t as an age, or as a timestamp in the wide format. It returns "" for the zero time
+// and a value such as "in 3h" for a future time.
 func (e *Env) When(t store.Time) string {
 	if t == 0 || e.Flags.Output == FormatWide {
 		return t.String()
@@ -187,8 +188,8 @@ func (e *Env) When(t store.Time) string {
 	return output.Span(age)
 }
 
-// Progress starts to show the text on stderr, or as much of it as fits into a line. The caller must
-// call Stop.
+// Progress starts a progress line on stderr, truncated to the terminal width. The caller must call
+// Stop.
 func (e *Env) Progress(text func() string) *output.Progress {
 	shown := e.ErrTerminal && !e.Flags.quiet && e.getenv("TERM") != "dumb"
 	return output.StartProgress(e.Err, shown, func() string {

@@ -9,35 +9,36 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NoteOverrides prints a note for each variable that goes before a context, which was just made
-// the current one.
+// NoteOverrides prints a note for each environment variable that overrides a setting of c, which
+// has just become the current context.
 func (e *Env) NoteOverrides(c config.Context) {
 	for _, o := range []struct{ flag, of, what string }{
-		{"server", strings.Join(c.Servers, ","), "its servers"}, {"context", c.Name, "it"}, {"tenant", c.Tenant, "its tenant"},
+		{"server", strings.Join(c.Servers, ","), "the context's servers"}, {"context", c.Name, "the current context"}, {"tenant", c.Tenant, "the context's tenant"},
 	} {
 		s := e.GivenFlag(o.flag)
 		if s.Source == FromEnvironment && o.of != "" && s.Value != o.of {
-			e.Note("%s=%s goes before %s; to use the context: unset %[1]s", s.From, s.Value, o.what)
+			e.Note("%s=%s overrides %s; to use the context: unset %[1]s", s.From, s.Value, o.what)
 		}
 	}
 }
 
-// variableHint returns a hint for an error of a cluster that may come from a forgotten environment
-// variable, or "".
+// variableHint returns a hint if a cluster error may be caused by a forgotten environment variable,
+// or "" otherwise.
 func (e *Env) variableHint(p problem) string {
-	if !e.asked || p.Code != store.CodeUnavailable && p.Code != store.CodeNotFound && p.Code != store.CodeDenied {
+	mayBeWrongTarget := p.Code == store.CodeUnavailable || p.Code == store.CodeNotFound || p.Code == store.CodeDenied
+	if !e.connected || !mayBeWrongTarget {
 		return ""
 	}
 
 	var lines []string
-	at, err := e.clusterPlace()
+	at, err := e.targetCluster()
 	instead := e.withoutVariable(at.variable)
 	if err == nil && instead != "" {
 		what := "the address"
 		if at.context {
 			what = "the context " + at.name
 		}
-		lines = append(lines, fmt.Sprintf("%s is from %s; unset it to use %s", what, at.variable, instead))
+		lines = append(lines, fmt.Sprintf("%s is set by %s; unset it to use %s", what, at.variable, instead))
 	}
 
 	if f, ferr := e.Contexts(); err == nil && p.Code == store.CodeUnavailable && at.name == "the local node" &&
@@ -47,13 +48,13 @@ func (e *Env) variableHint(p problem) string {
 
 	tenant := e.GivenFlag("tenant")
 	if tenant.Source == FromEnvironment && p.Code != store.CodeUnavailable && strings.Contains(p.Message, string(output.Quoted(tenant.Value))) {
-		lines = append(lines, fmt.Sprintf("the tenant is from %s; -t SLUG names another one", tenant.From))
+		lines = append(lines, fmt.Sprintf("the tenant is set by %s; use -t SLUG to override it", tenant.From))
 	}
 	return strings.Join(lines, "\n")
 }
 
-// withoutVariable names the cluster that would be asked if CPCTL_SERVER or CPCTL_CONTEXT were not
-// set. It returns "" for another variable, and if nothing would change.
+// withoutVariable describes the cluster that would be used if CPCTL_SERVER or CPCTL_CONTEXT were
+// unset. It returns "" for other variables, or if unsetting makes no difference.
 func (e *Env) withoutVariable(variable string) string {
 	c, err := e.CurrentContext()
 	switch variable {

@@ -13,17 +13,16 @@ import (
 // PrivateOut is the destination of a private key: a file, or an open descriptor.
 type PrivateOut struct {
 	Path, FD string
-	Group    int // that may read the file, too; 0 for none
+	Group    int // ID of a group that may also read the file; 0 for none
 
 	File *PendingFile
 }
 
-// BeginFile checks that the key can be written, and that no other user can read it
-// there.
+// BeginFile opens the destination and checks that it does not expose the key to other users.
 func (o *PrivateOut) BeginFile() (err error) {
 	switch {
 	case o.Path == "" && o.FD == "":
-		return Usagef("where to?").WithHint("pass --out FILE, or --fd N for a descriptor that is open")
+		return Usagef("no destination specified for the private key").WithHint("pass --out FILE, or --fd N for an open file descriptor")
 	case o.FD != "":
 		o.File, err = useDescriptor(o.FD)
 	default:
@@ -39,26 +38,26 @@ func (o *PrivateOut) BeginFile() (err error) {
 	return err
 }
 
-// ShareFile lets only the owner and the members of a group read a file; 0 is no group.
+// ShareFile makes a file readable only by its owner and the given group. Group 0 means owner only.
 func ShareFile(path string, group int) error {
 	if group == 0 {
 		return os.Chmod(path, 0o600)
 	}
 	if err := os.Chown(path, -1, group); err != nil {
-		return Usagef("--group %d: %s", group, FileReason(path, err)).WithHint("only root can give a file to a group of which it is no member")
+		return Usagef("--group %d: %s", group, FileReason(path, err)).WithHint("you must be root or a member of the group")
 	}
 	return os.Chmod(path, 0o640)
 }
 
-// GroupID returns the number of a group, which has a name or a number. flag names it for messages.
+// GroupID resolves a group name or number to a group ID. flag is used in error messages.
 func GroupID(flag, group string) (int, error) {
-	number := group // as groups are named where there is no /etc/group, such as in the image
+	number := group // numbers also work without /etc/group, as in the container image
 	if g, err := user.LookupGroup(group); err == nil {
 		number = g.Gid
 	}
 	id, err := strconv.ParseUint(number, 10, 31)
 	if err != nil {
-		return 0, Usagef("%s: this machine has no group %q", flag, group).WithHint("a number works on each: getent group")
+		return 0, Usagef("%s: group %q not found on this machine", flag, group).WithHint("use a numeric group ID, or list the groups with: getent group")
 	}
 	return int(id), nil
 }
@@ -67,7 +66,7 @@ func GroupID(flag, group string) (int, error) {
 // existing regular file and refuses everything else.
 func beginPrivateFile(path string) (*PendingFile, error) {
 	if path == "-" {
-		return nil, store.Errorf(store.CodeRefused, "a private key is not written to stdout").
+		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdout").
 			WithHint("pass --out FILE, or --fd N with N of 3 or more")
 	}
 	if err := CheckOutput(path); err != nil {
@@ -80,18 +79,18 @@ func beginPrivateFile(path string) (*PendingFile, error) {
 	case err != nil:
 		return nil, Usagef("%s", FileReason(path, err))
 	case st.Mode()&fs.ModeSymlink != 0:
-		return nil, store.Errorf(store.CodeRefused, "%s is a link, and a private key does not follow one", path).
-			WithHint("remove it, or name the file that it leads to")
+		return nil, store.Errorf(store.CodeRefused, "%s is a symbolic link; refusing to write a private key through it", path).
+			WithHint("remove the link, or pass the path of its target")
 	case st.IsDir():
 		return nil, Usagef("%s is a directory", path)
 	case !st.Mode().IsRegular():
-		return nil, store.Errorf(store.CodeRefused, "%s is no regular file", path).WithHint("for a pipe, open it and pass --fd N")
+		return nil, store.Errorf(store.CodeRefused, "%s is not a regular file", path).WithHint("for a pipe, open it and pass --fd N")
 	}
 
 	return beginReplacement(path)
 }
 
-// Write writes the key and completes the file.
+// Write writes the key and commits the file.
 func (o *PrivateOut) Write(key []byte) error {
 	if _, err := o.File.Write(key); err != nil {
 		return err

@@ -10,23 +10,23 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 )
 
-// Question is a question before a destructive command.
+// Question is a confirmation prompt for a destructive command.
 type Question struct {
 	What    string // such as `delete tenant "acme"`
-	Warning string // lines before the question
-	Type    string // must be typed; if it is "", y or yes
-	IsName  string // says what Type is, such as "the name of the context"; "" if What does
-	Local   bool   // it is about files on this machine, and not about a cluster
+	Warning string // printed before the prompt
+	Type    string // text that the user must type; if empty, y or yes
+	IsName  string // describes Type, such as "the name of the context"; optional
+	Local   bool   // the action affects local files, so the prompt omits the cluster name
 }
 
-// Confirm asks the user to confirm a destructive command at the cluster. what describes it,
-// such as `delete tenant "acme"`. If name is not "", the user must type it, and otherwise y
-// or yes. Without a terminal, or with --no-input, it returns an error unless yes is true.
+// Confirm asks the user to confirm a destructive change to the cluster. what describes the change,
+// such as `delete tenant "acme"`. The user must type name, or y or yes if name is empty. If yes is
+// true, Confirm does not prompt. Otherwise it fails without a terminal or with --no-input.
 func (e *Env) Confirm(ctx context.Context, yes bool, what, warning, name string) error {
 	return e.Ask(ctx, yes, Question{What: what, Warning: warning, Type: name})
 }
 
-// Ask is Confirm for any question.
+// Ask is like [Env.Confirm], but takes a [Question].
 func (e *Env) Ask(ctx context.Context, yes bool, q Question) error {
 	if err := e.CanConfirm(yes, q.What); err != nil || yes {
 		return err
@@ -69,25 +69,26 @@ func (e *Env) Ask(ctx context.Context, yes bool, q Question) error {
 	return Usagef("not confirmed; nothing was changed")
 }
 
-// CanConfirm returns the error of Confirm if the user cannot be asked.
+// CanConfirm returns an error if confirmation is required but prompting is impossible.
 func (e *Env) CanConfirm(yes bool, what string) error {
-	if yes || e.InTerminal && e.ErrTerminal && !e.Flags.NoInput {
+	interactive := e.InTerminal && e.ErrTerminal && !e.Flags.NoInput
+	if yes || interactive {
 		return nil
 	}
 	return Usagef("refusing to %s without confirmation; pass --yes", what)
 }
 
-// readLine reads a line of stdin, unless ctx is cancelled.
+// readLine reads a line from stdin. It returns early if ctx is canceled.
 func (e *Env) readLine(ctx context.Context) (string, error) {
 	type result struct {
 		line string
 		err  error
 	}
 	done := make(chan result, 1)
-	go func() { // continues after an interrupt, because reading a terminal cannot be cancelled
+	go func() { // outlives an interrupt, because a terminal read cannot be canceled
 		line, err := bufio.NewReaderSize(SingleByteReader{e.In}, 16).ReadString('\n')
 		if err == io.EOF {
-			err = nil // an answer without a newline, or none
+			err = nil // accept an empty or unterminated line
 		}
 		done <- result{line, err}
 	}()
@@ -100,7 +101,7 @@ func (e *Env) readLine(ctx context.Context) (string, error) {
 	}
 }
 
-// SingleByteReader reads single bytes, so that its user takes no more from In than it needs.
+// SingleByteReader reads one byte at a time, which keeps a buffering consumer from reading ahead.
 type SingleByteReader struct{ In io.Reader }
 
 func (b SingleByteReader) Read(p []byte) (int, error) { return b.In.Read(p[:min(1, len(p))]) }

@@ -9,16 +9,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// What the commands about records have in common: names of objects, and times.
+// This file parses object names and times for the audit and history commands.
 
-// ObjectNames returns the names by which a record knows an object: in full, or with the tenant
-// of -t.
+// ObjectNames returns the full names that arg may refer to in the audit log or the history. A bare
+// name is qualified with the tenant from -t.
 func (e *Env) ObjectNames(arg string) ([]string, error) {
 	kind, _, full := strings.Cut(arg, "/")
 	if !full {
 		tenant, err := e.Tenant()
 		if err != nil {
-			return nil, Usagef("%q is of which tenant?", arg).WithHint("pass -t SLUG, or the whole name, such as client/acme/%[1]s or tenant/%[1]s", arg)
+			return nil, Usagef("%q needs a tenant", arg).WithHint("pass -t SLUG, or the full name, such as client/acme/%[1]s or tenant/%[1]s", arg)
 		}
 		return []string{"client/" + tenant + "/" + arg, "scope/" + tenant + "/" + arg, "key/" + tenant + "/" + arg}, nil
 	}
@@ -26,18 +26,18 @@ func (e *Env) ObjectNames(arg string) ([]string, error) {
 	if kind == "tenant" || kind == "client" || kind == "scope" || kind == "keyset" {
 		ref, err := store.ParseRef(arg)
 		if err != nil {
-			return nil, Usagef("%v", err).WithHint("names are such as client/acme/web, scope/acme/orders:read and tenant/acme")
+			return nil, Usagef("%v", err).WithHint("use a name such as client/acme/web, scope/acme/orders:read or tenant/acme")
 		}
 		if e.Flags.TenantGiven && e.Flags.Tenant != ref.Tenant {
-			return nil, Usagef("%s is not in tenant %q", arg, e.Flags.Tenant).WithHint("leave out -t, or the tenant in the name")
+			return nil, Usagef("%s is not in tenant %q", arg, e.Flags.Tenant).WithHint("omit -t, or remove the tenant from the name")
 		}
 		return []string{arg}, nil
 	}
 	return []string{arg, "client/" + arg, "scope/" + arg, "key/" + arg}, nil // node/n2, or acme/web
 }
 
-// ParseTime reads the value of a flag that is a time: a moment, or a day with its beginning and end.
-// A time without a zone is local.
+// ParseTime parses a time flag. For a day, it returns the start and the end of that day. For a
+// timestamp or a duration before now, from and to are equal. Times without a zone are local.
 func ParseTime(flag, s string, now time.Time) (from, to time.Time, err error) {
 	d, notDuration := store.ParseDuration(s)
 	if s == "0" || notDuration == nil {
@@ -69,8 +69,8 @@ func ParseTime(flag, s string, now time.Time) (from, to time.Time, err error) {
 		}
 	}
 	if span, ok := errors.AsType[*text.SpanError](notDuration); ok {
-		return from, to, Usagef("%q is no value of --%s: write %s", s, flag, span.Suggestion)
+		return from, to, Usagef("invalid value %q for --%s: write %s", s, flag, span.Suggestion)
 	}
-	return from, to, Usagef("%q is no value of --%s", s, flag).
-		WithHint("it is a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z")
+	return from, to, Usagef("invalid value %q for --%s", s, flag).
+		WithHint("use a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z")
 }

@@ -17,8 +17,8 @@ import (
 const (
 	// RenewLimit limits the time for renewing a certificate during a command.
 	RenewLimit = 5 * time.Second
-	// renewalWait is how much longer a command may take for the renewal. After that the
-	// next command tries again, for which a third of the certificate's validity is
+	// renewalWait is how long a finished command waits for a pending renewal. If that is not
+	// enough, the next command tries again. Renewal starts with a third of the validity period
 	// left.
 	renewalWait = time.Second
 )
@@ -28,12 +28,11 @@ func (h *Holder) needsRenewal(now time.Time) bool {
 	return now.After(h.issued.Add(h.NotAfter.Sub(h.issued) / 3 * 2))
 }
 
-// startRenewal renews the certificate of the context while the command runs, if that is
-// due. It also renews it, after the command, if a server belongs to a later generation
-// of the cluster: with the new certificate the client refuses nodes that were left
-// behind in the recovery. The caller must call end after the command. A failed renewal
-// is no error of the command.
-func (e *Env) startRenewal(ctx context.Context, o rpc.Options, met *atomic.Uint64) (end func()) {
+// startRenewal renews the context's certificate in the background if renewal is due. It also renews
+// the certificate after the command if a server belongs to a later cluster generation, so that the
+// client rejects nodes that were left out of a recovery. The caller must call end after the
+// command. A failed renewal does not fail the command.
+func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || string(o.Credentials.CertPEM) != c.Certificate {
 		return func() {} // certificates in files are not renewed
@@ -57,7 +56,7 @@ func (e *Env) startRenewal(ctx context.Context, o rpc.Options, met *atomic.Uint6
 	}
 	return func() {
 		if !due {
-			if met.Load() <= h.Identity.Generation {
+			if serverGeneration.Load() <= h.Identity.Generation {
 				return
 			}
 			cancel = begin()
@@ -71,13 +70,13 @@ func (e *Env) startRenewal(ctx context.Context, o rpc.Options, met *atomic.Uint6
 			err = <-done
 		}
 		if err != nil && e.Flags.verbose {
-			e.Note("the certificate of context %q is not renewed yet: %v", c.Name, err)
+			e.Note("could not renew the certificate of context %q: %v", c.Name, err)
 		}
 	}
 }
 
-// renew gets the next certificate with a new key and saves both. If several processes
-// do this at the same time, only one succeeds.
+// renew obtains a certificate for a new key and saves both. If several processes try concurrently,
+// only one of them renews.
 func (e *Env) renew(ctx context.Context, o rpc.Options, c config.Context) error {
 	path := e.ContextsPath()
 	return config.Alone(path, func() error {
@@ -89,14 +88,14 @@ func (e *Env) renew(ctx context.Context, o rpc.Options, c config.Context) error 
 			return nil // another process has renewed it
 		}
 
-		next, err := e.askRenewal(ctx, o, c)
+		next, err := e.requestRenewal(ctx, o, c)
 		if err != nil {
 			return err
 		}
 		return config.Update(ctx, path, func(f *config.File) error {
 			now := f.Find(c.Name)
 			if now == nil || now.Certificate != c.Certificate {
-				return errors.New("the context was changed in the meantime")
+				return errors.New("the context was modified during the renewal")
 			}
 			now.CA = next.CA
 			now.Certificate = next.Certificate
@@ -106,9 +105,9 @@ func (e *Env) renew(ctx context.Context, o rpc.Options, c config.Context) error 
 	})
 }
 
-// askRenewal requests the certificate over the network only, because at a socket the
-// user id is the identity.
-func (e *Env) askRenewal(ctx context.Context, o rpc.Options, c config.Context) (*config.Context, error) {
+// requestRenewal requests a new certificate. It skips sockets, because they identify the caller by
+// user ID instead of by certificate.
+func (e *Env) requestRenewal(ctx context.Context, o rpc.Options, c config.Context) (*config.Context, error) {
 	o.Servers = slices.DeleteFunc(slices.Clone(o.Servers), func(s string) bool { return !IsRemote(s) })
 	client := e.Dial(o)
 	defer client.Close()
@@ -127,16 +126,16 @@ func (e *Env) askRenewal(ctx context.Context, o rpc.Options, c config.Context) (
 		return nil, err
 	}
 	if _, err := tls.X509KeyPair(answer.CertPEM, keyPEM); err != nil {
-		return nil, fmt.Errorf("the certificate that came is not for the key: %w", err)
+		return nil, fmt.Errorf("the renewed certificate does not match the key: %w", err)
 	}
 
 	before := ContextHolder(&c)
 	after, err := HolderOf(answer.CertPEM)
 	if err != nil {
-		return nil, fmt.Errorf("the certificate that came: %w", err)
+		return nil, fmt.Errorf("invalid renewed certificate: %w", err)
 	}
 	if before.Identity.String() != after.Identity.String() || before.ClusterID != after.ClusterID {
-		return nil, fmt.Errorf("the certificate that came is of %s in cluster %s", after.Identity, after.ClusterID)
+		return nil, fmt.Errorf("the renewed certificate has the wrong identity: %s in cluster %s", after.Identity, after.ClusterID)
 	}
 
 	next := config.Context{CA: string(answer.CAPEM), Certificate: string(answer.CertPEM), Key: config.PrivateKey(keyPEM)}

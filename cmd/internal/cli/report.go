@@ -22,15 +22,14 @@ type problem struct {
 	Fields    []Fault    `json:"fields,omitempty"`
 	Retryable bool       `json:"retryable"`
 
-	// For people: the lines of the input file, the faults without a position, and those with
-	// their own positions.
+	// The remaining fields are for text output only: an excerpt of the input file, the field errors
+	// without a position, and the field errors with a position.
 	excerpt string
 	rest    []store.Field
 	located []Fault
 }
 
-// ReportError prints an error on stderr, for people or as JSON. --quiet does not hide
-// it.
+// ReportError prints an error to stderr as text or JSON, even with --quiet.
 func (e *Env) ReportError(err error, interrupted bool) {
 	var own *exitError
 	if errors.As(err, &own) && own.err == nil {
@@ -52,7 +51,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	e.Err.Write([]byte(e.text("cpctl: ", p, e.errWidth())))
 }
 
-// ErrorJSON returns an error as commands print it with -o json, with the first faults of many.
+// ErrorJSON returns an error in the format of -o json, with at most 100 field errors.
 func ErrorJSON(err error) []byte {
 	const most = 100
 	p := problemOf(err)
@@ -67,10 +66,10 @@ func (p problem) json() []byte {
 	return doc
 }
 
-// Explain returns an error as ReportError prints it for people.
+// Explain formats an error like the text output of [Env.ReportError].
 func (e *Env) Explain(err error) string { return e.text("", problemOf(e.timeoutError(err)), 0) }
 
-// text writes a problem in lines of a width, 0 for any.
+// text formats a problem, wrapped to width. A width of 0 disables wrapping.
 func (e *Env) text(before string, p problem, width int) string {
 	var b bytes.Buffer
 	writeLine(&b, width, 0, before+p.Message)
@@ -89,15 +88,15 @@ func (e *Env) text(before string, p problem, width int) string {
 	return b.String()
 }
 
-// writeLine writes a line of a message, indented. A line that is wider than the terminal is wrapped,
-// and indented by two more spaces.
+// writeLine writes an indented line. If the line exceeds width, it is wrapped and the continuation
+// lines are indented by two more spaces.
 func writeLine(w io.Writer, width, indent int, text string) {
 	text = strings.Repeat(" ", indent) + output.Clean(text)
 	fmt.Fprintln(w, output.Indented(text, width, indent+2))
 }
 
-// writeHint writes the lines of a hint. A command stays one line, so that it can be copied: one of cpctl, or an
-// indented one.
+// writeHint writes a hint. Lines that are indented or start with "cpctl" are commands, and are not
+// wrapped so that they can be copied.
 func writeHint(w io.Writer, width int, hint string) {
 	for line := range strings.Lines(hint) {
 		most := width
@@ -108,8 +107,8 @@ func writeHint(w io.Writer, width int, hint string) {
 	}
 }
 
-// flagFor returns the flag that gives a field its value, in parentheses for the end of a
-// message; "" if there is none, or the message names one.
+// flagFor returns a suffix such as " (--name)" with the flag that sets the field. It returns "" if
+// there is no such flag or the message already mentions a flag.
 func (e *Env) flagFor(f store.Field) string {
 	name := f.Path
 	if end := strings.IndexAny(name, ".["); end >= 0 {
@@ -123,12 +122,12 @@ func (e *Env) flagFor(f store.Field) string {
 	return " (--" + flags[0] + ")"
 }
 
-// problemOf converts an error.
+// problemOf converts an error to its printed form.
 func problemOf(err error) problem {
 	p := problem{Code: CodeOf(err), Message: err.Error(), Fields: faultsOf(err)}
 	var typed *store.Error
 	if errors.As(err, &typed) {
-		// Keep the text in front of the message. The fields are printed on their own lines.
+		// Keep any prefix added by wrapping, but drop the field errors, which get their own lines.
 		p.Message = strings.Replace(p.Message, typed.Error(), typed.Message, 1)
 		p.Hint = typed.Hint
 		p.rest = typed.Fields
@@ -159,7 +158,7 @@ func problemOf(err error) problem {
 	return p
 }
 
-// shorten leaves out the middle of a long message, which quotes the input.
+// shorten removes the middle of a long message. Messages can be long because they quote input.
 func shorten(message string) string {
 	const head, tail = 600, 200 // bytes
 	if len(message) <= head+tail {
@@ -176,9 +175,9 @@ func (e *Env) timeoutError(err error) error {
 		return err
 	}
 	servers, _ := e.Servers() // already checked before the call
-	return store.Errorf(store.CodeUnavailable, "no answer from %s after %s",
+	return store.Errorf(store.CodeUnavailable, "no response from %s after %s",
 		strings.Join(servers, ", "), time.Duration(e.Flags.Timeout)).
-		WithHint("see: cpctl cluster status; --timeout gives it longer")
+		WithHint("see: cpctl cluster status; or increase --timeout")
 }
 
 // Note prints additional information on stderr. --quiet hides it.
@@ -188,8 +187,8 @@ func (e *Env) Note(format string, args ...any) {
 	}
 }
 
-// Each calls work for every name. It continues after an error and prints each one. Its
-// result has the exit code of the first.
+// Each calls work for every name, printing errors and continuing. The returned error has the exit
+// code of the first failure.
 func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) error {
 	e.Names = len(names)
 	if len(names) == 1 {
@@ -199,7 +198,7 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 	first := 0
 	for _, name := range names {
 		err := work(name)
-		if err != nil && ctx.Err() == context.Canceled { // interrupted: the caller says so
+		if err != nil && ctx.Err() == context.Canceled { // the caller reports the interrupt
 			return err
 		}
 		if err == nil || e.stoppedByReader(err) {
@@ -219,15 +218,15 @@ func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) err
 	return nil
 }
 
-// maxFaults is the number of faults that are printed for people.
+// maxFaults is the maximum number of input errors in text output.
 const maxFaults = 20
 
-// LocatedError is an error at a position in a file of the user.
+// LocatedError is an error at a position in an input file.
 type LocatedError struct {
 	Where   string        // file:line:column
-	Message string        // the fault
-	Excerpt string        // the lines around it, with a caret
-	Rest    []store.Field // faults at other positions
+	Message string        // without the position
+	Excerpt string        // the source line, with a caret
+	Rest    []store.Field // errors in other fields
 	Err     *store.Error  // the original error
 }
 
@@ -235,21 +234,21 @@ func (e *LocatedError) Error() string { return e.Where + ": " + e.Message }
 
 func (e *LocatedError) Unwrap() error { return e.Err }
 
-// Fault is one fault in the user's files. In JSON it is an element of error.fields.
+// Fault is one error in an input file. In JSON output it is an element of error.fields.
 type Fault struct {
-	Path    string `json:"path"` // of the field: redirect_uris[0]; "" if it is no field's
+	Path    string `json:"path"` // field path, such as redirect_uris[0]; may be empty
 	Message string `json:"message"`
 
 	Object string `json:"object,omitempty"` // client/acme/web, if it is known
 	File   string `json:"file,omitempty"`
-	Line   int    `json:"line,omitempty"`   // from 1; 0 if the file does not have the place
-	Column int    `json:"column,omitempty"` // from 1, in characters
-	Hint   string `json:"hint,omitempty"`   // what to do
+	Line   int    `json:"line,omitempty"`   // 1-based; 0 if the position is unknown
+	Column int    `json:"column,omitempty"` // 1-based, in characters
+	Hint   string `json:"hint,omitempty"`   // how to fix the error
 
-	Excerpt func() string `json:"-"` // returns the lines around the place, with a caret; may be nil
+	Excerpt func() string `json:"-"` // returns the source line with a caret; may be nil
 }
 
-// where returns the position in the form of editors and compilers.
+// where returns the position as file:line:column.
 func (f Fault) where() string {
 	if f.Line == 0 {
 		return f.File
@@ -274,7 +273,7 @@ func (f Fault) String() string {
 	return strings.Join(parts, ": ")
 }
 
-// FaultList is an error with several faults, which are printed with their positions.
+// FaultList is an error that holds several input errors with their positions.
 type FaultList struct {
 	Faults []Fault
 	err    *store.Error
@@ -284,8 +283,8 @@ func (e *FaultList) Error() string { return e.err.Message }
 
 func (e *FaultList) Unwrap() error { return e.err }
 
-// FaultsError returns an error with all faults, or nil if there are none. For a single
-// fault it returns a LocatedError.
+// FaultsError combines faults into one error, or returns nil if there are none. A single fault with
+// a position becomes a [LocatedError].
 func FaultsError(code store.Code, faults []Fault) error {
 	if len(faults) == 0 {
 		return nil
@@ -315,52 +314,52 @@ func FaultsError(code store.Code, faults []Fault) error {
 		}
 	}
 
-	message := output.Plural(len(faults), "fault")
+	message := output.Plural(len(faults), "error")
 	if len(files) > 0 {
 		message += " in " + output.Plural(len(files), "file")
 	}
 	return &FaultList{Faults: faults, err: store.Errorf(code, "%s", message)}
 }
 
-// many is from how many on equal faults are printed as one.
-const many = 3
+// minGroupSize is the number of identical errors at which they are printed as a group.
+const minGroupSize = 3
 
-// writeFaults prints the first maxFaults faults and the number of the others. One that many objects
-// have is one message with a list.
+// writeFaults prints up to maxFaults messages and the number of remaining errors. An error that
+// many objects share is printed once, with a list of positions.
 func writeFaults(w io.Writer, width int, faults []Fault) {
 	type kind struct{ path, message, hint string }
-	alike := map[kind][]Fault{}
+	groups := map[kind][]Fault{}
 	for _, f := range faults {
 		k := kind{f.Path, f.Message, f.Hint}
-		alike[k] = append(alike[k], f)
+		groups[k] = append(groups[k], f)
 	}
 
-	messages, told := 0, 0
+	messages, printed := 0, 0
 	for _, f := range faults {
 		k := kind{f.Path, f.Message, f.Hint}
-		equal := alike[k]
-		if equal == nil || messages == maxFaults { // it was told with others
+		equal := groups[k]
+		if equal == nil || messages == maxFaults { // already printed in a group, or over the limit
 			continue
 		}
 		messages++
-		if len(equal) < many {
-			told++
+		if len(equal) < minGroupSize {
+			printed++
 			writeLine(w, width, 0, f.String())
 			io.WriteString(w, f.excerpt())
 		} else {
-			told += len(equal)
-			alike[k] = nil
-			writeAlike(w, width, equal)
+			printed += len(equal)
+			groups[k] = nil
+			writeFaultGroup(w, width, equal)
 		}
 		writeHint(w, width, f.Hint)
 	}
-	if more := len(faults) - told; more > 0 {
-		fmt.Fprintf(w, "and %s\n", output.Plural(more, "more fault"))
+	if more := len(faults) - printed; more > 0 {
+		fmt.Fprintf(w, "and %s\n", output.Plural(more, "more error"))
 	}
 }
 
-// writeAlike prints equal faults, with the places of the first maxFaults.
-func writeAlike(w io.Writer, width int, faults []Fault) {
+// writeFaultGroup prints identical errors as one message with up to maxFaults positions.
+func writeFaultGroup(w io.Writer, width int, faults []Fault) {
 	what := Fault{Path: faults[0].Path, Message: faults[0].Message}
 	writeLine(w, width, 0, fmt.Sprintf("%s (%d times)", what, len(faults)))
 	for _, f := range faults[:min(len(faults), maxFaults)] {
@@ -374,7 +373,7 @@ func writeAlike(w io.Writer, width int, faults []Fault) {
 	}
 }
 
-// faultsOf returns the faults in an error for its JSON.
+// faultsOf returns the field errors of err for JSON output.
 func faultsOf(err error) []Fault {
 	var list *FaultList
 	if errors.As(err, &list) {

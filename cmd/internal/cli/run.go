@@ -6,11 +6,11 @@ import (
 	"strings"
 )
 
-// Begin returns a copy of the environment for one command line.
+// Begin returns a copy of the environment for one invocation.
 func (e *Env) Begin(args []string) *Env {
 	run := *e
 	run.Out = &stdoutWriter{w: e.Out}
-	run.Args = append([]string{}, args...) // never nil: cobra would take os.Args
+	run.Args = append([]string{}, args...) // never nil, or cobra would use os.Args
 	return &run
 }
 
@@ -18,7 +18,7 @@ func (e *Env) Begin(args []string) *Env {
 func (e *Env) End(ctx context.Context, err error) int {
 	err = e.stdoutResult(err)
 	var own *exitError
-	silent := err == nil || errors.As(err, &own) && own.err == nil // no error is printed
+	silent := err == nil || (errors.As(err, &own) && own.err == nil) // no error is printed
 	if e.lastNote != "" && (silent || !e.wantsJSON()) {
 		defer e.Note("%s", e.lastNote)
 	}

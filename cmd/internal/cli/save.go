@@ -62,7 +62,7 @@ func BeginFile(path string) (*PendingFile, error) {
 func beginReplacement(path string) (*PendingFile, error) {
 	p, err := createPending(path, 0o600)
 	if err != nil {
-		return nil, Usagef("cannot write in %s", FileReason(filepath.Dir(path), err))
+		return nil, Usagef("cannot write to %s", FileReason(filepath.Dir(path), err))
 	}
 	return p, nil
 }
@@ -84,7 +84,7 @@ func BeginNewFile(path string) (*PendingFile, error) {
 		return nil, err
 	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {
-		return nil, store.Errorf(store.CodeExists, "%s exists already, and is not written over", path).WithHint("name another file, or remove it first")
+		return nil, store.Errorf(store.CodeExists, "%s already exists", path).WithHint("choose another path, or remove the file first")
 	}
 	return BeginFile(path)
 }

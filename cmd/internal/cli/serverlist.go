@@ -2,9 +2,9 @@ package cli
 
 import "strings"
 
-// SplitServers splits a list of servers at its commas. The path of a socket may contain
-// commas: if a part does not end in .sock, it continues to the next one that does,
-// unless another socket begins before.
+// SplitServers splits a comma-separated list of servers. A socket path may contain commas, so a
+// "unix:" entry extends to the next part that ends in .sock, unless another "unix:" entry starts
+// first.
 func SplitServers(list string) []string {
 	pieces := strings.Split(list, ",")
 	var servers []string

@@ -49,15 +49,14 @@ func (e *Env) GivenFlag(flag string) Setting {
 	return s
 }
 
-// ServerSetting returns the servers as one text with commas.
+// ServerSetting returns the servers as a comma-separated list, with their source.
 func (e *Env) ServerSetting() (Setting, error) {
 	_, s, err := e.serverList()
 	return s, err
 }
 
-// serverList returns the servers and their source: the given ones, or else those of the
-// context, or else the local node. If the data directory of a local node is given, that
-// node is used instead of the current context.
+// serverList returns the servers and their source. It uses --server, then the context, then the
+// local node. The --data-dir flag selects the local node instead of the current context.
 func (e *Env) serverList() ([]string, Setting, error) {
 	s := e.GivenFlag("server")
 	if s.Value != "" {
@@ -72,15 +71,15 @@ func (e *Env) serverList() ([]string, Setting, error) {
 		return c.Servers, Setting{"server", strings.Join(c.Servers, ","), FromContext, c.Name}, nil
 	}
 
-	if runtime.GOOS != "linux" && e.GivenFlag("data-dir").Value == "" { // there is no node on this machine
-		return nil, s, Usagef("which cluster?").WithHint("log in: cpctl login HOST:PORT --token-file FILE --name NAME")
+	if runtime.GOOS != "linux" && e.GivenFlag("data-dir").Value == "" { // nodes run only on Linux
+		return nil, s, Usagef("no cluster is configured").WithHint("log in: cpctl login HOST:PORT --token-file FILE --name NAME")
 	}
 	dir, err := e.DataDir()
 	if err != nil {
 		return nil, s, err
 	}
 
-	s = e.GivenFlag("data-dir") // the origin of its socket
+	s = e.GivenFlag("data-dir") // the socket has the same source as the directory
 	socket := "unix:" + filepath.Join(dir, "cpctl.sock")
 	return []string{socket}, Setting{"server", socket, s.Source, s.From}, nil
 }
@@ -89,7 +88,7 @@ func (e *Env) serverList() ([]string, Setting, error) {
 func (e *Env) TenantSetting() (Setting, error) {
 	s := e.GivenFlag("tenant")
 	if s.Value != "" {
-		e.tenantAsked = true
+		e.tenantUsed = true
 		return s, nil
 	}
 
@@ -122,7 +121,7 @@ func (e *Env) Contexts() (*config.File, error) {
 	f, err := e.ExistingContexts()
 	if f == nil && err == nil {
 		if e.GivenFlag("config").Source == FromFlag {
-			return nil, Usagef("%s: no such file or directory", e.Flags.config).WithHint("cpctl login makes it")
+			return nil, Usagef("%s: no such file or directory", e.Flags.config).WithHint("to create it, run: cpctl login")
 		}
 		f = new(config.File)
 	}
@@ -173,8 +172,8 @@ func (e *Env) selectContext() (*config.Context, error) {
 	if c := f.Find(f.Current); c != nil {
 		return c, nil
 	}
-	return nil, Usagef("%s: the current context %q is not in it", e.ContextsPath(), f.Current).
-		WithHint("choose one: cpctl context use NAME")
+	return nil, Usagef("%s: current context %q not found", e.ContextsPath(), f.Current).
+		WithHint("select a context: cpctl context use NAME")
 }
 
 // ContextName returns the name of a context in output, which is also accepted as an
@@ -207,12 +206,11 @@ func similarName(word string, names []string) string {
 	return store.Suggest(word, names)
 }
 
-// UpdateContexts changes the file with the contexts. No other process can change it at
-// the same time.
+// UpdateContexts modifies the contexts file while holding a lock that excludes other processes.
 func (e *Env) UpdateContexts(ctx context.Context, change func(*config.File) error) error {
 	path := e.ContextsPath()
 	if path == "" {
-		return Usagef("where are contexts kept?").WithHint("set HOME, or pass --config FILE")
+		return Usagef("cannot determine the location of the config file").WithHint("set HOME, or pass --config FILE")
 	}
 	ctx, cancel := e.WithTimeout(ctx)
 	defer cancel()

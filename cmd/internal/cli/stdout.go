@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// stdoutWriter writes to stdout and keeps the first error. So commands need not check
-// every write, and a full disk is still reported at the end.
+// stdoutWriter writes to stdout and remembers the first error. Commands need not check every write,
+// and a full disk is still reported at the end.
 type stdoutWriter struct {
 	w   io.Writer
 	err error
@@ -43,10 +43,9 @@ func (e *Env) PlainStdout() io.Writer {
 	return e.Out
 }
 
-// stdoutResult adds the error of stdout to the result of a command, which comes first.
-// It is no error if the reader has stopped reading a list or output for people. For
-// other output something important would be missing, such as the end of an archive or a
-// new secret.
+// stdoutResult returns the command's error, or else the stdout write error. A broken pipe is
+// ignored for lists and human-readable output (see Env.Skimmable). For other output it means that
+// something important was lost, such as the end of an archive or a new secret.
 func (e *Env) stdoutResult(err error) error {
 	out, ok := e.Out.(*stdoutWriter)
 	if !ok || out.err == nil {
@@ -61,8 +60,7 @@ func (e *Env) stdoutResult(err error) error {
 	return err
 }
 
-// stoppedByReader reports whether an error only means that the reader of stdout has
-// stopped reading, where that is allowed.
+// stoppedByReader reports whether err is a broken pipe on stdout that the command tolerates.
 func (e *Env) stoppedByReader(err error) bool {
 	out, ok := e.Out.(*stdoutWriter)
 	return ok && e.Skimmable && out.readerLeft() && errors.Is(err, out.err)

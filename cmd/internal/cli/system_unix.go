@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// What the command line asks of the system. system_windows.go has the same.
+// This file has the platform-specific functions. system_windows.go is its counterpart.
 
 // niceness is the priority of background work, see setpriority(2).
 const niceness = 10
@@ -42,8 +42,8 @@ func GiveWay() {
 	}
 }
 
-// Shell returns a command for the shell, with values for $1 and so on. At the end of ctx, what the shell has started is
-// killed with it.
+// Shell returns a command that runs text in sh, with args as $1, $2 and so on. When ctx is done,
+// the shell and its child processes are killed.
 func Shell(ctx context.Context, text string, args ...string) *exec.Cmd {
 	c := exec.CommandContext(ctx, "sh", append([]string{"-c", text, "sh"}, args...)...)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -68,7 +68,7 @@ func ReaderGone(fd int) bool {
 func stdoutLostReason() string {
 	const stdout = 1
 	if ReaderGone(stdout) {
-		return "the reader of stdout has gone"
+		return "stdout is a broken pipe"
 	}
 
 	var is, null unix.Stat_t
@@ -83,21 +83,21 @@ func stdoutLostReason() string {
 	return ""
 }
 
-// useDescriptor uses a descriptor that the calling process has opened. Descriptors of
-// this program itself are recognized by their close-on-exec flag and refused.
+// useDescriptor wraps a file descriptor inherited from the parent process. It rejects cpctl's own
+// descriptors, which it recognizes by their close-on-exec flag.
 func useDescriptor(text string) (*PendingFile, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 || n > 1<<20 {
-		return nil, Usagef("--fd %q is no descriptor", text)
+		return nil, Usagef("--fd %q is not a valid file descriptor", text)
 	}
 	if n <= 2 {
-		return nil, store.Errorf(store.CodeRefused, "a private key is not written to stdin, stdout or stderr").
-			WithHint("open another descriptor, 3 or more: umask 077; ... --fd 3 3>FILE")
+		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdin, stdout or stderr").
+			WithHint("use descriptor 3 or higher: umask 077; ... --fd 3 3>FILE")
 	}
 
 	flags, err := unix.FcntlInt(uintptr(n), unix.F_GETFD, 0)
 	if err != nil || flags&unix.FD_CLOEXEC != 0 {
-		return nil, Usagef("descriptor %d is not open", n).WithHint("the shell opens it: umask 077; ... --fd %d %d>FILE", n, n)
+		return nil, Usagef("descriptor %d is not open", n).WithHint("open it in the shell: umask 077; ... --fd %d %d>FILE", n, n)
 	}
 
 	mode, err := unix.FcntlInt(uintptr(n), unix.F_GETFL, 0)
@@ -105,11 +105,11 @@ func useDescriptor(text string) (*PendingFile, error) {
 		return nil, Usagef("descriptor %d is not open for writing", n)
 	}
 	if ReaderGone(n) {
-		return nil, Usagef("descriptor %d has no reader any more", n)
+		return nil, Usagef("descriptor %d is a broken pipe", n)
 	}
 	if term.IsTerminal(n) {
-		return nil, store.Errorf(store.CodeRefused, "descriptor %d is a terminal, and a private key is not shown", n).
-			WithHint("pass --out FILE, or a descriptor that leads to the process that signs")
+		return nil, store.Errorf(store.CodeRefused, "descriptor %d is a terminal; refusing to display a private key", n).
+			WithHint("pass --out FILE, or a descriptor that is connected to the signing process")
 	}
 	if err := checkDescriptorPrivate(n); err != nil {
 		return nil, err
@@ -129,15 +129,15 @@ func checkDescriptorPrivate(n int) error {
 	for _, std := range []int{1, 2} {
 		var other unix.Stat_t
 		if st.Mode&unix.S_IFMT != unix.S_IFCHR && unix.Fstat(std, &other) == nil && st.Dev == other.Dev && st.Ino == other.Ino {
-			return store.Errorf(store.CodeRefused, "descriptor %d leads where descriptor %d does, and a private key is not written there", n, std).
-				WithHint("send the other one elsewhere: --fd %d %d>&1 >/dev/null", n, n)
+			return store.Errorf(store.CodeRefused, "descriptor %d has the same destination as descriptor %d; refusing to write a private key there", n, std).
+				WithHint("redirect the other descriptor: --fd %d %d>&1 >/dev/null", n, n)
 		}
 	}
 
 	kind := st.Mode & unix.S_IFMT
 	if (kind == unix.S_IFREG || kind == unix.S_IFIFO) && st.Mode&0o077 != 0 {
-		return store.Errorf(store.CodeRefused, "descriptor %d is a file with mode %04o, which others may open", n, st.Mode&0o777).
-			WithHint("make it with umask 077, or pass --out FILE")
+		return store.Errorf(store.CodeRefused, "descriptor %d is a file with mode %04o, which other users can access", n, st.Mode&0o777).
+			WithHint("create it with umask 077, or pass --out FILE")
 	}
 	return nil
 }

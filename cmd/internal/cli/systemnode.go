@@ -13,8 +13,8 @@ func (e *Env) systemDir() string {
 	return "/var/lib/cpctl"
 }
 
-// systemNode returns the data directory of root's node on this machine, if the user has
-// no own node. The user probably means that one.
+// systemNode returns the data directory of root's node on this machine if the user has no node of
+// their own and probably meant root's. Otherwise it returns "".
 func (e *Env) systemNode() string {
 	s, err := e.ServerSetting()
 	if err != nil || s.Source != FromDefault || e.Root {

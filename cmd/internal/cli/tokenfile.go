@@ -18,8 +18,8 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 			return pki.Token{}, Usagef("--token-file %s", FileReason(path, err))
 		}
 		if openToOthers(st) {
-			return pki.Token{}, store.Errorf(store.CodeRefused, "%s has mode %04o: others can read the token, and use it first", path, st.Mode().Perm()).
-				WithHint("if that has not happened: chmod 600 %s; else revoke it (cpctl token revoke) and make another", store.ShellWord(path))
+			return pki.Token{}, store.Errorf(store.CodeRefused, "%s has mode %04o, so other users can read and use the token", path, st.Mode().Perm()).
+				WithHint("if nobody else has read it, run: chmod 600 %s; otherwise revoke it (cpctl token revoke) and create a new one", store.ShellWord(path))
 		}
 	}
 

@@ -1,3 +1,3 @@
-// Package difference shows what changes: object by object and field by field, for people
-// and as JSON. Secrets never stand in a difference; package plan leaves them out.
+// Package difference formats diffs by object and field, as text, Markdown and JSON. Diffs never
+// contain secrets, because package plan omits them.
 package difference

@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Document is the JSON of a difference, and of what apply did.
+// Document is the JSON output for a diff or for the result of an apply.
 type Document struct {
 	FormatVersion string `json:"format_version"`
 	Kind          string `json:"kind"` // difference, or applied
@@ -23,13 +23,13 @@ type Document struct {
 	Objects   []plan.Object `json:"objects"`
 }
 
-// New returns the document of a difference.
+// New returns the JSON output for a.
 func New(a *cluster.Applied) *Document {
 	d := &Document{FormatVersion: store.FormatVersion, Kind: "applied", Applied: a, Objects: a.Objects}
 	if a.DryRun {
 		d.Kind = "difference"
 	}
-	if a.Published || !a.DryRun && a.Changes() {
+	if a.Published || (!a.DryRun && a.Changes()) {
 		d.Published = &a.Published
 	}
 	if d.Objects == nil {
@@ -38,7 +38,7 @@ func New(a *cluster.Applied) *Document {
 	return d
 }
 
-// Summary counts what changes: "3 to add, 1 to change, 0 to delete".
+// Summary returns the summary line of a diff, such as "3 to add, 1 to change, 0 to delete".
 func Summary(a *cluster.Applied) string {
 	objects := output.Plural(a.Unchanged, "object")
 	switch {
@@ -46,7 +46,7 @@ func Summary(a *cluster.Applied) string {
 	case a.Replayed:
 		return "applied already: the cluster has what the plan wanted (" + objects + ")"
 	case a.LeftTotal > 0:
-		return "unchanged (" + objects + "). " + left(a)
+		return "unchanged (" + objects + "). " + leftoverText(a)
 	default:
 		return "unchanged: the cluster has what the manifests say (" + objects + ")"
 	}
@@ -69,9 +69,10 @@ func Summary(a *cluster.Applied) string {
 	return strings.Join(parts, ", ")
 }
 
-// left says what the manifests no longer have, and how to delete it.
-func left(a *cluster.Applied) string {
-	const most = 3 // names of a kind
+// leftoverText lists the objects that are no longer in the manifests and explains how to delete
+// them.
+func leftoverText(a *cluster.Applied) string {
+	const most = 3 // names listed for tenants, and for other objects
 	var names, flags []string
 	tenants := slices.IndexFunc(a.Left, func(name string) bool { return strings.HasPrefix(name, "tenant/") })
 	if tenants < 0 {
@@ -97,7 +98,7 @@ func left(a *cluster.Applied) string {
 	return text
 }
 
-// Names returns the objects that change.
+// Names returns the names of the changed objects.
 func Names(a *cluster.Applied) []string {
 	names := make([]string, len(a.Objects))
 	for i := range a.Objects {

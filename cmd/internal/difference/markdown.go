@@ -10,16 +10,17 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 
-// GitHub takes comments of less than 65,536 characters. Some are left for what others put around it.
+// GitHub limits comments to 65,536 characters. These limits leave room for surrounding text.
 const (
 	maxComment = 60_000 // bytes
 	maxRefusal = 8_000
 )
 
-// Markdown returns a difference for the comment of a pull request. refusal is why apply refuses it,
-// "" if it does not. a is nil if there is no difference, because the manifests have faults.
+// Markdown formats a diff as a pull request comment. refusal is the reason why apply would reject
+// the change, or "". a is nil if the manifests are invalid and no diff could be computed.
 //
-// Texts of users stand in blocks of code alone, whose fences are longer than any in the texts.
+// User-supplied text appears only in code blocks, whose fences are longer than any run of backticks
+// in the text.
 func Markdown(a *cluster.Applied, refusal string) string {
 	var b strings.Builder
 	heading := "Apply is refused"
@@ -48,16 +49,16 @@ func Markdown(a *cluster.Applied, refusal string) string {
 		text, shown := diffLines(a.Objects, maxComment-b.Len())
 		writeFenced(&b, "diff", text)
 		if missing := len(a.Objects) - shown; missing > 0 {
-			fmt.Fprintf(&b, "\nThere is no room here for %s of %d. All of them: `cpctl diff`\n", output.Plural(missing, "object"), len(a.Objects))
+			fmt.Fprintf(&b, "\nNot shown: %s of %d. For the full diff, run `cpctl diff`\n", output.Plural(missing, "object"), len(a.Objects))
 		}
 	}
 	if !a.Changes() && a.LeftTotal > 0 {
-		writeFenced(&b, "text", left(a)+"\n")
+		writeFenced(&b, "text", leftoverText(a)+"\n")
 	}
 	return b.String()
 }
 
-// writeFenced writes a block of code. text ends with a line break.
+// writeFenced writes a fenced code block. text must end with a newline.
 func writeFenced(b *strings.Builder, language, text string) {
 	fence := "```"
 	for strings.Contains(text, fence) {
@@ -66,8 +67,8 @@ func writeFenced(b *strings.Builder, language, text string) {
 	fmt.Fprintf(b, "\n%s%s\n%s%s\n", fence, language, text, fence)
 }
 
-// diffLines returns the objects that fit, each line with its sign in front, by which it gets its
-// colour. If not even the first object fits, there is a part of it.
+// diffLines formats as many objects as fit in most bytes. Each line starts with its marker, which
+// GitHub uses for coloring. If even the first object does not fit, it is truncated.
 func diffLines(objects []plan.Object, most int) (text string, shown int) {
 	var b strings.Builder
 	for i := range objects {
@@ -89,7 +90,8 @@ func diffLines(objects []plan.Object, most int) (text string, shown int) {
 	return b.String(), len(objects)
 }
 
-// signFirst brings the sign of a line to its beginning. Without one it is a field of a new object.
+// signFirst moves the diff marker to the start of line. A line without a marker is a field of a new
+// object.
 func signFirst(line string) string {
 	text := strings.TrimLeft(line, " ")
 	indent := line[:len(line)-len(text)]

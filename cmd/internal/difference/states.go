@@ -16,7 +16,7 @@ import (
 // Kinds are the kinds of documents that States compares.
 var Kinds = []string{"tenant", "scope", "client", "keyset"}
 
-// States returns how one state becomes another: object by object, signing keys one by one.
+// States returns the diff between two states. Each signing key is compared as a separate object.
 func States(before, after []cluster.StateItem) (*cluster.Applied, error) {
 	old, err := objectsOf(before)
 	if err != nil {
@@ -57,7 +57,7 @@ func States(before, after []cluster.StateItem) (*cluster.Applied, error) {
 	return a, nil
 }
 
-// objectsOf returns documents by the names of their objects. Each key of a keyset is one.
+// objectsOf indexes documents by object name, with one entry for each key of a keyset.
 func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 	objects := make(map[string]json.RawMessage, len(items))
 	for _, item := range items {
@@ -84,17 +84,17 @@ func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 	return objects, nil
 }
 
-// newFields returns the fields of a new object that are not as they would be anyway.
+// newFields returns the fields of a new object that differ from their defaults.
 func newFields(doc json.RawMessage) ([]plan.Field, error) {
 	if output.RefOf(doc).Kind == "" { // a key
 		return store.DifferenceOf(nil, doc, []string{"alg", "state"})
 	}
 
-	said, err := minimal.Of(doc)
+	nonDefault, err := minimal.Of(doc)
 	if err != nil {
 		return nil, err
 	}
-	members, err := output.Members(said)
+	members, err := output.Members(nonDefault)
 	if err != nil {
 		return nil, err
 	}
@@ -105,8 +105,8 @@ func newFields(doc json.RawMessage) ([]plan.Field, error) {
 	return store.DifferenceOf(nil, doc, named)
 }
 
-// changedFields returns the fields that differ, and what a difference of manifests does not
-// have: whether it is the same object at all, and its secrets.
+// changedFields returns the fields that differ. Unlike a manifest diff, it also reports a changed
+// UID and changed secrets.
 func changedFields(old, now json.RawMessage) ([]plan.Field, error) {
 	fields, err := store.Difference(old, now)
 	if err != nil {
@@ -118,15 +118,15 @@ func changedFields(old, now json.RawMessage) ([]plan.Field, error) {
 		return nil, err
 	}
 	if before.UID != after.UID {
-		fields = append(fields, plan.Field{Path: "uid", Note: "another one, because the object was deleted and created again"})
+		fields = append(fields, plan.Field{Path: "uid", Note: "changed, because the object was deleted and created again"})
 	}
 	if !slices.Equal(before.Secrets, after.Secrets) {
-		fields = append(fields, plan.Field{Path: "secrets", Note: "other ones"})
+		fields = append(fields, plan.Field{Path: "secrets", Note: "changed"})
 	}
 	return fields, nil
 }
 
-// identity is what tells an object from another one with its name.
+// identity holds the fields that distinguish two objects with the same name.
 type identity struct {
 	UID     string `json:"uid"`
 	Secrets []struct {

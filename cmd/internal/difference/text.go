@@ -13,24 +13,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/plan"
 )
 
-// signs say what becomes of an object.
+// signs maps each action to its diff marker.
 var signs = map[plan.Action]string{plan.Create: "+", plan.Update: "~", plan.Delete: "-", plan.Adopt: "="}
 
-// maxValue is how many characters of a value are shown.
+// maxValue is the maximum number of characters shown for a value.
 const maxValue = 160
 
-// Text is the objects that change and their fields, as text that is made while the command
-// waits for something else.
+// Text is a diff that is rendered in the background while the command waits for something else.
 type Text struct {
-	parts  []bytes.Buffer
-	making sync.WaitGroup
+	parts     []bytes.Buffer
+	rendering sync.WaitGroup
 }
 
-// NewText begins a text.
+// NewText starts rendering a diff of objects.
 func NewText(u output.Painter, objects []plan.Object) *Text {
-	const least = 256 // objects that make a goroutine worth it
+	const least = 256 // minimum number of objects per goroutine
 	t := &Text{parts: make([]bytes.Buffer, parallel.Count(len(objects), least))}
-	t.making.Go(func() {
+	t.rendering.Go(func() {
 		parallel.Parts(len(objects), least, func(part, from, to int) {
 			for i := from; i < to; i++ {
 				writeObject(&t.parts[part], u, &objects[i])
@@ -40,9 +39,9 @@ func NewText(u output.Painter, objects []plan.Object) *Text {
 	return t
 }
 
-// Write writes the text once it is made.
+// Write waits for rendering to finish and writes the diff to w.
 func (t *Text) Write(w io.Writer) error {
-	t.making.Wait()
+	t.rendering.Wait()
 	for i := range t.parts {
 		if _, err := t.parts[i].WriteTo(w); err != nil {
 			return err
@@ -51,12 +50,12 @@ func (t *Text) Write(w io.Writer) error {
 	return nil
 }
 
-// Write writes the objects that change, and their fields.
+// Write writes a diff of objects to w.
 func Write(w io.Writer, u output.Painter, objects []plan.Object) error {
 	return NewText(u, objects).Write(w)
 }
 
-// WriteFields writes how the fields of one object change.
+// WriteFields writes the field changes of one object.
 func WriteFields(w io.Writer, u output.Painter, fields []plan.Field) error {
 	var b bytes.Buffer
 	for _, f := range fields {
@@ -69,7 +68,7 @@ func WriteFields(w io.Writer, u output.Painter, fields []plan.Field) error {
 func writeObject(b *bytes.Buffer, u output.Painter, o *plan.Object) {
 	name := output.Clean(o.Name)
 	if o.Action == plan.Adopt {
-		name += "  (adopted, its values stay)"
+		name += "  (adopted, values unchanged)"
 	}
 	b.WriteString(u.Change(signs[o.Action], name) + "\n")
 	for _, f := range o.Fields {
@@ -101,7 +100,7 @@ func writeField(b *bytes.Buffer, u output.Painter, action plan.Action, f plan.Fi
 	}
 }
 
-// Line says on one line how a field has changed.
+// Line formats a field change on one line.
 func Line(f plan.Field) string {
 	path := output.Clean(f.Path) + ": "
 	switch {
@@ -124,7 +123,7 @@ func Line(f plan.Field) string {
 	return path + value(f.Old) + " -> " + value(f.New)
 }
 
-// Elements names the elements of a list, or the first of many.
+// Elements formats the first few elements of a list and the number of remaining ones.
 func Elements(list []json.RawMessage) string {
 	const most = 3
 	var names []string
@@ -137,11 +136,11 @@ func Elements(list []json.RawMessage) string {
 	return strings.Join(names, ", ")
 }
 
-// isNone reports whether a field has no value: it is not there, or null.
+// isNone reports whether a field is absent or null.
 func isNone(raw json.RawMessage) bool { return raw == nil || string(raw) == "null" }
 
-// value writes a value of JSON on one line: texts without quotes where they are clear without,
-// lists of texts with commas.
+// value formats a JSON value on one line. Non-empty strings are unquoted, and lists of strings are
+// joined with commas.
 func value(raw json.RawMessage) string {
 	s := string(raw)
 	var list []string

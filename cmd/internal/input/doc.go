@@ -1,7 +1,6 @@
-// Package input reads what people give to create and update: manifests, and flags for
-// the fields of documents. It refuses what would be taken for something else than was
-// meant.
+// Package input reads the input of create and update commands: manifests, and flags that set
+// document fields. It rejects input that is likely to be misinterpreted.
 //
-// It knows no rules of documents; the leader has them. Fields is what a command gets,
-// and package manifest reads the files.
+// Validation is left to the leader, and package manifest parses the files. Start reading at
+// [Fields].
 package input

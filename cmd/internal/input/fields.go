@@ -14,8 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Fields is what create and update take: a document from a file, flags for its
-// fields on top of that, and any field by its path.
+// Fields holds the input of a create or update command: documents from files, flags that override
+// specific fields, and flags that set any field by path.
 type Fields struct {
 	env     *cli.Env
 	Command *cobra.Command
@@ -28,14 +28,14 @@ type Fields struct {
 	lists   []listFlag
 }
 
-// field is a flag that stands for a member of the document.
+// field is a flag that sets a document field.
 type field struct {
 	flag, member string
 	value        func() any
 }
 
-// Flags returns the flags that give members of the document their values, by member: all
-// that a member has, the one that takes any value first.
+// Flags returns the flag names for each document field. Flags that accept a value come before
+// presets.
 func (in *Fields) Flags() map[string][]string {
 	flags := map[string][]string{"labels": {"label"}}
 	for _, f := range in.fields {
@@ -48,72 +48,71 @@ func (in *Fields) Flags() map[string][]string {
 	return flags
 }
 
-// presetFlag marks the flags that give a member one value.
+// presetFlag is the annotation of flags that set a field to a fixed value.
 const presetFlag = "preset"
 
-// New gives a command the flags by which documents are described: those of the
-// kind, which fields adds, and those that all kinds have.
+// New adds the input flags to cmd. fields adds the flags that are specific to the object kind.
 func New(env *cli.Env, cmd *cobra.Command, fields func(*Fields)) *Fields {
 	in := &Fields{env: env, Command: cmd}
 	fields(in)
 	fs := cmd.Flags()
-	fs.StringArrayVarP(&in.Files, "filename", "f", nil, "`FILE` with documents, JSON or YAML, or a directory of such files; - is stdin (repeatable)")
-	fs.StringArrayVar(&in.labels, "label", nil, "`KEY=VALUE` to set, KEY- to remove (repeatable)")
-	fs.StringArrayVar(&in.set, "set", nil, "`PATH=VALUE` of any field, JSON or plain text (repeatable)")
-	fs.StringArrayVar(&in.add, "add", nil, "`PATH=VALUE` to add to a list (repeatable)")
-	fs.StringArrayVar(&in.remove, "remove", nil, "`PATH=VALUE` to take from a list (repeatable)")
+	fs.StringArrayVarP(&in.Files, "filename", "f", nil, "read JSON or YAML manifests from `FILE` or a directory; use - for stdin (repeatable)")
+	fs.StringArrayVar(&in.labels, "label", nil, "set a label with `KEY=VALUE`, or remove one with KEY- (repeatable)")
+	fs.StringArrayVar(&in.set, "set", nil, "set any field with `PATH=VALUE`, where VALUE is JSON or plain text (repeatable)")
+	fs.StringArrayVar(&in.add, "add", nil, "add an item to a list field with `PATH=VALUE` (repeatable)")
+	fs.StringArrayVar(&in.remove, "remove", nil, "remove an item from a list field with `PATH=VALUE` (repeatable)")
 	return in
 }
 
-// Text adds a flag for a member that is a string.
+// Text adds a flag for a string field.
 func (in *Fields) Text(flag, member, usage string) {
 	v := in.Command.Flags().String(flag, "", usage)
 	in.fields = append(in.fields, field{flag, member, func() any { return *v }})
 }
 
-// List adds a repeatable flag for a member that is a list of strings.
+// List adds a repeatable flag for a field that is a list of strings.
 func (in *Fields) List(flag, member, usage string) {
 	v := in.Command.Flags().StringArray(flag, nil, usage)
 	in.fields = append(in.fields, field{flag, member, func() any { return *v }})
 	in.lists = append(in.lists, listFlag{flag, member, v})
 }
 
-// ReplacesList reports whether a flag for the elements of a list was given, which replaces the list.
+// ReplacesList reports whether a flag was given that replaces the list field member.
 func (in *Fields) ReplacesList(member string) bool {
 	return slices.ContainsFunc(in.lists, func(l listFlag) bool { return l.member == member && in.Command.Flags().Changed(l.flag) })
 }
 
-// Switch adds a flag for a member that is true or false.
+// Switch adds a flag for a boolean field.
 func (in *Fields) Switch(flag, member, usage string) {
 	v := in.Command.Flags().Bool(flag, false, usage)
 	in.Command.Flags().Lookup(flag).Annotations = map[string][]string{cli.FieldSwitch: {member}}
 	in.fields = append(in.fields, field{flag, member, func() any { return *v }})
 }
 
-// Choice is a text whose values shells complete; the server knows which hold.
+// Choice adds a string flag with shell completion for words. The server validates the value.
 func (in *Fields) Choice(flag, member, usage string, words ...string) {
 	in.Text(flag, member, usage+": "+strings.Join(words, ", "))
 	cli.CompleteFlag(in.Command, flag, cli.CompleteWords(words...))
 }
 
-// Preset is a flag without a value that gives a member one value.
+// Preset adds a boolean flag that sets a field to a fixed value.
 func (in *Fields) Preset(flag, member, value, usage string) {
 	v := in.Command.Flags().Bool(flag, false, usage)
 	in.Command.Flags().Lookup(flag).Annotations = map[string][]string{presetFlag: {value}}
 	in.fields = append(in.fields, field{flag, member, func() any {
 		if !*v {
-			return nil // --public=false says nothing
+			return nil // --public=false leaves the field unset
 		}
 		return value
 	}})
 }
 
-// CompleteList has shells complete a flag with the names of a kind.
+// CompleteList enables shell completion of a flag with the names of objects of one kind.
 func (in *Fields) CompleteList(flag, kind string) {
 	cli.CompleteFlag(in.Command, flag, cli.CompleteNames(in.env, kind, 0))
 }
 
-// FillRequest puts a document and the flags into a request.
+// FillRequest applies the flags on top of patch and stores the result in req.
 func (in *Fields) FillRequest(req *mutation.Request, patch []output.Member) error {
 	if err := in.checkLists(); err != nil {
 		return err
@@ -173,8 +172,8 @@ func (in *Fields) FillRequest(req *mutation.Request, patch []output.Member) erro
 	return nil
 }
 
-// putLabels merges labels into those of the document; null removes one
-// (RFC 7396). It notes what each label is given among the values of all flags.
+// putLabels merges the --label flags into patch, where null removes a label (RFC 7396). It records
+// each label in values to detect conflicting flags.
 func putLabels(patch []output.Member, labels []string, op mutation.Op, values *given) ([]output.Member, error) {
 	if len(labels) == 0 {
 		return patch, nil
@@ -185,12 +184,12 @@ func putLabels(patch []output.Member, labels []string, op mutation.Op, values *g
 		var err error
 		have, err = output.Members(raw)
 		if err != nil {
-			return nil, cli.Usagef("labels of the document: %v", err)
+			return nil, cli.Usagef("invalid labels in the manifest: %v", err)
 		}
 	}
 
 	for _, l := range labels {
-		if err := oneLabel("--label", l); err != nil {
+		if err := checkSingleLabel("--label", l); err != nil {
 			return nil, err
 		}
 
@@ -218,8 +217,8 @@ func putLabels(patch []output.Member, labels []string, op mutation.Op, values *g
 	return output.Put(patch, "labels", output.Object(have)), nil
 }
 
-// elements reads PATH=VALUE. A value that is JSON counts as that, any other as text. A field that
-// takes only text gets numbers and booleans as text.
+// elements parses PATH=VALUE arguments. A value is used as JSON if it is valid JSON, and as a
+// string otherwise. For string fields, numbers and booleans are also treated as strings.
 func elements(kind, flag string, given []string) ([]store.Element, error) {
 	var out []store.Element
 	for _, g := range given {
@@ -230,7 +229,7 @@ func elements(kind, flag string, given []string) ([]store.Element, error) {
 
 		raw := json.RawMessage(value)
 		isWord := json.Valid(raw) && !strings.ContainsAny(value[:1], `"[{n`) // a number, true or false
-		if !json.Valid(raw) || isWord && takesText(kind, path, flag != "--set") {
+		if !json.Valid(raw) || (isWord && takesText(kind, path, flag != "--set")) {
 			raw = output.Quoted(value)
 		}
 		out = append(out, store.Element{Path: path, Value: raw})
@@ -239,7 +238,7 @@ func elements(kind, flag string, given []string) ([]store.Element, error) {
 	return out, nil
 }
 
-// takesText reports whether a field of a kind is text, or with element a list of texts.
+// takesText reports whether the field at path is a string, or a list of strings if element is true.
 func takesText(kind, path string, element bool) bool {
 	parent, _, below := strings.Cut(path, ".")
 	if f, found := fields.Lookup(kind, parent); found && below && f.Type == store.TypeMap {
@@ -249,7 +248,7 @@ func takesText(kind, path string, element bool) bool {
 	return found && f.Type == store.TypeString && f.List == element
 }
 
-// Selector reads the -l flags of a list.
+// Selector parses the -l flags of a list command.
 func Selector(given []string) (map[string]string, error) {
 	labels := make(map[string]string, len(given))
 	for _, g := range given {
@@ -258,10 +257,10 @@ func Selector(given []string) (map[string]string, error) {
 			return nil, cli.Usagef("-l %q must be KEY=VALUE", g)
 		}
 		if strings.HasSuffix(key, "!") || strings.HasPrefix(value, "=") {
-			return nil, cli.Usagef("-l %q: only KEY=VALUE can be selected", g).
-				WithHint("for other conditions list all with -o json and filter the labels, with jq for example")
+			return nil, cli.Usagef("-l %q: only KEY=VALUE selectors are supported", g).
+				WithHint("for other conditions, use -o json and filter the output with a tool such as jq")
 		}
-		if err := oneLabel("-l", g); err != nil {
+		if err := checkSingleLabel("-l", g); err != nil {
 			return nil, err
 		}
 		if old, twice := labels[key]; twice && old != value {

@@ -11,56 +11,55 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// This file refuses several values in one, as other programs take them with
-// commas: here a flag is repeated. A comma that is part of a value is allowed.
-// --set takes every value as it is.
+// This file rejects comma-separated values. Other programs accept them, but cpctl expects the flag
+// to be repeated. Commas that are part of a single value are allowed, and --set is never checked.
 
-// listFlag is a repeatable flag whose values become a list of the document.
+// listFlag is a repeatable flag that sets a list field.
 type listFlag struct {
 	flag, member string
 	values       *[]string
 }
 
 var (
-	// A second label behind a comma. A key has no "=".
+	// nextLabel matches the start of a second label after a comma. Keys cannot contain "=".
 	nextLabel = lazy.Regexp(`,\s*[A-Za-z0-9][A-Za-z0-9._/-]*!?=`)
 
 	separators    = lazy.Regexp(`[,\s]+`)
 	uriSeparators = lazy.Regexp(`[,;]\s*`)
 )
 
-// checkLists refuses values of list flags that are more than one.
+// checkLists rejects list flags that have several values in one argument.
 func (in *Fields) checkLists() error {
 	for _, list := range in.lists {
 		for _, value := range *list.values {
-			if !list.several(value) {
+			if !list.hasSeveral(value) {
 				continue
 			}
-			err := cli.Usagef("--%s %q is more than one value", list.flag, value)
-			return err.WithHint("repeat the flag: %s\nto take it as it is: --set %s",
+			err := cli.Usagef("--%s %q contains more than one value", list.flag, value)
+			return err.WithHint("repeat the flag: %s\nto use it as a single value: --set %s",
 				list.repeat(value), store.ShellWord(list.member+"="+jsonList(value)))
 		}
 	}
 
 	for _, value := range in.add {
 		if manifest.HasSeveralURIs(value) {
-			return cli.Usagef("--add %q is more than one value", value).WithHint("repeat the flag; --set takes a value as it is")
+			return cli.Usagef("--add %q contains more than one value", value).WithHint("repeat the flag, or use --set to pass it as a single value")
 		}
 	}
 
 	return nil
 }
 
-// several reports whether a value is more than one. Only URIs may have commas of
-// their own: whatever else is listed by a flag has none, or hardly ever.
-func (l listFlag) several(value string) bool {
+// hasSeveral reports whether value contains several values. Only URIs are expected to contain
+// commas of their own.
+func (l listFlag) hasSeveral(value string) bool {
 	if l.member == "redirect_uris" {
 		return manifest.HasSeveralURIs(value)
 	}
 	return separators().MatchString(strings.TrimSpace(value))
 }
 
-// repeat is how the values are given one by one.
+// repeat returns the command-line flags that pass each part of value separately.
 func (l listFlag) repeat(value string) string {
 	between := separators
 	if l.member == "redirect_uris" {
@@ -79,8 +78,8 @@ func (l listFlag) repeat(value string) string {
 
 func jsonList(value string) string { return "[" + string(output.Quoted(value)) + "]" }
 
-// oneLabel refuses a label that is several: a=b,c=d, or a-,b- to remove both.
-func oneLabel(flag, given string) error {
+// checkSingleLabel rejects several labels in one argument, such as a=b,c=d or a-,b-.
+func checkSingleLabel(flag, given string) error {
 	key, value, isSet := strings.Cut(given, "=")
 	if !strings.Contains(key, ",") && !(isSet && nextLabel().MatchString(value)) {
 		return nil
@@ -93,9 +92,9 @@ func oneLabel(flag, given string) error {
 
 	hint := "repeat the flag: " + strings.Join(flags, " ")
 	if flag == "--label" && !strings.Contains(key, ",") {
-		hint += "\nto take it as it is: --set " + store.ShellWord("labels."+given)
+		hint += "\nto use it as a single value: --set " + store.ShellWord("labels."+given)
 	}
-	return cli.Usagef("%s %q is more than one label", flag, given).WithHint("%s", hint)
+	return cli.Usagef("%s %q contains more than one label", flag, given).WithHint("%s", hint)
 }
 
 func creates(op mutation.Op) bool { return strings.HasSuffix(string(op), ".create") }

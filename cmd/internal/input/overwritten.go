@@ -9,18 +9,17 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// This file refuses a value that a later flag of the same command would replace:
-// --label a=1 --label a=2, or --name A --set client_name=B. Flags do replace what
-// the document of -f says.
+// This file rejects flags that would overwrite each other, such as --label a=1 --label a=2, or
+// --name A --set client_name=B. Flags may still override values from -f.
 
-// given collects the values that flags give to fields, in the order in which they
-// take effect. The zero value is empty.
+// given records the field values set by flags, in the order in which they take effect. The zero
+// value is ready to use.
 type given struct {
 	values map[string]json.RawMessage // by path
 	below  map[string]string          // for each parent of a path, the first path below it
 }
 
-// add notes one more value. It is refused if an earlier one would be lost.
+// add records a value. It fails if the value would overwrite an earlier one.
 func (g *given) add(path string, value json.RawMessage) error {
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, value); err != nil {
@@ -30,12 +29,12 @@ func (g *given) add(path string, value json.RawMessage) error {
 	value = compact.Bytes()
 
 	if earlier, twice := g.values[path]; twice && !bytes.Equal(earlier, value) {
-		return cli.Usagef("%s takes one value and has two, %s and %s", path, earlier, value).
-			WithHint("leave one of them out")
+		return cli.Usagef("%s is set to both %s and %s", path, earlier, value).
+			WithHint("remove one of the flags")
 	}
 	if earlier, replaces := g.below[path]; replaces {
-		return cli.Usagef("--set %s would replace %s, which is given too", path, earlier).
-			WithHint("set the whole first, or leave one of them out")
+		return cli.Usagef("--set %s would replace %s, which is also set", path, earlier).
+			WithHint("set the parent field first, or remove one of the flags")
 	}
 
 	if g.values == nil {
@@ -48,8 +47,8 @@ func (g *given) add(path string, value json.RawMessage) error {
 	return nil
 }
 
-// parents returns the paths of the objects that contain the field at a path. The keys of
-// labels and annotations have dots of their own.
+// parents returns the paths of the objects that enclose the field at path. Dots in label and
+// annotation keys are not separators.
 func parents(path string) (all []string) {
 	for i := 0; i < len(path) && len(all) < jsontree.MaxDepth; i++ {
 		if path[i] != '.' {

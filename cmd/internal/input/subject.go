@@ -13,19 +13,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Subject is one object that create or update is about: its name from the command
-// line, a document of a file, or both.
+// Subject is one object to create or update. It has a name from the command line, a document from a
+// file, or both.
 type Subject struct {
 	Name     string
 	Document *manifest.Document // nil without -f
 	Request  *mutation.Request
 }
 
-// Subjects pairs the names of the command line with the documents of -f. One
-// document goes with every name; several have their own names.
+// Subjects pairs the names on the command line with the documents from -f. A single document
+// applies to every name. Multiple documents must contain their own names.
 func (in *Fields) Subjects(names []string) ([]*Subject, error) {
 	if len(names) > 1 && slices.Contains(in.Files, "-") {
-		return nil, cli.Usagef("-f - can be read for one name, not %d", len(names))
+		return nil, cli.Usagef("-f - can be used with only one name, not %d", len(names))
 	}
 
 	docs, err := manifest.Read(in.env, in.Files, manifest.Limits{})
@@ -35,12 +35,12 @@ func (in *Fields) Subjects(names []string) ([]*Subject, error) {
 
 	switch {
 	case len(docs) > 1 && len(names) > 0:
-		what := "the files of -f hold"
+		what := "the files passed to -f contain"
 		if len(in.Files) == 1 {
-			what = docs[0].Source() + ": holds"
+			what = docs[0].Source() + ": contains"
 		}
 		return nil, cli.Usagef("%s more than one document", what).
-			WithHint("leave out %s: each document has its own name", strings.Join(names, " "))
+			WithHint("omit %s: each document has its own name", strings.Join(names, " "))
 	case len(docs) > 1:
 		all := make([]*Subject, len(docs))
 		for i, doc := range docs {
@@ -48,7 +48,7 @@ func (in *Fields) Subjects(names []string) ([]*Subject, error) {
 		}
 		return all, nil
 	case len(names) == 0:
-		names = []string{""} // the document has the name, or the server makes one
+		names = []string{""} // the name is in the document, or the server generates one
 	}
 
 	all := make([]*Subject, len(names))
@@ -62,8 +62,8 @@ func (in *Fields) Subjects(names []string) ([]*Subject, error) {
 	return all, nil
 }
 
-// Prepare makes the requests of all subjects before any is sent: a fault in one
-// document leaves them all unsent.
+// Prepare builds the requests of all subjects up front, so that nothing is sent if one document has
+// an error.
 func (in *Fields) Prepare(ctx context.Context, all []*Subject, request func(*Subject) error) error {
 	seen := map[store.Ref]*manifest.Document{}
 	return cli.Each(ctx, in.env, all, func(s *Subject) error {
@@ -73,7 +73,7 @@ func (in *Fields) Prepare(ctx context.Context, all []*Subject, request func(*Sub
 
 		ref := store.Ref{Tenant: s.Request.Tenant, Name: s.Request.Name}
 		if first := seen[ref]; first != nil && ref.Name != "" {
-			return cli.Usagef("%s: %q is in %s already", s.Document.Where(), ref.Name, first.Where())
+			return cli.Usagef("%s: %q is already defined in %s", s.Document.Where(), ref.Name, first.Where())
 		}
 
 		seen[ref] = s.Document
@@ -81,9 +81,9 @@ func (in *Fields) Prepare(ctx context.Context, all []*Subject, request func(*Sub
 	})
 }
 
-// Rehearse has the leader check several documents before the first is written:
-// if one is not valid, none is. What depends on the others of the command, or on
-// what exists, shows when it is written.
+// Rehearse validates multiple documents with a dry run on the leader, so that nothing is written if
+// one is invalid. Errors that depend on the other documents or on existing objects are left to the
+// real write.
 func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) error {
 	if len(all) < 2 || all[0].Document == nil || all[0].Request.DryRun {
 		return nil
@@ -92,7 +92,7 @@ func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) e
 		trial := *s.Request
 		trial.DryRun = true
 		_, err := c.Write(ctx, &trial)
-		if errors.Is(err, store.ErrInvalid) && !awaitsOthers(err) {
+		if errors.Is(err, store.ErrInvalid) && !onlyDependencyErrors(err) {
 			kind, _, _ := strings.Cut(string(trial.Op), ".")
 			return s.Document.Locate(fields.SuggestNames(kind, err))
 		}
@@ -100,9 +100,9 @@ func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) e
 	})
 }
 
-// awaitsOthers reports whether all that is wrong with a scope is that it depends
-// on others, which may come with the same command.
-func awaitsOthers(err error) bool {
+// onlyDependencyErrors reports whether all field errors in err concern depends_on. The same command
+// may be about to create the missing scopes.
+func onlyDependencyErrors(err error) bool {
 	var typed *store.Error
 	if !errors.As(err, &typed) || len(typed.Fields) == 0 {
 		return false

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// lookup returns the value at a path, nil if there is none. Names of labels may have dots.
+// lookup returns the value at path, or nil. Label keys may contain dots.
 func lookup(members map[string]json.RawMessage, path string) json.RawMessage {
 	if value, found := members[path]; found {
 		return value
@@ -23,7 +23,7 @@ func lookup(members map[string]json.RawMessage, path string) json.RawMessage {
 	return lookup(below, rest)
 }
 
-// hasField reports whether documents of a type can have a value at a path.
+// hasField reports whether path is a valid field path for type t.
 func hasField(t reflect.Type, path string) bool {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
@@ -41,7 +41,7 @@ func hasField(t reflect.Type, path string) bool {
 	return false
 }
 
-// members are the JSON members of a struct with their types, those of embedded ones included.
+// members returns the types of a struct's JSON fields by name, including embedded fields.
 func members(t reflect.Type) map[string]reflect.Type {
 	all := map[string]reflect.Type{}
 	if t.Kind() != reflect.Struct {

@@ -1,7 +1,6 @@
-// Package listing arranges the documents of a list: in which order they come, and which
-// of their fields a table shows.
+// Package listing sorts the documents of a list and selects the table columns.
 //
-// It does no I/O and knows no flags. Layout is where to begin reading.
+// It does no I/O and does not read flags. Start reading at [Layout].
 package listing
 
 import (
@@ -15,24 +14,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Layout is how documents of a kind become the rows of a table.
+// Layout describes the table for one kind of document.
 type Layout struct {
 	Columns  []Column
-	Document any    // the zero value of the documents, for the names of their fields
-	Example  string // a field that is no column, for the help
+	Document any    // zero value of the document type, used to find field names
+	Example  string // a field that is not a column, shown in help
 }
 
-// Column is a column of a table: a field of the documents, and how it is written.
+// Column describes how one document field is shown in a table.
 type Column struct {
-	Title string // as output.Table has it: ">" at its end is for numbers
+	Title string // a trailing ">" right-aligns the column, as in output.Table
 	Field string // path in the document, such as key_policy.alg
-	Shown Tables // in which it stands unless columns are chosen
+	Shown Tables // tables that include the column by default
 
-	Minor   int                 // a narrow terminal does first without the column of 1, then of 2; 0: it has the column
-	Count   bool                // the number of elements, not the elements
-	Moment  bool                // a time that may be written as an age
-	Age     bool                // a moment that orders by age: the youngest first
-	Rewrite func(string) string // returns the text that is shown instead of the value; may be nil
+	Minor   int                 // order in which narrow terminals drop the column; 0 means never
+	Count   bool                // show the number of elements
+	Moment  bool                // a timestamp that may be shown as an age
+	Age     bool                // sort by age, newest first
+	Rewrite func(string) string // transforms the displayed value; may be nil
 }
 
 // TenantColumn comes first in a list of all tenants.
@@ -41,10 +40,10 @@ var TenantColumn = Column{Title: "TENANT", Field: "tenant", Shown: AllTenants}
 // AgeColumn is the last column of most lists.
 var AgeColumn = Column{Title: "AGE>", Field: "created_at", Shown: Plain, Moment: true, Age: true, Minor: 1}
 
-// Tables are kinds of table.
+// Tables is a set of table variants.
 type Tables uint8
 
-// The kinds of table. Each list is plain or wide, and of one tenant or of all.
+// Table variants. A list is either plain or wide, and covers one tenant or all tenants.
 const (
 	Plain Tables = 1 << iota
 	Wide
@@ -53,13 +52,13 @@ const (
 	Always = Plain | Wide
 )
 
-// Default returns the columns of a table for which none were chosen.
+// Default returns the columns to show without --columns.
 func (l Layout) Default(shown Tables) []Column {
 	return slices.DeleteFunc(slices.Clone(l.Columns), func(c Column) bool { return c.Shown&shown == 0 })
 }
 
-// Find returns the column of a name: a title as the table prints it, else a field of the
-// documents, else a title in small letters. SCOPES is a number, and scopes are the names.
+// Find looks up a column by exact title, then by document field, then by case-insensitive title.
+// For example, SCOPES is the count column, while scopes is the field with the names.
 func (l Layout) Find(name string) (Column, bool) {
 	for _, c := range l.Columns {
 		if c.name() == name {
@@ -79,14 +78,15 @@ func (l Layout) Find(name string) (Column, bool) {
 	return Column{}, false
 }
 
-// Names are the columns and the fields that Find knows, for suggestions and completion.
+// Names returns the column and field names that [Layout.Find] accepts, for suggestions and
+// completion.
 func (l Layout) Names() []string {
 	names := slices.AppendSeq(l.Titles(), maps.Keys(members(reflect.TypeOf(l.Document))))
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// Titles are the names of the columns alone, in small letters.
+// Titles returns the column names in lowercase.
 func (l Layout) Titles() []string {
 	names := make([]string, len(l.Columns))
 	for i, c := range l.Columns {
@@ -95,12 +95,12 @@ func (l Layout) Titles() []string {
 	return names
 }
 
-// name is the title as it is printed and typed, with "_" for a space.
+// name returns the title as users type it, with underscores for spaces.
 func (c Column) name() string {
 	return strings.ReplaceAll(strings.TrimSuffix(c.Title, ">"), " ", "_")
 }
 
-// Table writes documents as rows. When writes a moment.
+// Table builds a table with one row per document. when formats timestamps.
 func Table(columns []Column, docs []json.RawMessage, when func(store.Time) string) (output.Table, error) {
 	var t output.Table
 	for _, c := range columns {

@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Order returns the places of documents, sorted by a column. Equal ones stay as they were,
-// and those without a value come last in both directions.
+// Order returns the indexes of docs, stably sorted by a column. Documents without a value come last
+// in both directions.
 func Order(docs []json.RawMessage, by Column, descending bool) ([]int, error) {
 	keys := make([]key, len(docs))
 	places := make([]int, len(docs))
@@ -26,20 +26,20 @@ func Order(docs []json.RawMessage, by Column, descending bool) ([]int, error) {
 	}
 
 	if by.Age {
-		descending = !descending // the later the moment, the lower the age
+		descending = !descending // a later time is a lower age
 	}
 	slices.SortStableFunc(places, func(a, b int) int { return compare(keys[a], keys[b], descending) })
 	return places, nil
 }
 
-// key is a value for comparisons.
+// key is a sort key.
 type key struct {
 	kind   int
 	number float64 // also the seconds of a duration, and the length of a list
 	text   string
 }
 
-// The kinds of value, in their order.
+// Kinds of sort keys, in ascending order.
 const (
 	numeric = iota
 	timed

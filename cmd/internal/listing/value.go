@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// text is a value as a cell of the column.
+// text formats value as a cell of the column.
 func (c Column) text(value json.RawMessage, when func(store.Time) string) string {
 	if c.Count {
 		return strconv.Itoa(count(value))
@@ -30,7 +30,7 @@ func (c Column) text(value json.RawMessage, when func(store.Time) string) string
 	return s
 }
 
-// count is the number of elements of a list, and 0 for anything else.
+// count returns the length of a JSON list, or 0 for other values.
 func count(value json.RawMessage) int {
 	var list []json.RawMessage
 	if json.Unmarshal(value, &list) != nil {
@@ -39,8 +39,8 @@ func count(value json.RawMessage) int {
 	return len(list)
 }
 
-// text is a value in one line: yes and no, a,b for a list and a=1,b=2 for an object. Nothing
-// is "". Deeper values stay JSON.
+// text formats a JSON value on one line: yes or no for a boolean, a,b for a list, a=1,b=2 for an
+// object, and "" for null. Nested values remain JSON.
 func text(value json.RawMessage) string {
 	value = bytes.TrimSpace(value)
 	if len(value) == 0 {
@@ -82,10 +82,10 @@ func text(value json.RawMessage) string {
 	return string(value)
 }
 
-// inner is an element of a list or an object.
+// inner formats an element of a list or an object.
 func inner(value json.RawMessage) string {
 	value = bytes.TrimSpace(value)
-	if len(value) == 0 || value[0] != '[' && value[0] != '{' {
+	if len(value) == 0 || (value[0] != '[' && value[0] != '{') {
 		return text(value)
 	}
 

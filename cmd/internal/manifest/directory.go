@@ -14,17 +14,17 @@ import (
 
 func isDirectory(path string) bool {
 	st, err := os.Stat(path)
-	return err == nil && st.IsDir() // what else is wrong shows when the file is read
+	return err == nil && st.IsDir() // other errors are reported when the file is read
 }
 
-// folder finds the manifests in a directory and in its subdirectories. Links are followed, also out
-// of the directory: a volume of Kubernetes consists of links to files, and tenants may share a
-// folder. Each file is read once, however many links lead to it. An unreadable folder is an error,
-// since "apply --prune" deletes the objects that are not in the files.
+// folder finds the manifests in a directory tree. It follows symbolic links, even out of the tree,
+// because Kubernetes volumes consist of links and tenants may share a directory. Each file is
+// listed once, however many links point to it. An unreadable directory is an error, because "apply
+// --prune" would delete the objects defined in it.
 type folder struct {
 	files  []string        // sorted
-	others []string        // files and hidden folders that are not read because of their names, sorted
-	seen   map[string]bool // folders and files, by their real paths
+	others []string        // files and hidden directories skipped because of their names, sorted
+	seen   map[string]bool // visited directories and files, by resolved path
 }
 
 // read adds the manifests in a directory.
@@ -53,7 +53,7 @@ func (f *folder) read(dir string) error {
 				target, err = filepath.EvalSymlinks(path)
 			}
 			if err != nil {
-				return cli.Usagef("%s", cli.FileReason(path, err)).WithHint("it is a link that leads to nothing: mend or remove it")
+				return cli.Usagef("%s", cli.FileReason(path, err)).WithHint("the symbolic link is broken; fix or remove it")
 			}
 			mode = st.Mode()
 		}
@@ -81,8 +81,8 @@ func (f *folder) read(dir string) error {
 	return nil
 }
 
-// isCopy reports whether a file is a copy of one that is read: web.yaml.~1~, web.yaml.bak and
-// .web.yaml.swp are copies of web.yaml.
+// isCopy reports whether path is a backup of a manifest in f.files. For example, web.yaml.~1~,
+// web.yaml.bak and .web.yaml.swp are backups of web.yaml.
 func (f *folder) isCopy(path string) bool {
 	path = filepath.Join(filepath.Dir(path), strings.TrimPrefix(filepath.Base(path), "."))
 	return slices.ContainsFunc(f.files, func(read string) bool {
@@ -91,9 +91,9 @@ func (f *folder) isCopy(path string) bool {
 	})
 }
 
-// passed returns the manifests that are not read, and the hidden folders that have one. Copies of
-// files that are read are none.
-func (f *folder) passed() []string {
+// skipped returns the skipped files that look like manifests, and the hidden directories that
+// contain such files. It omits backup copies.
+func (f *folder) skipped() []string {
 	return slices.DeleteFunc(slices.Clone(f.others), func(path string) bool {
 		isManifest := false
 		filesOf(path, func(file string, err error) bool {
@@ -104,9 +104,9 @@ func (f *folder) passed() []string {
 	})
 }
 
-// filesOf calls do for a file, or for the files in a hidden folder, until do returns false. The error
-// is that of a folder that cannot be read. The folders of Git and those in a volume of Kubernetes,
-// such as ..data, are skipped.
+// filesOf calls do for path, or for each file below it, until do returns false. do receives an
+// error for an unreadable directory. .git and the internal directories of Kubernetes volumes, such
+// as ..data, are skipped.
 func filesOf(path string, do func(file string, err error) bool) {
 	name := filepath.Base(path)
 	if name == ".git" || strings.HasPrefix(name, "..") {
@@ -115,7 +115,7 @@ func filesOf(path string, do func(file string, err error) bool) {
 
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return // the link of an editor, such as .#web.yaml
+		return // an editor's dangling link, such as .#web.yaml
 	}
 	filepath.WalkDir(real, func(below string, entry fs.DirEntry, err error) error {
 		if (err != nil || entry.Type().IsRegular()) && !do(below, err) {
@@ -125,11 +125,11 @@ func filesOf(path string, do func(file string, err error) bool) {
 	})
 }
 
-// manifestKind is the member that all manifests have, in YAML and in every kind of JSON.
+// manifestKind matches the kind field that every manifest has, in YAML or JSON.
 var manifestKind = lazy.Regexp(`(?m)(?:^[ \t-]*|[{,][ \t]*)["']?kind["']?[ \t]*:[ \t]*["']?(?:tenant|client|scope)\b`)
 
-// mayBeManifest reports whether a file that is not read looks like a manifest: by its name, such as
-// web.yaml.txt, and by its kind. One that cannot be read does.
+// mayBeManifest reports whether a skipped file looks like a manifest: its name contains a manifest
+// extension, as in web.yaml.txt, and the file has a kind field or cannot be opened.
 func mayBeManifest(path string) bool {
 	name := strings.ToLower(filepath.Base(path))
 	if !slices.ContainsFunc(cli.ManifestEndings, func(ending string) bool { return strings.Contains(name, ending) }) {
@@ -143,5 +143,5 @@ func mayBeManifest(path string) bool {
 	defer file.Close()
 	start := make([]byte, 64<<10)
 	n, _ := file.Read(start)
-	return manifestKind().Match(bytes.ReplaceAll(start[:n], []byte{0}, nil)) // also in UTF-16
+	return manifestKind().Match(bytes.ReplaceAll(start[:n], []byte{0}, nil)) // removing NUL bytes handles UTF-16
 }

@@ -1,10 +1,9 @@
-// Package manifest reads manifests: documents of tenants, clients and scopes, as people
-// keep them in files and as `get` and `list` print them. It takes JSON and YAML in
-// every form in which several documents are put together, finds out which object a
-// document names, and points to the line and column of a fault, also of one that the
-// cluster finds.
+// Package manifest reads manifests: the YAML and JSON files that define tenants, clients and
+// scopes, including the output of `get` and `list`. It splits files into documents, identifies the
+// object that each document defines, and maps errors to a line and column, including errors that
+// the cluster returns.
 //
-// It knows no rules of documents; the leader has them. Read is what a command calls,
-// Document is what it gets, and LocateAll reports what the cluster refused. Values fill
-// placeholders, and a Tree is the directory of an export.
+// Validation is left to the leader. Commands call [Read] to get a list of [Document] values, and
+// [LocateAll] to report the documents that the cluster rejected. [Values] fills placeholders, and
+// [Tree] manages an export directory.
 package manifest

@@ -13,29 +13,28 @@ import (
 
 // Document is one document of a file.
 type Document struct {
-	// JSON is the document with its members in the order of the file. A secret that it
-	// refers to is not in it.
+	// JSON is the document, with its fields in file order and without client_secret.
 	JSON json.RawMessage
 
-	// Ref has the kind, the tenant and the name that the document gives itself; what it
-	// leaves out is "". A tenant is named by Tenant and by Name, as in requests.
+	// Ref holds the kind, tenant and name from the document. Missing parts are empty. For a tenant,
+	// both Tenant and Name hold the slug, as in requests.
 	Ref store.Ref
 
-	// Secret says where the client's secret is; nil if the document does not.
+	// Secret is the source of the client secret, or nil if the document specifies none.
 	Secret *Secret
 
 	members []output.Member
 	source  *source
-	index   int // in the file, from 0
+	index   int // position in the file, 0-based
 
-	part *part // of the file, in which the document stands
-	item int   // which one of the list in that part; negative if it is the part
+	part *part // the part of the file that contains the document
+	item int   // index in the part's list; negative if the part is not a list
 }
 
-// Source is the file that the document is from, as messages name it.
+// Source returns the display name of the document's file.
 func (d *Document) Source() string { return d.source.name }
 
-// Where names the document, for errors without a place: "clients.yaml, document 2".
+// Where identifies the document in errors that have no position, as in "clients.yaml, document 2".
 func (d *Document) Where() string {
 	if d.source.count < 2 {
 		return d.source.name
@@ -43,7 +42,7 @@ func (d *Document) Where() string {
 	return fmt.Sprintf("%s, document %d", d.source.name, d.index+1)
 }
 
-// title names a document of a file that has several: "document 2: ".
+// title returns a message prefix such as "document 2: ", or "" if the file has only one document.
 func (d *Document) title() string {
 	if d.source.count < 2 {
 		return ""
@@ -51,11 +50,10 @@ func (d *Document) title() string {
 	return fmt.Sprintf("document %d: ", d.index+1)
 }
 
-// open reads the members of a document, and takes its secret out of them. It returns
-// the faults, with the path "" for the document as a whole. It looks for no place, since
-// documents are opened at the same time.
+// open parses the document's fields and extracts its secret. An error about the whole document has
+// an empty path. open does not look up positions, because documents are opened concurrently.
 func (d *Document) open() (wrong *store.Field) {
-	// 1. The members.
+	// 1. Parse the fields.
 	var err error
 	d.members, err = output.MembersOf(d.JSON)
 	if err != nil {
@@ -65,13 +63,13 @@ func (d *Document) open() (wrong *store.Field) {
 		return &store.Field{Message: "is larger than " + output.Size(maxDocument)}
 	}
 
-	// 2. The object that it is about.
+	// 2. Identify the object.
 	d.Ref = output.RefOfMembers(d.members)
 	if strings.HasSuffix(d.Ref.Kind, "_list") {
-		return &store.Field{Message: "is a " + d.Ref.Kind + ", which has no manifests"}
+		return &store.Field{Message: "is a " + d.Ref.Kind + ", which cannot be used as a manifest"}
 	}
 
-	// 3. Its secrets.
+	// 3. Resolve the secret references.
 	if settings, given := output.Lookup(d.members, "settings"); given {
 		settings, err = d.source.secretFiles(settings)
 		if err != nil {
@@ -82,7 +80,8 @@ func (d *Document) open() (wrong *store.Field) {
 	}
 
 	value, given := output.Lookup(d.members, secretMember)
-	if !given || d.Ref.Kind != "" && d.Ref.Kind != "client" || string(value) == "null" {
+	isOtherKind := d.Ref.Kind != "" && d.Ref.Kind != "client"
+	if !given || isOtherKind || string(value) == "null" {
 		return nil
 	}
 
@@ -96,14 +95,14 @@ func (d *Document) open() (wrong *store.Field) {
 	return nil
 }
 
-// nextURI is a second URI behind a comma: a scheme and a slash.
+// nextURI matches the start of a second URI: a separator, a scheme and a slash.
 var nextURI = lazy.Regexp(`[,;]\s*[A-Za-z][A-Za-z0-9+.-]*:/`)
 
-// HasSeveralURIs reports whether a text is more than one URI.
+// HasSeveralURIs reports whether s contains several URIs separated by commas or semicolons.
 func HasSeveralURIs(s string) bool { return strings.ContainsAny(s, ",;") && nextURI().MatchString(s) }
 
-// Manifest returns a document of a kind as the server takes it. It refuses several URIs in
-// one string, and reads the list of scopes that RFC 7591 has as one string.
+// Manifest returns the document in the form that the server expects. It rejects list items that
+// contain several URIs, and converts the RFC 7591 "scope" string to a list.
 func (d *Document) Manifest(kind string) (json.RawMessage, error) {
 	if _, given := output.Lookup(d.members, "scope"); !given || kind != "client" {
 		return d.JSON, d.checkLists()
@@ -112,7 +111,7 @@ func (d *Document) Manifest(kind string) (json.RawMessage, error) {
 	return output.Object(members), err
 }
 
-// Members returns the members of Manifest.
+// Members is like [Document.Manifest], but returns the individual fields.
 func (d *Document) Members(kind string) ([]output.Member, error) {
 	if err := d.checkLists(); err != nil {
 		return nil, err
@@ -131,7 +130,7 @@ func (d *Document) Members(kind string) ([]output.Member, error) {
 	return members, nil
 }
 
-// checkLists refuses lists in which one string has several URIs.
+// checkLists rejects list items that contain several URIs.
 func (d *Document) checkLists() error {
 	for _, m := range d.members {
 		var items []string
@@ -140,15 +139,15 @@ func (d *Document) checkLists() error {
 		}
 		for i, item := range items {
 			if HasSeveralURIs(item) {
-				return d.Invalid(fmt.Sprintf("%s[%d]", m.Name, i), "holds several URIs; make each an item of the list")
+				return d.Invalid(fmt.Sprintf("%s[%d]", m.Name, i), "contains several URIs; use a separate list item for each")
 			}
 		}
 	}
 	return nil
 }
 
-// mayHaveSeveralURIs reports whether a string in a valid list has a separator, or an escape
-// that may stand for one. Most lists have none, and need not be decoded.
+// mayHaveSeveralURIs reports whether a string in a valid JSON list contains a separator, or an
+// escape that could encode one. It avoids decoding most lists.
 func mayHaveSeveralURIs(list []byte) bool {
 	inString := false
 	for _, c := range list {
@@ -162,22 +161,22 @@ func mayHaveSeveralURIs(list []byte) bool {
 	return false
 }
 
-// scopeString makes the list "scopes" of the string "scope" (RFC 7591 section 2).
+// scopeString converts the "scope" string (RFC 7591 section 2) to a "scopes" list.
 func (d *Document) scopeString(m output.Member) (output.Member, error) {
 	if _, both := output.Lookup(d.members, "scopes"); both {
-		return m, d.Invalid("scope", "cannot be given together with scopes")
+		return m, d.Invalid("scope", "cannot be used together with scopes")
 	}
 
 	var names string
 	if err := json.Unmarshal(m.Value, &names); err != nil {
-		return m, d.Invalid("scope", "must be a string with spaces between the scopes, or the list scopes")
+		return m, d.Invalid("scope", "must be a space-separated string; for a list, use scopes")
 	}
 
 	list, err := output.JSON(strings.Fields(names))
 	return output.Member{Name: "scopes", Value: list}, err
 }
 
-// Invalid is an error about one field of the document, with its place.
+// Invalid returns an error about one field of the document, with the field's position.
 func (d *Document) Invalid(path, message string) error {
 	return d.Locate(store.Invalid(d.Where(), []store.Field{{Path: path, Message: message}}))
 }

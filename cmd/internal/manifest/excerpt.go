@@ -13,30 +13,30 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// excerptWidth is how many characters of a line are shown: a terminal has room for them. A line of
-// JSON Lines has thousands.
+// excerptWidth is the maximum number of characters shown, chosen to fit a terminal. A line of JSON
+// Lines can have thousands.
 const excerptWidth = 68
 
 // maxExcerptLine is the longest line, in bytes, that is searched for secrets to hide. Errors
 // in or just after a longer line have a position but no excerpt.
 const maxExcerptLine = 128 << 10
 
-// excerpt shows the line of a place, with a caret below the column. What may be a secret is
-// not shown.
-func (s *source) excerpt(at place) string {
+// excerpt returns the source line at a position, with a caret under the column. Possible secrets
+// are redacted.
+func (s *source) excerpt(at position) string {
 	lines := s.allLines()
 	if at.line < 1 || at.line > len(lines) {
 		return ""
 	}
 
-	// 1. The line without secrets. One may have begun some lines before.
+	// 1. Redact secrets, including those that start on an earlier line.
 	lines = lines[max(0, at.line-secretLines-1):at.line]
 	if slices.ContainsFunc(lines, func(line string) bool { return len(line) > maxExcerptLine }) {
 		return ""
 	}
 	line, column := hideSecrets(lines, at.column)
 
-	// 2. The part of a long line around the column.
+	// 2. Trim a long line to the part around the column.
 	from := 0
 	if column > excerptWidth {
 		from = column - excerptWidth/2
@@ -54,31 +54,30 @@ func (s *source) excerpt(at place) string {
 }
 
 const (
-	// hidden stands in the place of a secret.
+	// hidden replaces a redacted value.
 	hidden = "[hidden]"
 
-	// secretLines is how many lines before an excerpt a secret may have begun that continues
-	// there.
+	// secretLines is the number of preceding lines searched for the start of a multiline secret.
 	secretLines = 200
 )
 
 var (
-	// nameAndValue is a name with its colon, in YAML or JSON, and the start of its value. JSON
-	// may be in a string, with its quotes escaped.
+	// nameAndValue matches a YAML or JSON key up to the start of its value. It allows escaped
+	// quotes, for JSON embedded in a string.
 	nameAndValue = lazy.Regexp(`(\\*["']?)([A-Za-z0-9_./-]+)\\*["']?[ \t]*:([ \t]*)`)
 
-	// secretSource is what may stand in the place of a secret: it names one, and is none.
+	// secretSource matches a reference to a secret, such as {file: PATH}, which is safe to show.
 	secretSource = lazy.Regexp(`^[ \t]*\{?[ \t]*["']?(?:file|env|sealed)["']?[ \t]*:[ \t]*["']?[A-Za-z0-9_./-]*["']?[ \t]*(?:\}|$)`)
 
-	// harmless is a value that can be no secret, or none.
+	// harmless matches an empty value, a short number, a boolean or null.
 	harmless = lazy.Regexp(`^(?:[-+0-9.]{1,12}|true|false|null)?[ \t]*(?:[\]},]|$)`)
 
-	// userinfo is the user and the password in an address.
+	// userinfo matches the user name and password in a URL.
 	userinfo = lazy.Regexp(`://[^/\s"'@]*:[^/\s"'@]*@`)
 )
 
-// publicNames are the fields of manifests whose values are no secrets. Any other may be one: a
-// setting, a part of a key, or a secret whose name has a typing error.
+// publicNames returns the manifest fields that never hold secrets. Any other field might: it could
+// be a setting, part of a key, or a misspelled secret field.
 var publicNames = sync.OnceValue(func() map[string]bool {
 	names := map[string]bool{"scope": true}
 	for _, kind := range []string{"tenant", "client", "scope"} {
@@ -93,22 +92,22 @@ var publicNames = sync.OnceValue(func() map[string]bool {
 	return names
 })
 
-// freeNames are the fields whose members have names of the user's choice, and public values.
+// freeNames lists the fields that are maps with user-defined keys and public values.
 var freeNames = []string{"labels", "annotations", "localized"}
 
-// hideSecrets returns the last line without the values that may be secrets, and where a column of
-// it is. The lines before it tell what it belongs to.
+// hideSecrets returns the last of lines with possible secrets redacted, and the position of column
+// in the redacted line. The earlier lines provide context.
 func hideSecrets(lines []string, column int) (shown string, at int) {
-	quote := byte(0) // of a secret that continues in the next line
-	below := -1      // the column of a name whose value may continue in the lines below
-	missing := false // there is nothing of that value yet
-	list := -1       // the column of a name that may be one of a secret, with its members or items in the lines below
-	free := -1       // the column of one of freeNames, with its members in the lines below
-	open := 0        // brackets of a hidden list that continues in the next line
-	var h hider
+	quote := byte(0) // opening quote of a secret that continues on the next line
+	below := -1      // column of a key whose redacted value may continue on later lines
+	missing := false // that value has not started yet
+	list := -1       // column of a possibly secret key whose children are on later lines
+	free := -1       // column of a key in freeNames whose children are on later lines
+	open := 0        // unclosed brackets of a redacted list
+	var h redactor
 	for i, whole := range lines {
 		line := whole
-		h = hider{}
+		h = redactor{}
 		if i == len(lines)-1 {
 			h.column = column
 		}
@@ -116,12 +115,13 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 		start := strings.TrimLeft(line, " \t")
 		indent := len(line) - len(start)
 		isIn := func(column int) bool {
-			return column >= 0 && (indent > column || start == "" || indent == column && strings.HasPrefix(start, "- "))
+			return column >= 0 && (indent > column || start == "" || (indent == column && strings.HasPrefix(start, "- ")))
 		}
-		isBelow := isIn(below) || open > 0 || strings.HasPrefix(start, ": ") || below >= 0 && missing && strings.IndexByte("\"'", start[0]) >= 0
+		isBelow := isIn(below) || open > 0 || strings.HasPrefix(start, ": ") ||
+			(below >= 0 && missing && strings.IndexByte("\"'", start[0]) >= 0)
 		switch {
 		case quote != 0:
-			end := closing(line, quote)
+			end := quotedLength(line, quote)
 			h.hide(line[:end])
 			line = line[end:]
 			if line != "" {
@@ -145,7 +145,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 		}
 
 		named := false
-		freeUntil := 0 // how much of the line is left where the members of freeNames end
+		freeUntil := 0 // length of the rest of the line after an inline freeNames map
 		for line != "" {
 			found := nameAndValue().FindStringSubmatchIndex(line)
 			if found == nil {
@@ -154,7 +154,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			name := line[found[4]:found[5]]
 			secret := store.SecretKey(name)
 			isQuoted, hasSpace := found[3] > found[2], found[7] > found[6] || found[1] == len(line)
-			isName := secret || isQuoted || hasSpace // else it is the scheme of an address, or a time
+			isName := secret || isQuoted || hasSpace // otherwise a URL scheme or a time
 			column := len(whole) - len(line) + found[0]
 			end := found[1]
 			if !isName && strings.HasPrefix(line[end:], "//") {
@@ -176,9 +176,9 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 				}
 				freeUntil = len(line) - max(strings.IndexByte(line, '}'), 0)
 				continue
-			case !secret && (publicNames()[name] || free >= 0 || len(line) > freeUntil && freeUntil > 0):
+			case !secret && (publicNames()[name] || free >= 0 || (len(line) > freeUntil && freeUntil > 0)):
 				if line != "" && (line[0] == '"' || line[0] == '\'') {
-					end := closing(line[1:], line[0]) + 1
+					end := quotedLength(line[1:], line[0]) + 1
 					h.show(line[:end])
 					line = line[end:]
 				}
@@ -186,7 +186,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			case !secret && line == "":
 				list = column
 				continue
-			case !secret && (line[0] == '{' || harmless().MatchString(line)): // the members of an object have names
+			case !secret && (line[0] == '{' || harmless().MatchString(line)): // an object's fields are checked one by one
 				continue
 			}
 
@@ -195,13 +195,13 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 				below = column
 				missing = true
 			case line[0] == '"' || line[0] == '\'':
-				end := closing(line[1:], line[0]) + 1
+				end := quotedLength(line[1:], line[0]) + 1
 				if end == len(line) && (len(line) == 1 || line[end-1] != line[0]) {
 					quote = line[0]
 				}
 				h.hide(line[:end])
 				line = line[end:]
-			default: // up to the end of the line: a secret may have commas
+			default: // redact the rest of the line, since a secret may contain commas
 				if line[0] == '[' {
 					open = strings.Count(line, "[") - strings.Count(line, "]")
 				}
@@ -219,14 +219,15 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 		}
 	}
 
-	if h.at == 0 { // behind the line
+	if h.at == 0 { // the column is past the end of the line
 		h.at = h.column - h.read + h.written
 	}
 	return h.b.String(), h.at
 }
 
-// closing returns how much of a text is in quotes, with the quote that ends it.
-func closing[T ~string | ~[]byte](text T, quote byte) int {
+// quotedLength returns the length of text up to and including the closing quote, or len(text) if
+// there is none.
+func quotedLength[T ~string | ~[]byte](text T, quote byte) int {
 	for i := 0; i < len(text); i++ {
 		switch {
 		case text[i] == '\\' && quote == '"':
@@ -238,16 +239,16 @@ func closing[T ~string | ~[]byte](text T, quote byte) int {
 	return len(text)
 }
 
-// hider writes a line, and follows a column of it.
-type hider struct {
+// redactor builds a redacted line and tracks where one input column ends up.
+type redactor struct {
 	b             strings.Builder
 	read, written int // characters
-	column        int // that is followed, from 1
-	at            int // where it is shown; 0 until it is passed
+	column        int // input column to track, 1-based
+	at            int // its output column; 0 until it is reached
 }
 
-// show writes a text without the passwords of addresses.
-func (h *hider) show(text string) {
+// show writes text, redacting credentials in URLs.
+func (h *redactor) show(text string) {
 	if at := userinfo().FindStringIndex(text); at != nil {
 		h.show(text[:at[0]+len("://")])
 		h.hide(text[at[0]+len("://") : at[1]-len("@")])
@@ -260,15 +261,15 @@ func (h *hider) show(text string) {
 	h.b.WriteString(text)
 }
 
-// hide writes a word in place of a text.
-func (h *hider) hide(text string) {
+// hide writes a marker instead of text.
+func (h *redactor) hide(text string) {
 	if text != "" {
 		h.pass(utf8.RuneCountInString(text), len(hidden))
 		h.b.WriteString(hidden)
 	}
 }
 
-func (h *hider) pass(read, written int) {
+func (h *redactor) pass(read, written int) {
 	if h.at == 0 && h.column > h.read && h.column <= h.read+read {
 		h.at = h.written + min(h.column-h.read, written)
 	}

@@ -87,9 +87,9 @@ func wantTheSame(t *testing.T, doc []byte) {
 		t.Errorf("%q commands a terminal", text)
 	}
 
-	docs, traps := (&part{text: text, start: place{1, 1}}).documents(nil)
-	if len(traps) > 0 || len(docs) != 1 {
-		t.Fatalf("%q is written as\n%s\nand read as %d documents, %v", doc, text, len(docs), traps)
+	docs, parseErrs := (&part{text: text, start: position{1, 1}}).documents(nil)
+	if len(parseErrs) > 0 || len(docs) != 1 {
+		t.Fatalf("%q is written as\n%s\nand read as %d documents, %v", doc, text, len(docs), parseErrs)
 	}
 	if !sameJSON(t, docs[0].JSON, doc) {
 		t.Errorf("%q is written as\n%s\nand read as\n%q", doc, text, docs[0].JSON)

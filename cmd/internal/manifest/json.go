@@ -12,38 +12,37 @@ import (
 	"github.com/cpctl/cpctl/internal/parallel"
 )
 
-// splitJSON divides a text into the JSON values that stand in it one after the other,
-// such as the lines of JSON Lines. After a fault it continues at the next line that
-// begins with an object.
-func splitJSON(text []byte) ([]*part, []trap) {
+// splitJSON splits text into consecutive JSON values, as in JSON Lines. After a syntax error, it
+// resumes at the next line that starts with an object.
+func splitJSON(text []byte) ([]*part, []parseError) {
 	if parts := splitLines(text); parts != nil {
 		return parts, nil
 	}
 
 	var parts []*part
-	var traps []trap
-	at := place{1, 1}
-	rereads := 2*len(text) + 64<<10 // bytes that broken values may take; they can overlap
+	var parseErrs []parseError
+	at := position{1, 1}
+	rereads := 2*len(text) + 64<<10 // bounds the bytes scanned for invalid values, which can overlap
 	for {
-		// 1. The start of the next value.
+		// 1. Find the start of the next value.
 		rest := bytes.TrimLeft(text, " \t\n")
 		at = at.after(text[:len(text)-len(rest)])
 		text = rest
 		if len(text) == 0 {
-			return parts, traps
+			return parts, parseErrs
 		}
 
-		// 2. Its end, or its fault.
+		// 2. Find its end, or the syntax error.
 		length, err := valueLength(text, at.column == 1)
 		if err == nil {
 			parts = append(parts, &part{text: text[:length], isJSON: true, start: at})
 		} else {
-			offset, why := jsonFault(text)
-			traps = append(traps, trap{at.after(text[:offset]), why})
+			offset, why := jsonSyntaxError(text)
+			parseErrs = append(parseErrs, parseError{at.after(text[:offset]), why})
 			rereads -= offset
 			length = bytes.Index(text, []byte("\n{"))
 			if length < 0 || rereads < 0 {
-				return parts, traps
+				return parts, parseErrs
 			}
 		}
 
@@ -52,10 +51,10 @@ func splitJSON(text []byte) ([]*part, []trap) {
 	}
 }
 
-// splitLines is splitJSON for text that has one object on each of many lines, nil for any
-// other.
+// splitLines is a parallel fast path of splitJSON for long text with one object per line. It
+// returns nil for other text.
 func splitLines(text []byte) []*part {
-	const few = 256 // lines for which a goroutine is not worth it
+	const few = 256 // minimum number of lines per goroutine
 	lines := bytes.Split(bytes.TrimRight(text, "\n"), []byte("\n"))
 	if len(lines) < few {
 		return nil
@@ -68,7 +67,7 @@ func splitLines(text []byte) []*part {
 			if !bytes.HasPrefix(line, []byte("{")) || !json.Valid(line) {
 				broken.Store(true)
 			}
-			parts[i] = &part{text: line, isJSON: true, start: place{i + 1, 1}}
+			parts[i] = &part{text: line, isJSON: true, start: position{i + 1, 1}}
 		}
 	})
 	if broken.Load() {
@@ -77,7 +76,7 @@ func splitLines(text []byte) []*part {
 	return parts
 }
 
-// valueLength returns how long the JSON value is with which a text begins.
+// valueLength returns the length of the JSON value at the start of text.
 func valueLength(text []byte, startsLine bool) (int, error) {
 	if startsLine { // search each line once, however many values it has
 		end := bytes.IndexByte(text, '\n')
@@ -94,8 +93,8 @@ func valueLength(text []byte, startsLine bool) (int, error) {
 	return int(dec.InputOffset()), nil
 }
 
-// jsonFault returns the offset at which text stops being JSON, and the reason.
-func jsonFault(text []byte) (int, string) {
+// jsonSyntaxError returns the offset and the message of the first syntax error in text.
+func jsonSyntaxError(text []byte) (int, string) {
 	var v json.RawMessage
 	err := json.NewDecoder(bytes.NewReader(text)).Decode(&v)
 	if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -103,17 +102,16 @@ func jsonFault(text []byte) (int, string) {
 	}
 
 	var syntax *json.SyntaxError
-	if !errors.As(err, &syntax) { // nested deeper than Go reads
-		return 0, "cannot be read as JSON"
+	if !errors.As(err, &syntax) { // nested too deeply for encoding/json
+		return 0, "invalid JSON"
 	}
 	return max(0, min(int(syntax.Offset)-1, len(text))), syntax.Error()
 }
 
-// lists are the kinds of what `list` prints of objects that have manifests.
+// lists holds the kinds of `list` output that can be used as manifests.
 var lists = []string{"tenant_list", "client_list", "scope_list"}
 
-// itemsOf returns the documents in a JSON value that is a list of them: an array, or
-// what `list -o json` prints.
+// itemsOf returns the elements of value if it is an array or the output of `list -o json`.
 func itemsOf(value []byte) ([]json.RawMessage, bool) {
 	list := json.RawMessage(value)
 	if value[0] == '{' {
@@ -123,7 +121,7 @@ func itemsOf(value []byte) ([]json.RawMessage, bool) {
 
 		members, err := output.Members(value)
 		if err != nil {
-			return nil, false // which is reported of the document
+			return nil, false // reported when the document is opened
 		}
 		items, found := output.Lookup(members, "items")
 		if !found || !slices.Contains(lists, output.RefOfMembers(members).Kind) {

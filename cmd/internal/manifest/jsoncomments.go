@@ -5,10 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// withoutComments returns a JSON text with spaces in place of its comments, so
-// that the rest stays where it is, and whether there were any of // or /* */.
-// Those of # count too. The result is of use only if it is JSON: YAML has other
-// rules for what a comment is.
+// withoutComments replaces //, /* */ and # comments with spaces, which preserves positions. slashes
+// reports whether there were // or /* */ comments. The result is meaningful only if it is valid
+// JSON, because YAML has different comment rules.
 func withoutComments(src []byte) (plain []byte, slashes bool) {
 	start := bytes.TrimLeft(src, " \t\r\n")
 	if len(start) == 0 || bytes.IndexByte([]byte("{[/#"), start[0]) < 0 {
@@ -30,12 +29,12 @@ func withoutComments(src []byte) (plain []byte, slashes bool) {
 	return plain, slashes
 }
 
-// jsonToken is the length of the string or comment at the start of a text, 1 for
-// any other byte.
+// jsonToken returns the length of the string or comment at the start of src, or 1 for any other
+// byte.
 func jsonToken(src []byte) (length int, comment bool) {
 	switch {
 	case src[0] == '"':
-		return 1 + closing(src[1:], '"'), false
+		return 1 + quotedLength(src[1:], '"'), false
 	case src[0] == '#', bytes.HasPrefix(src, []byte("//")):
 		if end := bytes.IndexByte(src, '\n'); end >= 0 {
 			return end, true
@@ -45,7 +44,7 @@ func jsonToken(src []byte) (length int, comment bool) {
 		if end := bytes.Index(src[2:], []byte("*/")); end >= 0 {
 			return end + 4, true
 		}
-		return len(src), false // not JSON; no later comment has an end either
+		return len(src), false // invalid JSON; no later comment is terminated either
 	}
 
 	return 1, false

@@ -45,10 +45,10 @@ func (s *source) overBudget() []cli.Fault {
 var (
 	tagDirective = lazy.Regexp(`%TAG[ \t]+![^ \t\n]*[ \t]+[^ \t\n]+`)
 
-	errTagDirectives = fmt.Errorf("the %%TAG directives expand to more than %d MiB", maxBorrowed>>20)
+	errTagDirectives = fmt.Errorf("the %%TAG directives expand to more than %d MiB", maxAliasBytes>>20)
 )
 
-// checkTagDirectives rejects YAML whose %TAG directives could expand beyond maxBorrowed.
+// checkTagDirectives rejects YAML whose %TAG directives could expand beyond maxAliasBytes.
 // The parser copies a directive's prefix into every tag that uses it, so this must be
 // checked before parsing.
 func checkTagDirectives(text []byte) error {
@@ -59,7 +59,7 @@ func checkTagDirectives(text []byte) error {
 	for _, directive := range tagDirective().FindAll(text, -1) {
 		size += int64(len(directive))
 	}
-	if size*int64(bytes.Count(text, []byte("!"))) > maxBorrowed {
+	if size*int64(bytes.Count(text, []byte("!"))) > maxAliasBytes {
 		return errTagDirectives
 	}
 	return nil

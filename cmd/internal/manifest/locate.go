@@ -15,8 +15,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Locate makes an error of the server's about fields of the document one that
-// points to the first of them that the file holds. The others stay a list.
+// Locate adds a file position to a server error about the document's fields. It uses the first
+// field that appears in the file. The other field errors are listed without positions.
 func (d *Document) Locate(err error) error {
 	var typed *store.Error
 	if d == nil || !errors.As(err, &typed) {
@@ -41,8 +41,8 @@ func (d *Document) Locate(err error) error {
 	return d.Named(err)
 }
 
-// Named adds the document to an error that does not name its place, if its file has
-// several.
+// Named prefixes err with the document's name if err has no position and the file has several
+// documents.
 func (d *Document) Named(err error) error {
 	if d == nil || d.source.count < 2 || errors.As(err, new(*cli.LocatedError)) {
 		return err
@@ -50,16 +50,16 @@ func (d *Document) Named(err error) error {
 	return fmt.Errorf("%s: %w", d.Where(), err)
 }
 
-// Refusal is why an object cannot be as its document says.
+// Refusal is the reason why the change to one object was rejected.
 type Refusal struct {
 	Object   string    // client/acme/web
-	Document *Document // nil if no file has the object
+	Document *Document // nil if no file defines the object
 	Err      error
 }
 
-// LocateAll returns one error with the faults of many documents, nil if there are no
-// refusals. Each has the place of its field or, if the file does not have the field,
-// of the object around it. The class of the error is that of the first refusal.
+// LocateAll combines refusals into one error, or returns nil if there are none. Each entry has the
+// position of its field, or of the enclosing object if the field is absent. The error code is taken
+// from the first refusal.
 func LocateAll(refusals []Refusal) error {
 	var faults []cli.Fault
 	code := store.CodeInternal
@@ -91,10 +91,10 @@ func LocateAll(refusals []Refusal) error {
 	return cli.FaultsError(code, faults)
 }
 
-// placeholder is one as values have them.
+// placeholder matches a placeholder such as ${HOST}.
 var placeholder = lazy.Regexp(`\$\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
-// valuesHint is for a line with a placeholder that nothing was to fill.
+// valuesHint suggests --values if the line contains a placeholder and no values were given.
 func (d *Document) valuesHint(line int) string {
 	if d == nil || d.source.values != nil || line < 1 {
 		return ""
@@ -109,13 +109,13 @@ func (d *Document) valuesHint(line int) string {
 	}
 	hint := ""
 	if found := placeholder().FindString(s.allLines()[line-1]); found != "" {
-		hint = fmt.Sprintf("to fill %.200s: --values FILE", found)
+		hint = fmt.Sprintf("to fill in %.200s, pass --values FILE", found)
 	}
 	s.hints[line] = hint
 	return hint
 }
 
-// fault is one about a field of the document, with its place.
+// fault converts a field error to a fault at the field's position.
 func (d *Document) fault(f store.Field) cli.Fault {
 	at, _ := d.find(f)
 	fault := d.source.fault(at, f.Message)
@@ -123,23 +123,23 @@ func (d *Document) fault(f store.Field) cli.Fault {
 	return fault
 }
 
-// fault is one at a place of the file.
-func (s *source) fault(at place, message string) cli.Fault {
+// fault returns a fault at a position in the file.
+func (s *source) fault(at position, message string) cli.Fault {
 	return cli.Fault{File: s.name, Line: at.line, Column: at.column, Message: message,
 		Excerpt: func() string { return s.excerpt(at) }}
 }
 
-func (s *source) faults(traps []trap) []cli.Fault {
+func (s *source) faults(parseErrs []parseError) []cli.Fault {
 	var faults []cli.Fault
-	for _, t := range traps {
+	for _, t := range parseErrs {
 		faults = append(faults, s.fault(t.at, t.message))
 	}
 	return faults
 }
 
-// find returns the place of what a fault is about, and whether the file has it. If not,
-// the place is that of the object where it would be.
-func (d *Document) find(f store.Field) (at place, exact bool) {
+// find returns the position of the field that f refers to. If the field is absent, find returns the
+// position of the enclosing object and exact is false.
+func (d *Document) find(f store.Field) (at position, exact bool) {
 	n := d.node()
 	if n == nil || n.Line == 0 {
 		return d.part.start, false
@@ -152,13 +152,13 @@ func (d *Document) find(f store.Field) (at place, exact bool) {
 			nearest = n
 		}
 	} else {
-		nearest, n = d.part.follow(n, pathSteps(f.Path))
+		nearest, n = d.part.walkPath(n, pathSteps(f.Path))
 	}
-	return d.part.start.plus(place{nearest.Line, nearest.Column}), n != nil && f.Path != ""
+	return d.part.start.plus(position{nearest.Line, nearest.Column}), n != nil && f.Path != ""
 }
 
-// follow returns the node at a path, nil if there is none, and the last one on the way there.
-func (p *part) follow(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
+// walkPath returns the deepest existing node along path, and the node at path or nil.
+func (p *part) walkPath(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
 	nearest, at = from, from
 	for _, step := range path {
 		at = p.child(at, step)
@@ -170,20 +170,20 @@ func (p *part) follow(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
 	return nearest, at
 }
 
-// unfilled is a fault about a placeholder.
+// unfilled converts a placeholder error to a fault with a position.
 func (d *Document) unfilled(e fillError) cli.Fault {
 	at := d.part.start
 	if n := d.node(); n != nil && n.Line > 0 {
-		nearest, _ := d.part.follow(n, e.path)
-		at = at.plus(place{nearest.Line, nearest.Column})
+		nearest, _ := d.part.walkPath(n, e.path)
+		at = at.plus(position{nearest.Line, nearest.Column})
 	}
 	fault := d.source.fault(at, e.message+d.source.values.suggest(e.missing))
 	fault.Path = pathText(e.path)
 	return fault
 }
 
-// findScope finds the scope that a fault quotes. The index of the fault is that of the
-// sorted list, not of the list in the file.
+// findScope finds the scope that message quotes. The index in the error's path cannot be used,
+// because it refers to the sorted list.
 func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
 	if list := d.part.member(doc, "scopes"); list != nil {
 		for _, item := range list.Content {
@@ -192,13 +192,13 @@ func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
 			}
 		}
 	}
-	return d.part.member(doc, "scope") // of RFC 7591, a string
+	return d.part.member(doc, "scope") // the RFC 7591 string
 }
 
-// step is a part of a path: the name of a member, or the index of an item.
+// step is one element of a path: a field name or a list index.
 type step struct {
 	name  string
-	index int // negative: a name
+	index int // negative for a field name
 }
 
 // child returns the node to which a step leads from n, or nil if there is none.
@@ -231,8 +231,8 @@ func pathText(path []step) string {
 	return b.String()
 }
 
-// pathSteps takes the path of a fault apart: labels["a.b"], redirect_uris[0]. Of a path
-// that is none it returns the beginning.
+// pathSteps parses a field path such as labels["a.b"] or redirect_uris[0]. For a malformed path, it
+// returns the steps before the error.
 func pathSteps(path string) []step {
 	var steps []step
 	for path != "" {
@@ -249,7 +249,7 @@ func pathSteps(path string) []step {
 
 		quoted, err := strconv.QuotedPrefix(path[1:])
 		if err == nil {
-			name, _ := strconv.Unquote(quoted) // is quoted
+			name, _ := strconv.Unquote(quoted) // QuotedPrefix has validated it
 			steps = append(steps, step{name, -1})
 			path = strings.TrimPrefix(path[1+len(quoted):], "]")
 			continue

@@ -15,25 +15,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// part is a piece of a file that is read separately, so that a fault in it hides no
-// other: a YAML document, or a JSON value.
+// part is one YAML document or JSON value in a file. Parts are parsed separately, so that an error
+// in one does not hide errors in the others.
 type part struct {
 	text   []byte
 	isJSON bool
-	inline bool  // it came with a request
-	start  place // in the file
+	inline bool     // from an HTTP request
+	start  position // in the file
 
 	// These are set when the first error is located.
 	root    *yaml.Node                           // the parsed text
 	indexes map[*yaml.Node]map[string]*yaml.Node // the members of mappings in root, by name
 }
 
-// place is a position in a text: line and column from 1, the column in characters. The
-// zero value is none.
-type place struct{ line, column int }
+// position is a 1-based line and column, counted in characters. The zero value means unknown.
+type position struct{ line, column int }
 
-// plus returns the place in a text of one that was counted in a part of it.
-func (start place) plus(at place) place {
+// plus converts at, which is relative to start, to an absolute position.
+func (start position) plus(at position) position {
 	if at.line == 1 {
 		at.column += start.column - 1
 	}
@@ -41,31 +40,31 @@ func (start place) plus(at place) place {
 	return at
 }
 
-// after returns the place behind a text that begins here.
-func (start place) after(passed []byte) place {
+// after returns the position reached by advancing from start over passed.
+func (start position) after(passed []byte) position {
 	lines := bytes.Count(passed, []byte("\n"))
 	if lines > 0 {
-		start = place{start.line + lines, 1}
+		start = position{start.line + lines, 1}
 		passed = passed[bytes.LastIndexByte(passed, '\n')+1:]
 	}
 	start.column += utf8.RuneCount(passed)
 	return start
 }
 
-// trap is something wrong at a place of a text.
-type trap struct {
-	at      place
+// parseError is an error message with a position.
+type parseError struct {
+	at      position
 	message string
 }
 
-// split returns the documents of a file as they stand there, and its faults.
+// split returns the unprocessed documents of the file and its syntax errors.
 func (s *source) split() ([]*Document, []cli.Fault) {
 	if s.budget == nil {
 		s.budget = &budget{limit: maxExpanded}
 	}
 
 	var docs []*Document
-	parts, traps := splitFile(s.text)
+	parts, parseErrs := splitFile(s.text)
 	size := 0
 	for _, p := range parts {
 		p.inline = s.inline
@@ -75,7 +74,7 @@ func (s *source) split() ([]*Document, []cli.Fault) {
 		}
 		docs = append(docs, found...)
 		for _, t := range wrong {
-			traps = append(traps, trap{p.start.plus(t.at), t.message})
+			parseErrs = append(parseErrs, parseError{p.start.plus(t.at), t.message})
 		}
 
 		for _, d := range found {
@@ -86,19 +85,19 @@ func (s *source) split() ([]*Document, []cli.Fault) {
 		}
 		switch {
 		case size > maxInline:
-			traps = append(traps, trap{p.start, "the aliases stand for more than " + output.Size(maxInline)})
+			parseErrs = append(parseErrs, parseError{p.start, "the aliases expand to more than " + output.Size(maxInline)})
 		case len(docs) > maxInlineDocuments:
-			traps = append(traps, trap{p.start, "a request has at most " + strconv.Itoa(maxInlineDocuments) + " documents"})
+			parseErrs = append(parseErrs, parseError{p.start, "a request may contain at most " + strconv.Itoa(maxInlineDocuments) + " documents"})
 		}
-		if len(traps) > 0 { // of a few lines aliases can make much work
+		if len(parseErrs) > 0 { // stop early, because aliases can make a short input expensive
 			break
 		}
 	}
 
-	return docs, s.faults(traps)
+	return docs, s.faults(parseErrs)
 }
 
-// documents returns the documents of a file with their placeholders filled, and its faults.
+// documents returns the documents of the file with placeholders filled in, and any errors.
 func (s *source) documents() ([]*Document, []cli.Fault) {
 	return s.openAll(s.split())
 }
@@ -141,13 +140,12 @@ func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []c
 	return docs, faults
 }
 
-// jsonStart is how JSON begins. YAML may begin so too, but then its author means
-// JSON: a missing value should not become a null.
+// jsonStart matches text that starts like JSON. Such text may also be valid YAML, but is parsed as
+// JSON so that a missing value is an error instead of null.
 var jsonStart = lazy.Regexp(`^(\[\s*)?\{\s*"`)
 
-// splitFile divides a file into its parts. Text that is meant as JSON is one value or
-// several, one after the other, and may have comments.
-func splitFile(text []byte) ([]*part, []trap) {
+// splitFile splits a file into parts. JSON input may have several values and comments.
+func splitFile(text []byte) ([]*part, []parseError) {
 	start := bytes.TrimSpace(text)
 	if len(start) == 0 {
 		return nil, nil
@@ -156,28 +154,29 @@ func splitFile(text []byte) ([]*part, []trap) {
 		return splitYAML(text), nil
 	}
 
-	parts, traps := splitJSON(text)
-	if len(traps) == 0 {
+	parts, parseErrs := splitJSON(text)
+	if len(parseErrs) == 0 {
 		return parts, nil
 	}
 
 	plain, commented := withoutComments(text)
-	parts, traps = splitJSON(plain)
-	isJSON := jsonStart().Match(start) || commented && jsonStart().Match(bytes.TrimSpace(plain))
-	if len(parts) > 0 && len(traps) == 0 || isJSON && !bytes.Contains(text, []byte("\n---")) {
-		return parts, traps
+	parts, parseErrs = splitJSON(plain)
+	isJSON := jsonStart().Match(start) || (commented && jsonStart().Match(bytes.TrimSpace(plain)))
+	isValid := len(parts) > 0 && len(parseErrs) == 0
+	if isValid || (isJSON && !bytes.Contains(text, []byte("\n---"))) {
+		return parts, parseErrs
 	}
 	return splitYAML(text), nil
 }
 
-// documents returns the documents of a part: its value, or what a list consists of.
-func (p *part) documents(room *budget) ([]*Document, []trap) {
+// documents returns the part's value as a document, or its elements if it is a list.
+func (p *part) documents(room *budget) ([]*Document, []parseError) {
 	value := p.text
 	if !p.isJSON {
-		var traps []trap
-		value, traps = fromYAML(p, room)
-		if len(traps) > 0 || value == nil {
-			return nil, traps
+		var parseErrs []parseError
+		value, parseErrs = fromYAML(p, room)
+		if len(parseErrs) > 0 || value == nil {
+			return nil, parseErrs
 		}
 	}
 
@@ -193,7 +192,7 @@ func (p *part) documents(room *budget) ([]*Document, []trap) {
 	return docs, nil
 }
 
-// node returns the place of a document in its file: the value with all that is in it.
+// node returns the document's syntax tree, which is used to look up positions.
 func (d *Document) node() *yaml.Node {
 	p := d.part
 	if p.root == nil {
@@ -214,7 +213,7 @@ func (d *Document) node() *yaml.Node {
 	return resolved(n.Content[d.item])
 }
 
-// parse reads a part that was read before. It never returns nil.
+// parse parses the part again to obtain positions. It never returns nil.
 func (p *part) parse() *yaml.Node {
 	if p.isJSON {
 		root, err := output.Node(p.text)

@@ -13,33 +13,33 @@ import (
 	"github.com/cpctl/cpctl/internal/text"
 )
 
-// Limits bound what Read takes. A zero is the default.
+// Limits restricts the input of [Read]. A zero field selects the default.
 type Limits struct {
-	Bytes     int // of all files together; 64 MiB
-	Documents int // in all files together; 20,000
+	Bytes     int // total size of all files; default 64 MiB
+	Documents int // total number of documents; default 20,000
 }
 
-// maxPassed is how many files a note names.
-const maxPassed = 5
+// maxSkippedListed is the maximum number of skipped files listed in a note.
+const maxSkippedListed = 5
 
 const (
 	defaultBytes     = 64 << 20
 	defaultDocuments = 20_000
 
-	// maxDocument bounds one document as JSON, in bytes. The server takes 64 KiB of
-	// canonical JSON; what people write may be wider.
+	// maxDocument limits one document as JSON, in bytes. The server accepts 64 KiB of canonical
+	// JSON, but handwritten JSON can be larger.
 	maxDocument = 1 << 20
 )
 
 // source is a file, or stdin.
 type source struct {
-	name  string // as it was given, or found
-	dir   string // from which relative paths in it count
+	name  string // path for messages
+	dir   string // base directory for relative paths
 	text  []byte // in UTF-8, with LF
-	count int    // of the documents in it
-	found bool   // in a directory; it may then be empty
+	count int    // number of documents
+	found bool   // found by scanning a directory, so it may be empty
 
-	inline bool // it came with a request, and has its secrets in it
+	inline bool // from an HTTP request, with secrets inline
 
 	values *Values // for its placeholders; nil without --values
 	budget *budget // shared by all files of a command; nil gives the file one of its own
@@ -56,10 +56,9 @@ func (s *source) allLines() []string {
 	return s.lines
 }
 
-// Read reads the files of -f in the order in which they are given: JSON or YAML, by what
-// they are and not by their names. A directory stands for the manifests in it and in
-// its subdirectories, sorted by their paths; "-" is stdin. If anything is wrong, the
-// error has the faults of all files. A note names the manifests that are passed over.
+// Read reads the files given with -f, in order. It detects JSON and YAML by content, not by
+// extension. A directory is read recursively in path order, and "-" means stdin. The error covers
+// the problems in all files. Read prints a note about skipped files that look like manifests.
 func Read(e *cli.Env, paths []string, limits Limits) ([]*Document, error) {
 	return ReadWith(e, paths, nil, limits)
 }
@@ -72,8 +71,8 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 	if limits.Documents == 0 {
 		limits.Documents = defaultDocuments
 	}
-	if twice := repeated(paths); twice != "" {
-		return nil, cli.Usagef("-f %s is given twice", twice)
+	if twice := firstDuplicate(paths); twice != "" {
+		return nil, cli.Usagef("-f %s was specified more than once", twice)
 	}
 
 	var all []*Document
@@ -81,15 +80,15 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 	size := 0
 	room := &budget{limit: maxExpanded}
 	for _, path := range paths {
-		files, passed, err := sources(path)
-		notePassed(e, passed)
+		files, skipped, err := sources(path)
+		noteSkipped(e, skipped)
 		if err != nil {
 			return nil, err
 		}
 
 		before := len(all) + len(faults)
 		for _, file := range files {
-			// 1. The text of the file.
+			// 1. Read the file.
 			from := file.name
 			if path == "-" {
 				from = path
@@ -101,8 +100,8 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 
 			size += len(b)
 			if size > limits.Bytes {
-				return nil, cli.Usagef("the files of -f have more than %s together", output.Size(int64(limits.Bytes))).
-					WithHint("give fewer files at a time")
+				return nil, cli.Usagef("the files passed to -f exceed %s in total", output.Size(int64(limits.Bytes))).
+					WithHint("pass fewer files at a time")
 			}
 
 			file.values, file.budget = values, room
@@ -111,11 +110,11 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 				return nil, cli.Usagef("%s is empty", file.name)
 			}
 
-			// 2. Its documents.
+			// 2. Parse its documents.
 			docs, wrong := file.split()
 			if len(all)+len(docs) > limits.Documents {
-				return nil, cli.Usagef("the files of -f have more than %d documents", limits.Documents).
-					WithHint("give fewer files at a time")
+				return nil, cli.Usagef("the files passed to -f contain more than %d documents", limits.Documents).
+					WithHint("pass fewer files at a time")
 			}
 			docs, wrong = file.openAll(docs, wrong)
 			if room.exhausted() {
@@ -126,7 +125,7 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 		}
 
 		if len(all)+len(faults) == before {
-			return nil, holdsNothing(path, files)
+			return nil, noDocumentsError(path, files)
 		}
 	}
 
@@ -136,8 +135,7 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 	return all, nil
 }
 
-// ReadForeign reads a file of another program: JSON or YAML, one document or several. It
-// returns each as JSON.
+// ReadForeign reads a JSON or YAML file from another program and returns each document as JSON.
 func ReadForeign(e *cli.Env, path string) ([]json.RawMessage, error) {
 	b, err := e.ReadText(path, defaultBytes)
 	if err != nil {
@@ -158,22 +156,22 @@ func ReadForeign(e *cli.Env, path string) ([]json.RawMessage, error) {
 	return values, nil
 }
 
-// holdsNothing is the error of a file or directory without documents.
-func holdsNothing(path string, files []*source) error {
+// noDocumentsError returns the error for a file or directory without documents.
+func noDocumentsError(path string, files []*source) error {
 	if len(files) == 1 && !files[0].found {
-		return cli.Usagef("%s holds no document", files[0].name)
+		return cli.Usagef("%s contains no documents", files[0].name)
 	}
-	return cli.Usagef("%s holds no document", path).
-		WithHint("of a directory these files are read: *%s", strings.Join(cli.ManifestEndings, ", *"))
+	return cli.Usagef("%s contains no documents", path).
+		WithHint("in a directory, only these files are read: *%s", strings.Join(cli.ManifestEndings, ", *"))
 }
 
-// newSource returns a file that was read as a source.
+// newSource returns a source for the file content b.
 func newSource(path string, b []byte) *source {
 	return &source{name: path, dir: filepath.Dir(path), text: text.Lines(b), found: true}
 }
 
-// repeated is the first word that a list has twice, "" if there is none.
-func repeated(words []string) string {
+// firstDuplicate returns the first word that occurs twice, or "".
+func firstDuplicate(words []string) string {
 	for i, w := range words {
 		if slices.Contains(words[:i], w) {
 			return w
@@ -182,9 +180,9 @@ func repeated(words []string) string {
 	return ""
 }
 
-// sources returns the files that an argument of -f stands for, and the manifests below it that
-// are passed over.
-func sources(path string) (files []*source, passed []string, err error) {
+// sources expands an argument of -f to files. It also returns the skipped files that look like
+// manifests.
+func sources(path string) (files []*source, skipped []string, err error) {
 	if path == "-" || !isDirectory(path) {
 		return []*source{{name: cli.InputName(path), dir: filepath.Dir(path)}}, nil, nil
 	}
@@ -196,18 +194,18 @@ func sources(path string) (files []*source, passed []string, err error) {
 	for _, name := range f.files {
 		files = append(files, &source{name: name, dir: filepath.Dir(name), found: true})
 	}
-	return files, f.passed(), nil
+	return files, f.skipped(), nil
 }
 
-// Unread returns what Read passes over in the directories of -f: the documents of files whose names are
-// not those of manifests, such as web.off, and the manifests that cannot be read. Copies that programs
-// make, such as web.yaml~, are left out.
+// Unread examines the files that [Read] skips in the directories of -f, such as web.off. It returns
+// their documents, and the paths of likely manifests that cannot be parsed. Backup copies such as
+// web.yaml~ are ignored.
 func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, unclear []string) {
 	room := &budget{limit: maxExpanded}
 	for _, dir := range slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return !isDirectory(path) }) {
 		f := &folder{seen: map[string]bool{}}
 		if f.read(dir) != nil {
-			continue // Read has refused it
+			continue // Read has already reported the error
 		}
 		for _, other := range f.others {
 			if strings.HasSuffix(other, "~") || f.isCopy(other) {
@@ -216,7 +214,7 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 			filesOf(other, func(path string, err error) bool {
 				found, isClear := documentsOf(e, path, values, room)
 				docs = append(docs, found...)
-				if err != nil || !isClear && mayBeManifest(path) {
+				if err != nil || (!isClear && mayBeManifest(path)) {
 					unclear = append(unclear, path)
 				}
 				return true
@@ -226,7 +224,7 @@ func Unread(e *cli.Env, paths []string, values *Values) (docs []*Document, uncle
 	return docs, unclear
 }
 
-// documentsOf returns the documents of a file that may be anything, and whether they could be read.
+// documentsOf parses an arbitrary file as a manifest and reports whether that succeeded.
 func documentsOf(e *cli.Env, path string, values *Values, room *budget) ([]*Document, bool) {
 	b, err := e.ReadText(path, maxDocument)
 	if err != nil {
@@ -238,14 +236,14 @@ func documentsOf(e *cli.Env, path string, values *Values, room *budget) ([]*Docu
 	return docs, len(faults) == 0
 }
 
-// notePassed names manifests that are in a directory and are not read.
-func notePassed(e *cli.Env, passed []string) {
-	if len(passed) == 0 {
+// noteSkipped prints a note about skipped files that look like manifests.
+func noteSkipped(e *cli.Env, skipped []string) {
+	if len(skipped) == 0 {
 		return
 	}
-	named := strings.Join(passed[:min(len(passed), maxPassed)], ", ")
-	if more := len(passed) - maxPassed; more > 0 {
+	named := strings.Join(skipped[:min(len(skipped), maxSkippedListed)], ", ")
+	if more := len(skipped) - maxSkippedListed; more > 0 {
 		named += fmt.Sprintf(" and %d more", more)
 	}
-	e.Note("not read: %s (of a directory, files that are not hidden and end in %s are read)", named, strings.Join(cli.ManifestEndings, ", "))
+	e.Note("skipped %s (in a directory, only non-hidden files ending in %s are read)", named, strings.Join(cli.ManifestEndings, ", "))
 }

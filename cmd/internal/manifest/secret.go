@@ -13,24 +13,24 @@ import (
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// secretMember is the member of a client that says where its secret is.
+// secretMember is the client field that specifies the source of the secret.
 const secretMember = "client_secret"
 
-// MaxSecretFile bounds the file of a secret, in bytes.
+// MaxSecretFile is the maximum size of a secret file, in bytes.
 const MaxSecretFile = 4 << 10
 
-// Secret says where the secret of a client is kept, outside of its manifest: in a file or
-// in a variable of the environment. Or there are only hashes, from another cluster.
+// Secret is the source of a client secret: a file, an environment variable, or hashes exported from
+// another cluster.
 type Secret struct {
 	File   string   `json:",omitempty"`
 	Env    string   `json:",omitempty"`
-	Hashes []string `json:",omitempty"` // the first one is of the active secret
+	Hashes []string `json:",omitempty"` // the first belongs to the active secret
 
-	written []byte // the member in the manifest, as JSON
-	text    string // the secret itself, of a request
+	written []byte // the original field value, as JSON
+	text    string // the plaintext secret, only in HTTP requests
 }
 
-// String is the place as the manifest has it, never the secret.
+// String describes the source. It never returns the secret.
 func (s *Secret) String() string {
 	switch {
 	case s.File != "":
@@ -45,12 +45,12 @@ func (s *Secret) String() string {
 
 var variableForm = lazy.Regexp(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
-// parseSecret reads the member client_secret. A relative path counts from dir. The error
-// never has the value.
+// parseSecret parses the client_secret field. A relative path is resolved against dir. Errors never
+// include the value.
 func parseSecret(value []byte, dir string) (*Secret, error) {
 	const form = "{file: PATH} or {env: NAME}"
 	if value[0] != '{' {
-		return nil, errors.New("must not be in a manifest; put it into a file or an environment variable, and write " + form)
+		return nil, errors.New("must not appear in a manifest; put it in a file or an environment variable, and write " + form)
 	}
 
 	members, err := output.Members(value)
@@ -61,7 +61,7 @@ func parseSecret(value []byte, dir string) (*Secret, error) {
 	if members[0].Name == "hashes" {
 		var hashes []string
 		if json.Unmarshal(members[0].Value, &hashes) != nil || len(hashes) == 0 || len(hashes) > 2 {
-			return nil, errors.New("must have one or two hashes, as export --secret-hashes writes them")
+			return nil, errors.New("must have one or two hashes, as written by export --secret-hashes")
 		}
 		return &Secret{Hashes: hashes, written: value}, nil
 	}
@@ -71,7 +71,7 @@ func parseSecret(value []byte, dir string) (*Secret, error) {
 	case !isText || text == "":
 	case members[0].Name == "file":
 		if !filepath.IsAbs(text) {
-			text = dir + string(filepath.Separator) + text // "-" is a file here, and not stdin
+			text = dir + string(filepath.Separator) + text // "-" is a file name here, not stdin
 		}
 		return &Secret{File: filepath.Clean(text), written: value}, nil
 	case members[0].Name == "env" && variableForm().MatchString(text):
@@ -80,7 +80,7 @@ func parseSecret(value []byte, dir string) (*Secret, error) {
 	return nil, errors.New("must be " + form)
 }
 
-// secret reads the member client_secret of a document. A request has the secret itself, or hashes.
+// secret parses the client_secret field. In an HTTP request, it holds the plaintext or hashes.
 func (s *source) secret(value []byte) (*Secret, error) {
 	if !s.inline {
 		return parseSecret(value, s.dir)
@@ -90,21 +90,21 @@ func (s *source) secret(value []byte) (*Secret, error) {
 	}
 	secret, err := parseSecret(value, "")
 	if err != nil || secret.Hashes == nil {
-		return nil, errors.New("must be the secret itself, or {hashes: [HASH]}; a request cannot name a file")
+		return nil, errors.New("must be the secret itself, or {hashes: [HASH]}; a request cannot refer to a file")
 	}
 	return secret, nil
 }
 
-// Read returns the secret. A hash is refused.
+// Read returns the plaintext secret. It rejects hashes.
 func (s *Secret) Read(e *cli.Env) (string, error) {
 	text, hashes, err := s.ReadAny(e)
 	if err == nil && hashes != nil {
-		return "", cli.Usagef("%s: only apply takes the hash of a secret", s).WithHint("bring the client in with: cpctl apply -f")
+		return "", cli.Usagef("%s: only apply accepts a secret hash", s).WithHint("import the client with: cpctl apply -f")
 	}
 	return text, err
 }
 
-// ReadAny returns the secret, or the hashes that there are in its place.
+// ReadAny returns either the plaintext secret or its hashes.
 func (s *Secret) ReadAny(e *cli.Env) (secret string, hashes []string, err error) {
 	if s.Hashes != nil {
 		return "", s.Hashes, nil
@@ -120,7 +120,7 @@ func (s *Secret) ReadAny(e *cli.Env) (secret string, hashes []string, err error)
 	}
 	hash, isHash, err := secrethash.Read(secret)
 	if err != nil {
-		return "", nil, cli.Usagef("%s: the hash of the secret %v", s, err)
+		return "", nil, cli.Usagef("%s: the secret hash %v", s, err)
 	}
 	if isHash {
 		return "", []string{hash}, nil
@@ -128,7 +128,7 @@ func (s *Secret) ReadAny(e *cli.Env) (secret string, hashes []string, err error)
 	return secret, nil, nil
 }
 
-// readText returns what the file or the variable has.
+// readText returns the content of the file or environment variable.
 func (s *Secret) readText(e *cli.Env) (string, error) {
 	if s.text != "" {
 		return s.text, nil
@@ -139,7 +139,7 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 			value = e.Getenv(s.Env)
 		}
 		if value == "" {
-			return "", cli.Usagef("the environment variable %s has no client secret", s.Env)
+			return "", cli.Usagef("environment variable %s is empty or not set; it must contain the client secret", s.Env)
 		}
 		return value, nil
 	}
@@ -155,44 +155,44 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 	return string(b), nil
 }
 
-// OneSecret is the one line of a text that holds a secret. The hash of a secret is refused:
-// used as a secret, it would let in everyone who has seen the hash. optional is the part of the
-// command line that can be left out to have a secret generated.
+// OneSecret extracts a single-line secret from text. It rejects hashes, because anyone who has seen
+// the hash could then authenticate with it. optional names the argument to omit in order to have a
+// secret generated.
 func OneSecret(text, optional string) (string, error) {
 	secret, err := oneLine(text)
 	if err != nil {
 		return "", err
 	}
 	if _, isHash, _ := secrethash.Read(secret); isHash || hashForm().MatchString(secret) {
-		return "", cli.Usagef("this is the hash of a secret").
-			WithHint("a client comes with its hash by apply (client_secret: {file: PATH});\nto have a new secret generated, leave out %s", optional)
+		return "", cli.Usagef("expected a secret, but got a hash").
+			WithHint("to import a client with its hash, use apply (client_secret: {file: PATH});\nto generate a new secret, omit %s", optional)
 	}
 	return secret, nil
 }
 
-// guessable is the number of bytes below which a secret that a person chose can be guessed.
-const guessable = 16
+// minStrongSecret is the length in bytes below which a secret is considered guessable.
+const minStrongSecret = 16
 
-// NoteShort warns of a secret that can be guessed. It is accepted, since an application may
-// already use it.
+// NoteShort warns about a guessable secret. Such secrets are accepted because an application may
+// already use them.
 func NoteShort(e *cli.Env, client, secret string) {
-	if len(secret) < guessable {
-		e.Note("%s: a secret of %d bytes can be guessed; replace it: cpctl client secret rotate", client, len(secret))
+	if len(secret) < minStrongSecret {
+		e.Note("%s: a secret of %d bytes is easy to guess; replace it with: cpctl client secret rotate", client, len(secret))
 	}
 }
 
-// oneLine returns the one line of a text that holds a secret or its hash.
+// oneLine trims trailing newlines from a secret or hash and checks that exactly one line remains.
 func oneLine(text string) (string, error) {
 	secret := strings.TrimRight(text, "\r\n")
 	if secret == "" {
 		return "", cli.Usagef("the secret is empty")
 	}
 	if strings.ContainsAny(secret, "\r\n") {
-		return "", cli.Usagef("the secret has more than one line").WithHint("put the secret alone into the file")
+		return "", cli.Usagef("the secret has more than one line").WithHint("the file must contain only the secret")
 	}
 	return secret, nil
 }
 
-// hashForm is how programs write the hash of a password: $name$..., name$... as
-// cpctl and Django do, {NAME}... as LDAP does.
+// hashForm matches common password hash formats: $name$..., name$... (cpctl, Django) and {NAME}...
+// (LDAP).
 var hashForm = lazy.Regexp(`^(?:\$([a-z0-9-]+)\$.+\$.+|((?:pbkdf2|argon2|bcrypt|scrypt|sha)[a-z0-9_]*)\$.+\$.+|\{([A-Z0-9_-]+)\}.+)$`)

@@ -123,7 +123,7 @@ func TestTheCaretStaysBelowItsColumn(t *testing.T) {
 		{strings.Repeat("é", 300) + "x" + strings.Repeat("y", 300), 301, "x"},
 		{strings.Repeat("\t", 20) + "x", 21, "x"},
 	} {
-		lines := strings.Split((&source{text: []byte("first\n" + c.line)}).excerpt(place{2, c.column}), "\n")
+		lines := strings.Split((&source{text: []byte("first\n" + c.line)}).excerpt(position{2, c.column}), "\n")
 		at := strings.Index(lines[1], "^")
 		if got := string([]rune(lines[0])[at:][:1]); got != c.want && c.want != "h" || len(lines[0]) > 400 {
 			t.Errorf("%s\n%s", lines[0], lines[1])
@@ -168,7 +168,7 @@ func TestAnExcerptShowsPublicValuesOnly(t *testing.T) {
 		`{"settings":{"a":{"b":"hunter2"}},"client_name":"Shop"}`: `{"settings":{"a":{"b":[hidden]}},"client_name":"Shop"}`,
 		"{\n\"settings\": {\n\"codes\": [\n\"hunter2\"":           "[hidden]",
 	} {
-		at := place{strings.Count(text, "\n") + 1, 1}
+		at := position{strings.Count(text, "\n") + 1, 1}
 		got, _, _ := strings.Cut((&source{text: []byte(text)}).excerpt(at), "\n")
 		if _, got, _ = strings.Cut(got, "| "); got != want {
 			t.Errorf("%q is shown as %q, want %q", text, got, want)

@@ -14,8 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// secretFileMember names, in settings, the file of a secret that the cluster is to seal:
-// {"secret_file": PATH}.
+// secretFileMember is the key in {"secret_file": PATH}, a setting whose value is read from a file
+// and encrypted by the cluster.
 const secretFileMember = "secret_file"
 
 // replaceSecretFiles replaces every {"secret_file": PATH} in a JSON value.
@@ -37,7 +37,7 @@ func replaceToDepth(value json.RawMessage, depth int, replacement func(path stri
 	if members[0].Name == secretFileMember && len(members) == 1 {
 		path, isText := output.Text(members[0].Value)
 		if !isText || path == "" {
-			return nil, fmt.Errorf("%s must be the path of a file", secretFileMember)
+			return nil, fmt.Errorf("%s must be a file path", secretFileMember)
 		}
 		return replacement(path)
 	}
@@ -50,11 +50,11 @@ func replaceToDepth(value json.RawMessage, depth int, replacement func(path stri
 	return output.Object(members), nil
 }
 
-// secretFiles makes the relative paths of files with secrets count from the directory of the manifest.
+// secretFiles resolves relative secret_file paths against the manifest's directory.
 func (s *source) secretFiles(settings json.RawMessage) (json.RawMessage, error) {
 	return replaceSecretFiles(settings, func(path string) (json.RawMessage, error) {
 		if s.inline {
-			return nil, errors.New("names a file, which a request cannot; give the secret itself: {sealed: SECRET}")
+			return nil, errors.New("cannot refer to a file in a request; pass the secret itself: {sealed: SECRET}")
 		}
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(s.dir, path)
@@ -63,21 +63,21 @@ func (s *source) secretFiles(settings json.RawMessage) (json.RawMessage, error) 
 	})
 }
 
-// ReadSettingSecrets returns a document with the secrets of the files that its settings
-// name, as the leader takes them.
+// ReadSettingSecrets replaces each secret_file reference in the document's settings with the file's
+// content, in the form that the leader expects.
 func ReadSettingSecrets(e *cli.Env, doc json.RawMessage) (json.RawMessage, error) {
 	return inSettings(doc, func(settings json.RawMessage) (json.RawMessage, error) { return ReadSettingSecret(e, settings) })
 }
 
-// WithoutSettingSecrets returns a document in which every secret that its settings name counts as
-// the one that the cluster has: a difference can be shown without the secrets.
+// WithoutSettingSecrets replaces each secret_file reference with a marker that means "keep the
+// stored secret", so that a diff can be computed without the files.
 func WithoutSettingSecrets(doc json.RawMessage) (json.RawMessage, error) {
 	return inSettings(doc, func(settings json.RawMessage) (json.RawMessage, error) {
 		return replaceSecretFiles(settings, func(string) (json.RawMessage, error) { return sealed(""), nil })
 	})
 }
 
-// inSettings replaces the settings of a document that names files of secrets.
+// inSettings applies replacement to the settings of doc if doc mentions secret_file.
 func inSettings(doc json.RawMessage, replacement func(json.RawMessage) (json.RawMessage, error)) (json.RawMessage, error) {
 	if !bytes.Contains(doc, []byte(secretFileMember)) {
 		return doc, nil
@@ -97,7 +97,7 @@ func inSettings(doc json.RawMessage, replacement func(json.RawMessage) (json.Raw
 	return output.Object(output.Put(members, "settings", settings)), nil
 }
 
-// ReadSettingSecret does what ReadSettingSecrets does for a value below settings.
+// ReadSettingSecret is like [ReadSettingSecrets] for a single value within settings.
 func ReadSettingSecret(e *cli.Env, value json.RawMessage) (json.RawMessage, error) {
 	size := 0
 	return replaceSecretFiles(value, func(path string) (json.RawMessage, error) {
@@ -107,19 +107,18 @@ func ReadSettingSecret(e *cli.Env, value json.RawMessage) (json.RawMessage, erro
 		}
 		size += len(secret)
 		if size > store.MaxDocument {
-			return nil, cli.Usagef("the %s files of one document are larger than %d KiB together", secretFileMember, store.MaxDocument>>10)
+			return nil, cli.Usagef("the %s files of one document exceed %d KiB in total", secretFileMember, store.MaxDocument>>10)
 		}
 		return sealed(secret), nil
 	})
 }
 
-// sealed is how the leader is sent a secret that it is to seal.
+// sealed wraps a secret in the form that asks the leader to encrypt it.
 func sealed(secret string) json.RawMessage {
 	return output.Object([]output.Member{output.TextMember("sealed", secret)})
 }
 
-// readSettingSecret reads a secret, which may have several lines. The line break at its end
-// does not belong to it.
+// readSettingSecret reads a secret, which may have several lines, and removes the final newline.
 func readSettingSecret(e *cli.Env, path string) (string, error) {
 	if path == "-" {
 		path = "./-" // stdin may be the manifest
@@ -130,7 +129,7 @@ func readSettingSecret(e *cli.Env, path string) (string, error) {
 	}
 	secret := strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
 	if secret == "" {
-		return "", cli.Usagef("%s is empty, and is to have a secret", path)
+		return "", cli.Usagef("%s is empty; it must contain a secret", path)
 	}
 	return secret, nil
 }

@@ -21,25 +21,25 @@ import (
 //	acme/clients/web.yaml
 //	acme/scopes/orders%3Aread.yaml
 //
-// An import has them in the folder tenants, next to the folder secrets, and so had the exports of
-// earlier versions. A directory keeps its layout.
+// Imports, and exports by earlier versions, put these files in a "tenants" subdirectory, next to
+// "secrets". An existing directory keeps its layout.
 //
-// A record in the directory tells the files as they were written from those that people have
-// written or edited. Only the former are deleted or replaced without a copy.
+// A checksum file, called the record, distinguishes generated files from files that users have
+// created or edited. Only unmodified generated files are deleted or replaced without a backup.
 type Tree struct {
 	Dir string
-	By  string // the command that writes: export, import; each has a record of its own
+	By  string // "export" or "import"; each command has its own record
 
-	// Inherited counts the files from an export without a record that were replaced or removed.
-	// Each of them has left a copy.
+	// Inherited counts the replaced or removed files that came from an export without a record. A
+	// backup was kept of each.
 	Inherited int
 
-	above   string               // the folder of the tenants: "" or "tenants/"
+	above   string               // path prefix of the tenant directories: "" or "tenants/"
 	sums    map[string]string    // SHA-256 by name, as in the record
-	objects map[string]store.Ref // by the real paths of their files
+	objects map[string]store.Ref // keyed by resolved file path
 }
 
-// Path returns the file of an object. It refuses names that no object can have.
+// Path returns the path of an object's file. It rejects invalid object names.
 func (t *Tree) Path(ref store.Ref) (string, error) {
 	if err := t.load(); err != nil {
 		return "", err
@@ -52,16 +52,16 @@ func (t *Tree) Path(ref store.Ref) (string, error) {
 	return filepath.Join(t.Dir, t.above, name), nil
 }
 
-// refOfFile returns the object of a file by its path below the folder of the tenants, and whether it
-// can be one.
+// refOfFile returns the object for a path such as acme/clients/web.yaml, and whether the path is
+// valid.
 func refOfFile(name string) (store.Ref, bool) {
 	name, isManifest := strings.CutSuffix(name, ".yaml")
 	ref, err := store.ParsePath("tenants/" + name + ".json")
 	return ref, isManifest && err == nil
 }
 
-// manifestFiles returns the names of the files of objects, in the directory or in its folder tenants.
-// It follows links.
+// manifestFiles returns the names of the object files under the prefix above. It follows symbolic
+// links.
 func (t *Tree) manifestFiles(above string) []string {
 	var names []string
 	for _, form := range []string{"*/tenant.yaml", "*/clients/*.yaml", "*/scopes/*.yaml"} {
@@ -76,8 +76,9 @@ func (t *Tree) manifestFiles(above string) []string {
 	return names
 }
 
-// findLayout finds out where the folder of the tenants is. A name such as tenants/acme/tenant.yaml
-// decides, and not tenants/clients/tenant.yaml, which may also be of a tenant named tenants.
+// findLayout returns the path prefix of the tenant directories. It uses the first unambiguous name,
+// such as tenants/acme/tenant.yaml. In contrast, tenants/clients/tenant.yaml could also belong to a
+// tenant named "tenants".
 func (t *Tree) findLayout(recorded []string) string {
 	for _, names := range [][]string{recorded, t.manifestFiles("tenants/"), t.manifestFiles("")} {
 		for _, name := range names {
@@ -101,21 +102,21 @@ func (t *Tree) findLayout(recorded []string) string {
 	return ""
 }
 
-// Change is a file that does not say what its object is.
+// Change describes a file that is missing or differs from its object.
 type Change struct {
 	Path   string
-	Edited bool     // by a person, since it was written
-	News   []string // of an edited file: members that have changed since it was written, and not yet in it
+	Edited bool     // a user has edited the file since it was generated
+	News   []string // if Edited: fields that have changed at the source and differ in the file
 
 	members []output.Member
 
 	text, old []byte
 }
 
-// Compare compares the file of an object with a manifest, which is JSON. It returns nil if the file
-// says the same: same judges a manifest that is there. The place of a secret stays in the file,
-// unless the manifest has one.
-func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(there []byte) bool) (*Change, error) {
+// Compare compares an object's file with manifest, which is JSON. It returns nil if the file is up
+// to date. same reports whether the existing content is equivalent. The file keeps its
+// client_secret reference unless manifest has its own.
+func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte) bool) (*Change, error) {
 	path, err := t.Path(ref)
 	if err != nil {
 		return nil, err
@@ -141,37 +142,38 @@ func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(there []byte) b
 		return nil, cli.Usagef("%s", cli.FileReason(path, err))
 	}
 	if bytes.Equal(old, text) {
-		t.note(path, text, members)
+		t.recordFile(path, text, members)
 		return nil, nil
 	}
 
-	there := readOld(path, old, ref.Kind)
-	if there != nil && !bytes.Contains(manifest, []byte(`"`+secretMember+`":`)) {
-		if same(there.JSON) {
+	existing := readOld(path, old, ref.Kind)
+	if existing != nil && !bytes.Contains(manifest, []byte(`"`+secretMember+`":`)) {
+		if same(existing.JSON) {
 			return nil, nil
 		}
-		if there.Secret != nil {
-			text, err = withSecret(manifest, there.Secret)
+		if existing.Secret != nil {
+			text, err = withSecret(manifest, existing.Secret)
 			if err != nil {
 				return nil, err
 			}
 			if bytes.Equal(old, text) {
-				t.note(path, text, members)
+				t.recordFile(path, text, members)
 				return nil, nil
 			}
 		}
 	}
 	c := &Change{Path: path, Edited: !t.isWritten(path, old), text: text, old: old, members: members}
-	if c.Edited && there != nil {
-		c.News = t.news(path, members, there)
+	if c.Edited && existing != nil {
+		c.News = t.changedAtSource(path, members, existing)
 	}
 	return c, nil
 }
 
-// claim refuses a file that is that of another object as well, because of a link.
+// claim records that path belongs to ref. It fails if a symbolic link makes two objects share a
+// file.
 func (t *Tree) claim(path string, ref store.Ref) error {
 	real, err := filepath.EvalSymlinks(path)
-	if err != nil { // is not there yet
+	if err != nil { // the file does not exist yet
 		real, err = filepath.EvalSymlinks(filepath.Dir(path))
 		real = filepath.Join(real, filepath.Base(path))
 	}
@@ -179,15 +181,15 @@ func (t *Tree) claim(path string, ref store.Ref) error {
 		return nil
 	}
 	if other, taken := t.objects[real]; taken && other != ref {
-		return store.Errorf(store.CodeRefused, "%s would be the file of %s and of %s; nothing was written", path, other, ref).
-			WithHint("a link makes them one: give each tenant a folder of its own")
+		return store.Errorf(store.CodeRefused, "%s would be used for both %s and %s; nothing was written", path, other, ref).
+			WithHint("a symbolic link joins their paths; give each tenant its own directory")
 	}
 	t.objects[real] = ref
 	return nil
 }
 
-// Write carries out a change. A file is replaced in one step, but not synced: after a power cut the
-// export can be repeated. If the file was edited, the old text stays in a file such as
+// Write applies a change. It replaces the file atomically but does not sync it, since the export
+// can be repeated after a power failure. An edited file is first backed up, for example to
 // web.yaml.~1~.
 func (t *Tree) Write(c *Change) error {
 	if err := cli.CheckOutput(c.Path); err != nil {
@@ -207,12 +209,12 @@ func (t *Tree) Write(c *Change) error {
 
 	target := c.Path
 	if real, err := filepath.EvalSymlinks(target); err == nil {
-		target = real // a link stays one
+		target = real // preserve the symbolic link
 	}
 	if err := replaceFile(target, c.text); err != nil {
 		return err
 	}
-	t.note(c.Path, c.text, c.members)
+	t.recordFile(c.Path, c.text, c.members)
 	return nil
 }
 
@@ -225,7 +227,7 @@ func (t *Tree) copyIfInherited(path string, text []byte) error {
 	return keepCopy(path, text)
 }
 
-// replaceFile writes a file in one step.
+// replaceFile writes a file atomically.
 func replaceFile(path string, text []byte) error {
 	if err := cli.CheckOutput(path); err != nil {
 		return err
@@ -260,8 +262,8 @@ func keepCopy(path string, text []byte) error {
 	}
 }
 
-// withSecret returns the text of a client's manifest with the place of its secret, unless
-// the client has come to do without one.
+// withSecret formats a client manifest as YAML and adds the secret reference, unless the client's
+// authentication method no longer uses a secret.
 func withSecret(manifest []byte, secret *Secret) ([]byte, error) {
 	members, err := output.Members(manifest)
 	if err != nil {
@@ -275,7 +277,8 @@ func withSecret(manifest []byte, secret *Secret) ([]byte, error) {
 	return output.YAML(output.Object(members))
 }
 
-// readOld reads the manifest in a file, nil if it is not one.
+// readOld parses the existing content of a file. It returns nil unless that is exactly one
+// manifest.
 func readOld(path string, old []byte, kind string) *Document {
 	if len(old) == 0 {
 		return nil
@@ -294,8 +297,8 @@ func readOld(path string, old []byte, kind string) *Document {
 	return docs[0]
 }
 
-// Strays returns the files of objects that are not kept, sorted. It does not look at other
-// files.
+// Strays returns the sorted paths of the object files for which isKept returns false. It ignores
+// all other files.
 func (t *Tree) Strays(isKept func(store.Ref) bool) ([]string, error) {
 	if err := t.load(); err != nil {
 		return nil, err
@@ -310,7 +313,7 @@ func (t *Tree) Strays(isKept func(store.Ref) bool) ([]string, error) {
 	return strays, nil
 }
 
-// Remove removes a file, and the directories that are empty without it.
+// Remove removes a file and any parent directories that become empty.
 func (t *Tree) Remove(path string) error {
 	if text, err := os.ReadFile(path); err == nil {
 		if err := t.copyIfInherited(path, text); err != nil {

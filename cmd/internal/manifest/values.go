@@ -16,11 +16,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxValues bounds a file of values, in bytes.
+// maxValues is the maximum size of a values file, in bytes.
 const maxValues = 1 << 20
 
-// Values are what placeholders in manifests stand for: ${HOST} in a text is replaced by the value of
-// HOST, and $${HOST} by ${HOST}. Names of members are not filled. Nil leaves every text as it is.
+// Values holds the values for placeholders in manifests. In strings, ${HOST} is replaced by the
+// value of HOST, and $${HOST} by a literal ${HOST}. Field names are not expanded. A nil *Values
+// leaves all strings unchanged.
 type Values struct {
 	files []string
 	names []string // in the order of the files
@@ -29,7 +30,8 @@ type Values struct {
 	suggestions map[string]string // results of suggest, by name
 }
 
-// value is one value. Inside of a longer text it is what the file has; alone it keeps its type.
+// value is one entry of a values file. It keeps its JSON type if the placeholder is the whole
+// string. Otherwise its text is inserted.
 type value struct {
 	text string
 	json json.RawMessage // a string, a number, true or false
@@ -37,8 +39,8 @@ type value struct {
 	used atomic.Bool
 }
 
-// ReadValues reads files of values, which are YAML or JSON: a name and a value on each line, such as
-// "HOST: app.example". A later file wins over an earlier one. Without files it returns nil.
+// ReadValues reads YAML or JSON files that map names to values, such as "HOST: app.example". Later
+// files override earlier ones. It returns nil if paths is empty.
 func ReadValues(e *cli.Env, paths []string) (*Values, error) {
 	if len(paths) == 0 {
 		return nil, nil
@@ -57,20 +59,20 @@ func ReadValues(e *cli.Env, paths []string) (*Values, error) {
 	return v, cli.FaultsError(cli.CodeUsage, faults)
 }
 
-// add adds the values of a file, and returns its faults.
-func (v *Values) add(file *source) []trap {
+// add adds the values in file and returns any errors.
+func (v *Values) add(file *source) []parseError {
 	root, err := parseYAML(file.text)
 	if err != nil {
-		return []trap{syntaxTrap(repaired(file.text), err, maxSearch)}
+		return []parseError{yamlSyntaxError(repaired(file.text), err, maxSearch)}
 	}
 	if root == nil {
 		return nil
 	}
 	if root.Kind != yaml.MappingNode {
-		return []trap{{place{root.Line, root.Column}, "a file of values has lines such as HOST: app.example"}}
+		return []parseError{{position{root.Line, root.Column}, "a values file must consist of lines such as HOST: app.example"}}
 	}
 
-	var traps []trap
+	var parseErrs []parseError
 	given := map[string]bool{}
 	anchored := map[*yaml.Node]*value{} // aliases share the memory of their anchor
 	for i := 0; i+1 < len(root.Content); i += 2 {
@@ -82,14 +84,14 @@ func (v *Values) add(file *source) []trap {
 		}
 		switch {
 		case !variableForm().MatchString(key.Value):
-			wrong = fmt.Sprintf("%q cannot be the name of a value: it has letters, digits and _", key.Value)
+			wrong = fmt.Sprintf("invalid name %q: use only letters, digits and _, and do not start with a digit", key.Value)
 		case given[key.Value]:
-			wrong = key.Value + " is given twice"
+			wrong = key.Value + " is defined twice"
 		case store.SecretKey(key.Value):
-			wrong = key.Value + " looks like a secret and must not be in clear; a client has client_secret: {env: NAME}, and settings have {secret_file: PATH} (if it is none, rename it)"
+			wrong = key.Value + " looks like a secret and must not be stored in plaintext; use client_secret: {env: NAME} for a client or {secret_file: PATH} for a setting (if it is not a secret, rename it)"
 		}
 		if wrong != "" {
-			traps = append(traps, trap{place{key.Line, key.Column}, wrong})
+			parseErrs = append(parseErrs, parseError{position{key.Line, key.Column}, wrong})
 			continue
 		}
 
@@ -99,27 +101,27 @@ func (v *Values) add(file *source) []trap {
 		}
 		v.all[key.Value] = &value{text: read.text, json: read.json, file: file.name}
 	}
-	return traps
+	return parseErrs
 }
 
-// readValue reads one value. Numbers, true and false are read as JSON has them. Anything else is
-// text, exactly as written: yes, 012, 2026-01-05.
+// readValue parses one value. JSON numbers, true and false keep their types. Anything else, such as
+// yes, 012 or 2026-01-05, is a string exactly as written.
 func readValue(n *yaml.Node) (read *value, wrong string) {
 	if n == nil || n.Kind != yaml.ScalarNode {
-		return nil, "a value is text, a number, true or false"
+		return nil, "a value must be a string, a number, true or false"
 	}
 
 	isPlain := n.Style == 0
 	switch {
 	case isPlain && n.ShortTag() == "!!null":
-		return nil, `has no value; an empty text is ""`
+		return nil, `has no value; use "" for an empty string`
 	case isPlain && (n.Value == "true" || n.Value == "false" || isJSONNumber(n.Value)):
 		return &value{text: n.Value, json: json.RawMessage(n.Value)}, ""
 	}
 	return &value{text: n.Value, json: output.Quoted(n.Value)}, ""
 }
 
-// NoteUnused names the values that no manifest has used.
+// NoteUnused prints a note for each value that no manifest has used.
 func (v *Values) NoteUnused(e *cli.Env) {
 	if v == nil {
 		return
@@ -137,15 +139,15 @@ func (v *Values) fill(doc json.RawMessage, room *budget) (json.RawMessage, []fil
 	if v == nil {
 		return doc, nil
 	}
-	f := &filling{values: v, budget: room}
+	f := &expander{values: v, budget: room}
 	doc = f.value(doc)
 	return doc, f.errs
 }
 
-// text returns a text as it is filled.
+// text returns s with its placeholders filled in, or s unchanged on error.
 func (v *Values) text(s string) string {
 	if v != nil {
-		f := &filling{values: v}
+		f := &expander{values: v}
 		if filled := f.text(s); len(f.errs) == 0 {
 			s = filled
 		}
@@ -160,8 +162,8 @@ type fillError struct {
 	missing string // the name that has no value, if that is the error
 }
 
-// filling goes through one document.
-type filling struct {
+// expander fills in the placeholders of one document.
+type expander struct {
 	values   *Values
 	budget   *budget
 	path     []step // of the value that is being filled
@@ -171,7 +173,7 @@ type filling struct {
 }
 
 // fail adds an error at the current path.
-func (f *filling) fail(message, missing string) {
+func (f *expander) fail(message, missing string) {
 	if len(f.errs) == maxErrors {
 		message, missing = tooManyErrors, ""
 		f.stopped = true
@@ -180,7 +182,7 @@ func (f *filling) fail(message, missing string) {
 }
 
 // use accounts for one use of a value, and reports whether it is within the limits.
-func (f *filling) use(v *value) bool {
+func (f *expander) use(v *value) bool {
 	v.used.Store(true)
 	size := max(len(v.text), len(v.json)-len(`""`))
 	f.inserted += size
@@ -193,13 +195,13 @@ func (f *filling) use(v *value) bool {
 
 // value returns a JSON value with its texts filled. Each level parses its text again, so
 // it stops at the depth from which the server rejects the document anyway.
-func (f *filling) value(doc json.RawMessage) json.RawMessage {
+func (f *expander) value(doc json.RawMessage) json.RawMessage {
 	doc = bytes.TrimSpace(doc)
 	if f.stopped || len(f.path) > jsontree.MaxDepth {
 		return doc
 	}
 	if !bytes.ContainsAny(doc, `$\`) {
-		return doc // has no placeholder, also not in escapes
+		return doc // no placeholder, not even an escaped one
 	}
 
 	switch doc[0] {
@@ -208,7 +210,7 @@ func (f *filling) value(doc json.RawMessage) json.RawMessage {
 	case '[':
 		var items []json.RawMessage
 		if json.Unmarshal(doc, &items) != nil {
-			return doc // which is reported of the document
+			return doc // reported when the document is opened
 		}
 		filled := []byte("[")
 		for i, item := range items {
@@ -232,7 +234,7 @@ func (f *filling) value(doc json.RawMessage) json.RawMessage {
 }
 
 // child fills a member or an item of the current value.
-func (f *filling) child(s step, doc json.RawMessage) json.RawMessage {
+func (f *expander) child(s step, doc json.RawMessage) json.RawMessage {
 	f.path = append(f.path, s)
 	doc = f.value(doc)
 	f.path = f.path[:len(f.path)-1]
@@ -240,13 +242,13 @@ func (f *filling) child(s step, doc json.RawMessage) json.RawMessage {
 }
 
 // string returns a JSON string with its placeholders filled.
-func (f *filling) string(doc json.RawMessage) json.RawMessage {
+func (f *expander) string(doc json.RawMessage) json.RawMessage {
 	s, _ := output.Text(doc)
 	if !strings.Contains(s, "${") {
 		return doc
 	}
 
-	// A placeholder alone has the type of its value.
+	// A string that is exactly one placeholder takes the type of the value.
 	if name, isAlone := strings.CutPrefix(strings.TrimSuffix(s, "}"), "${"); isAlone && len(s) == len(name)+len("${}") {
 		if value := f.values.all[name]; value != nil && f.use(value) {
 			return value.json
@@ -256,7 +258,7 @@ func (f *filling) string(doc json.RawMessage) json.RawMessage {
 }
 
 // text replaces the placeholders in a text.
-func (f *filling) text(s string) string {
+func (f *expander) text(s string) string {
 	var b strings.Builder
 	for !f.stopped {
 		before, rest, found := strings.Cut(s, "${")
@@ -276,10 +278,10 @@ func (f *filling) text(s string) string {
 		value := f.values.all[name]
 		switch {
 		case !closed || !variableForm().MatchString(name):
-			f.fail("a placeholder is a name in braces, such as ${HOST}; for the characters ${ write $${", "")
+			f.fail("invalid placeholder: use a name in braces, such as ${HOST}; for a literal ${, write $${", "")
 			behind = rest
 		case value == nil:
-			f.fail("${"+name+"} has no value in "+strings.Join(f.values.files, ", "), name)
+			f.fail("${"+name+"} is not defined in "+strings.Join(f.values.files, ", "), name)
 		case f.use(value):
 			b.WriteString(value.text)
 		}

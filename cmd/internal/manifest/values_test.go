@@ -100,10 +100,10 @@ func TestFaultsOfFilledFieldsHaveTheirPlaces(t *testing.T) {
 	}
 	for _, c := range []struct {
 		field store.Field
-		want  place
+		want  position
 	}{
-		{store.Field{Path: "redirect_uris[1]"}, place{1, 20}},
-		{store.Field{Path: "scopes[0]", Message: `"orders:read" does not exist`}, place{2, 18}},
+		{store.Field{Path: "redirect_uris[1]"}, position{1, 20}},
+		{store.Field{Path: "scopes[0]", Message: `"orders:read" does not exist`}, position{2, 18}},
 	} {
 		if at, exact := docs[0].find(c.field); at != c.want || !exact {
 			t.Errorf("%v is found at %v, %t", c.field, at, exact)
@@ -131,7 +131,7 @@ func checkFilling(t *testing.T, before, text, behind string) {
 	}
 
 	// Any text is filled or refused, and a text without "${" stays.
-	f := &filling{values: v}
+	f := &expander{values: v}
 	got := f.text(before)
 	wrong := f.errs
 	if len(wrong) == 0 && !strings.Contains(before, "${") && got != before {

@@ -13,20 +13,21 @@ import (
 
 // TenantAdvice ends the error for a manifest without a tenant. The HTTP API replaces it, because
 // it mentions a flag.
-const TenantAdvice = "write it into the manifest, or pass -t SLUG"
+const TenantAdvice = "set it in the manifest, or pass -t SLUG"
 
-// The limits of the documents of a request.
+// Limits for the documents in an HTTP request.
 const (
-	maxInline          = 16 << 20 // bytes of all of them as JSON
+	maxInline          = 16 << 20 // total size as JSON, in bytes
 	maxInlineDocuments = 5000
 
-	// maxInlineMarks bounds the bytes that separate values. A value of YAML takes 400 bytes of memory, whatever its length. Of
-	// a mebibyte that people or programs write, about 100,000 bytes are such marks.
+	// maxInlineMarks limits the number of separator characters, as an estimate of the number of
+	// values. Each YAML value takes 400 bytes of memory, regardless of its length. A typical
+	// mebibyte of input has about 100,000 separators.
 	maxInlineMarks = 150_000
 )
 
-// Parse reads the documents of a request, as Read does those of a file. They name no files and no
-// variables of the environment: a secret stands in them itself. name stands for the file in messages.
+// Parse is like [Read] for the body of an HTTP request. Secrets must be inline: the documents
+// cannot refer to files or environment variables. name is used as the file name in messages.
 func Parse(name string, b []byte) ([]*Document, error) {
 	b, err := text.Decode(b)
 	if err != nil {
@@ -47,13 +48,14 @@ func Parse(name string, b []byte) ([]*Document, error) {
 		return nil, cli.FaultsError(cli.CodeUsage, faults)
 	}
 	if len(docs) == 0 {
-		return nil, cli.Usagef("%s holds no document", name)
+		return nil, cli.Usagef("%s contains no documents", name)
 	}
 	return docs, nil
 }
 
-// WantedOf returns documents as the leader takes them, and each document by its object, such as
-// client/acme/web. tenant returns the tenant of those that name none. The error has the faults of all.
+// WantedOf converts documents to the form that the leader expects. It also returns them indexed by
+// object name, such as client/acme/web. tenant supplies the default tenant. The error covers all
+// documents.
 func WantedOf(docs []*Document, tenant func() (string, error)) ([]plan.Wanted, map[string]*Document, error) {
 	all := make([]plan.Wanted, 0, len(docs))
 	of := make(map[string]*Document, len(docs))
@@ -62,10 +64,10 @@ func WantedOf(docs []*Document, tenant func() (string, error)) ([]plan.Wanted, m
 		w, err := d.Wanted(tenant)
 		name := w.Ref().String()
 		if err == nil && of[name] != nil {
-			err = store.Errorf(store.CodeInvalid, "is in %s already", of[name].Where())
+			err = store.Errorf(store.CodeInvalid, "is already defined in %s", of[name].Where())
 		}
 		if err != nil && w.Tenant == "" {
-			name = "" // it has no name
+			name = "" // the object cannot be named without its tenant
 		}
 		if err != nil {
 			refusals = append(refusals, Refusal{Object: name, Document: d, Err: err})
@@ -77,7 +79,7 @@ func WantedOf(docs []*Document, tenant func() (string, error)) ([]plan.Wanted, m
 	return all, of, LocateAll(refusals)
 }
 
-// Wanted returns a document as the leader takes it.
+// Wanted converts the document to the form that the leader expects.
 func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 	w := plan.Wanted{Kind: d.Ref.Kind, Tenant: d.Ref.Tenant, Name: d.Ref.Name}
 	if w.Kind == "tenant" {
@@ -87,13 +89,13 @@ func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 		return store.Invalid(d.Where(), []store.Field{{Path: path, Message: fmt.Sprintf(format, args...)}})
 	}
 
-	// 1. The object that it is of.
+	// 1. Identify the object.
 	switch w.Kind {
 	case "tenant", "client", "scope":
 	case "":
-		return w, invalid("kind", "is missing; it is tenant, client or scope")
+		return w, invalid("kind", "is missing; must be tenant, client or scope")
 	default:
-		return w, invalid("kind", "%q is no kind of manifest; it is tenant, client or scope", w.Kind)
+		return w, invalid("kind", "%q is not a valid kind; must be tenant, client or scope", w.Kind)
 	}
 	if w.Tenant == "" && w.Kind != "tenant" {
 		slug, err := tenant()
@@ -102,17 +104,17 @@ func (d *Document) Wanted(tenant func() (string, error)) (plan.Wanted, error) {
 		}
 		w.Tenant = slug
 	}
-	if w.Tenant == "" || w.Name == "" && w.Kind != "tenant" {
+	if w.Tenant == "" || (w.Name == "" && w.Kind != "tenant") {
 		return w, invalid(map[string]string{"tenant": "slug", "client": "client_id", "scope": "name"}[w.Kind], "is missing")
 	}
 
-	// 2. What it wants.
+	// 2. Add the desired state.
 	var err error
 	w.Manifest, err = d.Manifest(w.Kind)
 	return w, err
 }
 
-// LocateObjects adds to an error about several objects the places in their documents.
+// LocateObjects adds file positions to an error about several objects.
 func LocateObjects(err error, of map[string]*Document) error {
 	var typed *store.Error
 	if !errors.As(err, &typed) || len(typed.Fields) == 0 {

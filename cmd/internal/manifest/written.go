@@ -18,9 +18,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// record returns the path of a command's record: the SHA-256 of each file as it was written, in the
-// format of sha256sum. An import also has that of each member, as FILE#MEMBER. It belongs into version
-// control with the files.
+// record returns the path of a command's record, which lists the SHA-256 of each generated file in
+// sha256sum format. An import also records each field, as FILE#FIELD. The record should be
+// committed to version control with the files.
 func (t *Tree) record(by string) string { return filepath.Join(t.Dir, ".cpctl-"+by) }
 
 // name returns the name of a file in the record.
@@ -32,7 +32,7 @@ func (t *Tree) name(path string) string {
 	return filepath.ToSlash(name)
 }
 
-// load reads the record once, and finds out how the directory is laid out.
+// load reads the record and detects the directory layout, unless it has already done so.
 func (t *Tree) load() error {
 	if t.sums != nil {
 		return nil
@@ -99,8 +99,8 @@ func (t *Tree) isInherited(path string, text []byte) bool {
 	return t.sums[t.name(path)+inherited] == sum(text)
 }
 
-// readRecord reads the record of a command. Lines that it does not know are ignored: their files
-// count as those of people.
+// readRecord reads a command's record. It ignores malformed lines, so their files are treated as
+// user-edited.
 func (t *Tree) readRecord(by string) (map[string]string, error) {
 	path := t.record(by)
 	b, err := os.ReadFile(path)
@@ -117,8 +117,8 @@ func (t *Tree) readRecord(by string) (map[string]string, error) {
 	return sums, nil
 }
 
-// note puts a file on record as it was written.
-func (t *Tree) note(path string, text []byte, members []output.Member) {
+// recordFile adds the checksums of a generated file to the record.
+func (t *Tree) recordFile(path string, text []byte, members []output.Member) {
 	t.sums[t.name(path)] = sum(text)
 	delete(t.sums, t.name(path)+inherited)
 	if t.By != "import" {
@@ -131,32 +131,32 @@ func (t *Tree) note(path string, text []byte, members []output.Member) {
 
 func sum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
-// news returns the members that the file does not have as they are now, and that were others when it was
-// written. The place of a secret is up to the file.
-func (t *Tree) news(path string, members []output.Member, there *Document) (names []string) {
-	has, _ := output.Members(there.JSON) // a manifest was read from it
+// changedAtSource returns the fields whose values differ from both the record and the existing
+// file. A secret reference in the file is not compared.
+func (t *Tree) changedAtSource(path string, members []output.Member, existing *Document) (names []string) {
+	has, _ := output.Members(existing.JSON) // already parsed successfully
 	for _, m := range members {
 		now, _ := output.Lookup(has, m.Name)
-		isPlace := m.Name == secretMember && there.Secret != nil
+		isPlace := m.Name == secretMember && existing.Secret != nil
 		if t.sums[t.name(path)+"#"+m.Name] != sum(m.Value) && string(now) != string(m.Value) && !isPlace {
 			names = append(names, m.Name)
 		}
 	}
 	for _, m := range has {
 		_, given := output.Lookup(members, m.Name)
-		if t.sums[t.name(path)+"#"+m.Name] != "" && !given { // it was written, and is gone
+		if t.sums[t.name(path)+"#"+m.Name] != "" && !given { // generated earlier, but since removed at the source
 			names = append(names, m.Name)
 		}
 	}
 	return names
 }
 
-// isWritten reports whether the text of a file is as it was written, without later edits.
+// isWritten reports whether text is the unmodified generated content of path.
 func (t *Tree) isWritten(path string, text []byte) bool {
 	return t.sums[t.name(path)] == sum(text) || t.isInherited(path, text)
 }
 
-// IsWritten does the same for the file as it is.
+// IsWritten reports whether the file at path was generated and has not been edited since.
 func (t *Tree) IsWritten(path string) (bool, error) {
 	if err := t.load(); err != nil {
 		return false, err
@@ -165,7 +165,7 @@ func (t *Tree) IsWritten(path string) (bool, error) {
 	return err == nil && t.isWritten(path, b), nil
 }
 
-// IsRecorded reports whether the command has written a file, which may have been edited since.
+// IsRecorded reports whether the command generated the file, even if it was edited later.
 func (t *Tree) IsRecorded(path string) bool { return t.sums[t.name(path)] != "" }
 
 // SaveRecord saves what Write and Remove have changed in the record.

@@ -15,16 +15,15 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 )
 
-// splitYAML divides a text into its YAML documents. Between them stand lines with "---"
-// or "...", which there are not inside of a document, not even in a text (YAML 1.2,
-// section 9.1.2).
+// splitYAML splits text into YAML documents at "---" and "..." lines. These markers cannot occur
+// inside a document, not even in a string (YAML 1.2, section 9.1.2).
 func splitYAML(text []byte) []*part {
 	var parts []*part
-	start := 0          // of the document
-	line, first := 1, 1 // the line that is looked at, and that of the start
+	start := 0          // offset of the current document
+	line, first := 1, 1 // current line, and first line of the document
 	begun := false      // the document has more than comments and directives
 	add := func(end, next int) {
-		parts = append(parts, &part{text: text[start:end], start: place{first, 1}})
+		parts = append(parts, &part{text: text[start:end], start: position{first, 1}})
 		start = end
 		first = next
 		begun = false
@@ -61,7 +60,7 @@ func isMark(line []byte, mark string) bool {
 	return found && (len(rest) == 0 || bytes.IndexByte([]byte(" \t\n"), rest[0]) >= 0)
 }
 
-// parseYAML reads the one YAML document of a text, nil if it has none.
+// parseYAML parses text as a single YAML document. It returns nil if the document is empty.
 func parseYAML(text []byte) (*yaml.Node, error) {
 	if err := checkTagDirectives(text); err != nil {
 		return nil, err
@@ -88,29 +87,30 @@ func parseFrom(r io.Reader) (*yaml.Node, error) {
 	var more yaml.Node
 	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
 		if err == nil {
-			err = errors.New("something follows the document")
+			err = errors.New("unexpected content after the document")
 		}
 		return nil, err
 	}
-	if len(doc.Content) == 0 || isNothing(doc.Content[0]) {
+	if len(doc.Content) == 0 || isEmptyDocument(doc.Content[0]) {
 		return nil, nil
 	}
 	return doc.Content[0], nil
 }
 
-// isNothing reports whether a document is but a "---".
-func isNothing(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.Value == "" && n.Style == 0 }
+// isEmptyDocument reports whether a document consists only of "---".
+func isEmptyDocument(n *yaml.Node) bool {
+	return n.Kind == yaml.ScalarNode && n.Value == "" && n.Style == 0
+}
 
-// fromYAML returns the YAML document of a part as JSON, nil if there are only comments,
-// and its faults.
-func fromYAML(p *part, room *budget) (json.RawMessage, []trap) {
+// fromYAML converts a YAML part to JSON. It returns nil if the part has errors or only comments.
+func fromYAML(p *part, room *budget) (json.RawMessage, []parseError) {
 	root, err := parseYAML(p.text)
 	if err != nil {
 		limit := maxSearch
 		if p.inline {
 			limit = maxInlineSearch
 		}
-		return nil, []trap{syntaxTrap(repaired(p.text), err, limit)}
+		return nil, []parseError{yamlSyntaxError(repaired(p.text), err, limit)}
 	}
 	if root == nil {
 		return nil, nil
@@ -118,51 +118,51 @@ func fromYAML(p *part, room *budget) (json.RawMessage, []trap) {
 
 	c := &converter{start: p.start, budget: room}
 	c.value(root, false)
-	if len(c.traps) > 0 || c.stopped {
-		return nil, c.traps
+	if len(c.parseErrs) > 0 || c.stopped {
+		return nil, c.parseErrs
 	}
 	return c.json, nil
 }
 
 const (
-	// maxNesting bounds lists and objects inside of each other. The server takes 32.
+	// maxNesting limits the nesting depth of lists and objects. The server accepts 32 levels.
 	maxNesting = 500
 
-	// maxBorrowed bounds what aliases add to a document, in bytes: a few lines of them
-	// could stand for terabytes.
-	maxBorrowed = 16 << 20
+	// maxAliasBytes limits the bytes that aliases add to a document. A few lines of aliases can
+	// expand to terabytes.
+	maxAliasBytes = 16 << 20
 
-	// mergeCost is what a member that "<<" merges counts, in bytes: looking for names that
-	// come twice takes time.
+	// mergeCost is the charge in bytes for each field merged by "<<". It accounts for the time
+	// spent checking for duplicate keys.
 	mergeCost = 32
 
 	// memberCost is what copying a merged member is charged to the budget, in bytes.
 	memberCost = 16
 )
 
-// converter writes YAML nodes as JSON, and collects their faults.
+// converter converts YAML nodes to JSON and collects errors.
 type converter struct {
-	start place // of the document in its file
-	json  []byte
-	traps []trap
+	start     position // of the document in its file
+	json      []byte
+	parseErrs []parseError
 
 	budget  *budget
 	stopped bool // a limit was reached, and the output is incomplete
 
-	depth    int
-	aliases  map[*yaml.Node]bool // the anchors that are being followed
-	borrowed int                 // bytes in what aliases stand for
+	depth      int
+	aliases    map[*yaml.Node]bool // anchors being expanded, to detect cycles
+	aliasBytes int                 // bytes produced by expanding aliases
 }
 
-func (c *converter) trap(n *yaml.Node, message string) {
+func (c *converter) addError(n *yaml.Node, message string) {
 	if c.stopped {
 		return
 	}
-	if len(c.traps) == maxErrors {
+	if len(c.parseErrs) == maxErrors {
 		message = tooManyErrors
 		c.stopped = true
 	}
-	c.traps = append(c.traps, trap{place{n.Line, n.Column}, message})
+	c.parseErrs = append(c.parseErrs, parseError{position{n.Line, n.Column}, message})
 }
 
 // spend charges bytes to the budget, and reports whether the conversion may continue.
@@ -173,11 +173,10 @@ func (c *converter) spend(size int) bool {
 	return !c.stopped
 }
 
-// value writes one value. lines says that the last line break of block text belongs to
-// it.
+// value writes one value. If lines is true, block scalars keep their trailing newline.
 func (c *converter) value(n *yaml.Node, lines bool) {
 	size := 1 + len(n.Value)
-	if len(c.aliases) > 0 && !c.borrow(n, size) {
+	if len(c.aliases) > 0 && !c.chargeAlias(n, size) {
 		return
 	}
 	if n.Style&yaml.TaggedStyle != 0 {
@@ -190,13 +189,13 @@ func (c *converter) value(n *yaml.Node, lines bool) {
 	c.depth++
 	defer func() { c.depth-- }()
 	if c.depth > maxNesting {
-		c.trap(n, "is nested deeper than "+strconv.Itoa(maxNesting)+" levels")
+		c.addError(n, "is nested deeper than "+strconv.Itoa(maxNesting)+" levels")
 		return
 	}
 
 	switch n.Kind {
 	case yaml.AliasNode:
-		if !c.follow(n) {
+		if !c.enterAlias(n) {
 			return
 		}
 		c.value(n.Alias, lines)
@@ -217,21 +216,21 @@ func (c *converter) value(n *yaml.Node, lines bool) {
 	}
 }
 
-// borrow counts the nodes behind an alias, and reports whether there are not too many.
-func (c *converter) borrow(n *yaml.Node, size int) bool {
-	c.borrowed += size
-	if c.borrowed > maxBorrowed {
-		c.trap(n, fmt.Sprintf("the aliases stand for more than %d MiB", maxBorrowed>>20))
+// chargeAlias counts size bytes of alias expansion and reports whether the conversion may continue.
+func (c *converter) chargeAlias(n *yaml.Node, size int) bool {
+	c.aliasBytes += size
+	if c.aliasBytes > maxAliasBytes {
+		c.addError(n, fmt.Sprintf("the aliases expand to more than %d MiB", maxAliasBytes>>20))
 		c.stopped = true
 	}
 	return !c.stopped
 }
 
-// follow notes that an alias is replaced by what it stands for. The caller deletes it
-// from c.aliases afterwards.
-func (c *converter) follow(n *yaml.Node) bool {
+// enterAlias marks an alias as being expanded, or reports a cycle and returns false. The caller
+// removes the entry from c.aliases afterward.
+func (c *converter) enterAlias(n *yaml.Node) bool {
 	if c.aliases[n.Alias] {
-		c.trap(n, "the anchor "+strconv.Quote(n.Value)+" contains itself")
+		c.addError(n, "the anchor "+strconv.Quote(n.Value)+" contains itself")
 		return false
 	}
 	if c.aliases == nil {
@@ -282,8 +281,8 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 			return nil
 		}
 		if first := given[m.name]; first != nil {
-			at := c.start.plus(place{first.Line, first.Column})
-			c.trap(m.key, fmt.Sprintf("mapping key %.200q already defined at [%d:%d]", m.name, at.line, at.column))
+			at := c.start.plus(position{first.Line, first.Column})
+			c.addError(m.key, fmt.Sprintf("mapping key %.200q already defined at [%d:%d]", m.name, at.line, at.column))
 		}
 		given[m.name] = m.key
 		all = append(all, m)
@@ -293,8 +292,7 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 		return all
 	}
 
-	// The object's own members win over merged ones, and an earlier one of several wins
-	// over a later one.
+	// The object's own fields override merged ones, and earlier merges override later ones.
 	var merged []yamlMember
 	for _, m := range all {
 		if m.key.ShortTag() != "!!merge" {
@@ -314,16 +312,16 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 	return merged
 }
 
-// merged returns the members of what stands behind "<<": an object or a list of them.
+// merged returns the fields of the value of a "<<" key, which is an object or a list of objects.
 func (c *converter) merged(n *yaml.Node) []yamlMember {
 	size := mergeCost * (1 + len(n.Content))
-	if !c.borrow(n, size) || !c.spend(size) {
+	if !c.chargeAlias(n, size) || !c.spend(size) {
 		return nil
 	}
 
 	switch n.Kind {
 	case yaml.AliasNode:
-		if !c.follow(n) {
+		if !c.enterAlias(n) {
 			return nil
 		}
 		all := c.merged(n.Alias)
@@ -339,7 +337,7 @@ func (c *converter) merged(n *yaml.Node) []yamlMember {
 		return all
 	}
 
-	c.trap(n, "<< takes an object, or a list of objects")
+	c.addError(n, "the value of << must be an object or a list of objects")
 	return nil
 }
 
@@ -347,11 +345,11 @@ func (c *converter) merged(n *yaml.Node) []yamlMember {
 func (c *converter) name(key *yaml.Node) string {
 	key = resolved(key)
 	if key.Kind != yaml.ScalarNode {
-		c.trap(key, "found an invalid key for this map: a name is text")
+		c.addError(key, "invalid mapping key: must be a string")
 		return ""
 	}
-	if message := nameTrap(key); message != "" {
-		c.trap(key, message)
+	if message := checkKey(key); message != "" {
+		c.addError(key, message)
 	}
 	return key.Value
 }
@@ -360,7 +358,7 @@ func (c *converter) name(key *yaml.Node) string {
 func (c *converter) scalar(n *yaml.Node, lines bool) {
 	text := n.Value
 	if n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 && !lines {
-		text = strings.TrimRight(text, "\n") // a document has no place for it
+		text = strings.TrimRight(text, "\n") // this field cannot contain a newline
 	}
 
 	tag := n.ShortTag()
@@ -371,18 +369,18 @@ func (c *converter) scalar(n *yaml.Node, lines bool) {
 	case tag == "!!null":
 		c.json = append(c.json, "null"...)
 	case tag == "!!bool":
-		isTrue := slices.Contains([]string{"true", "yes", "on", "y"}, strings.ToLower(text)) // all but true only with a tag
+		isTrue := slices.Contains([]string{"true", "yes", "on", "y"}, strings.ToLower(text)) // yes, on and y require an explicit tag
 		c.json = strconv.AppendBool(c.json, isTrue)
 	case tag == "!!int", tag == "!!float":
 		c.number(n, tag)
-	case len(tag) > 1 && tag[0] == '!' && tag[1] != '!': // for another program, such as !vault: the rest alone is not the value
+	case len(tag) > 1 && tag[0] == '!' && tag[1] != '!': // keep a foreign tag such as !vault, since the text alone is not the value
 		c.json = append(c.json, output.Quoted(strings.TrimSpace(tag+" "+text))...)
-	default: // dates are text, too
+	default: // including dates
 		c.json = append(c.json, output.Quoted(text)...)
 	}
 }
 
-// number writes a number that JSON writes in another way, such as 0x1F or .5.
+// number writes a number whose YAML syntax is not valid in JSON, such as 0x1F or .5.
 func (c *converter) number(n *yaml.Node, tag string) {
 	value, isNumber := readNumber(n.Value, tag)
 	if !isNumber {
@@ -390,14 +388,14 @@ func (c *converter) number(n *yaml.Node, tag string) {
 		return
 	}
 	if value == "" {
-		c.trap(n, n.Value+" has no form in JSON")
+		c.addError(n, n.Value+" cannot be represented in JSON")
 		return
 	}
 	c.json = append(c.json, value...)
 }
 
-// readNumber returns a number of YAML as JSON has it, "" if JSON does not have it. Digits
-// behind a zero that are not octal, such as a postcode, are text.
+// readNumber converts a YAML number to JSON, or returns "" if JSON cannot represent it. Non-octal
+// digits with a leading zero, such as a postal code, are not a number.
 func readNumber(text, tag string) (value string, isNumber bool) {
 	plain := strings.ReplaceAll(text, "_", "")
 	if tag == "!!int" {
@@ -417,16 +415,16 @@ func readNumber(text, tag string) (value string, isNumber bool) {
 	if err != nil {
 		return "", strings.HasPrefix(digits, ".") // .inf and .nan
 	}
-	b, _ := json.Marshal(f) // is finite
+	b, _ := json.Marshal(f) // f is finite
 	return string(b), true
 }
 
-// isJSONNumber reports whether a text is a number as JSON writes it.
+// isJSONNumber reports whether s is a valid JSON number.
 func isJSONNumber(s string) bool {
-	return s != "" && (s[0] == '-' || s[0] >= '0' && s[0] <= '9') && json.Valid([]byte(s))
+	return s != "" && (s[0] == '-' || (s[0] >= '0' && s[0] <= '9')) && json.Valid([]byte(s))
 }
 
-// resolved returns what an alias stands for, and any other node itself.
+// resolved returns the target of an alias, or n itself if it is not an alias.
 func resolved(n *yaml.Node) *yaml.Node {
 	for range 100 {
 		if n == nil || n.Kind != yaml.AliasNode {

@@ -16,12 +16,12 @@ import (
 	"github.com/cpctl/cpctl/internal/lazy"
 )
 
-// This file refuses YAML that reads as something other than its author meant, and explains
-// the faults of text that is no YAML.
+// This file rejects YAML that would be parsed differently than its author intended, and explains
+// syntax errors.
 
-// nameTrap says why a name is not what was written, "" if it is.
-func nameTrap(key *yaml.Node) string {
-	if key.Style != 0 { // in quotes it is a name
+// checkKey returns an error message if YAML would misinterpret key, or "" otherwise.
+func checkKey(key *yaml.Node) string {
+	if key.Style != 0 { // quoted keys are taken literally
 		return ""
 	}
 	if isSlashComment(key.Value) {
@@ -29,22 +29,23 @@ func nameTrap(key *yaml.Node) string {
 	}
 
 	tag := key.ShortTag()
-	if tag != "!!int" && tag != "!!float" || strings.ContainsAny(key.Value, "eE") && !strings.HasPrefix(key.Value, "0x") {
+	isNumeric := tag == "!!int" || tag == "!!float"
+	hasExponent := strings.ContainsAny(key.Value, "eE") && !strings.HasPrefix(key.Value, "0x")
+	if !isNumeric || hasExponent {
 		return ""
 	}
 	read, isNumber := readNumber(key.Value, tag)
 	if !isNumber || read == "" || read == key.Value {
 		return ""
 	}
-	return fmt.Sprintf("the name %s reads as the number %s; write it in quotes", key.Value, read)
+	return fmt.Sprintf("key %s would be parsed as the number %s; put it in quotes", key.Value, read)
 }
 
 func isSlashComment(s string) bool { return strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") }
 
 func slashComment(s string) string { return "a comment in YAML begins with #, not " + s[:2] }
 
-// repairs are for text that other readers take and the parser does not. Places stay as
-// they are.
+// repairs rewrite input that other YAML parsers accept but ours rejects. They preserve positions.
 var repairs = []struct {
 	form func() *regexp.Regexp
 	with func(found []byte) []byte
@@ -55,15 +56,15 @@ var repairs = []struct {
 	{lazy.Regexp(`\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}`), joinSurrogates},
 }
 
-// joinSurrogates writes a character that JSON escapes in two halves as YAML does.
+// joinSurrogates converts a JSON surrogate pair to a YAML \U escape.
 func joinSurrogates(pair []byte) []byte {
 	high, _ := strconv.ParseUint(string(pair[2:6]), 16, 32)
 	low, _ := strconv.ParseUint(string(pair[8:12]), 16, 32)
 	return fmt.Appendf(nil, `\U%08X`, utf16.DecodeRune(rune(high), rune(low)))
 }
 
-// In a list such as [https://${HOST}/cb] the braces of a placeholder would begin an object. These
-// characters, which no text uses, stand for them until the text is parsed.
+// hiddenBraces maps braces to private-use characters during parsing. Otherwise the braces in a list
+// such as [https://${HOST}/cb] would start an object.
 var hiddenBraces = [...]string{"{", "\uefe1", "}", "\uefe2"}
 
 func hideBraces(placeholder []byte) []byte {
@@ -71,7 +72,7 @@ func hideBraces(placeholder []byte) []byte {
 	return []byte("$" + hiddenBraces[1] + string(name) + hiddenBraces[3])
 }
 
-// restoreBraces undoes what hideBraces did in everything below a node.
+// restoreBraces reverses hideBraces in n and its descendants.
 func restoreBraces(n *yaml.Node) {
 	if n == nil {
 		return
@@ -84,7 +85,7 @@ func restoreBraces(n *yaml.Node) {
 	}
 }
 
-// repaired returns a text that the parser refused with what can be mended.
+// repaired returns text with all repairs applied.
 func repaired(text []byte) []byte {
 	for _, r := range repairs {
 		text = r.form().ReplaceAllFunc(text, r.with)
@@ -92,33 +93,34 @@ func repaired(text []byte) []byte {
 	return text
 }
 
-// parserMessages are errors of the parser in words that say what to do.
+// parserMessages maps parser errors to more helpful messages.
 var parserMessages = []struct{ parser, message string }{
-	{"found a tab character", "a tab cannot indent YAML; use spaces"},
-	{"found unexpected end of stream", "the text in quotes that begins here has no end"},
-	{"did not find expected ',' or ']'", "the list in brackets lacks a comma or its end"},
-	{"did not find expected ',' or '}'", "the object in braces lacks a comma or its end"},
-	{"mapping values are not allowed", "a colon cannot stand here; put text with a colon in quotes, and check the indent"},
-	{"did not find expected key", "a name was expected here; check the quotes and the indent"},
-	{"did not find expected '-' indicator", "a \"-\" was expected here; check the indent"},
-	{"could not find expected ':'", "a colon is missing behind this name"},
+	{"found a tab character", "YAML cannot be indented with tabs; use spaces"},
+	{"found unexpected end of stream", "the quoted string that starts here is not closed"},
+	{"did not find expected ',' or ']'", "the list is missing a comma or a closing bracket"},
+	{"did not find expected ',' or '}'", "the object is missing a comma or a closing brace"},
+	{"mapping values are not allowed", "unexpected colon; quote strings that contain a colon, and check the indentation"},
+	{"did not find expected key", "expected a key; check the quotes and the indentation"},
+	{"did not find expected '-' indicator", "expected \"-\"; check the indentation"},
+	{"could not find expected ':'", "missing colon after this key"},
 }
 
-// noBreakSpace is a space from a web page, behind the colon of a name.
+// noBreakSpace matches a no-break space after a key, which is common in text copied from a web
+// page.
 var noBreakSpace = lazy.Regexp(`(?m)^[ -]*[A-Za-z0-9_."'-]+:\x{a0}`)
 
-// syntaxTrap says where and why a text is no YAML. It parses about limit bytes at most to
-// find the position.
-func syntaxTrap(text []byte, err error, limit int) trap {
+// yamlSyntaxError returns the position and an explanation of a parser error. It parses at most
+// about limit bytes to find the position.
+func yamlSyntaxError(text []byte, err error, limit int) parseError {
 	if errors.Is(err, errTagDirectives) {
-		return trap{place{1, 1}, err.Error()}
+		return parseError{position{1, 1}, err.Error()}
 	}
 	if found := noBreakSpace().FindIndex(text); found != nil {
-		return trap{place{1, 1}.after(text[:found[0]]), "a no-break space (U+00A0) stands behind the colon; use a space"}
+		return parseError{position{1, 1}.after(text[:found[0]]), "found a no-break space (U+00A0) after the colon; use a regular space"}
 	}
 
-	length := faultyPrefix(text, err, limit)
-	at := place{1, 1}.after([]byte(string(text[:max(0, length-1)])))
+	length := failingPrefix(text, err, limit)
+	at := position{1, 1}.after([]byte(string(text[:max(0, length-1)])))
 	message := parserMessage(err)
 	found := string(text[max(0, length-1):])
 	switch {
@@ -127,7 +129,7 @@ func syntaxTrap(text []byte, err error, limit int) trap {
 	case strings.HasPrefix(message, "found character that cannot start any token") && found[0] == '\t':
 		message = parserMessages[0].message
 	case strings.HasPrefix(message, "found character that cannot start any token"):
-		message = "a text that begins with " + strconv.Quote(found[:1]) + " needs quotes"
+		message = "a string that starts with " + strconv.Quote(found[:1]) + " must be quoted"
 	}
 
 	for _, known := range parserMessages {
@@ -138,13 +140,13 @@ func syntaxTrap(text []byte, err error, limit int) trap {
 	if name, unknown := strings.CutPrefix(message, "unknown anchor '"); unknown {
 		message = "could not find alias " + strconv.Quote(strings.TrimSuffix(name, "' referenced"))
 	}
-	return trap{at, message}
+	return parseError{at, message}
 }
 
 var lineNumber = lazy.Regexp(`^yaml: (?:line [0-9]+: )?`)
 
-// parserMessage is the message of a parser's error without a line, which is that of the
-// beginning as often as not.
+// parserMessage returns a parser error without its line number, which often points to the start of
+// the enclosing block instead of the error.
 func parserMessage(err error) string { return lineNumber().ReplaceAllString(err.Error(), "") }
 
 // maxSearch limits the text that is parsed to find the position of an error, in bytes. A
@@ -154,10 +156,10 @@ const (
 	maxInlineSearch = 4 << 20
 )
 
-// faultyPrefix returns the length of the shortest text that has the fault: its last
-// character is where reading stops. The parser gives no better place.
-func faultyPrefix(text []byte, err error, limit int) int {
-	// 1. The parser stops reading a few characters behind the fault.
+// failingPrefix returns the length of the shortest prefix of text that fails with err. The end of
+// that prefix is the error position, which the parser does not report accurately.
+func failingPrefix(text []byte, err error, limit int) int {
+	// 1. Find where the parser stops reading, which is shortly after the error.
 	r := bytes.NewReader(text)
 	_, _ = parseFrom(cli.SingleByteReader{In: r}) // fails as before
 	length := len(text) - r.Len()
@@ -172,13 +174,13 @@ func faultyPrefix(text []byte, err error, limit int) int {
 		return again != nil && parserMessage(again) == parserMessage(err)
 	}
 
-	// 2. Every shorter text that has the fault, too, is one without a gap.
+	// 2. Search backward. The prefixes that fail with the same error have consecutive lengths.
 	step := 1
 	for length > step && fails(length-step) {
 		length -= step
 		step *= 2
 	}
 
-	low := max(0, length-step) // has it not
+	low := max(0, length-step) // this prefix does not fail
 	return low + sort.Search(length-low, func(more int) bool { return fails(low + more) })
 }

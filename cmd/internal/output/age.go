@@ -5,8 +5,7 @@ import (
 	"time"
 )
 
-// Span writes a length of time in its largest whole unit, as people read ages:
-// 45s, 12m, 3h, 41d, 2y.
+// Span formats a duration in its largest whole unit, such as 45s, 12m, 3h, 41d or 2y.
 func Span(d time.Duration) string {
 	const day = 24 * time.Hour
 	switch {
@@ -25,7 +24,7 @@ func Span(d time.Duration) string {
 	return fmt.Sprintf("%dy", d/(365*day))
 }
 
-// Size writes a size in decimal units: 812 B, 1.2 MB.
+// Size formats a byte count in decimal units, such as 812 B or 1.2 MB.
 func Size(n int64) string {
 	if n < 1000 {
 		return fmt.Sprintf("%d B", n)
@@ -37,7 +36,7 @@ func Size(n int64) string {
 	return fmt.Sprintf("%.1f %cB", f, " kMGT"[unit])
 }
 
-// Plural is a number of things: 1 voter, 3 voters.
+// Plural formats a count with a noun, such as "1 voter" or "3 voters".
 func Plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -45,7 +44,7 @@ func Plural(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// YesNo is a truth in a table.
+// YesNo formats a boolean as "yes" or "no".
 func YesNo(b bool) string {
 	if b {
 		return "yes"

@@ -8,10 +8,9 @@ import (
 	"unicode/utf8"
 )
 
-// commanding reports whether a character does something to a terminal other
-// than stand there: controls (C0, DEL, C1), line separators, and the marks that
-// turn the direction of the text around them.
-func commanding(r rune) bool {
+// isTerminalControl reports whether r can affect a terminal beyond printing a character: control
+// characters (C0, DEL, C1), line separators and bidirectional marks.
+func isTerminalControl(r rune) bool {
 	switch {
 	case unicode.IsControl(r),
 		r == 0x061c, r == 0x200e, r == 0x200f, r == 0x2028, r == 0x2029,
@@ -21,28 +20,28 @@ func commanding(r rune) bool {
 	return false
 }
 
-// Clean makes text from elsewhere fit for one line of a terminal: control characters and
-// invalid UTF-8 become U+FFFD.
+// Clean makes untrusted text safe to print on one terminal line. It replaces control characters and
+// invalid UTF-8 with U+FFFD.
 func Clean(s string) string {
 	return strings.Map(func(r rune) rune {
-		if commanding(r) {
+		if isTerminalControl(r) {
 			return utf8.RuneError
 		}
 		return r // invalid bytes arrive as U+FFFD already
 	}, s)
 }
 
-// EscapeControls escapes in JSON what commands a terminal and may stand
-// unescaped there (RFC 8259 section 7 asks for the C0 controls only). Outside
-// of strings JSON has no such characters but the newline.
+// EscapeControls escapes the terminal control characters that JSON allows unescaped (RFC 8259
+// section 7 requires escaping only C0). Newlines are kept, since they are the only such characters
+// outside strings.
 func EscapeControls(doc []byte) []byte {
-	if bytes.IndexFunc(doc, func(r rune) bool { return r != '\n' && commanding(r) }) < 0 {
+	if bytes.IndexFunc(doc, func(r rune) bool { return r != '\n' && isTerminalControl(r) }) < 0 {
 		return doc
 	}
 
 	var b bytes.Buffer
 	for _, r := range string(doc) {
-		if r != '\n' && commanding(r) {
+		if r != '\n' && isTerminalControl(r) {
 			fmt.Fprintf(&b, `\u%04x`, r) // all of them are below U+10000
 		} else {
 			b.WriteRune(r)
@@ -52,5 +51,5 @@ func EscapeControls(doc []byte) []byte {
 	return b.Bytes()
 }
 
-// OneLine is a text of several lines, such as joined errors, in one.
+// OneLine joins the lines of s, such as those of joined errors, with semicolons.
 func OneLine(s string) string { return strings.ReplaceAll(strings.TrimSpace(s), "\n", "; ") }

@@ -1,7 +1,7 @@
-// Package output writes what commands print: tables, descriptions, colours and
-// boxes for people, JSON and YAML for programs. Text that comes from elsewhere
-// cannot command the terminal.
+// Package output formats command output: tables, descriptions, colors and boxes for people, and
+// JSON and YAML for programs. It sanitizes untrusted text so that the text cannot control the
+// terminal.
 //
-// It knows no flags and no environment: package cmd decides what is printed, and in
-// which format. Table is a good place to begin reading.
+// The package does not read flags or the environment. Its callers choose the content and the
+// format. Start reading at [Table].
 package output

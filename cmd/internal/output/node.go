@@ -10,21 +10,20 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Node reads the first JSON value of a text as a tree of YAML nodes, without any
-// style. Each node has its line and column in the text. Member names that come twice
-// are an error, because YAML does not allow them.
+// Node parses the first JSON value in doc into unstyled YAML nodes with line and column numbers.
+// Duplicate keys are an error, because YAML does not allow them.
 func Node(doc []byte) (*yaml.Node, error) {
 	r := &nodeReader{text: doc, dec: json.NewDecoder(bytes.NewReader(doc)), line: 1, column: 1}
 	r.dec.UseNumber()
 	return r.value()
 }
 
-// nodeReader makes nodes of JSON tokens, and counts lines and columns on the way.
+// nodeReader converts JSON tokens to YAML nodes and tracks their positions.
 type nodeReader struct {
 	text []byte
 	dec  *json.Decoder
 
-	at           int // the byte whose place is line and column
+	at           int // byte offset that line and column refer to
 	line, column int
 }
 
@@ -51,7 +50,7 @@ func (r *nodeReader) value() (*yaml.Node, error) {
 	return n, nil
 }
 
-// block reads the parts of an object or a list, and its closing bracket.
+// block reads the contents and the closing bracket of an object or a list.
 func (r *nodeReader) block(n *yaml.Node, opening json.Delim) error {
 	n.Kind = yaml.SequenceNode
 	n.Tag = "!!seq"
@@ -72,7 +71,7 @@ func (r *nodeReader) block(n *yaml.Node, opening json.Delim) error {
 		}
 
 		if names[part.Value] {
-			return fmt.Errorf("has %q twice", part.Value)
+			return fmt.Errorf("has duplicate key %q", part.Value)
 		}
 		names[part.Value] = true
 
@@ -87,7 +86,7 @@ func (r *nodeReader) block(n *yaml.Node, opening json.Delim) error {
 	return err
 }
 
-// next returns the next token and its place.
+// next returns the next token and its position.
 func (r *nodeReader) next() (token json.Token, line, column int, err error) {
 	start := int(r.dec.InputOffset())
 	token, err = r.dec.Token()

@@ -9,25 +9,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Member is a member of a JSON object, its value as it was written.
+// Member is a field of a JSON object, with its raw value.
 type Member struct {
 	Name  string
 	Value json.RawMessage
 }
 
-// TextMember is a member whose value is a string.
+// TextMember returns a field with a string value.
 func TextMember(name, value string) Member { return Member{name, Quoted(value)} }
 
-// Members takes a JSON object apart and keeps the order. A name that comes
-// twice is an error, as it is on the server.
+// Members splits a JSON object into its fields, in order. Duplicate keys are an error, as they are
+// on the server.
 func Members(doc []byte) ([]Member, error) {
 	if !json.Valid(doc) {
-		return nil, json.Unmarshal(doc, new(json.RawMessage)) // which says why
+		return nil, json.Unmarshal(doc, new(json.RawMessage)) // to get the syntax error
 	}
 	return MembersOf(doc)
 }
 
-// MembersOf is Members for valid JSON.
+// MembersOf is like [Members], but requires doc to be valid JSON.
 func MembersOf(doc []byte) ([]Member, error) {
 	doc = bytes.TrimSpace(doc)
 	if doc[0] != '{' {
@@ -41,12 +41,12 @@ func MembersOf(doc []byte) ([]Member, error) {
 		end := store.ValueEnd(doc)
 		name, _ := Text(doc[:end])
 		if names[name] {
-			return nil, fmt.Errorf("has %q twice", name)
+			return nil, fmt.Errorf("has duplicate key %q", name)
 		}
 		names[name] = true
 
 		doc = bytes.TrimSpace(doc[end:])
-		doc = bytes.TrimSpace(doc[1:]) // behind the colon
+		doc = bytes.TrimSpace(doc[1:]) // skip the colon
 		end = store.ValueEnd(doc)
 		all = append(all, Member{name, json.RawMessage(doc[:end:end])})
 
@@ -58,7 +58,7 @@ func MembersOf(doc []byte) ([]Member, error) {
 	return all, nil
 }
 
-// Lookup returns the value of a member, and whether there is one of the name.
+// Lookup returns the value of the named field and whether the field exists.
 func Lookup(all []Member, name string) (json.RawMessage, bool) {
 	for _, m := range all {
 		if m.Name == name {
@@ -68,7 +68,7 @@ func Lookup(all []Member, name string) (json.RawMessage, bool) {
 	return nil, false
 }
 
-// Put sets a member in its place, or adds it at the end.
+// Put replaces the value of the named field, or appends the field.
 func Put(all []Member, name string, value json.RawMessage) []Member {
 	for i := range all {
 		if all[i].Name == name {
@@ -79,7 +79,7 @@ func Put(all []Member, name string, value json.RawMessage) []Member {
 	return append(all, Member{name, value})
 }
 
-// Object puts members together to a JSON object.
+// Object encodes fields as a JSON object.
 func Object(all []Member) json.RawMessage {
 	size := len("{}")
 	for _, m := range all {
@@ -101,16 +101,16 @@ func Object(all []Member) json.RawMessage {
 	return b.Bytes()
 }
 
-// Quoted is a string as JSON.
+// Quoted encodes s as a JSON string.
 func Quoted(s string) json.RawMessage {
 	if store.IsLiteral(s) {
-		return json.RawMessage(`"` + s + `"`) // most texts
+		return json.RawMessage(`"` + s + `"`) // fast path: nothing to escape
 	}
-	b, _ := JSON(s) // a string can be encoded
+	b, _ := JSON(s) // encoding a string cannot fail
 	return bytes.TrimSpace(b)
 }
 
-// Text returns the string that a JSON value is, and whether it is one.
+// Text decodes a JSON string. It returns false if value is not a string.
 func Text(value json.RawMessage) (s string, isText bool) {
 	if len(value) < 2 || value[0] != '"' || value[len(value)-1] != '"' {
 		return "", false
@@ -122,7 +122,7 @@ func Text(value json.RawMessage) (s string, isText bool) {
 	return s, err == nil
 }
 
-// isPlain reports whether a text has nothing but the printable characters of ASCII.
+// isPlain reports whether text consists only of printable ASCII characters.
 func isPlain(text string) bool {
 	for i := range len(text) {
 		if text[i] < ' ' || text[i] > '~' {
@@ -132,13 +132,13 @@ func isPlain(text string) bool {
 	return true
 }
 
-// RefOf finds out which object a document is about.
+// RefOf returns the kind, tenant and name of a document.
 func RefOf(doc []byte) store.Ref {
-	members, _ := Members(doc) // none, if it is no object
+	members, _ := Members(doc) // nil if doc is not an object
 	return RefOfMembers(members)
 }
 
-// RefOfMembers is RefOf for the members of a document.
+// RefOfMembers is like [RefOf] for a document that is already split into fields.
 func RefOfMembers(members []Member) store.Ref {
 	text := func(name string) string {
 		value, _ := Lookup(members, name)
@@ -159,11 +159,10 @@ func RefOfMembers(members []Member) store.Ref {
 	return ref
 }
 
-// Field is a field that is added to a document on its way out: its name and its value.
+// Field is a name and a value to add to an output document.
 type Field [2]any
 
-// With returns a JSON object with members added at its end. A member that the
-// object has already is left as it is.
+// With appends fields to a JSON object. Existing fields are not overwritten.
 func With(doc json.RawMessage, more ...Field) (json.RawMessage, error) {
 	have, err := Members(doc)
 	if err != nil {
@@ -186,9 +185,8 @@ func With(doc json.RawMessage, more ...Field) (json.RawMessage, error) {
 	return Object(have), nil
 }
 
-// JSON writes JSON as the contract has it: two-space indent, nothing escaped
-// for HTML, one final newline. Characters that would command a terminal are
-// escaped, which leaves the value as it is.
+// JSON encodes v in the documented output format: two-space indentation, no HTML escaping, and a
+// final newline. Terminal control characters are escaped.
 func JSON(v any) ([]byte, error) {
 	var compact, b bytes.Buffer
 	enc := json.NewEncoder(&compact)
@@ -204,6 +202,7 @@ func JSON(v any) ([]byte, error) {
 	return EscapeControls(b.Bytes()), nil
 }
 
+// ContentsText formats the numbers of clients, scopes and keys.
 func ContentsText(c store.Counts) string {
 	return fmt.Sprintf("%s, %s, %s", Plural(c.Clients, "client"), Plural(c.Scopes, "scope"), Plural(c.Keys, "key"))
 }

@@ -7,11 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// Pair is a line of a description for people: its key and its value.
+// Pair is the key and the value of one line of key-value output.
 type Pair [2]any
 
-// Aligned writes lines with their values below each other. A value that is nothing
-// is "-". Where there are columns, of a terminal, long values are wrapped; 0 is any width.
+// Aligned formats key-value lines with the values aligned. An empty value is shown as "-". Values
+// are wrapped to the terminal width columns, unless it is 0.
 func Aligned(lines []Pair, columns int) string {
 	width := 0
 	for _, l := range lines {
@@ -26,7 +26,7 @@ func Aligned(lines []Pair, columns int) string {
 		}
 		key := Clean(fmt.Sprint(l[0]))
 		at := width + len(Gap)
-		if columns > 0 { // a long word begins further to the left
+		if columns > 0 { // shift the value left if a long word would not fit
 			at = max(min(at, columns-longestWord(value)), utf8.RuneCountInString(key)+len(Gap))
 		}
 		lines := []string{value}

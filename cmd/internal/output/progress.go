@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Progress is one line on stderr while something takes long: on a terminal
-// only, after half a second, erased at the end.
+// Progress is a status line for a slow operation. It appears after half a second and is erased at
+// the end.
 type Progress struct {
 	text func() string
 	quit chan struct{}
@@ -23,7 +23,8 @@ const (
 	eraseLine     = "\r\x1b[K"
 )
 
-// StartProgress shows what text returns, if it is shown at all. The caller calls stop.
+// StartProgress periodically displays the result of text if shown is true. The caller must call
+// [Progress.Stop].
 func StartProgress(to io.Writer, shown bool, text func() string) *Progress {
 	p := &Progress{text: text, quit: make(chan struct{})}
 	if shown {
@@ -52,13 +53,13 @@ func (p *Progress) run(w io.Writer) {
 	}
 }
 
-// Stop erases the line. It may be called once only.
+// Stop erases the line. It must be called only once.
 func (p *Progress) Stop() {
 	close(p.quit)
 	p.done.Wait()
 }
 
-// Counter counts the bytes that pass.
+// Counter counts the bytes written to W.
 type Counter struct {
 	W io.Writer
 	N atomic.Int64
@@ -70,7 +71,7 @@ func (c *Counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Rewind forgets what was written, where that can be done.
+// Rewind rewinds W and resets the count. It fails if W has no Rewind method.
 func (c *Counter) Rewind() error {
 	to, ok := c.W.(interface{ Rewind() error })
 	if !ok {

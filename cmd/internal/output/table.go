@@ -11,21 +11,20 @@ import (
 	"github.com/olekukonko/tablewriter/tw"
 )
 
-// Table is rows for people. A title that ends in ">" heads a column of
-// numbers, which stand to the right.
+// Table is a human-readable table. A title that ends in ">" marks a right-aligned column.
 type Table struct {
 	Titles []string
 	Rows   [][]string
-	Paint  map[int]func(string) string // colours of a column, after cleaning
-	Minor  []string                    // titles of columns that a narrow terminal does without, the first one first
+	Paint  map[int]func(string) string // color functions by column, applied after Clean
+	Minor  []string                    // titles of columns to drop on a narrow terminal, in that order
 }
 
-// Gap stands between columns.
+// Gap separates columns.
 const Gap = "   "
 
-// Write prints the rows without borders. Columns is the width of the terminal; 0 is any width. No
-// word is broken there: long texts are wrapped, then minor columns are left out. If that is not
-// enough, each row continues in the next line.
+// Write prints the table without borders. columns is the terminal width, or 0 for no limit. To fit
+// the table, Write tries wrapping long cells, then dropping minor columns, and finally continuing
+// each row on the next line. It never breaks a word.
 func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	rows := make([][]string, 0, len(t.Rows)+1)
 	header := make([]string, len(t.Titles))
@@ -43,7 +42,7 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 
 	l.Widen(rows)
 	if !l.Fits() && !l.wrapTexts(rows, t.Paint) {
-		if out := l.leaveOut(header, t.Minor); out != nil {
+		if out := l.dropColumns(header, t.Minor); out != nil {
 			for i := range rows {
 				rows[i] = without(rows[i], out)
 			}
@@ -104,14 +103,14 @@ func (t Table) cells(row []string) []string {
 	return cells
 }
 
-// Layout is where the cells of a table stand.
+// Layout holds the column widths and alignment of a table.
 type Layout struct {
-	Widths  []int  // of the columns
-	Right   []bool // whether a column stands to the right; may be nil
-	Columns int    // of the terminal; 0 is any width
+	Widths  []int  // width of each column
+	Right   []bool // whether each column is right-aligned; may be nil
+	Columns int    // terminal width; 0 means no limit
 }
 
-// Widen makes the columns as wide as the cells of some more rows.
+// Widen grows the columns to fit rows.
 func (l *Layout) Widen(rows [][]string) {
 	for _, row := range rows {
 		if l.Widths == nil {
@@ -123,13 +122,13 @@ func (l *Layout) Widen(rows [][]string) {
 	}
 }
 
-// Write writes rows, after Widen has seen them.
+// Write prints rows, which must first have been passed to [Layout.Widen].
 func (l *Layout) Write(to io.Writer, rows [][]string) error {
 	if l.Columns > 0 {
-		l.wrapAlone(rows)
+		l.wrapOversized(rows)
 	}
 
-	const enough = 32 << 10 // bytes at once
+	const enough = 32 << 10 // bytes to buffer per write
 	var b strings.Builder
 	for i, row := range rows {
 		l.write(&b, row)
@@ -144,18 +143,18 @@ func (l *Layout) Write(to io.Writer, rows [][]string) error {
 	return nil
 }
 
-// furtherIndent is how far the further lines of a row are indented.
-const furtherIndent = 4
+// continuationIndent is the indentation of a row's continuation lines.
+const continuationIndent = 4
 
-// write writes a row, with as many cells in a line as have room there.
+// write prints a row, with as many cells per line as fit.
 func (l *Layout) write(b *strings.Builder, row []string) {
 	for from := 0; from < len(row); {
-		indent := furtherIndent
+		indent := continuationIndent
 		if from == 0 {
 			indent = 0
 		}
 		end, used := from+1, indent+l.Widths[from]
-		for end < len(row) && (l.Columns == 0 || used+len(Gap)+l.needs(row, end) <= l.Columns) {
+		for end < len(row) && (l.Columns == 0 || used+len(Gap)+l.cellWidth(row, end) <= l.Columns) {
 			used += len(Gap) + l.Widths[end]
 			end++
 		}
@@ -165,8 +164,8 @@ func (l *Layout) write(b *strings.Builder, row []string) {
 	}
 }
 
-// needs returns how much room a cell needs. The last one does not move any other.
-func (l *Layout) needs(row []string, i int) int {
+// cellWidth returns the width that cell i requires. A left-aligned last cell needs no padding.
+func (l *Layout) cellWidth(row []string, i int) int {
 	if i == len(row)-1 && (l.Right == nil || !l.Right[i]) {
 		return width(row[i])
 	}
@@ -205,18 +204,18 @@ func (l *Layout) total() int {
 	return total
 }
 
-// leastText is how narrow a column of text may become.
-const leastText = 24
+// minWrapWidth is the minimum width of a wrapped column.
+const minWrapWidth = 24
 
-// wrapTexts wraps the texts of wide columns between words, if the rows fit into the terminal then.
+// wrapTexts wraps wide columns if that makes the table fit, and reports whether it did.
 func (l *Layout) wrapTexts(rows [][]string, painted map[int]func(string) string) bool {
 	over := l.total() - l.Columns
 	narrow := slices.Clone(l.Widths)
-	for i := len(narrow) - 1; i >= 0 && over > 0; i-- { // texts mostly stand at the end
-		if narrow[i] <= leastText || painted[i] != nil {
+	for i := len(narrow) - 1; i >= 0 && over > 0; i-- { // long text is usually in the last columns
+		if narrow[i] <= minWrapWidth || painted[i] != nil {
 			continue
 		}
-		least := leastText
+		least := minWrapWidth
 		for _, row := range rows {
 			least = max(least, longestWord(row[i]))
 		}
@@ -232,15 +231,15 @@ func (l *Layout) wrapTexts(rows [][]string, painted map[int]func(string) string)
 	return true
 }
 
-// wrapAlone wraps texts that have no room in a line of their own.
-func (l *Layout) wrapAlone(rows [][]string) {
+// wrapOversized wraps cells that are too wide even for a line of their own.
+func (l *Layout) wrapOversized(rows [][]string) {
 	narrow := slices.Clone(l.Widths)
 	for i := range narrow {
-		room := l.Columns - furtherIndent
+		room := l.Columns - continuationIndent
 		if i == 0 {
 			room = l.Columns
 		}
-		narrow[i] = min(narrow[i], max(room, leastText))
+		narrow[i] = min(narrow[i], max(room, minWrapWidth))
 	}
 	l.wrap(rows, narrow)
 }
@@ -257,9 +256,9 @@ func (l *Layout) wrap(rows [][]string, widths []int) {
 	l.Widths = widths
 }
 
-// leaveOut takes as many minor columns out of the layout as it takes for the rows to fit into the
-// terminal, and returns them. If they never fit, all columns stay.
-func (l *Layout) leaveOut(titles, minor []string) []int {
+// dropColumns removes minor columns from the layout until the table fits, and returns their
+// indexes. If the table cannot be made to fit, it removes nothing.
+func (l *Layout) dropColumns(titles, minor []string) []int {
 	var out []int
 	total := l.total()
 	for _, title := range minor {
@@ -277,7 +276,7 @@ func (l *Layout) leaveOut(titles, minor []string) []int {
 	return nil
 }
 
-// without returns a row without some columns.
+// without returns a copy of row without the given columns.
 func without[T any](row []T, columns []int) []T {
 	var kept []T
 	for i, cell := range row {

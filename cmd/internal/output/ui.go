@@ -8,14 +8,14 @@ import (
 	"github.com/muesli/termenv"
 )
 
-// Painter draws with the sixteen colours of the user's theme, or without, as the zero value
-// does. A colour never says what the text does not.
+// Painter colors text with the terminal's 16 ANSI colors. The zero value uses no color. Color must
+// never be the only way that information is conveyed.
 type Painter struct{ r *lipgloss.Renderer }
 
-// NewPainter returns a Painter that uses colours, or none.
+// NewPainter returns a Painter that uses color if colored is true.
 func NewPainter(colored bool) Painter {
 	r := lipgloss.NewRenderer(io.Discard)
-	r.SetHasDarkBackground(true) // else it would ask the terminal and wait
+	r.SetHasDarkBackground(true) // otherwise lipgloss queries the terminal and blocks
 	r.SetColorProfile(termenv.Ascii)
 	if colored {
 		r.SetColorProfile(termenv.ANSI)
@@ -23,7 +23,7 @@ func NewPainter(colored bool) Painter {
 	return Painter{r}
 }
 
-// The colours, of the sixteen.
+// ANSI color numbers.
 const (
 	Red    = "1"
 	Green  = "2"
@@ -31,7 +31,7 @@ const (
 	gray   = "8"
 )
 
-// Color returns a text in a colour, or as it is if there are none.
+// Color returns s in the given color, or unchanged if color is disabled.
 func (u Painter) Color(color, s string) string {
 	if u.r == nil || u.r.ColorProfile() == termenv.Ascii {
 		return s
@@ -39,7 +39,7 @@ func (u Painter) Color(color, s string) string {
 	return u.r.NewStyle().Foreground(lipgloss.Color(color)).Render(s)
 }
 
-// width returns how many columns of a terminal a text takes, without its colours.
+// width returns the display width of s, ignoring color codes.
 func width(s string) int {
 	if isPlain(s) {
 		return len(s)
@@ -47,10 +47,10 @@ func width(s string) int {
 	return lipgloss.Width(s)
 }
 
-// Title returns a text in bold, or as it is if there are no colours.
+// Title returns s in bold, or unchanged if color is disabled.
 func (u Painter) Title(s string) string { return u.r.NewStyle().Bold(true).Render(s) }
 
-// State marks the state of a node with a sign and a colour.
+// State formats a node state with a symbol and a color.
 func (u Painter) State(s string) string {
 	switch s {
 	case "alive":
@@ -64,7 +64,7 @@ func (u Painter) State(s string) string {
 	return u.Color(Yellow, "! "+s)
 }
 
-// Change marks a line of a difference by its sign.
+// Change formats a diff line with its marker and the matching color.
 func (u Painter) Change(sign, text string) string {
 	color := map[string]string{"+": Green, "-": Red, "~": Yellow}[sign]
 	if color == "" {
@@ -79,8 +79,8 @@ type Panel struct {
 	Lines []Pair
 }
 
-// Boxes draws panels of one width: side by side and of one height, or one below
-// the other where the terminal has fewer columns than that takes (0: not known).
+// Boxes draws equally sized panels side by side, or stacks them if the terminal is too narrow.
+// columns is the terminal width, or 0 if unknown.
 func (u Painter) Boxes(columns int, panels ...Panel) string {
 	const frameWidth = 4 // with its padding
 	width, height := 0, 0

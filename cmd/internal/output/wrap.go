@@ -7,12 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// Wrap breaks text into lines of at most width characters, between words. A longer word has
-// a line of its own, and so has a command to type.
+// Wrap breaks text between words into lines of at most width characters. Longer words and suggested
+// commands are never split.
 func Wrap(text string, width int) []string { return wrapWords(strings.Fields(text), width, 0) }
 
-// Indented wraps a line like Wrap, keeps its spaces, and indents the lines after the first one.
-// Columns are those of the terminal; 0 is any width.
+// Indented is like [Wrap], but preserves spaces and indents continuation lines. columns is the
+// terminal width, or 0 for no limit.
 func Indented(line string, columns, indent int) string {
 	if columns == 0 || width(line) <= columns {
 		return line
@@ -20,8 +20,8 @@ func Indented(line string, columns, indent int) string {
 	return strings.Join(wrapWords(strings.Split(line, " "), columns, indent), "\n"+strings.Repeat(" ", indent))
 }
 
-// Paragraphs wraps the paragraphs of a text. An indented one is a table or commands: its lines stay, and
-// a long one continues below its last column.
+// Paragraphs wraps each paragraph of text. Indented paragraphs are tables or commands: they keep
+// their line breaks, and a long line continues under its last column.
 func Paragraphs(text string, width int) string {
 	text = strings.Trim(text, "\n")
 	if width == 0 {
@@ -45,11 +45,11 @@ func Paragraphs(text string, width int) string {
 	return strings.Join(paragraphs, "\n\n")
 }
 
-// Wrapper wraps the lines that are written through it, each with its indentation. It is written whole
-// lines.
+// Wrapper is a writer that wraps long lines and preserves their indentation. Each write must
+// consist of whole lines.
 type Wrapper struct {
 	To      io.Writer
-	Columns int // of the terminal; 0 is any width
+	Columns int // terminal width; 0 means no limit
 }
 
 func (w Wrapper) Write(p []byte) (int, error) {
@@ -68,7 +68,7 @@ func (w Wrapper) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// wrapWords puts words together to lines. Those after the first one have less room by indent.
+// wrapWords joins words into lines. Lines after the first are shorter by indent.
 func wrapWords(words []string, columns, indent int) []string {
 	var lines []string
 	line, begun := "", false
@@ -92,8 +92,9 @@ func wrapWords(words []string, columns, indent int) []string {
 	return lines
 }
 
-// joinCommands makes one word of each command that a text says to type, as in "see: cpctl cluster
-// status; or wait", or in quotes. So it can be copied from one line.
+// joinCommands merges each suggested command into a single word, so that it stays on one line and
+// can be copied. It recognizes commands in quotes and after a colon, as in "see: cpctl cluster
+// status; or wait".
 func joinCommands(words []string) []string {
 	for i := range words {
 		length := 0
@@ -113,8 +114,8 @@ func joinCommands(words []string) []string {
 	return words
 }
 
-// commandLength returns how many words the command has with which a text begins. It ends with a mark,
-// or with the text.
+// commandLength returns the number of words in the command at the start of words. The command ends
+// at unquoted punctuation or at the end of the text.
 func commandLength(words []string) int {
 	quotes := 0
 	for i, word := range words {
@@ -135,9 +136,8 @@ func longestWord(line string) int {
 	return longest
 }
 
-// Columns writes lines with their values below each other, like Aligned, and wraps the
-// values at a width. The keys have at least room characters. A longer key stands on a line
-// above its value. Paint colours the keys; it may be nil.
+// Columns is like [Aligned], but the key column is room characters wide and values are wrapped to
+// width. A longer key gets its own line. paint colors the keys and may be nil.
 func Columns(lines []Pair, room, width int, paint func(string) string) string {
 	if paint == nil {
 		paint = func(s string) string { return s }

@@ -1,5 +1,5 @@
-// Package reading has the flags of the commands that read the state, such as --stale, --from and
-// --sort, and what they do with it.
+// Package reading implements the flags that read commands share, such as --stale, --from and
+// --sort.
 package reading
 
 import (
@@ -18,12 +18,12 @@ type Flags struct{ cluster.ReadOptions }
 // NewFlags adds the flags to a command.
 func NewFlags(cmd *cobra.Command) *Flags {
 	r := new(Flags)
-	cmd.Flags().BoolVar(&r.Stale, "stale", false, "answer from this node's own state, which may be out of date; needs no leader")
+	cmd.Flags().BoolVar(&r.Stale, "stale", false, "read the node's local state, which may be out of date; works without a leader")
 	cmd.Flags().Var((*cli.Count)(&r.MinIndex), "min-index", "wait until the node has applied log index `N`")
 	return r
 }
 
-// NoteAge notes how old a stale answer may be.
+// NoteAge prints a note about the age of a stale read.
 func NoteAge(e *cli.Env, r *Flags, info cluster.ReadInfo) {
 	if !r.Stale {
 		return
@@ -31,10 +31,10 @@ func NoteAge(e *cli.Env, r *Flags, info cluster.ReadInfo) {
 
 	who := cmp.Or(info.Node, "the node")
 	if info.AgeMS < 0 {
-		e.Note("stale: index %d; %s has not heard of a leader since it started", info.Index, who)
+		e.Note("stale: index %d; %s has not heard from a leader since it started", info.Index, who)
 		return
 	}
 
-	e.Note("stale: index %d; %s last heard of a leader %s ago", info.Index, who,
+	e.Note("stale: index %d; %s last heard from a leader %s ago", info.Index, who,
 		time.Duration(info.AgeMS)*time.Millisecond)
 }

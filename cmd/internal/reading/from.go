@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Source is what commands read that also read archives. A cluster is one.
+// Source is the read interface that both a cluster and an archive implement.
 type Source interface {
 	Get(context.Context, cluster.GetRequest) (*cluster.GetAnswer, error)
 	List(context.Context, cluster.ListRequest) (*cluster.ListAnswer, error)
@@ -24,8 +24,8 @@ type Source interface {
 	Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error)
 }
 
-// FromFlag is --from: an archive, or the data directory of a stopped node, that is read in
-// place of the cluster.
+// FromFlag implements --from, which reads an archive or the data directory of a stopped node
+// instead of the cluster.
 type FromFlag struct {
 	env  *cli.Env
 	cmd  *cobra.Command
@@ -35,7 +35,7 @@ type FromFlag struct {
 // NewFromFlag adds the flag to a command.
 func NewFromFlag(env *cli.Env, cmd *cobra.Command) *FromFlag {
 	f := &FromFlag{env: env, cmd: cmd}
-	cmd.Flags().StringVar(&f.Path, "from", "", "read an archive instead of the cluster, or the data directory of a stopped node: `PATH`")
+	cmd.Flags().StringVar(&f.Path, "from", "", "read from the archive or stopped node's data directory at `PATH` instead of the cluster")
 	return f
 }
 
@@ -47,13 +47,14 @@ func (f *FromFlag) Read(work func(context.Context, Source) error) error {
 	}
 	for _, name := range []string{"server", "context", "stale", "min-index"} {
 		if f.cmd.Flags().Changed(name) {
-			return cli.Usagef("--%s does not go with --from, which asks no cluster", name)
+			return cli.Usagef("--%s cannot be used with --from, which does not contact a cluster", name)
 		}
 	}
 	return WithState(f.env, f.Path, func(s *archived.State) error { return work(ctx, s) })
 }
 
-// ReadWhole is Read for what only the whole state has. Saving it takes an admin.
+// ReadWhole is like [FromFlag.Read], but provides the complete state. Downloading that from a
+// cluster requires the admin role.
 func (f *FromFlag) ReadWhole(work func(context.Context, *archived.State) error) error {
 	if f.Path != "" {
 		return f.Read(func(ctx context.Context, s Source) error { return work(ctx, s.(*archived.State)) })

@@ -20,16 +20,16 @@ type Listed struct {
 	Document json.RawMessage
 }
 
-// ListFlags say in which order a list of documents comes, and with which columns.
+// ListFlags holds the flags that filter and sort a list and select its columns.
 type ListFlags struct {
 	layout  listing.Layout
-	All     bool // of all tenants
+	All     bool // list all tenants
 	Sort    string
 	Columns string
-	Within  cli.Duration // in which they expire; 0: all
+	Within  cli.Duration // --expiring; 0 disables the filter
 
 	expiring   *pflag.Flag
-	by         listing.Column // of sort
+	by         listing.Column // the column of --sort
 	descending bool
 	Shown      []listing.Column
 }
@@ -38,25 +38,25 @@ type ListFlags struct {
 func NewListFlags(cmd *cobra.Command, layout listing.Layout) *ListFlags {
 	a := &ListFlags{layout: layout}
 	fs := cmd.Flags()
-	fs.StringVar(&a.Sort, "sort", "", "sort by `FIELD`: a column, or a field of the documents; -FIELD is descending")
-	fs.StringVar(&a.Columns, "columns", "", "columns of the table, as `A,B,C`: its own, or fields of the documents such as "+layout.Example)
+	fs.StringVar(&a.Sort, "sort", "", "sort by `FIELD`, a column or JSON field; use -FIELD for descending order")
+	fs.StringVar(&a.Columns, "columns", "", "show the columns `A,B,C`; also accepts JSON fields such as "+layout.Example)
 	cli.CompleteFlag(cmd, "sort", cli.CompleteWords(layout.Names()...))
 	cli.CompleteFlag(cmd, "columns", completeColumns(layout))
 	return a
 }
 
-// AddAllTenants adds the flag for a list of what tenants have.
+// AddAllTenants adds the --all-tenants flag.
 func (a *ListFlags) AddAllTenants(cmd *cobra.Command) {
-	cmd.Flags().BoolVarP(&a.All, "all-tenants", "A", false, "of all tenants")
+	cmd.Flags().BoolVarP(&a.All, "all-tenants", "A", false, "list across all tenants")
 }
 
-// Check finds the columns that the flags name.
+// Check validates the flags and resolves the column names.
 func (a *ListFlags) Check(e *cli.Env) error {
 	if a.All && e.Flags.TenantGiven {
-		return cli.Usagef("-t and --all-tenants exclude each other")
+		return cli.Usagef("-t and --all-tenants cannot be used together")
 	}
 	if a.expiring != nil && a.expiring.Changed && a.Within <= 0 {
-		return cli.Usagef("--expiring must be longer than zero")
+		return cli.Usagef("--expiring must be greater than zero")
 	}
 
 	if a.Sort != "" {
@@ -81,7 +81,7 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		return nil
 	}
 	if e.Flags.Output != cli.FormatTable && e.Flags.Output != cli.FormatWide {
-		return cli.Usagef("--columns is for tables; -o %s has no columns", e.Flags.Output)
+		return cli.Usagef("--columns applies only to tables and cannot be used with -o %s", e.Flags.Output)
 	}
 
 	for name := range strings.SplitSeq(a.Columns, ",") {
@@ -107,7 +107,7 @@ func (a *ListFlags) column(flag, name string) (listing.Column, error) {
 	return column, err.WithHint("the columns are %s; fields are named as in -o json", strings.Join(a.layout.Titles(), ", "))
 }
 
-// Order sorts objects as --sort says.
+// Order sorts objects according to --sort.
 func (a *ListFlags) Order(objects []Listed) ([]Listed, error) {
 	if a.Sort == "" {
 		return objects, nil
@@ -134,7 +134,7 @@ func (a *ListFlags) List(e *cli.Env, l cli.Listing, plural string, objects []Lis
 	return a.Print(e, l, plural, sorted)
 }
 
-// Print prints objects in the format that was asked for.
+// Print prints objects in the requested format.
 func (a *ListFlags) Print(e *cli.Env, l cli.Listing, plural string, objects []Listed) error {
 	l.Items = documents(objects)
 	names := func() []string {
@@ -152,21 +152,21 @@ func (a *ListFlags) Print(e *cli.Env, l cli.Listing, plural string, objects []Li
 		if err != nil {
 			return err
 		}
-		if a.Columns != "" || e.Flags.Output == cli.FormatWide { // all of them were asked for
+		if a.Columns != "" || e.Flags.Output == cli.FormatWide { // never drop columns that the user requested
 			t.Minor = nil
 		}
 	}
 	return e.List(l, plural, names, func() output.Table { return t })
 }
 
-// AddExpiring adds the flag for a list of what expires.
+// AddExpiring adds the --expiring flag.
 func (a *ListFlags) AddExpiring(cmd *cobra.Command, plural string) {
-	cmd.Flags().Var(&a.Within, "expiring", "only "+plural+" that expire within `DURATION`, such as 30d")
+	cmd.Flags().Var(&a.Within, "expiring", "list only "+plural+" that expire within `DURATION`, such as 30d")
 	a.expiring = cmd.Flags().Lookup("expiring")
 }
 
-// Keeps reports whether something that ends at a moment is to be listed. What has expired
-// already is not, and what never expires has no moment.
+// Keeps reports whether an item that expires at end passes the --expiring filter. The filter
+// excludes items that have already expired or never expire (end is zero).
 func (a *ListFlags) Keeps(e *cli.Env, end store.Time) bool {
 	if a.Within == 0 {
 		return true
@@ -183,7 +183,7 @@ func documents(objects []Listed) []json.RawMessage {
 	return docs
 }
 
-// completeColumns completes the last name of a list with commas.
+// completeColumns completes the last name in a comma-separated list.
 func completeColumns(layout listing.Layout) cli.Completer {
 	return func(_ *cobra.Command, _ []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		before := to[:strings.LastIndex(to, ",")+1]

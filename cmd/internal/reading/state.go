@@ -18,8 +18,8 @@ import (
 type Object struct {
 	Ref      store.Ref
 	Document json.RawMessage
-	Exports  []mutation.Exported // of a keyset
-	Hashes   []string            // of the secrets of a client, if they were asked for
+	Exports  []mutation.Exported // only for keysets
+	Hashes   []string            // client secret hashes, if requested
 }
 
 // HasLabels reports whether an object has all of the labels.
@@ -43,8 +43,9 @@ func (o Object) HasLabels(wanted map[string]string) bool {
 	return true
 }
 
-// ReadState reads documents of some kinds at one moment, of all tenants or of those of some
-// slugs: sorted by tenant, then in the order of the kinds, then by name.
+// ReadState reads a consistent view of the documents of the given kinds, for the tenants in slugs
+// or for all tenants if slugs is empty. The result is sorted by tenant, then in the order of kinds,
+// then by name.
 func ReadState(ctx context.Context, c Source, slugs []string, read cluster.ReadOptions, kinds ...string) ([]Object, cluster.ReadInfo, error) {
 	r, err := c.State(ctx, cluster.StateRequest{Tenants: slugs, Kinds: kinds, Read: read})
 	if err != nil {
@@ -55,20 +56,20 @@ func ReadState(ctx context.Context, c Source, slugs []string, read cluster.ReadO
 	for i, item := range r.Items {
 		all[i] = Object{Ref: output.RefOf(item.Document), Document: item.Document, Exports: item.Exports}
 		if kind := all[i].Ref.Kind; kind == "tenant" || kind == "keyset" {
-			all[i].Ref.Name = "" // as in the names of files
+			all[i].Ref.Name = "" // as in file names
 		}
 	}
 	return all, r.ReadInfo, nil
 }
 
-// explainState adds to an error what to do instead.
+// explainState adds a hint to an error from a state request.
 func explainState(ctx context.Context, c Source, slugs []string, err error) error {
 	var typed *store.Error
 	if !errors.As(err, &typed) {
 		return err
 	}
 	if typed.Code == store.CodeDenied && len(slugs) == 0 {
-		return typed.WithHint("for one tenant: -t SLUG")
+		return typed.WithHint("to read a single tenant, pass -t SLUG")
 	}
 
 	for _, slug := range slugs {

@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Suggest adds the most similar name and where to look to a "not found" error. Either
-// the object or its tenant may be missing.
+// Suggest adds a hint to a "not found" error, with the most similar name and the list command.
+// Either the object or its tenant may be missing.
 func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 	err = fields.SuggestNames(ref.Kind, err)
 	var typed *store.Error
@@ -31,7 +31,7 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 	case "tenant":
 	case "client", "scope":
 		see, in = see+" -t "+ref.Tenant, ref.Tenant
-	default: // ids of keys are not typed by hand
+	default: // key IDs are not typed by hand
 		return err
 	}
 
@@ -46,20 +46,20 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 	return typed.WithHint("%s", see)
 }
 
-// shortID is how many characters of an id are enough, if they are the beginning of no other.
+// shortID is the minimum length of an ID prefix.
 const shortID = 4
 
-// FullID returns the id that begins with what was typed. What no id begins with is returned as it
-// is: the server then says that there is none.
+// FullID expands a unique ID prefix. If no ID matches, it returns typed unchanged, so that the
+// server reports the error.
 func FullID(typed string, ids []string) (string, error) {
 	fit := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !strings.HasPrefix(id, typed) })
 	switch {
 	case len(fit) == 0 || slices.Contains(fit, typed):
 		return typed, nil
 	case len(typed) < shortID:
-		return "", cli.Usagef("%q is too short for an id", typed).WithHint("give its first %d characters or more", shortID)
+		return "", cli.Usagef("ID prefix %q is too short", typed).WithHint("use at least %d characters", shortID)
 	case len(fit) > 1:
-		return "", cli.Usagef("%d ids begin with %q", len(fit), typed).WithHint("%s", strings.Join(fit, "\n"))
+		return "", cli.Usagef("%d IDs start with %q", len(fit), typed).WithHint("%s", strings.Join(fit, "\n"))
 	}
 	return fit[0], nil
 }

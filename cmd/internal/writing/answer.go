@@ -12,20 +12,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ShowAnswer prints the answer to a write: the document, or one line.
+// ShowAnswer prints the response to a write, as a document or a result line.
 func ShowAnswer(e *cli.Env, ans *mutation.Answer) error { return ShowAnswerAs(e, ans, ans.Name) }
 
-// ShowAnswerAs is ShowAnswer for a change of a part of an object. what is the text for
-// people, such as "secret s1 of client/acme/web".
+// ShowAnswerAs is like [ShowAnswer] for a change to part of an object. what names that part in the
+// result line, such as "secret s1 of client/acme/web".
 func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 	if ans.Note != "" {
 		e.Note("%s", ans.Note)
 	}
 	if ans.Replayed {
-		e.Note("%s: done before under this request id; this is the first answer", ans.Name)
+		e.Note("%s: already applied with this request ID; showing the original result", ans.Name)
 	}
 	if !ans.Published && !ans.DryRun && ans.Outcome != mutation.Unchanged {
-		e.Note("%s: committed; the files of this node do not show it yet", ans.Name)
+		e.Note("%s: committed, but not yet in this node's published files", ans.Name)
 	}
 
 	doc, err := answerDocument(ans)
@@ -40,12 +40,12 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 			return err
 		}
 
-		e.Note("the secret is shown this once")
+		e.Note("save the secret now; it will not be shown again")
 		return e.Pairs([]output.Pair{{"client_secret", ans.Secret}})
 	})
 }
 
-// outcomeText says what a write did, or would do.
+// outcomeText describes the outcome of a write or a dry run.
 func outcomeText(ans *mutation.Answer) string {
 	if ans.DryRun {
 		return "would be " + string(ans.Outcome) + " (dry run)"
@@ -53,30 +53,30 @@ func outcomeText(ans *mutation.Answer) string {
 	return string(ans.Outcome)
 }
 
-// Document returns the JSON of an answer: the members of a value behind its kind, and more at the end.
+// Document builds a JSON result from format_version, kind, the fields of value, and more.
 func Document(kind string, value any, more ...output.Field) json.RawMessage {
-	raw, _ := output.JSON(value) // what commands answer can be encoded
+	raw, _ := output.JSON(value) // command results are always encodable
 	members, _ := output.Members(raw)
 	head := []output.Member{output.TextMember("format_version", store.FormatVersion), output.TextMember("kind", kind)}
 	doc, _ := output.With(output.Object(append(head, members...)), more...)
 	return doc
 }
 
-// Deletion is the JSON of a delete.
+// Deletion is the JSON output of a delete command.
 type Deletion struct {
 	FormatVersion string   `json:"format_version"`
 	Kind          string   `json:"kind"`                    // deletion
 	Deleted       []string `json:"deleted"`                 // tenant/acme, ..., at most mutation.MaxListed
-	DeletedTotal  int      `json:"deleted_total,omitempty"` // only if the list is cut
+	DeletedTotal  int      `json:"deleted_total,omitempty"` // set only if Deleted is truncated
 	Revision      uint64   `json:"revision"`
 	Index         uint64   `json:"index"`
 	Replayed      bool     `json:"replayed"`
 
 	Saved    *mutation.Saved `json:"saved,omitempty"`     // the archive of a deleted tenant
-	NotSaved string          `json:"not_saved,omitempty"` // why there is none
+	NotSaved string          `json:"not_saved,omitempty"` // why no archive was saved
 }
 
-// ShowDeleted prints the answer to a delete.
+// ShowDeleted prints the response to a delete request.
 func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 	d := Deletion{
 		FormatVersion: store.FormatVersion,
@@ -104,9 +104,9 @@ func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 	return ShowAnswer(e, ans)
 }
 
-// answerDocument returns the JSON of a write: the document as "get" prints it, with the
-// metadata of the write. If the answer is a repeated one and the document has changed
-// since, it has only the names.
+// answerDocument returns the JSON output of a write: the document as "get" prints it, plus
+// metadata. If the response is a replay and the document has changed since, only its identifying
+// fields are included.
 func answerDocument(ans *mutation.Answer) (json.RawMessage, error) {
 	doc := ans.Document
 	if len(doc) == 0 || ans.Changed {
@@ -145,7 +145,7 @@ func namesDocument(ans *mutation.Answer) json.RawMessage {
 	return output.Object(append(doc, output.Member{Name: "revision", Value: json.RawMessage(fmt.Sprint(ans.Revision))}))
 }
 
-// ShowObjects shows a difference, or what was done.
+// ShowObjects prints a diff or the result of an apply, followed by its side effects.
 func ShowObjects(e *cli.Env, a *cluster.Applied, people func() error) error {
 	defer NoteSideEffects(e, a.SideEffects, a.DryRun)
 	return e.ShowObjects(a.DryRun || !a.Changes(), difference.New(a), difference.Summary(a), difference.Names(a), people)

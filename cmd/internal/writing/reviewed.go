@@ -69,10 +69,10 @@ type Reviewed struct {
 	Args cluster.ApplyRequest
 	Yes  bool // do not ask
 
-	// Seen is told the difference before the question; it may be nil.
+	// Seen, if not nil, is called with the diff before the prompt.
 	Seen func(*cluster.Applied) error
-	What func(*cluster.Applied) string // for the question, such as "restore 3 objects"
-	Show func(*cluster.Applied) error  // prints the result, or the difference of a dry run
+	What func(*cluster.Applied) string // describes the change in the prompt, such as "restore 3 objects"
+	Show func(*cluster.Applied) error  // prints the result, or the diff for a dry run
 }
 
 // Run makes the change. wanted returns its documents.
@@ -106,7 +106,7 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 			return err
 		})
 		if err == nil && !applied.Published {
-			r.Env.Note("committed; the files of this node do not show it yet")
+			r.Env.Note("committed, but not yet in this node's published files")
 		}
 		return applied, err
 	}

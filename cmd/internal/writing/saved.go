@@ -8,16 +8,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NoteTenantArchive reports, after tenants were deleted, where their archive is or why there is
-// none. slug is that of the tenant, or a placeholder if there are several.
+// NoteTenantArchive reports where the archive of deleted tenants is, or why there is none. slug is
+// the tenant's slug, or a placeholder if several tenants were deleted.
 func NoteTenantArchive(e *cli.Env, slug string, saved *cluster.Saved, notSaved string) {
 	switch {
 	case saved != nil:
-		e.Note("an archive is kept; to restore, %s", RestoreTenantCommand(*saved, slug))
+		e.Note("an archive was saved; to restore, %s", RestoreTenantCommand(*saved, slug))
 	case notSaved != "":
-		e.Note("no archive was kept: %s", notSaved)
+		e.Note("no archive was saved: %s", notSaved)
 	default:
-		e.Note("no archive is known: a node runs an earlier version")
+		e.Note("cannot tell whether an archive was saved, because a node runs an earlier version")
 	}
 }
 

@@ -1,5 +1,5 @@
-// Package writing has the flags of the commands that change documents, such as --dry-run, sends
-// their requests, and prints the answers.
+// Package writing implements the flags that write commands share, such as --dry-run. It also sends
+// their requests and prints the responses.
 package writing
 
 import (
@@ -24,25 +24,25 @@ type Flags struct {
 	Yes        bool
 }
 
-// NewFlags adds the flags to a command. A destructive one also gets --yes.
+// NewFlags adds the flags to cmd, including --yes if the command is destructive.
 func NewFlags(cmd *cobra.Command, destructive bool) *Flags {
 	w := &Flags{cmd: cmd}
 	fs := cmd.Flags()
-	fs.BoolVar(&w.DryRun, "dry-run", false, "let the leader check the change, but do not make it")
-	fs.Var((*cli.Count)(&w.IfRevision), "if-revision", "only if the object is at revision `N`")
-	fs.StringVar(&w.requestID, "request-id", "", "`ID` of the change; repeated with the same one it takes effect once")
+	fs.BoolVar(&w.DryRun, "dry-run", false, "validate the change on the leader without applying it")
+	fs.Var((*cli.Count)(&w.IfRevision), "if-revision", "apply the change only if the object is at revision `N`")
+	fs.StringVar(&w.requestID, "request-id", "", "unique `ID` for the change; retries with the same ID take effect only once")
 	if destructive {
-		fs.BoolVarP(&w.Yes, "yes", "y", false, "do not ask")
+		fs.BoolVarP(&w.Yes, "yes", "y", false, "skip the confirmation prompt")
 	}
 	return w
 }
 
-// Check refuses flags for a single change if there are several.
+// Check validates the flags. --request-id and --if-revision cannot be used with several names.
 func (w *Flags) Check(names int) error {
 	if names > 1 {
 		for _, flag := range []string{"request-id", "if-revision"} {
 			if w.cmd.Flags().Changed(flag) {
-				return cli.Usagef("--%s goes with one name, not %d", flag, names)
+				return cli.Usagef("--%s can be used with only one name, not %d", flag, names)
 			}
 		}
 	}
@@ -54,7 +54,7 @@ func (w *Flags) Check(names int) error {
 	return nil
 }
 
-// RequestID checks the given id, or generates one.
+// RequestID validates *id, or generates an ID if it is empty.
 func RequestID(id *string) error {
 	if *id == "" {
 		made, err := uuid.NewV7()
@@ -76,8 +76,8 @@ func (w *Flags) Request(op mutation.Op, ref store.Ref) *mutation.Request {
 	return req
 }
 
-// Send sends a request. If the outcome is unknown, the error has the command that
-// settles it.
+// Send sends a write request. If the outcome is unknown, the error's hint shows how to retry
+// safely.
 func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request) (*mutation.Answer, error) {
 	ans, err := c.Write(ctx, req)
 	if err != nil {
@@ -96,9 +96,9 @@ func AddRetryHint(e *cli.Env, err error, id string) error {
 
 	again := retryCommand(e, id)
 	if e.Names > 1 {
-		again = "the same command for this one alone, with --request-id " + id
+		again = "the same command for this object only, with --request-id " + id
 	}
-	return typed.WithHint("%s", strings.TrimPrefix(typed.Hint+"\nthe change may have been made; find out, and make it at most once, with:\n"+again, "\n"))
+	return typed.WithHint("%s", strings.TrimPrefix(typed.Hint+"\nthe change may have been applied; to retry without applying it twice, run:\n"+again, "\n"))
 }
 
 // retryCommand returns the command line with a request id.

@@ -157,6 +157,9 @@ func stepBudget() (steps int, thorough bool) {
 
 // search runs random sequences of a topic until one violates a rule or the budget is spent.
 func search(t *testing.T, tp topic) {
+	if tp != mixed && *duration == 0 {
+		long.Test(t) // the mixed topic has the steps of all others
+	}
 	t.Parallel()
 	for name := range strings.SplitSeq(*onlyRules, ",") {
 		if name != "" && !slices.Contains(rules, rule(name)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/simnet"
 )
 
@@ -112,7 +113,7 @@ func TestARefusedHolderOfACertificateIsNamed(t *testing.T) {
 	if got, err := peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")); got != 'a' || err != nil {
 		t.Errorf("a good one: %q, %v", got, err)
 	}
-	peers.Until(t, "both are told of", func() bool { mu.Lock(); defer mu.Unlock(); return len(told) >= 2 })
+	poll.Until(t, peers.Patience, "both are told of", func() bool { mu.Lock(); defer mu.Unlock(); return len(told) >= 2 })
 	m.Close() // waits for all
 	slices.Sort(told)
 	if len(told) != 2 || !strings.HasPrefix(told[0], "operator/ana cpctl-raft/1 ") || !strings.Contains(told[1], "operator/eve cpctl-rpc/1 the certificate "+revoked.Serial) {

@@ -31,6 +31,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/simnet"
 )
 
@@ -365,22 +366,11 @@ func (c *trio) leader() *Node {
 	return found
 }
 
+// until fails the test unless [poll.Retry] succeeds within patience.
 func (c *trio) until(what string, check func() error) {
 	c.t.Helper()
-	end := time.NewTimer(patience)
-	defer end.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-end.C:
-			c.t.Fatalf("no %s within %s: %v", what, patience, err)
-		}
+	if err := poll.Retry(patience, check); err != nil {
+		c.t.Fatalf("no %s: %v", what, err)
 	}
 }
 

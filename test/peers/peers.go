@@ -135,18 +135,5 @@ func Ask(raw net.Conn, cfg *tls.Config) (byte, error) {
 	return answer[0], err
 }
 
-// Until waits for a condition.
-func Until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(15 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("waited in vain: %s", what)
-		case <-tick.C:
-		}
-	}
-}
+// Patience is how long tests that use this package wait for a condition.
+const Patience = 15 * time.Second

@@ -13,6 +13,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A state holds the published documents at one revision.
@@ -90,7 +91,7 @@ func changedPaths(a, b *state) []string {
 // the archive, so the rules also hold for what an authorization server reads.
 func (w *world) observe() *state {
 	var s *state
-	live.Until(w.t, "the files of all nodes match a saved archive", func() bool {
+	poll.Until(w.t, live.Patience, "the files of all nodes match a saved archive", func() bool {
 		s = w.saveAndRead()
 		return !slices.ContainsFunc(w.Nodes, func(n *live.Node) bool { return !maps.Equal(s.files, publishedFiles(n)) })
 	})

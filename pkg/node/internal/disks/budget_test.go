@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestTheReserveIsTheSmallerOfTwo(t *testing.T) {
@@ -67,7 +68,7 @@ func TestACommandIsChargedBeforeItIsWritten(t *testing.T) {
 		t.Errorf("%d more were let through on a disk that is short", more)
 	}
 	free = total
-	peers.Until(t, "changes are taken on an empty disk", func() bool { return b.Check() == nil })
+	poll.Until(t, peers.Patience, "changes are taken on an empty disk", func() bool { return b.Check() == nil })
 
 	// Another voter counts from before it was asked.
 	far := Disk{Dir: "/far/raft", Free: 5<<20 + 5<<20/2, Total: total}

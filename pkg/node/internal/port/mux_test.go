@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestMuxTellsProtocolsApart(t *testing.T) {
@@ -154,14 +155,14 @@ func TestOldestHandshakeMakesRoom(t *testing.T) {
 		}
 	}
 	oldest := peers.Dial(t, ln)
-	peers.Until(t, "the first is in handshake", entered(1))
+	poll.Until(t, peers.Patience, "the first is in handshake", entered(1))
 	peers.Dial(t, ln)
-	peers.Until(t, "the second is in handshake", entered(2))
+	poll.Until(t, peers.Patience, "the second is in handshake", entered(2))
 	if got, err := peers.Ask(peers.Dial(t, ln), peers.ClientTLS(t, ca.Member(t, access.Operator, "ana"), ProtocolRPC, "")); got != 'a' || err != nil {
 		t.Errorf("a member when all places are taken: %q, %v", got, err)
 	}
 	peers.WantClosed(t, "the oldest", oldest)
-	peers.Until(t, "only the second is in handshake", entered(1))
+	poll.Until(t, peers.Patience, "only the second is in handshake", entered(1))
 }
 
 func TestListenerIsClosedAndMadeAgain(t *testing.T) {
@@ -196,7 +197,7 @@ func TestClosedMux(t *testing.T) {
 	if err := waiting.Handshake(); err != nil {
 		t.Fatal(err)
 	}
-	peers.Until(t, "the connection waits to be accepted", func() bool { return len(l.(*protoListener).queue) == 1 })
+	poll.Until(t, peers.Patience, "the connection waits to be accepted", func() bool { return len(l.(*protoListener).queue) == 1 })
 	if err := errors.Join(m.Close(), m.Close()); err != nil {
 		t.Errorf("Close = %v", err)
 	}

@@ -27,6 +27,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // lines is a state machine that keeps what it was told, one line a command, and
@@ -229,7 +230,7 @@ func (p *wirePeer) hasSnapshot(index, term uint64, members raft.Configuration) {
 // leaderOf waits for one leader that all peers know, and returns it.
 func leaderOf(t *testing.T, all ...*wirePeer) (leader *wirePeer) {
 	t.Helper()
-	peers.Until(t, "a leader that all know", func() bool {
+	poll.Until(t, peers.Patience, "a leader that all know", func() bool {
 		i := slices.IndexFunc(all, func(p *wirePeer) bool { return p.raft.State() == raft.Leader })
 		if i < 0 {
 			return false
@@ -248,7 +249,7 @@ func leaderOf(t *testing.T, all ...*wirePeer) (leader *wirePeer) {
 func wantLines(t *testing.T, want []string, all ...*wirePeer) {
 	t.Helper()
 	for _, p := range all {
-		peers.Until(t, fmt.Sprintf("%s has applied all %d commands", p.name, len(want)), func() bool { return slices.Equal(p.fsm.all(), want) })
+		poll.Until(t, peers.Patience, fmt.Sprintf("%s has applied all %d commands", p.name, len(want)), func() bool { return slices.Equal(p.fsm.all(), want) })
 	}
 }
 
@@ -278,7 +279,7 @@ func TestThreeNodesOverTheWire(t *testing.T) {
 		for range n {
 			command := fmt.Sprintf("command %d", len(want))
 			// a busy machine may cost a leader its lease
-			peers.Until(t, command+" is applied", func() bool {
+			poll.Until(t, peers.Patience, command+" is applied", func() bool {
 				return leaderOf(t, all...).raft.Apply([]byte(command), 5*time.Second).Error() == nil
 			})
 			want = append(want, command)
@@ -324,7 +325,7 @@ func TestFollowerWithADeposedLeadersEntriesCatchesUp(t *testing.T) {
 	}
 	leader.start()
 	follower.start()
-	peers.Until(t, "the follower's log gives its raft up", func() bool { return len(follower.stale) > 0 })
+	poll.Until(t, peers.Patience, "the follower's log gives its raft up", func() bool { return len(follower.stale) > 0 })
 	follower.stop()
 	follower.start()
 	leaderOf(t, leader, follower)

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // Followers apply an entry long before raft would tell them that it is committed.
@@ -18,7 +19,7 @@ func TestFollowersAreToldAtOnceWhatIsCommitted(t *testing.T) {
 	var want []string
 	for i := range 20 {
 		want = append(want, fmt.Sprintf("command %d", i))
-		peers.Until(t, want[i]+" is applied by the leader", func() bool {
+		poll.Until(t, peers.Patience, want[i]+" is applied by the leader", func() bool {
 			return leaderOf(t, all...).raft.Apply([]byte(want[i]), 5*time.Second).Error() == nil
 		})
 		wantLines(t, want, all...)

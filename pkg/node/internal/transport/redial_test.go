@@ -14,6 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // dialCounter counts the connections that a node has tried to make to others.
@@ -34,7 +35,7 @@ func (d *dialCounter) dial(ctx context.Context, address string) (net.Conn, error
 func (d *dialCounter) triesAgain(t *testing.T) {
 	t.Helper()
 	before := d.tried.Load()
-	peers.Until(t, "further attempts", func() bool { return d.tried.Load() > before+4 })
+	poll.Until(t, peers.Patience, "further attempts", func() bool { return d.tried.Load() > before+4 })
 }
 
 // A call to a follower that is away lasts until the follower is back: raft waits for up

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // A leader that stood back sends again if nobody else was elected.
@@ -29,7 +30,7 @@ func TestALeaderStandsBackForATime(t *testing.T) {
 		t.Errorf("a heartbeat while it stands back: %v", err)
 	}
 	calls.StandBack(time.Millisecond)
-	peers.Until(t, "heartbeats", func() bool { return beat() == nil })
+	poll.Until(t, peers.Patience, "heartbeats", func() bool { return beat() == nil })
 }
 
 // While raft waits for its disk, the transport knows who was elected.
@@ -57,7 +58,7 @@ func TestTheNextLeaderIsKnownBeforeRaftKnowsIt(t *testing.T) {
 	go func() {
 		answered <- calls.AppendEntries(leader.server().ID, leader.addr, heartbeatOf(next, term), new(raft.AppendEntriesResponse))
 	}()
-	peers.Until(t, "the next leader", func() bool {
+	poll.Until(t, peers.Patience, "the next leader", func() bool {
 		_, id, elected := leader.trans.Successor()
 		return elected && id == next.server().ID
 	})

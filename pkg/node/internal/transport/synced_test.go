@@ -11,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // heldDisk does no sync while the test holds it.
@@ -71,9 +72,9 @@ func TestNothingIsAppliedThatTheLeadersDiskLacks(t *testing.T) {
 	begun := slow.asked.Load()
 	answered := make(chan error, 1)
 	go func() { answered <- leader.raft.Apply([]byte("held"), 5*time.Second).Error() }()
-	peers.Until(t, "the leader's disk writes the entry", func() bool { return slow.asked.Load() > begun })
+	poll.Until(t, peers.Patience, "the leader's disk writes the entry", func() bool { return slow.asked.Load() > begun })
 	told := calls.Load() + 10
-	peers.Until(t, "the followers would know of it", func() bool { return calls.Load() > told })
+	poll.Until(t, peers.Patience, "the followers would know of it", func() bool { return calls.Load() > told })
 	for _, p := range all {
 		if got := p.fsm.all(); len(got) != 1 {
 			t.Errorf("%s has applied %q", p.name, got)

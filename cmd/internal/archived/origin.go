@@ -100,7 +100,7 @@ func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (
 		return origin, nil
 	}
 
-	hint := "the archive was written by an earlier version, or its HMAC was removed; if you trust it, omit --require-authentic"
+	hint := "the archive was written by a version before 0.4.0, or its HMAC was removed; if you trust it, omit --require-authentic"
 	if proof.KeyID != "" {
 		hint = fmt.Sprintf("pass a copy of the cluster.key with id %s: --cluster-key-file FILE", proof.KeyID)
 	}
@@ -152,7 +152,7 @@ func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origi
 		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil
 	}
 
-	reason := "checking it requires --cluster-key-file"
+	reason := "checking its HMAC requires --cluster-key-file"
 	if o.Keys != nil {
 		if result := snapshot.Check(proof, o.Keys.Keys()); result != snapshot.Unauthenticated {
 			return &cluster.Origin{Authenticity: result}, nil

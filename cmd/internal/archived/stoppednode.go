@@ -20,7 +20,7 @@ func WithStoppedNode(dir string, work func(*store.Image) error) (err error) {
 	defer func() { err = errors.Join(err, s.Close()) }()
 
 	if s.Image == nil {
-		return store.Errorf(store.CodeIntegrity, "%s: the state cannot be read: %s", dir, strings.Join(s.Faults, "; "))
+		return store.Errorf(store.CodeIntegrity, "%s: cannot read the node's state: %s", dir, strings.Join(s.Faults, "; "))
 	}
 	return work(s.Image)
 }

@@ -163,7 +163,7 @@ func (e *Env) noteUnusedLocalNode() {
 	if dir == "" || err != nil {
 		return
 	}
-	e.lastNote = "used " + p.text(0) + ", not the node on this machine; to use that node, pass --data-dir " + store.ShellWord(dir)
+	e.lastNote = "this command used " + p.text(0) + ", not the node on this machine; to use the local node, pass --data-dir " + store.ShellWord(dir)
 }
 
 // unusedLocalNode returns the data directory of the user's local node if that node is running and

@@ -112,7 +112,7 @@ func (e *Env) noteCredentialFiles(own *pki.Credentials) {
 		return // the connection will report the error
 	}
 	if left := h.NotAfter.Sub(e.CurrentTime()); left > 0 && h.needsRenewal(e.CurrentTime()) {
-		e.Note("the certificate in %s expires in %s; only certificates in a context are renewed automatically; to create one, run: cpctl login", e.Flags.Cert, output.Span(left))
+		e.Note("the certificate in %s expires in %s; only certificates in a context are renewed automatically; to create a context, run: cpctl login", e.Flags.Cert, output.Span(left))
 	}
 }
 

@@ -17,7 +17,7 @@ func (e *Env) NoteOverrides(c config.Context) {
 	} {
 		s := e.GivenFlag(o.flag)
 		if s.Source == FromEnvironment && o.of != "" && s.Value != o.of {
-			e.Note("%s=%s overrides %s; to use the context: unset %[1]s", s.From, s.Value, o.what)
+			e.Note("%s=%s overrides %s; to use the context's setting, run: unset %[1]s", s.From, s.Value, o.what)
 		}
 	}
 }
@@ -38,7 +38,7 @@ func (e *Env) variableHint(p problem) string {
 		if at.context {
 			what = "the context " + at.name
 		}
-		lines = append(lines, fmt.Sprintf("%s is set by %s; unset it to use %s", what, at.variable, instead))
+		lines = append(lines, fmt.Sprintf("%s is set by %s; unset the variable to use %s", what, at.variable, instead))
 	}
 
 	if f, ferr := e.Contexts(); err == nil && p.Code == store.CodeUnavailable && at.name == "the local node" &&

@@ -67,7 +67,7 @@ func GroupID(flag, group string) (int, error) {
 func beginPrivateFile(path string) (*PendingFile, error) {
 	if path == "-" {
 		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdout").
-			WithHint("pass --out FILE, or --fd N with N of 3 or more")
+			WithHint("pass --out FILE, or --fd N with a descriptor of 3 or higher")
 	}
 	if err := CheckOutput(path); err != nil {
 		return nil, err

@@ -19,7 +19,7 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 		}
 		if openToOthers(st) {
 			return pki.Token{}, store.Errorf(store.CodeRefused, "%s has mode %04o, so other users can read and use the token", path, st.Mode().Perm()).
-				WithHint("if nobody else has read it, run: chmod 600 %s; otherwise revoke it (cpctl token revoke) and create a new one", store.ShellWord(path))
+				WithHint("if nobody else has read the file, run: chmod 600 %s; otherwise revoke the token (cpctl token revoke) and create a new one", store.ShellWord(path))
 		}
 	}
 

@@ -47,7 +47,7 @@ func (f *Options) openHistory(config *node.Config) *changeRecord {
 	if _, err := os.Lstat(filepath.Join(config.Dir, "node.json")); errors.Is(err, fs.ErrNotExist) {
 		// This is a new node. Any history files are from an earlier node, possibly of another cluster.
 		if err := history.Forget(dir); err != nil {
-			config.Log.Warn("cannot remove the history of an earlier node", "dir", dir, "error", err)
+			config.Log.Warn("cannot remove the history that a previous node left in the data directory", "dir", dir, "error", err)
 		}
 	}
 	c.Record = history.New(history.Options{

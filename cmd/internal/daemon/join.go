@@ -47,7 +47,7 @@ func (f *Options) joiner(env *cli.Env, log *slog.Logger) (*joiner, error) {
 			sockets++
 		case local || !canDial(s):
 			return nil, cli.Usagef("--join %q is neither HOST:PORT nor unix:PATH", s).
-				WithHint("use a member's --listen address, or unix: followed by the path of cpctl.sock in its data directory")
+				WithHint("use a member's --listen address, or unix: followed by the path of the member's cpctl.sock")
 		}
 	}
 
@@ -131,7 +131,7 @@ func (j *joiner) Ready() error {
 func (j *joiner) readToken() (pki.Token, error) {
 	if j.file == "" {
 		return pki.Token{}, cli.Usagef("--join %s requires a token", strings.Join(j.servers, ",")).
-			WithHint("create one on a member: cpctl token create --role node --name NAME --out FILE; then pass --token-file FILE")
+			WithHint("create a join token on a member: cpctl token create --role node --name NAME --out FILE; then pass --token-file FILE")
 	}
 	if j.token == nil {
 		t, err := cli.ReadToken(j.env, j.file)

@@ -44,11 +44,11 @@ func Summary(a *cluster.Applied) string {
 	switch {
 	case a.Changes():
 	case a.Replayed:
-		return "applied already: the cluster has what the plan wanted (" + objects + ")"
+		return "already applied: the cluster matches the plan (" + objects + ")"
 	case a.LeftTotal > 0:
 		return "unchanged (" + objects + "). " + leftoverText(a)
 	default:
-		return "unchanged: the cluster has what the manifests say (" + objects + ")"
+		return "unchanged: the cluster already matches the manifests (" + objects + ")"
 	}
 	words := [4]string{"to add", "to change", "to delete", "to adopt"}
 	if !a.DryRun {
@@ -91,9 +91,9 @@ func leftoverText(a *cluster.Applied) string {
 	if more := a.LeftTotal - len(names); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
-	text := fmt.Sprintf("The cluster still has %s that the manifests do not have: %s; to delete: %s", output.Plural(a.LeftTotal, "object"), list, strings.Join(flags, " "))
+	text := fmt.Sprintf("The cluster still has %s missing from the manifests: %s; to delete, pass %s", output.Plural(a.LeftTotal, "object"), list, strings.Join(flags, " "))
 	if tenants < len(a.Left) {
-		text += "; if another folder has the tenants, give each folder an --owner"
+		text += "; if these tenants are defined in another directory, apply each directory with its own --owner"
 	}
 	return text
 }

@@ -23,7 +23,7 @@ const (
 // in the text.
 func Markdown(a *cluster.Applied, refusal string) string {
 	var b strings.Builder
-	heading := "Apply is refused"
+	heading := "Apply would be rejected"
 	if a != nil {
 		heading, _, _ = strings.Cut(Summary(a), " (")
 	}
@@ -31,7 +31,7 @@ func Markdown(a *cluster.Applied, refusal string) string {
 
 	if refusal != "" {
 		if a != nil {
-			b.WriteString("\nApply is refused:\n")
+			b.WriteString("\nApply would be rejected:\n")
 		}
 		if len(refusal) > maxRefusal {
 			refusal = strings.ToValidUTF8(refusal[:maxRefusal], "") + " ...\n"

@@ -27,7 +27,7 @@ func SideEffects(s cluster.SideEffects, dryRun bool) []string {
 	}
 	if len(s.Inherited) > 0 {
 		add("replaced by another tenant with the same slug: %s. The current signing keys stay, as does anything else that is not restored; "+
-			"if they belong to another customer, delete the tenant before you restore it", strings.Join(s.Inherited, ", "))
+			"if the current tenant belongs to another customer, delete it before you restore", strings.Join(s.Inherited, ", "))
 	}
 	return append(lines, s.LevelNotes(dryRun)...)
 }

@@ -182,7 +182,7 @@ func (t *Tree) claim(path string, ref store.Ref) error {
 	}
 	if other, taken := t.objects[real]; taken && other != ref {
 		return store.Errorf(store.CodeRefused, "%s would be used for both %s and %s; nothing was written", path, other, ref).
-			WithHint("a symbolic link joins their paths; give each tenant its own directory")
+			WithHint("a symbolic link makes both paths refer to the same file; give each tenant its own directory")
 	}
 	t.objects[real] = ref
 	return nil

@@ -39,7 +39,7 @@ func Parse(name string, b []byte) ([]*Document, error) {
 		marks += bytes.Count(b, []byte(c))
 	}
 	if marks > maxInlineMarks {
-		return nil, cli.Usagef("%s has too many values for one request: at most %d commas, colons, line breaks and opening brackets", name, maxInlineMarks)
+		return nil, cli.Usagef("%s has too many values for one request: the limit is %d commas, colons, line breaks and opening brackets", name, maxInlineMarks)
 	}
 
 	s := &source{name: name, text: text.Lines(b), inline: true, budget: &budget{limit: maxInlineExpanded}}

@@ -31,10 +31,10 @@ func NoteAge(e *cli.Env, r *Flags, info cluster.ReadInfo) {
 
 	who := cmp.Or(info.Node, "the node")
 	if info.AgeMS < 0 {
-		e.Note("stale: index %d; %s has not heard from a leader since it started", info.Index, who)
+		e.Note("stale read at index %d; %s has not heard from a leader since it started", info.Index, who)
 		return
 	}
 
-	e.Note("stale: index %d; %s last heard from a leader %s ago", info.Index, who,
+	e.Note("stale read at index %d; %s last heard from a leader %s ago", info.Index, who,
 		time.Duration(info.AgeMS)*time.Millisecond)
 }

@@ -25,7 +25,7 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 		e.Note("%s: already applied with this request ID; showing the original result", ans.Name)
 	}
 	if !ans.Published && !ans.DryRun && ans.Outcome != mutation.Unchanged {
-		e.Note("%s: committed, but not yet in this node's published files", ans.Name)
+		e.Note("%s: the change is committed, but is not yet in this node's published files", ans.Name)
 	}
 
 	doc, err := answerDocument(ans)

@@ -106,7 +106,7 @@ func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Clu
 			return err
 		})
 		if err == nil && !applied.Published {
-			r.Env.Note("committed, but not yet in this node's published files")
+			r.Env.Note("the change is committed, but is not yet in this node's published files")
 		}
 		return applied, err
 	}

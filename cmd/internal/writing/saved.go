@@ -13,7 +13,7 @@ import (
 func NoteTenantArchive(e *cli.Env, slug string, saved *cluster.Saved, notSaved string) {
 	switch {
 	case saved != nil:
-		e.Note("an archive was saved; to restore, %s", RestoreTenantCommand(*saved, slug))
+		e.Note("saved an archive before the deletion; to restore the tenant, %s", RestoreTenantCommand(*saved, slug))
 	case notSaved != "":
 		e.Note("no archive was saved: %s", notSaved)
 	default:

@@ -213,7 +213,7 @@ func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster
 		applied.Published = true
 	}
 	if applied.Changes() && !applied.Published {
-		a.env.Note("committed, but not yet in this node's published files")
+		a.env.Note("the change is committed, but is not yet in this node's published files")
 	}
 	err := writing.ShowObjects(a.env, applied, func() error { return a.show(applied) })
 	noteDeletedTenants(a.env, applied)
@@ -243,7 +243,7 @@ func noteDeletedTenants(e *cli.Env, applied *cluster.Applied) {
 // show prints the applied changes.
 func (a *applyFlags) show(applied *cluster.Applied) error {
 	if applied.Replayed && applied.Changes() {
-		return a.env.Line(fmt.Sprintf("applied by an earlier attempt, at revision %d: %s changed", applied.Revision, output.Plural(applied.Total, "object")))
+		return a.env.Line(fmt.Sprintf("already applied by an earlier attempt, at revision %d: %s changed", applied.Revision, output.Plural(applied.Total, "object")))
 	}
 	if a.text == nil || !applied.Changes() {
 		return showDifference(a.env, applied)
@@ -308,7 +308,7 @@ func waitForAllNodes(ctx context.Context, c cli.Cluster, index uint64) error {
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "applied, but not yet in the published files of node %q", status.Nodes[behind].Name).
+			return store.Errorf(store.CodeUnavailable, "the change was applied, but is not yet in the published files of node %q", status.Nodes[behind].Name).
 				WithHint("see: cpctl cluster status")
 		}
 	}

@@ -72,7 +72,7 @@ func (m *manifests) generateSecrets(dir string, objects []plan.Object) error {
 		return nil
 	}
 	if dir == "" {
-		return cli.Usagef("%s without a secret, starting with %s", output.Plural(len(need), "client"), first).
+		return cli.Usagef("no secret was provided for %s, starting with %s", output.Plural(len(need), "client"), first).
 			WithHint("refer to each secret in its manifest (client_secret: {file: PATH}),\nor generate new ones with --secrets-out DIR")
 	}
 

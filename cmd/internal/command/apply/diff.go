@@ -87,7 +87,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	case reader:
 		m.env.Note("permissions and secrets for apply were not checked, because you have the reader role")
 	case !result.Checked && !result.Replayed:
-		m.env.Note("the leader runs an earlier version, whose diff skips some of the checks that apply performs")
+		m.env.Note("the leader runs an earlier version, so this diff skips some of the checks that apply performs")
 	}
 	return result, err
 }
@@ -152,7 +152,7 @@ func showDifference(e *cli.Env, a *cluster.Applied) error {
 	}
 	for _, o := range a.Objects {
 		if on := slices.IndexFunc(o.Fields, func(f plan.Field) bool { return f.Path == "enabled" && string(f.New) == "true" }); on >= 0 && o.Action == plan.Update {
-			e.Note("%s was disabled, and its manifest enables it", o.Name)
+			e.Note("%s was disabled in the cluster, but its manifest enables it", o.Name)
 		}
 	}
 	if err := difference.Write(e.Wrapped(), e.Painter(), a.Objects); err != nil {

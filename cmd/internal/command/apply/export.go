@@ -248,7 +248,7 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 	}
 
 	if tree.Inherited > 0 {
-		e.Note("%s from an earlier version had no checksum to detect edits; backups are kept as FILE.~N~", output.Plural(tree.Inherited, "file"))
+		e.Note("cannot detect edits in %s that an earlier version exported without checksums; backups are kept as FILE.~N~", output.Plural(tree.Inherited, "file"))
 	}
 	return e.Show(done, tree.Dir, func() error { return printExport(e, done) })
 }
@@ -308,7 +308,7 @@ func refuseEdited(changes []*manifest.Change) error {
 	err := cli.FaultsError(store.CodeRefused, faults)
 	var typed *store.Error
 	if errors.As(err, &typed) {
-		typed.Hint = "nothing was written; to overwrite edited files and keep backups: --force"
+		typed.Hint = "nothing was written; to overwrite edited files and keep backups, pass --force"
 	}
 	if len(faults) > 1 {
 		typed.Message = output.Plural(len(faults), "edited file") + " would be replaced"
@@ -335,13 +335,13 @@ func printExport(e *cli.Env, done treeExport) error {
 	}
 
 	for _, path := range done.Kept {
-		if err := e.Line(path + " belongs to an object that does not exist; kept because it was written or edited by hand"); err != nil {
+		if err := e.Line(path + " belongs to an object that does not exist; the file is kept because it was written or edited by hand"); err != nil {
 			return err
 		}
 	}
 
 	if len(done.Gone) > 0 && !done.Removed {
-		e.Note("to remove the files of objects that no longer exist: --prune")
+		e.Note("to remove the files of objects that no longer exist, pass --prune")
 	}
 	e.Note("%s written, %d unchanged", output.Plural(len(done.Written), "file"), done.Unchanged)
 	return nil

@@ -31,7 +31,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 			"A client without an exact redirect URI is imported as disabled.\n\n" +
 			"With --out DIR, each object is written to its own file, and each secret to a file in\n" +
 			"DIR/secrets (mode 0600). You can import again when the export changes. Manifests that you\n" +
-			"edited are left alone, and the report lists their fields that changed in the export.",
+			"edited are left alone, and the report lists which of their fields changed in the export.",
 		Example: "  cpctl import keycloak realm.json -t acme --out config\n  cpctl diff -f config",
 		Args:    cli.SeveralArgs("FILE"),
 	}
@@ -186,7 +186,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 			e.Note("%s was edited and is left alone; fields that have since changed in the export: %s", f.File, strings.Join(f.Fields, ", "))
 		}
 		if len(report.Gone) > 0 {
-			e.Note("not in this export: %s; if the old server no longer has them, delete the files and use apply --prune", strings.Join(report.Gone, ", "))
+			e.Note("previously imported, but missing from this export: %s; if the old server no longer has these objects, delete their files and use apply --prune", strings.Join(report.Gone, ", "))
 		}
 		next := "cpctl diff -f " + store.ShellWord(tree.Dir)
 		if slices.ContainsFunc(r.Objects, func(o *importing.Object) bool { return o.NeedsSecret }) {
@@ -280,5 +280,5 @@ func writeReport(to io.Writer, r *importing.Result) {
 		fmt.Fprintln(to, output.Clean(line))
 	}
 	t := r.Totals()
-	fmt.Fprintf(to, "%s (%s): %d imported, %d of them with notes and %d disabled; %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)
+	fmt.Fprintf(to, "%s (%s): %d imported (%d with notes, %d disabled), %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)
 }

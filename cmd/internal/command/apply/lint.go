@@ -37,7 +37,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  alg-without-key     a client with a signing or encryption algorithm that has no key\n" +
 			"  quota-nearly-used   a quota that is more than 90% used\n" +
 			"  refused-value       a stored value that is no longer accepted, or a secret in a manifest\n\n" +
-			"These rules are warnings, which count for --exit-code only with --strict:\n\n" +
+			"These rules are warnings, which affect --exit-code only with --strict:\n\n" +
 			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
 			"rules and the \"missing-\" rules apply only to the cluster.\n\n" +

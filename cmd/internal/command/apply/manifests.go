@@ -105,7 +105,7 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 			file = unclear[0]
 		}
 		if file != "" {
-			return store.Errorf(store.CodeRefused, "%s would be deleted, but its manifest may be %s, which is skipped because of its file name; nothing was changed", o.Name, file).
+			return store.Errorf(store.CodeRefused, "%s would be deleted, but it may be defined in %s, which was skipped because of its file name; nothing was changed", o.Name, file).
 				WithHint("rename the file to end in .yaml, or move it to another directory")
 		}
 	}

@@ -75,7 +75,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 				Message: fmt.Sprintf("offline, from an archive of cluster %s with SHA-256 %s (%s)", c.Manifest.ClusterID, c.SHA256, checked.Authenticity)})
 		}
 
-		e.Note("an offline restore cannot know about revocations after the archive was saved (%s); revoke those keys and secrets again", c.Manifest.CreatedAt)
+		e.Note("keys and secrets that were revoked after the archive was saved (%s) are valid again after an offline restore; revoke them again", c.Manifest.CreatedAt)
 
 		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
@@ -87,7 +87,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 	line := fmt.Sprintf("cluster/%s founded from %s", f.ClusterID, f.Archive)
 	if f.DryRun {
-		line = fmt.Sprintf("a cluster would be founded from %s (dry run)", f.Archive)
+		line = fmt.Sprintf("a new cluster would be created from %s (dry run)", f.Archive)
 	}
 	if err := e.Line(line); err != nil {
 		return err
@@ -105,7 +105,7 @@ func showFounded(e *cli.Env, f *foundedFrom, origin string) error {
 		return e.Pairs(lines)
 	}
 	return e.Pairs(append(lines,
-		output.Pair{"people", "log in again: tokens and certificates of the archived cluster are not valid here"},
+		output.Pair{"people", "must log in again: the new cluster does not accept the old cluster's tokens or certificates"},
 		output.Pair{"next", f.Next}))
 }
 

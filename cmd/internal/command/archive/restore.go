@@ -33,15 +33,15 @@ func NewRestore(env *cli.Env) *cobra.Command {
 			"tenants, clients, scopes and keys on all nodes. Members, certificates and the cluster's\n" +
 			"identity are kept. Unless you pass --yes, the command first shows what would be removed and\n" +
 			"asks you to type the name of the context, or of the leader if there is no context.\n\n" +
-			"Keys, secrets and registration tokens that were revoked since the archive was saved stay\n" +
+			"Keys, secrets and registration access tokens revoked since the archive was saved stay\n" +
 			"revoked and are listed. --reinstate-revoked overrides this and is recorded in the audit log.\n" +
 			"If the restore removes or replaces a tenant, the certificates and tokens bound to it are\n" +
 			"revoked.\n\n" +
 			"Changes that others make while the restore is in progress are overwritten. To prevent that,\n" +
 			"pass the revision that --dry-run reports to --expect-revision. If the state has changed since\n" +
 			"then, the command exits with 5 and changes nothing. Only one restore can run at a time; a\n" +
-			"second one exits with 5 and reports who started the first. At most 512 MiB of objects may\n" +
-			"differ, and they must fit on every voter's disk (exit 8).\n\n" +
+			"second one exits with 5 and reports who started the first. The objects that differ from the\n" +
+			"archive must not exceed 512 MiB and must fit on every voter's disk (otherwise exit 8).\n\n" +
 			"The signing keys in an archive can be decrypted only with the cluster.key that encrypted them,\n" +
 			"so an archive from another cluster is rejected (exit 11). Use --without-keys to restore only\n" +
 			"its tenants, clients and scopes. Existing tenants then keep their current keys, and restored\n" +
@@ -118,9 +118,9 @@ func NewRestore(env *cli.Env) *cobra.Command {
 // them type the name of the context, or of the leader if there is no context. It skips the prompt
 // if an earlier attempt has already succeeded.
 func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, name string, args cluster.RestoreRequest, yes bool) error {
-	what := "restore " + name + " over the whole state"
+	what := "replace the whole state with " + name
 	if args.WithoutKeys {
-		what = "restore " + name + " over all tenants, clients and scopes"
+		what = "replace all tenants, clients and scopes with those in " + name
 	}
 	if yes || !e.InTerminal || !e.ErrTerminal || e.Flags.NoInput {
 		return e.Confirm(ctx, yes, what, "", "")
@@ -178,14 +178,14 @@ func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archive
 		r.Changes = []cluster.Change{} // [], never null
 	}
 	if !r.Published && !r.DryRun {
-		e.Note("committed, but not yet in this node's published files")
+		e.Note("the change is committed, but is not yet in this node's published files")
 	}
 	if r.NewKeysets > 0 {
 		verb := "were"
 		if r.DryRun {
 			verb = "would be"
 		}
-		e.Note("new signing keys %s generated for %s restored without keys; tokens signed with the old keys can no longer be verified", verb, output.Plural(r.NewKeysets, "tenant"))
+		e.Note("new signing keys %s generated for %s because of --without-keys; tokens signed with the old keys can no longer be verified", verb, output.Plural(r.NewKeysets, "tenant"))
 	}
 	if len(r.LostSettings) > 0 {
 		e.Note("%s in settings cannot be decrypted without the archive's cluster key and must be set again: %s",
@@ -219,7 +219,7 @@ func (a rewindableArchive) Seek(offset int64, whence int) (int64, error) {
 
 func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 	if r.Difference == nil {
-		return e.Line(fmt.Sprintf("%s restored by an earlier attempt, at revision %d: %s changed", name, r.Revision, output.Plural(r.ChangedTotal, "object")))
+		return e.Line(fmt.Sprintf("%s was already restored by an earlier attempt, at revision %d: %s changed", name, r.Revision, output.Plural(r.ChangedTotal, "object")))
 	}
 
 	did := "restored"
@@ -245,7 +245,7 @@ func showRestored(e *cli.Env, r *cluster.RestoreAnswer, name string) error {
 		if more := r.ChangedTotal - len(r.Changes); more > 0 {
 			e.Note("and %d more", more)
 		}
-		e.Note("compared with revision %d; to restore only if the state has not changed: --expect-revision %d", r.Revision, r.Revision)
+		e.Note("the archive was compared with revision %d; to restore only if the state has not changed since, pass --expect-revision %d", r.Revision, r.Revision)
 	}
 
 	if err := e.Line(line); err != nil {

@@ -52,9 +52,9 @@ func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 func tenantEffect(t cluster.TenantDifference) string {
 	switch t.Whole {
 	case "removed":
-		return "removed entirely: " + output.Plural(t.Removed, "object")
+		return "removed entirely (" + output.Plural(t.Removed, "object") + ")"
 	case "added":
-		return "added: " + output.Plural(t.Added, "object")
+		return "added (" + output.Plural(t.Added, "object") + ")"
 	}
 
 	var parts []string
@@ -72,11 +72,11 @@ func tenantEffect(t cluster.TenantDifference) string {
 
 // unknownEffect describes the details that a node running an earlier version does not report.
 func unknownEffect(r *cluster.RestoreAnswer) string {
-	text := "which signing keys are lost"
+	text := "which signing keys the restore removes"
 	if more := r.ChangedTotal - len(r.Changes); more > 0 {
 		text += fmt.Sprintf(", and the details of %d of the %d changes", more, r.ChangedTotal)
 	}
-	return text + ": a node that handled the request runs an earlier version"
+	return text + " (a node that handled the request runs an earlier version, which does not report this)"
 }
 
 // restoreWarning returns the warning to show before the confirmation prompt.

@@ -60,7 +60,7 @@ func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts
 		ref, err := store.ParseRef(name)
 		if err != nil || ref.Kind == "jwks" || ref.Kind == "key" {
 			return parts, true, cli.Usagef("%q is not the name of a restorable object", name).
-				WithHint("use names as list -o name prints them: client/acme/web, scope/acme/orders:read, tenant/acme, keyset/acme")
+				WithHint("use a full object name, such as client/acme/web, scope/acme/orders:read, tenant/acme, keyset/acme")
 		}
 		parts.Objects = append(parts.Objects, ref)
 	}
@@ -157,7 +157,7 @@ func withoutSealedHint(file string, origin *archived.Origin, parts archived.Part
 func restoredSummary(a *cluster.Applied) string {
 	switch {
 	case a.Replayed:
-		return fmt.Sprintf("restored by an earlier attempt, at revision %d: %s", a.Revision, output.Plural(a.Total, "object"))
+		return fmt.Sprintf("already restored by an earlier attempt, at revision %d: %s", a.Revision, output.Plural(a.Total, "object"))
 	case !a.Changes() && len(a.StillRevoked) > 0:
 		return "unchanged: the selected objects already match the archive, except for revoked credentials"
 	case !a.Changes():
@@ -180,6 +180,6 @@ func showRestoredParts(e *cli.Env, a *cluster.Applied) error {
 // noteSaved reports the location of the archive that was saved automatically before a restore.
 func noteSaved(e *cli.Env, saved *cluster.Saved) {
 	if saved != nil {
-		e.Note("the previous state is saved on node %q: %s", saved.Node, saved.Path)
+		e.Note("saved the previous state on node %q: %s", saved.Node, saved.Path)
 	}
 }

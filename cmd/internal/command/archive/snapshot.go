@@ -139,7 +139,7 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 // noteMissingHMAC warns at save time that --require-authentic will reject the archive.
 func noteMissingHMAC(e *cli.Env, m *snapshot.Manifest) {
 	if m.HMAC == "" {
-		e.Note("the archive has no HMAC: the node runs an earlier version, or lacks the current cluster key")
+		e.Note("the archive has no HMAC: the node runs a version before 0.4.0, or lacks the current cluster key")
 	}
 }
 
@@ -150,7 +150,7 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		return
 	}
 
-	where := "it is in the data directory of every node"
+	where := "cluster.key in any node's data directory"
 	servers, _ := e.Servers() // already checked before the call
 	for _, s := range servers {
 		socket, local := strings.CutPrefix(s, "unix:")
@@ -161,11 +161,11 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		}
 	}
 
-	e.Note("the archive's signing keys are encrypted with cluster.key, which is not included; keep a copy: %s", where)
+	e.Note("the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of %s", where)
 }
 
 // originKeyHelp explains where verify and inspect get the cluster key.
-const originKeyHelp = "\nThe key comes from --cluster-key-file. With only --require-authentic, the cluster does the check."
+const originKeyHelp = "\nPass the cluster key with --cluster-key-file. If you pass --require-authentic without a key\nfile, the command asks the cluster to check the HMAC."
 
 func newSnapshotInspect(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{

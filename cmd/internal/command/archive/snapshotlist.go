@@ -43,7 +43,7 @@ func showArchives(e *cli.Env, list *cluster.ArchiveList) error {
 		e.Note("cannot list all archives of node %q: %s", node, list.Unlisted[node])
 	}
 	if list.Omitted > 0 {
-		e.Note("not listed: %s", output.Plural(list.Omitted, "older archive"))
+		e.Note("%s omitted from the list", output.Plural(list.Omitted, "older archive"))
 	}
 
 	var paths []string

@@ -22,9 +22,9 @@ func NewAudit(env *cli.Env) *cobra.Command {
 whether accepted or rejected, and every export, snapshot, restore and membership change. For
 an apply, a restore or a tenant deletion, the affected objects are listed by name.
 
-Each node logs the requests that it receives, in audit/ in its data directory. Logs handed
-over by removed members are included. Notes on stderr name any member that does not respond
-and any former member whose records are missing.
+Each node logs the requests that it receives, in audit/ in its data directory. The logs of
+removed members are included if they were copied. Notes on stderr name any member that does not
+respond and any former member whose records are missing.
 
 OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
 With OBJECT, the command searches the whole log and shows the request that changed the object.
@@ -35,10 +35,10 @@ Times can be written as 2026-12-20, "2026-12-20 14:00", 14:00, today, yesterday,
 2026-12-20T14:00:00Z. A time without a zone is local.
 
 --follow streams new records until interrupted; they may be slightly out of order. With
--o json, each line is printed as it appears in the file.
+-o json, each record is printed as it appears in the file.
 
---verify checks the hash chain in each member's files instead, and exits with 11 if a line was
-changed, removed, inserted or moved. It cannot detect that the newest lines or the oldest
+--verify checks the hash chain in each member's files instead, and exits with 11 if a record was
+changed, removed, inserted or moved. It cannot detect that the newest records or the oldest
 files are missing. To guard against that, copy the files elsewhere regularly.`,
 		Example: `  cpctl audit client/acme/web
   cpctl audit -t acme --type client.delete --since 7d
@@ -83,7 +83,7 @@ files are missing. To guard against that, copy the files elsewhere regularly.`,
 			if tenant, err := env.Tenant(); err != nil {
 				args = nil // treat "audit list" like the list subcommand of other commands
 			} else {
-				env.Note("showing changes to an object named \"list\"; to see all: cpctl audit -t %s", tenant)
+				env.Note("showing changes to an object named \"list\"; to see all of the tenant's audit records: cpctl audit -t %s", tenant)
 			}
 		}
 		for _, arg := range args {

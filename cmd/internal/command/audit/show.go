@@ -64,7 +64,7 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 
 	switch {
 	case out.lines == 0 && q.Since != nil && !q.Since.IsZero():
-		e.Note("no audit records since %s; to see everything: --since 0", q.Since.UTC().Format(time.RFC3339))
+		e.Note("no audit records since %s; to see older records, pass --since 0", q.Since.UTC().Format(time.RFC3339))
 	case out.lines == 0:
 		e.Note("no audit records")
 	}

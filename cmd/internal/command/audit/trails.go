@@ -151,7 +151,7 @@ func (t *memberLogs) addPage(p page) error {
 	one.more = r.More
 	one.setNextTime()
 	if r.Damaged > 0 {
-		t.env.Note("node %q: %s skipped; see: cpctl audit --verify", one.node.Name, output.Plural(r.Damaged, "damaged line"))
+		t.env.Note("audit log of node %q: %s skipped; see: cpctl audit --verify", one.node.Name, output.Plural(r.Damaged, "damaged record"))
 	}
 
 	return nil

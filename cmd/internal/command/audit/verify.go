@@ -97,11 +97,11 @@ func reportVerified(e *cli.Env, logs []verified) error {
 		case l.Silent != "":
 			silent = store.Errorf(store.CodeUnavailable, "the audit log of node %q was not verified", l.Node).WithHint("see: cpctl cluster status")
 		case l.Fault != nil && broken == nil && l.Holder != "":
-			broken = store.Errorf(store.CodeIntegrity, "the copy of the audit log of %s on node %q is broken: %s line %d: %s", l.Node, l.Holder, l.Fault.File, l.Fault.Line, l.Fault.Problem).
-				WithHint("replace its directory in audit/members/ with an intact copy from another member")
+			broken = store.Errorf(store.CodeIntegrity, "node %q has a damaged copy of the audit log of %s: %s line %d: %s", l.Holder, l.Node, l.Fault.File, l.Fault.Line, l.Fault.Problem).
+				WithHint("replace the copy's directory in audit/members/ with an intact copy from another member")
 		case l.Fault != nil && broken == nil:
-			broken = store.Errorf(store.CodeIntegrity, "the audit log of %s is broken: %s line %d: %s", l.Node, l.Fault.File, l.Fault.Line, l.Fault.Problem).
-				WithHint("compare it with a copy stored elsewhere; the lines before that one are intact")
+			broken = store.Errorf(store.CodeIntegrity, "the audit log of %s is damaged: %s line %d: %s", l.Node, l.Fault.File, l.Fault.Line, l.Fault.Problem).
+				WithHint("compare the log with a copy stored elsewhere; the records before the reported line are intact")
 		}
 	}
 
@@ -123,27 +123,27 @@ func showVerified(e *cli.Env, logs []verified) error {
 
 	e.Skimmable = true
 	for _, l := range logs {
-		text := "whole"
+		text := "intact"
 		switch {
 		case l.Silent != "":
 			text = "not verified: " + output.OneLine(l.Silent)
 		case l.Fault != nil:
-			text = fmt.Sprintf("broken at %s line %d: %s", l.Fault.File, l.Fault.Line, l.Fault.Problem)
+			text = fmt.Sprintf("damaged at %s line %d: %s", l.Fault.File, l.Fault.Line, l.Fault.Problem)
 		case l.Lines > 0:
-			text = fmt.Sprintf("whole: lines %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
+			text = fmt.Sprintf("intact: records %d to %d in %s, last hash %s", l.First, l.Last, output.Plural(l.Files, "file"), l.Hash)
 		}
 
 		if l.Holder != "" {
-			text += "; former member, copy on node/" + l.Holder
+			text += "; this node is a former member, and its log was read from a copy on node/" + l.Holder
 		}
 		if l.Recovered > 0 {
-			text += fmt.Sprintf("; truncated after a crash %s", output.Plural(l.Recovered, "time"))
+			text += fmt.Sprintf("; the log was truncated %s after a crash", output.Plural(l.Recovered, "time"))
 		}
 		if l.Lost > 0 {
-			text += fmt.Sprintf("; lines lost %s", output.Plural(l.Lost, "time"))
+			text += fmt.Sprintf("; records were lost %s", output.Plural(l.Lost, "time"))
 		}
 		if l.Reopened > 0 {
-			text += fmt.Sprintf("; audit.jsonl moved, removed or replaced %s", output.Plural(l.Reopened, "time"))
+			text += fmt.Sprintf("; audit.jsonl was moved, removed or replaced %s", output.Plural(l.Reopened, "time"))
 		}
 		if e.Flags.Output == cli.FormatName {
 			text = ""

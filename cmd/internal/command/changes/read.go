@@ -102,8 +102,8 @@ func errNotInHistory(revision, oldest uint64) error {
 	if oldest == 0 {
 		return store.Errorf(store.CodeNotFound, "revision %d is not in the history, which is empty", revision)
 	}
-	return store.Errorf(store.CodeNotFound, "revision %d is not in the history; the oldest is %d", revision, oldest).
-		WithHint("an archive may have older data: use cpctl snapshot diff FILE, or get with --from FILE")
+	return store.Errorf(store.CodeNotFound, "revision %d is not in the history; the oldest available revision is %d", revision, oldest).
+		WithHint("an archive may have older data: use cpctl snapshot diff FILE, or pass --from FILE to a get command")
 }
 
 // At returns an object as it was at a revision.

@@ -86,7 +86,7 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 	})
 	if errors.Is(err, store.ErrInvalid) && errtext.IsUndoUnsupported(err.Error()) {
 		return store.Errorf(store.CodeUnavailable, "the leader runs an earlier version that does not support undo").
-			WithHint("upgrade it, or transfer leadership: cpctl cluster transfer NAME")
+			WithHint("upgrade the leader, or transfer leadership: cpctl cluster transfer NAME")
 	}
 	return err
 }
@@ -118,7 +118,7 @@ func (u *undo) show(a *cluster.Applied) error {
 	names := difference.Names(a)
 	err := u.env.ShowObjects(a.DryRun, difference.New(a), fmt.Sprintf("revision/%d", u.args.Undo), names, func() error {
 		if !a.Changes() {
-			return u.env.Line("unchanged: everything is as it was before that revision")
+			return u.env.Line("unchanged: the affected objects already have their previous values")
 		}
 		if err := difference.Write(u.env.Wrapped(), u.env.Painter(), a.Objects); err != nil {
 			return err
@@ -277,13 +277,13 @@ func (u *undo) noteLater(c *history.Change) {
 		return
 	}
 	if c.Before == nil {
-		u.notes = append(u.notes, fmt.Sprintf("%s has a manifest (owner %q): remove it, or the next apply will recreate the object", c.Object, now.Applied.Owner))
+		u.notes = append(u.notes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will recreate the object", c.Object, now.Applied.Owner))
 		return
 	}
 	fields, _ := c.Difference()
 	fields = slices.DeleteFunc(fields, func(f store.FieldDifference) bool { return !slices.Contains(now.Applied.Fields, f.Path) })
 	if len(fields) > 0 {
-		u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the undo", pathsOf(fields), c.Object, now.Applied.Owner))
+		u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), c.Object, now.Applied.Owner))
 	}
 }
 

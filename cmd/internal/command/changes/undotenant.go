@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -30,7 +31,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 
 	saved := findArchive(ctx, c, &changes[0])
 	if saved == nil {
-		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; for others, see: cpctl snapshot list", slugs[0])
+		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; to list other archives, run: cpctl snapshot list", slugs[0])
 	}
 
 	var lines []string
@@ -38,7 +39,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 		lines = append(lines, writing.RestoreTenantCommand(*saved, slug))
 	}
 	if more := len(slugs) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("the other %d are in the same archive", more))
+		lines = append(lines, fmt.Sprintf("the same archive also contains %s", output.Plural(more, "more deleted tenant")))
 	}
 	return strings.Join(lines, "\n")
 }

@@ -231,7 +231,7 @@ func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
 	}
 	if w.query.Tenant != "" {
 		if _, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Tenant: w.query.Tenant, Name: w.query.Tenant}); errors.Is(err, store.ErrNotFound) {
-			w.env.Note("%v; waiting for it", err)
+			w.env.Note("%v; waiting for the tenant to be created", err)
 		}
 	}
 	w.query.After = a.Next
@@ -385,7 +385,7 @@ func (w *watch) execute(ctx context.Context, lines []byte) error {
 			w.problem = ""
 			return nil
 		}
-		w.note(fmt.Errorf("the command failed and will be retried with the same changes: %w", err))
+		w.note(fmt.Errorf("the --exec command failed and will be retried with the same changes: %w", err))
 		sleep(ctx, pause)
 	}
 }

@@ -36,7 +36,7 @@ func NewBench(env *cli.Env) *cobra.Command {
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	clients := cmd.Flags().String("clients", "1,16,64", "numbers of concurrent clients to test, as `N[,N]`")
-	calls := cmd.Flags().Int("count", 1000, "`N` writes and N reads for each number of clients")
+	calls := cmd.Flags().Int("count", 1000, "perform `N` writes and N reads for each number of clients")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		levels, err := numbers(*clients)
 		if err != nil {

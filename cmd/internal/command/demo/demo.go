@@ -153,7 +153,7 @@ func (d *demo) printNextSteps(killing bool) error {
 		d.text("Your change will appear here too."))
 	if !killing {
 		err = errors.Join(err,
-			d.text("Kill the leader, and the other nodes take over:"),
+			d.text("Kill the leader to see another node take over:"),
 			d.commands("kill -9 $(cat "+store.ShellWord(filepath.Join(leader.dir, "lock"))+")"))
 	}
 	if strings.HasPrefix(d.typed, "go ") { // running from a clone of the repository

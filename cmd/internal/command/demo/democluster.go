@@ -330,7 +330,7 @@ func (d *demoCluster) replace(ctx context.Context, c *rpc.Client, n *demoNode) (
 	message := n.name + " was killed, and the remaining nodes have no quorum. Restarting it."
 	h, err := c.Health(waiting, true)
 	if err == nil && h.Ready {
-		message = fmt.Sprintf("%s was killed. %s is the leader after %s. Restarting %s.", n.name, h.Leader, time.Since(began).Round(10*time.Millisecond), n.name)
+		message = fmt.Sprintf("%s was killed. %s became the leader after %s. Restarting %s.", n.name, h.Leader, time.Since(began).Round(10*time.Millisecond), n.name)
 	}
 	_, err = d.launch(ctx, n)
 	return message, err

@@ -131,6 +131,6 @@ func lostSecret(ans *mutation.Answer, err error) error {
 	if errors.As(err, &unprinted) {
 		err = unprinted.Err
 	}
-	return store.Errorf(store.CodeInternal, "%s %s, but its secret is lost: %v", ans.Name, ans.Outcome, err).
+	return store.Errorf(store.CodeInternal, "%s %s, but its secret could not be written and is lost: %v", ans.Name, ans.Outcome, err).
 		WithHint("to generate another: cpctl client secret rotate %s", ans.Name)
 }

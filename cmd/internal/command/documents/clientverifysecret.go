@@ -68,7 +68,7 @@ func verifySecretOnNode(ctx context.Context, e *cli.Env, c cli.Cluster, ref stor
 		return reading.Suggest(ctx, c, ref, err)
 	}
 	if !answer.Good {
-		return store.Errorf(store.CodeNotFound, "%s has no such secret, or is currently not allowed to authenticate", ref).
+		return store.Errorf(store.CodeNotFound, "the secret does not match %s, or the client is currently not allowed to authenticate", ref).
 			WithHint("see: cpctl client get %s -t %s", ref.Name, ref.Tenant)
 	}
 
@@ -101,7 +101,7 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 		return err
 	}
 
-	missing := store.Errorf(store.CodeNotFound, "%s has no such secret", ref)
+	missing := store.Errorf(store.CodeNotFound, "the secret does not match any secret of %s", ref)
 	for _, known := range c.Secrets {
 		if !secrethash.Verify(known.Hash, []byte(secret)) {
 			continue
@@ -111,7 +111,7 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 		case errors.Is(err, store.ErrClientDisabled):
 			e.Note("%s is disabled; this secret will not work until the client is enabled", ref)
 		case err != nil:
-			missing = store.Errorf(store.CodeNotFound, "%s: this is secret %s, which is not valid: %v", ref, known.ID, err)
+			missing = store.Errorf(store.CodeNotFound, "%s: the input matches secret %s, which is not valid: %v", ref, known.ID, err)
 			continue
 		}
 		return showSecret(e, ref, known)
@@ -125,7 +125,7 @@ func showSecret(e *cli.Env, ref store.Ref, s store.Secret) error {
 		Tenant: ref.Tenant, ClientID: ref.Name,
 		ID: s.ID, State: s.State, Hint: s.Hint, CreatedAt: s.CreatedAt, ExpiresAt: s.ExpiresAt,
 	}
-	line := fmt.Sprintf("%s: this is secret %s, which is %s", ref, s.ID, s.State)
+	line := fmt.Sprintf("%s: the input matches secret %s, which is %s", ref, s.ID, s.State)
 	if s.ExpiresAt != 0 {
 		line += fmt.Sprintf(" and valid until %s", s.ExpiresAt)
 	}

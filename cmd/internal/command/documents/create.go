@@ -30,7 +30,7 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 		Args:    cli.AtMostArgs(cli.ManyNames),
 	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
-	ifNotExists := cmd.Flags().Bool("if-not-exists", false, "do nothing if it already exists (exit 0)")
+	ifNotExists := cmd.Flags().Bool("if-not-exists", false, "do nothing if the object already exists (exit 0)")
 	var secret *secretFlags
 	if n.kind == "client" {
 		secret = newSecretFlags(cmd)

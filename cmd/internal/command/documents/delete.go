@@ -28,7 +28,7 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 	}
 
 	w := writing.NewFlags(cmd, true)
-	ignore := cmd.Flags().Bool("ignore-not-found", false, "do nothing if it does not exist (exit 0)")
+	ignore := cmd.Flags().Bool("ignore-not-found", false, "do nothing if the object does not exist (exit 0)")
 	var more func(*mutation.Request)
 	if n.deleteFlags != nil {
 		more = n.deleteFlags(cmd)

@@ -95,10 +95,10 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 		return err
 	}
 	if r.Continue != "" {
-		e.Note("for the next page: --continue %s", store.ShellWord(r.Continue))
+		e.Note("to get the next page, pass --continue %s", store.ShellWord(r.Continue))
 	}
 	if left > 0 {
-		e.Note("%d more; to see them, raise --limit", left)
+		e.Note("%d more not shown; to see them, raise --limit", left)
 	}
 
 	return nil

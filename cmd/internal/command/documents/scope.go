@@ -36,7 +36,7 @@ func NewScope(env *cli.Env) *cobra.Command {
 // the documents that use it.
 func detachMode(cmd *cobra.Command) func(*mutation.Request) {
 	mode := &cli.Choice{Value: "restrict", Words: []string{"restrict", "detach"}}
-	cmd.Flags().Var(mode, "mode", "`MODE` for a scope in use: restrict fails, detach removes it from the objects that use it")
+	cmd.Flags().Var(mode, "mode", "`MODE` for deleting a scope that is in use: restrict rejects the deletion, and detach removes the scope from the objects that use it")
 	cli.CompleteFlag(cmd, "mode", cli.CompleteWords(mode.Words...))
 	return func(req *mutation.Request) { req.Detach = mode.Value == "detach" }
 }

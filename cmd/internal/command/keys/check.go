@@ -51,7 +51,7 @@ func showKeyCheck(e *cli.Env, r *cluster.KeyCheck) error {
 		case !n.Checked:
 			result = "not checked: " + n.Reason
 		case len(n.Refused) > 0:
-			result = "does not verify " + strings.Join(n.Refused, ", ")
+			result = "cannot verify tokens signed with " + strings.Join(n.Refused, ", ")
 		}
 		t.Rows = append(t.Rows, []string{n.Name, result})
 	}

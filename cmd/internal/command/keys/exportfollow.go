@@ -188,7 +188,7 @@ type keyFile struct {
 func (f *keyFile) tenant() string         { return f.owner }
 func (f *keyFile) isFatal(err error) bool { return f.written == "" || !isTemporary(err) }
 func (f *keyFile) staleMessage() string {
-	return fmt.Sprintf("%s still has key %s", f.to.Path, f.written)
+	return fmt.Sprintf("%s still contains key %s", f.to.Path, f.written)
 }
 
 // update exports the active key unless the file already holds it.

@@ -134,7 +134,7 @@ func (d *keyDir) setAside(name string) error {
 		err = os.Rename(d.file(name), aside)
 	}
 	if err != nil {
-		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", cli.FileReason(d.file(name), err)).
+		return store.Errorf(store.CodeExists, "cannot rename a key file that was exported from another cluster: %s", cli.FileReason(d.file(name), err)).
 			WithHint("remove the file, or use another --out-dir")
 	}
 

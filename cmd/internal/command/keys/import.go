@@ -22,7 +22,7 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"your server can sign with the same key.\n\n" +
 			"FILE can be PEM (PKCS #1, PKCS #8 or SEC 1), a JWK or a JWKS. Use - to read from stdin. The key\n" +
 			"keeps its key ID (kid). If the file has no key ID, set one with --kid.\n\n" +
-			"By default the key becomes the next key, which the next rotation activates. With --active it\n" +
+			"By default the key gets the state \"next\", and the next rotation activates it. With --active it\n" +
 			"starts signing immediately. With --verify-until it is only used to verify existing tokens for\n" +
 			"the given time, and the public key is enough.",
 		Example: "  cpctl key import old.pem -t acme --kid 2024-key --verify-until 30d\n  cpctl key import realm.jwks -t acme --active",

@@ -20,7 +20,7 @@ func NewKey(env *cli.Env) *cobra.Command {
 	cmd := cli.Group(&cobra.Command{
 		Use: "key", Aliases: []string{"keys"}, Short: "Manage signing keys",
 		Long: "Manage the signing keys of a tenant (-t SLUG) or of the platform itself (--global).\n\n" +
-			"A tenant has no keys until its first rotation, which generates an active key and a next key.",
+			"A tenant has no keys until its first rotation, which generates an active key and its\nsuccessor (in the state \"next\").",
 	},
 		newKeyRotate(env, owner), newKeyList(env, owner), newKeyGet(env, owner), newKeyJWKS(env, owner),
 		newKeyExport(env, owner), newKeyRevoke(env, owner), newKeyImport(env, owner), newKeyCheck(env, owner))

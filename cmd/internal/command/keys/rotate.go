@@ -92,7 +92,7 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 		defer cancel()
 	}
 	if ans.Outcome == mutation.Scheduled {
-		e.Note("waiting until %s", ans.EffectiveAt)
+		e.Note("waiting until the rotation takes effect at %s", ans.EffectiveAt)
 	}
 
 	for {

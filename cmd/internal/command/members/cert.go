@@ -138,7 +138,7 @@ func revokeCert(ctx context.Context, e *cli.Env, c cli.Cluster, serial string) e
 	}
 	doc := writing.Document("certificate_revocation", r.Certificate, output.Field{"index", r.Index})
 	return e.Show(doc, "cert/"+serial, func() error {
-		return e.Line(fmt.Sprintf("cert/%s revoked, of %s/%s", serial, r.Certificate.Role, r.Certificate.Name))
+		return e.Line(fmt.Sprintf("cert/%s revoked (issued to %s/%s)", serial, r.Certificate.Role, r.Certificate.Name))
 	})
 }
 

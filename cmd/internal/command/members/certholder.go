@@ -105,7 +105,7 @@ func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) 
 	}
 	slices.Sort(holders)
 	return nil, cli.Usagef("%q is ambiguous: it matches %d identities", name, len(all)).
-		WithHint("use the full names of those to revoke: cpctl cert revoke %s", strings.Join(holders, " "))
+		WithHint("pass the full name of each identity that you want to revoke: cpctl cert revoke %s", strings.Join(holders, " "))
 }
 
 func (a *certHolder) String() string {

@@ -74,5 +74,5 @@ func autoremoveText(a cluster.Autoremove) string {
 	if a.After == 0 {
 		return "off"
 	}
-	return fmt.Sprintf("after %s, while %s answer", a.After, output.Plural(a.MinVoters, "voter"))
+	return fmt.Sprintf("on: removes members that are unreachable for %s, keeping at least %s", a.After, output.Plural(a.MinVoters, "reachable voter"))
 }

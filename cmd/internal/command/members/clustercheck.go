@@ -17,15 +17,15 @@ func newClusterCheck(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Check and repair the files of every member",
 		Long: `Check the files of every member. Each member compares its published files (data/) with its
-state, and verifies the checksums of its log, Raft snapshots, markers and keys. State digests
+state, and verifies the checksums of its log, Raft snapshots, marker files and keys. State digests
 are compared between members.
 
 Exits with 0 if everything is intact, 11 if there are problems, and 10 if no problem was found
 but a member did not respond.
 
 With --repair, each member rewrites published files from its state and replaces damaged
-snapshots and markers. A member whose state differs from that of a majority of voters serves
-no requests until it is repaired, which copies the correct state from another member. A damaged
+snapshots and marker files. If a member's state differs from the majority's, the member serves
+no requests until --repair copies the correct state from another member. A damaged
 log, key or certificate cannot be repaired: the error explains how to restore that member.
 
 In JSON output, each node has a "drift" field. It is null, or contains the log index at which
@@ -151,7 +151,7 @@ func checkResult(r *cluster.CheckReport) error {
 		if hint == "" && !r.Repair {
 			hint = "repair with: cpctl cluster check --repair"
 		}
-		return store.Errorf(store.CodeIntegrity, "%s on %d of %s", output.Plural(faults, "problem"), damaged, output.Plural(len(r.Nodes), "node")).WithHint("%s", hint)
+		return store.Errorf(store.CodeIntegrity, "found %s on %d of %s", output.Plural(faults, "problem"), damaged, output.Plural(len(r.Nodes), "node")).WithHint("%s", hint)
 	case firstUnchecked != "":
 		hint = "see: cpctl cluster status"
 		if unchecked > 0 && 2*unchecked >= voters {

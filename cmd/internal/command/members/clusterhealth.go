@@ -78,7 +78,7 @@ func showLive(ctx context.Context, e *cli.Env) error {
 	}
 
 	doc := writing.Document("cluster_health", map[string]bool{"live": true})
-	return e.View(doc, "node/"+address, func() error { return e.Line("the node lives") })
+	return e.View(doc, "node/"+address, func() error { return e.Line("the node is running") })
 }
 
 // runClusterHealth checks that a write would succeed. If canLose is not nil, it also checks that the
@@ -106,7 +106,7 @@ func runClusterHealth(ctx context.Context, e *cli.Env, c cli.Cluster, wait bool,
 	}
 
 	if h.Files != "" {
-		e.Note("node %s: %s", h.Node, h.Files)
+		e.Note("the published files of node %s are out of date: %s", h.Node, h.Files)
 	}
 
 	doc := writing.Document("cluster_health", h, more...)

@@ -64,7 +64,7 @@ func runClusterRekey(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 
 	out := writing.Document("rekey", rekeyed{r.KeyID, r.OldKeyID, r.Values, r.Index, r.Waiting})
 	if err := e.Show(out, "cluster-key/"+r.KeyID, func() error {
-		return e.Line(fmt.Sprintf("cluster rekeyed: key %s, %s encrypted with it, old key %s retired", r.KeyID, output.Plural(r.Values, "value"), r.OldKeyID))
+		return e.Line(fmt.Sprintf("cluster rekeyed: re-encrypted %s with the new key %s and retired the old key %s", output.Plural(r.Values, "secret"), r.KeyID, r.OldKeyID))
 	}); err != nil {
 		return err
 	}
@@ -85,5 +85,5 @@ func rekeyText(r *cluster.Rekeyed) string {
 	case r.Phase == "begun":
 		return text + "distributing it to the nodes"
 	}
-	return text + output.Plural(r.Values, "value") + " encrypted with it"
+	return text + output.Plural(r.Values, "secret") + " re-encrypted"
 }

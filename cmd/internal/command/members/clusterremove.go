@@ -137,7 +137,7 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives loca
 		e.Note("warning: node %q was the only node with scheduled backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
 	}
 	if n := archives.deletions[r.Removed.Name]; n > 0 {
-		e.Note("warning: node %q has %s of deleted tenants that no other node has; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
+		e.Note("warning: node %q has the only copy of %s saved before tenant deletions; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
 	}
 	return nil
 }

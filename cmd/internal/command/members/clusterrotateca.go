@@ -23,7 +23,7 @@ func newRotateCA(env *cli.Env) *cobra.Command {
 This takes two commands, run some time apart:
 
     cpctl cluster rotate-ca           add a new CA; once all members trust
-                                      it, it starts signing and the nodes
+                                      it, it issues certificates and the nodes
                                       renew their certificates
     cpctl cluster rotate-ca --retire  stop trusting the old CA
 
@@ -40,7 +40,7 @@ retires the CA anyway and lists the people who must log in again with a new toke
 	fs := cmd.Flags()
 	fs.BoolVar(&args.Retire, "retire", false, "stop trusting the previous CA")
 	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates are still in use")
-	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts signing")
+	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts issuing certificates")
 	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --force")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRotateCA(cmd.Context(), env, args, wait, yes) }
 	return cmd
@@ -126,7 +126,7 @@ func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.Rotat
 	for err == nil && wait && a.Phase == "announced" {
 		select {
 		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "the new CA is not signing yet: %s", waitingFor(a)).
+			return store.Errorf(store.CodeUnavailable, "the new CA is not issuing certificates yet: %s", waitingFor(a)).
 				WithHint("the rotation continues automatically; check it with: cpctl cluster rotate-ca")
 		case <-time.After(rotateInterval):
 		}
@@ -138,17 +138,17 @@ func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.Rotat
 	return e.Show(writing.Document("authority", a), "authority/"+a.Signs, func() error {
 		switch a.Phase {
 		case "announced":
-			return e.Line(fmt.Sprintf("authority %.12s announced, %.12s signs: %s", a.Other, a.Signs, waitingFor(a)))
+			return e.Line(fmt.Sprintf("added the new CA %.12s; CA %.12s still issues certificates; %s", a.Other, a.Signs, waitingFor(a)))
 		case "switched":
-			return e.Line(fmt.Sprintf("authority %.12s signs, %.12s is still trusted", a.Signs, a.Other))
+			return e.Line(fmt.Sprintf("CA %.12s now issues certificates; the previous CA %.12s is still trusted", a.Signs, a.Other))
 		}
-		return e.Line(fmt.Sprintf("authority %.12s signs, and no other is trusted", a.Signs))
+		return e.Line(fmt.Sprintf("CA %.12s issues certificates and is the only trusted CA", a.Signs))
 	})
 }
 
 func waitingFor(a *cluster.Authorities) string {
 	if len(a.Waiting) == 0 {
-		return "every member trusts both"
+		return "every member trusts both CAs"
 	}
-	return "waiting for " + strings.Join(a.Waiting, ", ") + " to trust both"
+	return "waiting for " + strings.Join(a.Waiting, ", ") + " to trust both CAs"
 }

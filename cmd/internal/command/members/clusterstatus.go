@@ -125,7 +125,7 @@ func expiringCertsText(e *cli.Env, ending []cluster.CertInfo) string {
 	first := slices.MinFunc(ending, func(a, b cluster.CertInfo) int { return cmp.Compare(a.NotAfter, b.NotAfter) })
 	text := fmt.Sprintf("%s/%s expires in %s", first.Role, first.Name, output.Span(max(first.NotAfter.Std().Sub(e.CurrentTime()), 0)))
 	if more := len(ending) - 1; more > 0 {
-		text += fmt.Sprintf(", %d more soon", more)
+		text += fmt.Sprintf(", and %d more will expire soon", more)
 	}
 	return text + "; see: cpctl cert list"
 }
@@ -148,7 +148,7 @@ func levelText(st *cluster.Status) string {
 	if len(behind) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("; not ready for %d: %s", newest, strings.Join(behind, ", "))
+	return fmt.Sprintf("; nodes that do not support cluster level %d yet: %s", newest, strings.Join(behind, ", "))
 }
 
 // canLoseText describes how many voters can fail, or how far the cluster is from a majority.

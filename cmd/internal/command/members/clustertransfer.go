@@ -53,6 +53,6 @@ func runClusterTransfer(ctx context.Context, e *cli.Env, c cli.Cluster, to clust
 		if !t.Changed {
 			return e.Line("node/" + t.Leader + " unchanged")
 		}
-		return e.Line(fmt.Sprintf("node/%s leads now instead of node/%s, term %d", t.Leader, t.From, t.Term))
+		return e.Line(fmt.Sprintf("transferred leadership from node/%s to node/%s (term %d)", t.From, t.Leader, t.Term))
 	})
 }

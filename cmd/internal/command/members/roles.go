@@ -61,7 +61,7 @@ what each role is allowed to do. Everything else is denied (exit code 7).
 const rolesAfter = `
 A login token can bind an operator, verifier or reader to one tenant (cpctl token create -t
 SLUG). A bound user can perform the actions marked in the last column, if their role allows
-them, and can read that tenant's audit log entries. They have no access to other tenants, the
+them, and can read that tenant's audit records. They have no access to other tenants, the
 platform's own keys (--global) or the cluster.
 
 The verifier role is for authorization servers that cannot check secret hashes themselves and

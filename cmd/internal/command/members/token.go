@@ -22,13 +22,13 @@ import (
 // NewToken returns the command "cpctl token".
 func NewToken(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login and registration tokens",
-		Long: "Manage join, login and registration tokens.\n\n" +
+		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login and registrar tokens",
+		Long: "Manage join, login and registrar tokens.\n\n" +
 			"A join token lets one node join (\"cpctl node --join HOST:PORT\"), and a login token lets one\n" +
 			"person log in (\"cpctl login\"). Each works once. The token contains the fingerprint of the\n" +
 			"cluster's CA, so its holder can verify the cluster. The cluster stores only a hash of the\n" +
 			"token's secret.\n\n" +
-			"A registration token (role registrar) is reusable. Programs use it to register clients over\n" +
+			"A registrar token (--role registrar) is reusable. Programs use it to register clients over\n" +
 			"HTTP (\"cpctl node --public\").",
 	}, newTokenCreate(env), newTokenList(env), newTokenRevoke(env))
 }
@@ -159,11 +159,11 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 	}
 
 	if args.Role == string(access.Registrar) {
-		e.Note("valid until %s; send it as \"Authorization: Bearer TOKEN\" to register clients in tenant %s",
+		e.Note("the token is valid until %s; send it as \"Authorization: Bearer TOKEN\" to register clients in tenant %s",
 			created.ExpiresAt.Std().Format(time.RFC3339), args.Tenant)
 		return err
 	}
-	e.Note("valid for one use until %s; next, %s", created.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
+	e.Note("the token can be used once, until %s; next, %s", created.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
 	return err
 }
 

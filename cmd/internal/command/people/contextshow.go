@@ -163,7 +163,7 @@ func keyText(key config.PrivateKey) string {
 	if key == "" {
 		return ""
 	}
-	return "kept, not shown"
+	return "stored (not shown)"
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

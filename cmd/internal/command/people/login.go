@@ -143,7 +143,7 @@ func (l *login) enrol(ctx context.Context) error {
 	}
 
 	err = l.env.Show(writing.Document("context", item), cli.ContextName(l.name), func() error {
-		return l.env.Line(fmt.Sprintf("logged in as %s, cluster %s, until %s", h.Identity, h.ClusterID, formatTime(h.NotAfter)))
+		return l.env.Line(fmt.Sprintf("logged in as %s to cluster %s; the certificate is valid until %s", h.Identity, h.ClusterID, formatTime(h.NotAfter)))
 	})
 	l.env.Note("the current context is now %q, saved in %s", l.name, path)
 	if wasCurrent != "" && wasCurrent != l.name {

@@ -32,12 +32,12 @@ func answersText(o *node.Outlook) string {
 	text := strings.Join(who, ", ") + map[bool]string{true: " is running: ", false: " are running: "}[len(who) == 1]
 	switch later := o.Later(); {
 	case later != nil:
-		return text + fmt.Sprintf("the cluster was recovered as generation %d without these directories", later.Generation)
+		return text + fmt.Sprintf("the cluster was already recovered without these directories (it is now at generation %d)", later.Generation)
 	case o.Lives():
-		return text + "the cluster is not lost"
+		return text + "the cluster is still available"
 	}
 
-	return text + "a running node is not lost"
+	return text + "the cluster cannot be recovered while any of its nodes is running"
 }
 
 // checkNoneRunning rejects a recovery while any node of the cluster is running. Such a node would
@@ -49,7 +49,7 @@ func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 
 	one := len(o.Answers) == 1
 	stop := map[bool]string{true: "stop that node first to recover without it", false: "stop those nodes first to recover without them"}[one]
-	hint := stop + ",\nor start this node without recovering: " + startCommand(s)
+	hint := stop + ",\nor skip the recovery and start the stopped node: " + startCommand(s)
 	switch {
 	case o.Later() != nil:
 		hint = "do not start a node with the data in " + s.Dir + ": empty the directory and join again"
@@ -63,6 +63,6 @@ func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 // differText describes two directories that end at the same log entry but have different states.
 func differText(d [2]*node.Survivor) string {
 	a, b := d[0], d[1]
-	return fmt.Sprintf("%s (%s) and %s (%s) end at the same entry (term %d, index %d), and their states differ: %.12s and %.12s",
+	return fmt.Sprintf("%s (%s) and %s (%s) end at the same log entry (term %d, index %d), but have different state digests: %.12s and %.12s",
 		a.Name, a.Dir, b.Name, b.Dir, a.LastTerm, a.LastIndex, a.Image.StateDigest(), b.Image.StateDigest())
 }

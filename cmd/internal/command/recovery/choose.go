@@ -61,7 +61,7 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 			WithHint("start these nodes, and the cluster continues with every acknowledged change:\n%s\nto recover anyway, choose a node: --node %s", "  "+strings.Join(nextCommands(o), "\n  "), best.Name)
 	case o.Costs():
 		return nil, store.Errorf(store.CodeRefused, "acknowledged changes would be lost: another directory had newer changes, but is damaged").
-			WithHint("see: cpctl recover plan%s\nto continue without them, choose a node: --node %s", dirFlags(o.All), best.Name)
+			WithHint("see: cpctl recover plan%s\nto recover without those changes, choose a node: --node %s", dirFlags(o.All), best.Name)
 	case len(o.Differ) > 0:
 		return nil, store.Errorf(store.CodeRefused, "%s", differText(o.Differ[0])).
 			WithHint("one of the two states is wrong; see: cpctl recover plan%s\nchoose a node: --node NAME", dirFlags(o.All))

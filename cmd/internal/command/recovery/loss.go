@@ -11,10 +11,10 @@ import (
 // lossDescriptions describes the entries that a recovery would lose.
 func lossDescriptions(o *node.Outlook) (all []string) {
 	for _, l := range o.Lost {
-		entries := fmt.Sprintf("entries %d to %d", l.From, l.To)
+		entries := fmt.Sprintf("log entries %d to %d", l.From, l.To)
 		subject := "they were"
 		if l.From == l.To {
-			entries = fmt.Sprintf("entry %d", l.To)
+			entries = fmt.Sprintf("log entry %d", l.To)
 			subject = "it was"
 		}
 		holder := cmp.Or(l.Of.Name, l.Of.Dir)
@@ -22,9 +22,9 @@ func lossDescriptions(o *node.Outlook) (all []string) {
 		case l.Acknowledged:
 			all = append(all, fmt.Sprintf("%s, which %s had served to readers: %s acknowledged", entries, holder, subject))
 		case l.Never:
-			all = append(all, fmt.Sprintf("%s of %s: %s never committed or acknowledged", entries, holder, subject))
+			all = append(all, fmt.Sprintf("%s on %s: %s never committed or acknowledged", entries, holder, subject))
 		default:
-			all = append(all, fmt.Sprintf("%s of %s: it is not known whether %s acknowledged", entries, holder, subject))
+			all = append(all, fmt.Sprintf("%s on %s: it is not known whether %s acknowledged", entries, holder, subject))
 		}
 	}
 

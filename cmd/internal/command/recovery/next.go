@@ -19,7 +19,7 @@ func missingKey(all []*node.Survivor) *node.Survivor {
 
 // keyHint returns the hint about restoring the cluster key.
 func keyHint(s *node.Survivor) string {
-	return fmt.Sprintf("only the cluster key in %s is missing or damaged: restore cluster.key from your copy or from another\nmember (all members have the same key), then run this command again", s.Dir)
+	return fmt.Sprintf("%s is intact except for its cluster key: restore cluster.key from your copy or from another\nmember (all members have the same key), then run this command again", s.Dir)
 }
 
 // startCommand returns the command that starts the node of a directory with its former

@@ -25,7 +25,7 @@ cannot be determined. With --node, the plan shows what would be lost by recoveri
 node instead.
 
 The command tries each member's last known address for up to two seconds, and lists the nodes
-that respond ("answers"). If any does, the cluster is not lost and "recover run" fails. It also
+that respond ("answers"). If any does, "recover run" refuses to recover the cluster. It also
 lists directories that end at the same log entry but have different states ("differ").
 
 In JSON output, each entry of "directories" has "dir", "node", "last_term", "last_index",

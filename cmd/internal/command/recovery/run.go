@@ -23,16 +23,17 @@ func NewRun(env *cli.Env) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "run --dir DIR...", Short: "Recover the cluster from one data directory",
-		Long: `Recover the cluster from the best data directory, or from that of the node given by --node.
-That node becomes the only member of a new generation of the cluster.
+		Long: `Recover the cluster from the best data directory, or from the node given by --node.
+That node becomes the cluster's only member, and the cluster's generation (a counter that
+increases with each recovery) goes up by one.
 
 Every entry in the node's log is committed, including entries that may never have been
 acknowledged. Changes that only other directories have are lost, and are listed before the
 confirmation prompt. The cluster keeps its ID, CA and cluster key, so certificates and contexts
 stay valid. The old raft/ directory is kept next to the new one.
 
-Stop all other members first, and never restart them with their old data. The new generation
-rejects them, and they stop when they contact it, but old members that reach only each other
+Stop all other members first, and never restart them with their old data. The recovered node
+rejects old members, which then stop. However, old members that can reach only each other
 could continue the old cluster. Empty their data directories and join them again. Recover only
 one directory: each run creates a separate cluster, and their nodes do not talk to each other.
 
@@ -45,7 +46,7 @@ acknowledged changes would be lost, or if two directories end at the same log en
 different states. Use --node to override these checks.
 
 Exits with 8 regardless of flags if a node of the cluster responds within two seconds at a
-member's last known address. Stop that node first, or start this one without recovering. The
+member's last known address. Stop that node first, or start the stopped nodes without recovering. The
 same applies if the directory belongs to a node that left or was removed, or if two directories
 have unfinished recoveries.`,
 		Example: `  cpctl recover run --dir /srv/n1 --dir /mnt/from-n2/cpctl
@@ -121,7 +122,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 		return err
 	}
 
-	message := fmt.Sprintf("generation %d, recovery %s; left behind: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))
+	message := fmt.Sprintf("generation %d, recovery %s; excluded members: %s", r.Generation, r.Recovery, cmp.Or(strings.Join(r.Behind, ", "), "none"))
 	for _, l := range lost {
 		message += "; lost: " + l
 	}
@@ -143,7 +144,7 @@ func recoverFrom(ctx context.Context, e *cli.Env, o *node.Outlook, s *node.Survi
 func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 	result := "recovered"
 	if r.Resumed {
-		result = "recovered: what an earlier run had begun is finished"
+		result = "recovered (finished an interrupted recovery)"
 	}
 	if err := e.Line(fmt.Sprintf("cluster/%s %s", r.ClusterID, result)); err != nil {
 		return err
@@ -156,14 +157,14 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 
 	lines := []output.Pair{
 		{"generation", r.Generation},
-		{"member", r.Node + ", the only one"},
+		{"member", r.Node + " (the only member)"},
 		{"revision", r.Revision},
 		{"kept", kept},
 	}
 	lines = append(lines, repeatKey("lost", lost)...)
 	lines = append(lines, output.Pair{"as it was", r.Aside})
 	if len(r.Behind) > 0 {
-		lines = append(lines, output.Pair{"left behind", strings.Join(r.Behind, ", ") + ": never restart them with their old data; empty their directories and join them again"})
+		lines = append(lines, output.Pair{"left behind", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; empty their data directories and join them again"})
 	}
 
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))

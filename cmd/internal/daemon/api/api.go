@@ -131,8 +131,8 @@ func writeError(w http.ResponseWriter, err error) {
 
 // flagReplacer replaces advice about command-line flags in error texts with its HTTP equivalent.
 var flagReplacer = strings.NewReplacer(
-	errtext.SecretAdvice, "write it into the manifest",
-	manifest.TenantAdvice, "write it into the manifest",
+	errtext.SecretAdvice, "set it in the manifest",
+	manifest.TenantAdvice, "set it in the manifest",
 	errtext.MaxDeletesFlag, "max_deletes=",
 	errtext.TakeOverFlag, "take_over=true",
 )

@@ -33,7 +33,7 @@ var (
 		staleParam,
 	}
 	changesParams = []parameter{
-		{"cursor", "string", "resume after the event with this cursor, or use now for future changes only; without a cursor, the stream starts with all objects"},
+		{"cursor", "string", "resume after the event with this cursor, or pass \"now\" for future changes only; without a cursor, the stream starts with all objects"},
 		{"tenant", "string", "return only changes in this tenant"},
 		{"object", "string", "return only changes to this object, such as client/acme/web"},
 	}

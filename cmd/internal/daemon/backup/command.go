@@ -25,7 +25,7 @@ func (k *Keeper) run(ctx context.Context, path string) error {
 	err := command.Run()
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
-		return errors.New("--backup-exec requires a shell, but sh was not found: copy the directory from another container, or use an image with a shell")
+		return errors.New("--backup-exec requires a shell, but sh was not found: copy the backup directory from another container, or use an image with a shell")
 	case err != nil:
 		return fmt.Errorf("the --backup-exec command failed: %w: %s", err, strings.TrimSpace(string(out)))
 	}

@@ -86,8 +86,8 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 		one("certificate_expiry_timestamp_seconds", "Expiry time of this node's certificate, which is renewed automatically.", float64(own.CertificateEnd.Unix()))
 		one("keys_due", "Number of tenants whose signing key is overdue for rotation, or is missing although automatic rotation is enabled.",
 			float64(own.KeysDue))
-		g.sample(g.begin("audit_lines_lost_total", "counter", "Number of audit log lines that could not be written."), float64(own.AuditLost), nil)
-		g.sample(g.begin("history_lost_total", "counter", "Number of changes that this node could not write to its history. It fetches them from other nodes."), float64(own.HistoryLost), nil)
+		g.sample(g.begin("audit_lines_lost_total", "counter", "Number of audit records that could not be written."), float64(own.AuditLost), nil)
+		g.sample(g.begin("history_lost_total", "counter", "Number of changes that this node could not write to its history. The node fetches the missing changes from other nodes."), float64(own.HistoryLost), nil)
 	}
 
 	// 2. Write the node's view of the cluster.
@@ -121,7 +121,7 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 			one("applied_index", "Index of the last log entry applied to this node's state.", float64(own.AppliedIndex))
 			one("published_index", "Index of the last log entry reflected in this node's published files.", float64(own.PublishedIndex))
 			one("revision", "Revision of the state of this node.", float64(own.Revision))
-			one("clock_skew_seconds", "How far this node's clock is ahead of the voters' median; 0 if the difference is small.",
+			one("clock_skew_seconds", "How far this node's clock is ahead of the median of the voters' clocks; 0 if the difference is small.",
 				(time.Duration(own.ClockSkewMS) * time.Millisecond).Seconds())
 		}
 	}

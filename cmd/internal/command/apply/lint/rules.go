@@ -264,7 +264,7 @@ func collidingIssuers(c *check) {
 	for _, t := range c.Tenants {
 		sharing := byAddress[store.IssuerAddress(t.Issuer)]
 		if i := slices.IndexFunc(sharing, func(other *store.Tenant) bool { return other.Slug != t.Slug }); i >= 0 {
-			c.add(tenantRef(t), fmt.Sprintf("Change this issuer or that of tenant %q, because %s and %s map to the same URLs, which can serve only one tenant's keys.",
+			c.add(tenantRef(t), fmt.Sprintf("Change the issuer of this tenant or of tenant %q, because %s and %s map to the same URLs, which can serve only one tenant's keys.",
 				sharing[i].Slug, t.Issuer, sharing[i].Issuer))
 		}
 	}
@@ -347,7 +347,7 @@ func (c *check) addUnencryptable(client *store.Client) {
 		}
 	}
 	if alg := client.RequestObjectEncryptionAlg; takesPublicKey(alg) {
-		c.add(clientRef(client), fmt.Sprintf("Remove request_object_encryption_alg, because it is %s and tenants have only signing keys.",
+		c.add(clientRef(client), fmt.Sprintf("Remove request_object_encryption_alg, because it is set to %s and tenants have no encryption keys.",
 			alg))
 	}
 }

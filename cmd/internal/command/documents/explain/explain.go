@@ -63,7 +63,7 @@ func (flags Flags) Items(found []fields.Field) []Item {
 func typeWords(f fields.Field) string {
 	one := map[string]string{
 		store.TypeString: "string", store.TypeBoolean: "true or false", store.TypeInteger: "whole number", store.TypeDuration: "duration",
-		store.TypeTime: "time, RFC 3339 in UTC, or null", store.TypeObject: "object", store.TypeMap: "strings by key", store.TypeJSON: "any JSON object",
+		store.TypeTime: "time, RFC 3339 in UTC, or null", store.TypeObject: "object", store.TypeMap: "map of strings", store.TypeJSON: "any JSON object",
 	}[f.Type]
 	if f.List {
 		one = "list of " + f.Type + "s"
@@ -74,9 +74,9 @@ func typeWords(f fields.Field) string {
 
 	switch {
 	case f.Length > 0 && f.List:
-		one += fmt.Sprintf(" of %d characters each", f.Length)
+		one += fmt.Sprintf(", up to %d characters each", f.Length)
 	case f.Length > 0 && f.Type == store.TypeMap:
-		one += fmt.Sprintf(" with %d characters each", f.Length)
+		one += fmt.Sprintf(", up to %d characters each", f.Length)
 	case f.Length > 0:
 		one += fmt.Sprintf(", at most %d characters", f.Length)
 	case f.Most > 0:
@@ -97,7 +97,7 @@ func mustBe(f fields.Field) string {
 		rules = append(rules, store.FormDuration.Words)
 	}
 	if f.Keys != nil {
-		rules = append(rules, "the keys: "+f.Keys.Words)
+		rules = append(rules, "map keys must be "+f.Keys.Words)
 	}
 	if f.Never != nil {
 		rules = append(rules, "none of "+strings.Join(f.Never, ", "))

@@ -1,7 +1,7 @@
 package fields
 
 var clientTexts = []text{
-	{"client_id", "identifier of the client at the authorization server", "It cannot be changed. If omitted, the server generates one.",
+	{"client_id", "identifier of the client at the authorization server", "It cannot be changed. If omitted, cpctl generates an ID.",
 		"RFC 6749 section 2.2", []string{"id"}},
 	{"client_name", "display name of the application", "Shown on consent pages.", "RFC 7591 section 2", []string{"name", "display_name", "title"}},
 	{"description", "purpose of the application", "A note for operators.", "", nil},

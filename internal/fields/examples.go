@@ -16,7 +16,7 @@ var exampleFiles embed.FS
 
 // examples is ordered so that each object comes after the objects it depends on.
 var examples = []Example{
-	{Name: "tenant", Kind: "tenant", Title: "A tenant", Text: "It sets an issuer, a token lifetime and the grant types that its clients may use."},
+	{Name: "tenant", Kind: "tenant", Title: "A tenant", Text: "This example sets the issuer, a token lifetime and the grant types that the tenant's clients may use."},
 	{Name: "scope", Kind: "scope", Title: "A scope"},
 	{Name: "web", Kind: "client", Title: "Web application", Text: "It runs on your server and authenticates with a secret, which cpctl prints once when it creates the client."},
 	{Name: "spa", Kind: "client", Title: "Single-page application", Text: "It runs in the browser. List the origins that serve its pages in allowed_cors_origins."},

@@ -2,11 +2,11 @@ package fields
 
 var keysetTexts = []text{
 	{"tenant", "slug of the tenant that owns the keys", "The platform's own keys use the slug global.", "", nil},
-	{"keys", "signing keys in every state", "Exactly one key is active, and at most one is next.", "", nil},
+	{"keys", "list of signing keys, including retiring and revoked keys", "Exactly one key has the state active, and at most one has the state next.", "", nil},
 	{"keys.kid", "key ID, normally the key's thumbprint", "Tokens refer to their signing key by this ID.", "RFC 7638, RFC 7517 section 4.5", nil},
 	{"keys.alg", "signing algorithm of the key", "", "RFC 7518 section 3.1, RFC 8037", []string{"algorithm"}},
 	{"keys.state", "lifecycle state of the key",
-		"A next key is published but does not sign yet. The active key signs new tokens. A retiring key only verifies existing tokens. A revoked key is no longer published.", "", []string{"status"}},
+		"A key in state next is published but not yet used for signing. The active key signs new tokens. A retiring key only verifies existing tokens. A revoked key is no longer published.", "", []string{"status"}},
 	{"keys.public_jwk", "public key, as it appears in jwks.json", "", "RFC 7517 section 4", nil},
 	{"keys.private_key", "private key, encrypted with the cluster key", "It is erased when the key stops signing. Use cpctl key export to decrypt it. See docs/files.md for the format.", "", nil},
 	{"keys.private_key.enc", "encryption algorithm", "AES-256 in Galois/Counter Mode.", "RFC 7518 section 5.3", nil},

@@ -29,16 +29,16 @@ var tenantTexts = []text{
 
 	{"key_policy", "algorithm and rotation schedule of the signing keys", "", "", nil},
 	{"key_policy.alg", "algorithm of new signing keys", "Existing keys keep their algorithm.", "RFC 7518 section 3.1, RFC 8037", nil},
-	{"key_policy.rotation_period", "how long each key should sign before it is rotated", "With auto_rotate, the cluster rotates keys at this interval. Otherwise, run cpctl key rotate this often.", "", nil},
-	{"key_policy.prepublish", "how long a key should be published before it signs", "This gives relying parties time to fetch the key before they see a token signed with it.", "", nil},
+	{"key_policy.rotation_period", "how long each signing key should be used before it is rotated", "With auto_rotate, the cluster rotates keys at this interval. Otherwise, run cpctl key rotate this often.", "", nil},
+	{"key_policy.prepublish", "how long a key should be published before it is used for signing", "This gives relying parties time to fetch the key before they see a token signed with it.", "", nil},
 	{"key_policy.verification_ttl", "how long a key stays published after it stops signing",
 		"It must be at least the longest access or ID token lifetime plus jwks_max_age, so that no token outlives its key.", "", nil},
 	{"key_policy.jwks_max_age", "how long relying parties may cache jwks.json", "An authorization server sends it as max-age in the Cache-Control header.", "RFC 9111 section 5.2.2.1", nil},
-	{"key_policy.auto_rotate", "whether the cluster rotates the keys automatically", "The cluster also generates the first keys.", "", nil},
-	{"key_policy.rotates", "whether auto_rotate is in effect", "An auto_rotate value stored by the first version of cpctl takes effect only after it is set again.", "", nil},
+	{"key_policy.auto_rotate", "whether the cluster rotates the keys automatically", "If true, the cluster also generates the tenant's first signing keys.", "", nil},
+	{"key_policy.rotates", "whether automatic key rotation is in effect", "cpctl 0.1.0 stored auto_rotate but did not act on it. If you set auto_rotate with that version, set it again to start automatic rotation.", "", nil},
 
 	{"more_key_algs", "signing algorithms in addition to key_policy.alg",
-		"Use this for applications that cannot verify the main algorithm. jwks.json contains the keys for all algorithms, and cpctl key export --alg exports one of them.", "RFC 7518 section 3.1", nil},
+		"Use this for applications that cannot verify the main algorithm. jwks.json contains the keys for all algorithms, and cpctl key export --alg exports the key for one algorithm.", "RFC 7518 section 3.1", nil},
 
 	{"endpoints", "URLs of the tenant's authorization server", "Clients discover them in the server metadata, which cpctl node --public serves.", "RFC 8414 section 2", []string{"urls"}},
 	{"endpoints.authorization_endpoint", "where users log in", "", "RFC 8414 section 2", []string{"authorize_url"}},

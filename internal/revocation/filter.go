@@ -67,7 +67,7 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 		w := Withheld{Object: object, Path: "secret " + s.ID, Reason: entries[i].describe()}
 		if s.State == store.SecretActive {
 			lostActive = true
-			w.Remedy = fmt.Sprintf("create a new one: cpctl client secret rotate %s -t %s", store.ShellWord(c.ClientID), c.Tenant)
+			w.Remedy = fmt.Sprintf("create a new secret: cpctl client secret rotate %s -t %s", store.ShellWord(c.ClientID), c.Tenant)
 			if sameClient && len(current.Secrets) > 0 {
 				w.Remedy = "the client keeps its current secret"
 			}
@@ -240,13 +240,13 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 func (k *Known) replaceActive(ks, replacements *store.Keyset, alg string) string {
 	if active := keyOf(replacements, store.KeyActive, alg); active != nil {
 		putKey(ks, *active, alg)
-		return "the current key " + active.KID + " keeps signing"
+		return "key " + active.KID + " remains the active signing key"
 	}
 	if next := keyOf(ks, store.KeyNext, alg); next != nil {
 		next.State, next.ActivatedAt = store.KeyActive, k.now
-		return "the next key " + next.KID + " signs instead"
+		return "key " + next.KID + ", which was in state next, becomes the active signing key"
 	}
-	return "create a new one: cpctl key rotate -t " + ks.Tenant
+	return "create a new signing key: cpctl key rotate -t " + ks.Tenant
 }
 
 // keyOf returns the key in the given state, or nil. alg is an additional algorithm, or "" for the

@@ -164,7 +164,7 @@ func Remembered(requests requestTable, c *mutation.Command) *Result {
 	// a request created at exactly that time.
 	if horizon := max(requests.Counters().Horizon, c.Time-store.RequestMemory-1); c.Asked != 0 && c.Asked <= horizon {
 		return &Result{Refusal: store.Errorf(store.CodeRequestReused,
-			"request %s is too old to determine whether it was applied: it was created at %s, and records of requests up to %s have been discarded", c.ID, c.Asked, horizon).
+			"request %s is too old, so the cluster cannot tell whether it was already applied: it was created at %s, and records of requests created up to %s have been discarded", c.ID, c.Asked, horizon).
 			WithHint("this attempt changed nothing; check the object, then resend the change with a new request ID")}
 	}
 	return nil

@@ -50,7 +50,7 @@ func Exportable(ks *store.Keyset, kid string) (*store.Key, error) {
 			continue
 		}
 		if k.PrivateKey == nil {
-			return nil, store.Errorf(store.CodeRefused, "key %q of %q is %s and its private key has been deleted", k.KID, ks.Tenant, k.State).
+			return nil, store.Errorf(store.CodeRefused, "key %q of tenant %q is %s and its private key has been deleted", k.KID, ks.Tenant, k.State).
 				WithHint("omit --kid to export the active key")
 		}
 		return k, nil

@@ -69,11 +69,11 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 		case !kept && was.State == store.KeyNext: // the key has never signed a token
 		case !kept && was.State == store.KeyRetiring && was.VerifyUntil <= ch.Time:
 		case !kept:
-			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
 		case was.State == store.KeyRetiring && is.State == store.KeyRetiring && is.VerifyUntil < was.VerifyUntil:
-			return store.Errorf(store.CodeRefused, "key %s of %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
 		case stateRank(is.State) < stateRank(was.State):
-			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot become %s again", was.KID, after.Tenant, was.State, is.State)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q is in state %s and cannot return to state %s", was.KID, after.Tenant, was.State, is.State)
 		}
 	}
 

@@ -19,7 +19,7 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 	case !ch.System(ClusterPath, &f):
 		return store.Errorf(store.CodeRefused, "the cluster has not been initialized yet")
 	case r.Generation != f.Generation+1:
-		return store.Errorf(store.CodeConflict, "the cluster is at generation %d and cannot be recovered as generation %d", f.Generation, r.Generation)
+		return store.Errorf(store.CodeConflict, "a recovery must increase the cluster's generation (its recovery counter) by one: the current generation is %d, but the request has %d", f.Generation, r.Generation)
 	case r.Certificate.NodeID == "":
 		return store.Errorf(store.CodeInvalid, "recovery requires a node certificate")
 	case ch.Get(CertPath(r.Certificate.Serial)) != nil:

@@ -58,7 +58,7 @@ func (ch *change) beginRekey(r *mutation.Rekey, f *mutation.Found, roll *mutatio
 	}
 	if f.RequestKey == nil {
 		if r.RequestKey == nil || r.RequestKey.KeyID != f.KeyID {
-			return store.Errorf(store.CodeInternal, "missing request key encrypted with cluster key %s", f.KeyID)
+			return store.Errorf(store.CodeInternal, "cannot rotate the cluster key: the command lacks the request key encrypted with cluster key %s", f.KeyID)
 		}
 		f.RequestKey = r.RequestKey
 	}

@@ -53,7 +53,7 @@ func (ch *change) checkRevoked(old, next *store.Doc) error {
 // true, it removes the documents' credentials from the revocation list instead.
 func (ch *change) checkStageRevoked(reinstate bool) error {
 	if reinstate && ch.Level < revocation.Level {
-		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires level %d", revocation.Level)
+		return store.Errorf(store.CodeRefused, "reinstating revoked credentials requires cluster level %d", revocation.Level)
 	}
 
 	for s := range ch.StagedDocs() {

@@ -33,7 +33,7 @@ func (ch *change) rotateCA(s mutation.Succession, payload []byte) error {
 			return nil
 		}
 		if f.NextCA != s.CA {
-			return store.Errorf(store.CodeConflict, "cannot switch to a CA that has not been announced")
+			return store.Errorf(store.CodeConflict, "cannot activate the new CA: it has not been announced to the nodes yet")
 		}
 
 		f.OldCA = f.CA

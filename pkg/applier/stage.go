@@ -26,7 +26,7 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	}
 
 	if (p.Packed != nil || p.Complete) && ch.Level < mutation.PackedLevel {
-		return store.Errorf(store.CodeRefused, "packed documents require level %d", mutation.PackedLevel)
+		return store.Errorf(store.CodeRefused, "uploading objects in packed form requires cluster level %d", mutation.PackedLevel)
 	}
 	docs, err := p.Documents()
 	if err != nil {
@@ -79,7 +79,7 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	}
 	if err == nil {
 		if level, member := store.LevelOf(decoded); level > ch.Level {
-			return s, store.Errorf(store.CodeRefused, "%s has %s, which requires level %d", d.Path, member, level)
+			return s, store.Errorf(store.CodeRefused, "%s uses %s, which requires cluster level %d", d.Path, member, level)
 		}
 	}
 	if id := ch.unknownSealKey(d.Path, d.Bytes); id != "" {

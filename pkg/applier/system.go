@@ -156,7 +156,7 @@ func (ch *change) setTime(t mutation.TimeSet) error {
 	case ch.OpenStage() != nil:
 		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").WithHint("try again when it has finished")
 	case t.Time <= 0 || t.Time >= ch.Counters().Time:
-		return store.Errorf(store.CodeRefused, "the cluster time is %s and cannot be set to %s: it can only be set back", ch.Counters().Time, t.Time)
+		return store.Errorf(store.CodeRefused, "cannot change the cluster time from %s to %s: the new time must be earlier", ch.Counters().Time, t.Time)
 	}
 
 	ch.SetBack(t.Time)

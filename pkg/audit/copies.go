@@ -68,9 +68,9 @@ func (c *storedCopy) compareWithInfo() *Fault {
 
 	switch {
 	case c.Last < c.info.Last, c.Last > c.info.Last && c.info.Complete:
-		return fault("the copy should end with line %d but ends with line %d", c.info.Last, c.Last)
+		return fault("the copy of the audit log should end with record %d but ends with record %d", c.info.Last, c.Last)
 	case c.Last == c.info.Last && c.Hash != c.info.Hash:
-		return fault("line %d should have the hash %s", c.Last, c.info.Hash)
+		return fault("hash mismatch: audit record %d should have the hash %s", c.Last, c.info.Hash)
 	}
 	sizes := c.fileSizes()
 	for _, name := range slices.Sorted(maps.Keys(c.info.Sizes)) {
@@ -147,7 +147,7 @@ func (l *Log) loadCopy(id string) (*storedCopy, error) {
 func (l *Log) loadIntactCopy(id string) (*storedCopy, error) {
 	c, err := l.loadCopy(id)
 	if err == nil && c.Damaged {
-		return nil, fmt.Errorf("the copy of the log of node %q is damaged: %s", c.Name, c.fault.Problem)
+		return nil, fmt.Errorf("the copy of the audit log of node %q is damaged: %s", c.Name, c.fault.Problem)
 	}
 	return c, err
 }
@@ -194,7 +194,7 @@ func (l *Log) AppendCopy(id, name string, lines []string) error {
 	for _, line := range lines {
 		seq, written, err := readPosition([]byte(line))
 		if err != nil || len(line) >= maxLine || strings.Contains(line, "\n") {
-			return fmt.Errorf("the log of node %q has an invalid line after line %d", name, c.Last)
+			return fmt.Errorf("the audit log of node %q has an invalid record after record %d", name, c.Last)
 		}
 		if seq <= c.Last {
 			continue

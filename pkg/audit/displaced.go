@@ -45,7 +45,7 @@ func (l *Log) checkPlaceLocked() {
 
 	l.displacement = fmt.Sprintf("%s was %s while the node was running", current, change)
 	if l.firstSeq > 0 {
-		l.displacement += fmt.Sprintf("; it contained lines %d to %d", l.firstSeq, l.lastSeq)
+		l.displacement += fmt.Sprintf("; it contained audit records %d to %d", l.firstSeq, l.lastSeq)
 	}
 	l.displacedCount.Add(1)
 	l.closeFiles()
@@ -114,7 +114,7 @@ func (l *Log) endsWithLastLineLocked(last *Line) bool {
 func (l *Log) resumeLocked(size int64) error {
 	text := l.displacement
 	if text == "" {
-		text = fmt.Sprintf("%s no longer ends with line %d", current, l.lastSeq)
+		text = fmt.Sprintf("%s no longer ends with audit record %d", current, l.lastSeq)
 	}
 
 	if size > 0 {

@@ -94,7 +94,7 @@ func (l *Log) recover() error {
 		return nil
 	}
 
-	text := fmt.Sprintf("truncated %d bytes after the last complete line", st.Size-t.end)
+	text := fmt.Sprintf("truncated %d bytes after the last complete audit record", st.Size-t.end)
 	if kept, err := l.saveCutOff(t.end, st.Size); err != nil {
 		return err
 	} else if kept != "" {
@@ -104,7 +104,7 @@ func (l *Log) recover() error {
 		return err
 	}
 
-	l.opts.Log.Warn("truncated an incomplete line at the end of the audit log", "file", l.Path(), "bytes", st.Size-t.end)
+	l.opts.Log.Warn("truncated an incomplete record at the end of the audit log", "file", l.Path(), "bytes", st.Size-t.end)
 	return l.writeOwnLine(TypeRecovered, text)
 }
 

@@ -137,8 +137,8 @@ func appendQuoted(b []byte, s string, maxLen int) []byte {
 
 // Errors for invalid lines.
 var (
-	errNotALine = errors.New("not a valid audit log line")
-	errHash     = errors.New("the line was modified: its hash does not match")
+	errNotALine = errors.New("not a valid audit record")
+	errHash     = errors.New("the audit record was modified: its hash does not match")
 )
 
 // readLine decodes a line without its newline and checks its hash.

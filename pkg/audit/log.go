@@ -61,7 +61,7 @@ type Log struct {
 
 var (
 	errClosed    = errors.New("the audit log is closed")
-	errDisplaced = errors.New("the file was moved, removed or replaced")
+	errDisplaced = errors.New("the audit log file was moved, removed or replaced")
 	errNoRoom    = fmt.Errorf("the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 )
 
@@ -104,7 +104,7 @@ func (l *Log) recordLost() error {
 		return nil
 	}
 
-	text := fmt.Sprintf("lines that could not be written: %d; %v", l.lost, l.failure)
+	text := fmt.Sprintf("audit records that could not be written: %d; %v", l.lost, l.failure)
 	if err := l.writeOwnLine(TypeLost, text); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (l *Log) ready() error {
 
 	if l.partialLine {
 		if err := l.opts.Disk.Truncate(l.file, l.size); err != nil {
-			return fmt.Errorf("truncate incomplete line: %w", err)
+			return fmt.Errorf("truncate incomplete audit record: %w", err)
 		}
 		l.partialLine = false
 	}

@@ -56,7 +56,7 @@ func withTimeout[T any](l *Log, work func() (T, error)) (result T, err error) {
 		return o.result, o.err
 	}
 	if first {
-		l.opts.Log.Error("audit log write timed out; queuing lines", "file", l.Path(), "error", errHung, "required", l.opts.Required)
+		l.opts.Log.Error("audit log write timed out; queuing audit records in memory", "file", l.Path(), "error", errHung, "required", l.opts.Required)
 	}
 	return result, errHung
 }
@@ -70,6 +70,6 @@ func (l *Log) closeWithin(limit time.Duration) error {
 	case err := <-closed:
 		return err
 	case <-time.After(limit):
-		return errors.Join(errHung, errors.New("lines may be missing"))
+		return errors.Join(errHung, errors.New("audit records may be missing"))
 	}
 }

@@ -119,7 +119,7 @@ func (r *Report) addFile(p *logFile) error {
 			r.Torn = int64(len(b))
 			return nil
 		case errors.Is(err, io.EOF):
-			return fault("the line is incomplete")
+			return fault("the audit record is incomplete")
 		case err != nil:
 			return err
 		}
@@ -129,15 +129,15 @@ func (r *Report) addFile(p *logFile) error {
 		case err != nil:
 			return fault("%v", err)
 		case n == 1 && p.firstSeq != 0 && line.Seq != p.firstSeq:
-			return fault("the file should begin with line %d but begins with line %d", p.firstSeq, line.Seq)
+			return fault("the file should begin with audit record %d but begins with record %d", p.firstSeq, line.Seq)
 		case r.Lines == 0 && line.Seq == 1 && line.Prev != "":
-			return fault("line 1 must not refer to a previous line")
+			return fault("the first audit record must not contain the hash of a previous record")
 		case r.Lines > 0 && line.Seq > r.Last+1 && line.Type == TypeReopened:
-			return fault("lines %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
+			return fault("audit records %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
 		case r.Lines > 0 && line.Seq != r.Last+1:
-			return fault("line %d follows line %d", line.Seq, r.Last)
+			return fault("expected sequence number %d, found %d", r.Last+1, line.Seq)
 		case r.Lines > 0 && line.Prev != r.Hash:
-			return fault("line %d does not contain the hash of line %d: one of them was replaced", line.Seq, r.Last)
+			return fault("the hash chain is broken: audit record %d does not contain the hash of record %d, so one of the two records was replaced", line.Seq, r.Last)
 		}
 
 		r.Lines++

@@ -61,10 +61,10 @@ func (s SideEffects) LevelNotes(dryRun bool) []string {
 		if dryRun {
 			verb = "would raise"
 		}
-		notes = append(notes, fmt.Sprintf("this %s the cluster to level %d, which rules out a downgrade to versions that support only level %d", verb, s.RaisedLevel, s.RaisedLevel-1))
+		notes = append(notes, fmt.Sprintf("this %s the cluster level to %d; after that, nodes cannot be downgraded to a version of cpctl that supports only level %d", verb, s.RaisedLevel, s.RaisedLevel-1))
 	}
 	if s.RevocationUnrecorded {
-		notes = append(notes, "not every node is ready for level 4, so revocations cannot be recorded permanently and a restore may revert them; see: cpctl cluster status")
+		notes = append(notes, "not every node is ready for cluster level 4 (cpctl 0.4.0), so revocations cannot be recorded permanently and a restore may revert them; see: cpctl cluster status")
 	}
 	return notes
 }

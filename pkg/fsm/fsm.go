@@ -257,7 +257,7 @@ func (f *FSM) Restore(archive io.ReadCloser) error {
 
 	c, err := snapshot.Read(archive, snapshot.Limits{})
 	if errors.Is(err, store.ErrNewer) {
-		f.stop(fmt.Errorf("the leader's snapshot: %w", err))
+		f.stop(fmt.Errorf("cannot load the leader's snapshot: %w", err))
 		return ErrStopped
 	}
 	if err != nil {

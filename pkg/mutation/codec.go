@@ -165,7 +165,7 @@ func (d *decoder) command() Command {
 	c.Asked = store.Time(d.uvarint())
 	level := d.uvarint()
 	if d.err == nil && (level == 0 || level > uint64(Level)) {
-		d.fail("command has level %d; this version of cpctl supports up to level %d", level, Level)
+		d.fail("command requires cluster level %d, but this version of cpctl supports up to level %d", level, Level)
 	}
 	c.Level = uint32(level)
 
@@ -182,7 +182,7 @@ func (d *decoder) command() Command {
 		case since == 0:
 			d.fail("unknown mutation type %q", m.Kind)
 		case since > c.Level:
-			d.fail("mutation type %s requires level %d, but the command has level %d", m.Kind, since, c.Level)
+			d.fail("mutation type %s requires cluster level %d, but the command was written for level %d", m.Kind, since, c.Level)
 		}
 		m.Tenant = d.internedString(&d.tenant, 64)
 		m.Name = d.string(256)
@@ -206,7 +206,7 @@ func (d *decoder) command() Command {
 				d.fail("unknown sys.rekey step %q", r.Step)
 			}
 			if r, ok := v.(*Raise); ok && r.Level > Level {
-				d.fail("command raises the level to %d; this version of cpctl supports up to level %d", r.Level, Level)
+				d.fail("command raises the cluster level to %d, but this version of cpctl supports up to level %d", r.Level, Level)
 			}
 		}
 		c.Mutations = append(c.Mutations, m)

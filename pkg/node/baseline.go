@@ -31,14 +31,14 @@ func (n *Node) loadBaseline() {
 
 	n.baseline = &history.Baseline{Time: n.cfg.Now().UTC(), Tenants: map[string]string{}}
 	if found {
-		n.cfg.Log.Warn("records of earlier versions are hidden from callers that are bound to a tenant", "error", err)
+		n.cfg.Log.Warn("cannot load the saved tenant uids; callers that are bound to a tenant will not see records written by earlier versions of cpctl", "error", err)
 		return
 	}
 	for doc, slug := range query.Tenants(n.Image(), "") {
 		n.baseline.Tenants[slug] = doc.Head.(*store.Tenant).UID
 	}
 	if err := n.dir.SaveRecord(baselineFile, n.baseline); err != nil {
-		n.cfg.Log.Warn("cannot save the tenant uids; the next start tries again", "error", err)
+		n.cfg.Log.Warn("cannot save the tenant uids; will retry when the node next starts", "error", err)
 	}
 }
 

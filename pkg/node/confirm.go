@@ -51,7 +51,7 @@ func (n *Node) confirmIndex() (uint64, error) {
 		return 0, err
 	}
 	if now := r.raft.CurrentTerm(); now != term {
-		return 0, store.Errorf(store.CodeUnavailable, "the term changed from %d to %d", term, now)
+		return 0, store.Errorf(store.CodeUnavailable, "the Raft term changed from %d to %d during the request", term, now)
 	}
 	return index, nil
 }

@@ -116,7 +116,7 @@ func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 			return
 		}
 
-		n.cfg.Log.Warn("the first entry of this term was not committed", "error", err)
+		n.cfg.Log.Warn("this node was elected leader but could not commit the first log entry of its term", "error", err)
 		select {
 		case <-l.over:
 			return

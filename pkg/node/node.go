@@ -293,7 +293,7 @@ func (n *Node) Readable() error {
 	if n.settled.Load() {
 		return nil
 	}
-	return store.Errorf(store.CodeUnavailable, "node %s cannot verify that its state is as recent as before its restart; it needs a leader first", n.self.Name)
+	return store.Errorf(store.CodeUnavailable, "node %s must contact a leader first: it cannot verify that it has reapplied all the changes that it had before its restart", n.self.Name)
 }
 
 // fail reports a fatal error to [Config.Stop], at most once.
@@ -326,14 +326,14 @@ func (n *Node) Close() error {
 	ended := n.running.Load().stop()
 	n.lifecycle.Unlock()
 	if errors.Is(ended, errStuck) {
-		n.cfg.Log.Warn("stopping anyway", "error", ended)
+		n.cfg.Log.Warn("raft did not shut down cleanly; stopping the node anyway", "error", ended)
 		ended = nil
 	}
 	errs := []error{ended, n.mux.Close()}
 	n.proposer.Close()
 	n.done.Wait()
 	if err := n.files.Close(); err != nil { // the next start rebuilds them from the log
-		n.cfg.Log.Warn("stopping with files that are not up to date", "error", err)
+		n.cfg.Log.Warn("stopping the node although its published files are not up to date", "error", err)
 	}
 	n.place.Close()
 	errs = append(errs, n.committed.Close(), n.logs.Close(), n.dir.Close())

@@ -96,7 +96,7 @@ func (n *Node) stopRaft() error {
 	err := old.stop()
 	old.fence.Close()
 	if errors.Is(err, errStuck) {
-		n.cfg.Log.Warn("continuing anyway", "error", err)
+		n.cfg.Log.Warn("raft did not shut down cleanly; continuing anyway", "error", err)
 		return nil
 	}
 	return err

@@ -282,8 +282,8 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 				return nil, err
 			}
 		case n.cfg.Join == nil:
-			return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to an existing cluster").
-				WithHint("start the node with --join to finish it; to create a new cluster, use an empty directory")
+			return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining an existing cluster").
+				WithHint("start the node with --join to finish joining; to create a new cluster, use an empty directory")
 		}
 	}
 
@@ -320,7 +320,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	}
 
 	if id.Phase == home.PhaseJoining && n.cfg.Join == nil {
-		return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to cluster %s; start the node with --join to finish it", id.ClusterID)
+		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining", id.ClusterID)
 	}
 	if id.Phase == home.PhaseFounding && birth == nil {
 		birth = new(founding.Record)

@@ -252,9 +252,9 @@ func (n *Node) replay(shown publish.Committed) error {
 	switch {
 	case term == shown.Term && img.StateDigest() == shown.Digest:
 	case term == shown.Term && n.Drifted() != nil: // expected, because the state was known to have diverged
-		n.cfg.Log.Warn("replaying the log produced a different state than this node's earlier, diverged one", "index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
+		n.cfg.Log.Warn("replaying the log produced a different state than before the restart; this is expected, because the earlier state differed from the majority", "index", shown.Index, "digest", img.StateDigest(), "had", shown.Digest)
 	default:
-		return store.Errorf(store.CodeIntegrity, "replaying %s to entry %d gives digest %.12s in term %d, but this node previously had %.12s in term %d",
+		return store.Errorf(store.CodeIntegrity, "replaying %s to entry %d produces a different state than this node had before: got digest %.12s (term %d), expected digest %.12s (term %d)",
 			n.logs.Path(), shown.Index, img.StateDigest(), term, shown.Digest, shown.Term)
 	}
 

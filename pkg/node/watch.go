@@ -121,7 +121,7 @@ func (n *Node) checkLogSpace(before bool) (full bool) {
 		n.cfg.Log.Error("disk_full: this node accepts no changes until there is more space for its log",
 			"free", disks.Mebibytes(disk.Free), "path", disk.Dir)
 	case before && !full:
-		n.cfg.Log.Info("there is space for the log again")
+		n.cfg.Log.Info("there is enough disk space for the Raft log again")
 	}
 	return full
 }

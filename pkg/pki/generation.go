@@ -89,10 +89,10 @@ func (e *OtherGeneration) refusal() *store.Error {
 	own, peer := e.Own, e.Peer
 	switch {
 	case peer.Generation > own.Generation:
-		return denied("this cluster was recovered as generation %d%s; %s belongs to that generation, but %s belongs to generation %d",
+		return denied("this cluster was recovered as generation %d%s; %s belongs to the recovered cluster, but %s predates the recovery (generation %d)",
 			peer.Generation, recoveredOn(peer.Recovery), peer, own, own.Generation).WithHint("%s", rejoinHint(own))
 	case peer.Generation < own.Generation:
-		return denied("%s belongs to generation %d of this cluster, which was recovered as generation %d%s",
+		return denied("%s (generation %d) predates a disaster recovery: this cluster was recovered as generation %d%s",
 			peer, peer.Generation, own.Generation, recoveredOn(own.Recovery)).WithHint("%s", leftBehindHint(own, peer))
 	}
 

@@ -97,12 +97,12 @@ func (id Identity) check() error {
 	switch id.Role {
 	case access.Node:
 		if id.Tenant != "" {
-			return fmt.Errorf("a node cannot be limited to a tenant")
+			return fmt.Errorf("a node cannot be bound to a tenant")
 		}
 		return checkText("node ID", id.NodeID)
 	case access.Admin:
 		if id.Tenant != "" {
-			return fmt.Errorf("an admin cannot be limited to a tenant")
+			return fmt.Errorf("an admin cannot be bound to a tenant")
 		}
 	case access.Operator, access.Reader, access.Verifier:
 		if id.Tenant != "" {

@@ -153,7 +153,7 @@ func verifyIssuer(cert, ca *x509.Certificate, intermediates []*x509.Certificate,
 		return id, err
 	}
 	if !ca.IsCA || len(ca.URIs) != 1 || ca.URIs[0].String() != uriScheme+"://"+id.ClusterID {
-		return id, denied("%s belongs to cluster %s, but the CA does not", id, id.ClusterID)
+		return id, denied("%s belongs to cluster %s, but the CA certificate is not for that cluster", id, id.ClusterID)
 	}
 	return id, nil
 }

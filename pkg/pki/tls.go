@@ -199,7 +199,7 @@ func (p peerCheck) checkCluster(id Identity) error {
 // checkCluster returns an error unless id belongs to the given cluster and generation.
 func (id Identity) checkCluster(clusterID string, generation uint64) error {
 	if id.ClusterID != clusterID || id.Generation != generation {
-		return denied("%s belongs to generation %d of cluster %s, not generation %d of cluster %s", id, id.Generation, id.ClusterID, generation, clusterID)
+		return denied("the certificate of %s is for another cluster or another disaster recovery of this cluster: got cluster %s (generation %d), expected cluster %s (generation %d)", id, id.ClusterID, id.Generation, clusterID, generation)
 	}
 	return nil
 }

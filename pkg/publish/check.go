@@ -64,7 +64,7 @@ func (p *Publisher) nextCheck() *checkRequest {
 
 // rejectChecks fails all pending requests. It is called when they cannot be served soon.
 func (p *Publisher) rejectChecks() {
-	why := "they are newer than the node's state, which is still catching up"
+	why := "the files are newer than the node's state, which is still catching up"
 	if st := p.Status(); st.Degraded {
 		why = st.Err
 	}

@@ -143,7 +143,7 @@ func (p *Publisher) publish(b batch) {
 	p.verified = true
 	p.publishedIndex = p.indexOf(&b)
 	if recovered {
-		p.log.Info("files can be written again", "index", p.publishedIndex)
+		p.log.Info("published files can be written again", "index", p.publishedIndex)
 		p.startComparison(nil) // an I/O error may have damaged other files too
 	}
 	p.updateStatus(func(s *Status) { *s = Status{PublishedIndex: p.publishedIndex, Ready: true} })
@@ -184,7 +184,7 @@ func (p *Publisher) degrade(b batch, err error) {
 	}
 	p.failures++
 	if p.failures == 1 {
-		p.log.Error("files cannot be written", "index", p.indexOf(&b), "reason", reason(err), "err", err)
+		p.log.Error("published files cannot be written", "index", p.indexOf(&b), "reason", reason(err), "err", err)
 	}
 	p.retryAt = time.Now().Add(min(p.backoff<<min(p.failures-1, 10), maxBackoff))
 	if r := p.comparisonFor; r != nil {

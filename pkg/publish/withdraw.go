@@ -100,7 +100,7 @@ func (p *Publisher) markWithdrawn() {
 	if err != nil {
 		p.failures++
 		if p.failures == 1 {
-			p.log.Error("cannot mark the published files as withdrawn; readers may still be using them", "err", err)
+			p.log.Error("cannot mark the published files as unusable; readers may still be using them", "err", err)
 		}
 		p.retryAt = time.Now().Add(min(p.backoff<<min(p.failures-1, 10), maxBackoff))
 		return

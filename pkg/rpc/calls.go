@@ -34,7 +34,7 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 			return last
 		}
 
-		e := store.Errorf(store.CodeUnknown, "it is not known whether the change was made (request id %s)", req.ID)
+		e := store.Errorf(store.CodeUnknown, "it is not known whether the change was made (request ID %s)", req.ID)
 		e.Hint = last.Hint
 		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and the retries were rejected
 			e.Hint = strings.Trim(last.Hint+"\n"+last.Message, "\n")

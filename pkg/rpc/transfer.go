@@ -140,7 +140,7 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 			}
 		}
 		if unknown && retryable {
-			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the archive was restored (request id %s): %v", args.RequestID, err)
+			return nil, store.Errorf(store.CodeUnknown, "it is not known whether the archive was restored (request ID %s): %v", args.RequestID, err)
 		}
 		return nil, suggestStatus(err)
 	}

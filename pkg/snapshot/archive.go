@@ -23,7 +23,7 @@ type archiveWriter struct {
 func (a *archiveWriter) add(m *member) error {
 	s, maxSize, err := sectionOf(m.name)
 	if err != nil {
-		return store.Errorf(store.CodeInternal, "cannot archive the document at %q: unsupported path", m.name)
+		return store.Errorf(store.CodeInternal, "cannot archive the object at %q: unsupported path", m.name)
 	}
 	if s < a.lastSection || (s == a.lastSection && m.name <= a.lastName) {
 		return store.Errorf(store.CodeInternal, "file %q is out of order", m.name)

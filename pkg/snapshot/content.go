@@ -79,7 +79,7 @@ func (rd *reader) readHead(b []byte) error {
 	case rd.newerMajor(m.FormatVersion):
 		return nil
 	case m.Level > rd.lim.MaxLevel:
-		rd.newer = newerThan("level %d", m.Level, "supports up to level %d", rd.lim.MaxLevel)
+		rd.newer = newerThan("cluster level %d", m.Level, "supports up to level %d", rd.lim.MaxLevel)
 		return nil
 	}
 

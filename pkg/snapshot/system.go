@@ -57,7 +57,7 @@ func (rd *reader) readStagedDoc(path string, b []byte) error {
 // the stage grows too large.
 func (rd *reader) stage(path string, doc *store.Doc) error {
 	if rd.tx.OpenStage() == nil {
-		return fmt.Errorf("no stage is open")
+		return fmt.Errorf("contains uploaded objects, but no restore or apply is in progress")
 	}
 
 	if _, err := store.ParsePath(path); err != nil {
@@ -72,10 +72,10 @@ func (rd *reader) stage(path string, doc *store.Doc) error {
 	rd.tx.Stage(store.Staged{Path: path, Doc: doc})
 	after := rd.tx.StageBytes()
 	if after != before+int64(size) {
-		return fmt.Errorf("%s is staged twice", path)
+		return fmt.Errorf("%s appears twice in an unfinished upload", path)
 	}
 	if after > store.MaxStage {
-		return fmt.Errorf("more than %d bytes are staged", store.MaxStage)
+		return fmt.Errorf("an unfinished upload is larger than %d bytes", store.MaxStage)
 	}
 	return nil
 }

@@ -152,7 +152,7 @@ func cutRevisions(payload []byte) (before, after []byte, err error) {
 	mark := []byte("\n  \"create_revision\": 0,\n  \"revision\": 0,\n")
 	before, after, found := bytes.Cut(payload, mark)
 	if !found || bytes.Contains(payload[len(before)+1:], mark) {
-		return nil, nil, Errorf(CodeInternal, "payload must contain exactly one pair of zero revision fields")
+		return nil, nil, Errorf(CodeInternal, "the payload must contain create_revision and revision exactly once, both set to 0")
 	}
 	return before, after, nil
 }

@@ -127,7 +127,7 @@ func CheckKeyset(ks *Keyset) error {
 	var errs fieldErrors
 	ks.checkFields(&errs)
 	if len(errs) == 1 && ks.liveKeys() > maxLiveKeys {
-		return Errorf(CodeRefused, "keyset of %q would have %d unrevoked keys; at most %d are allowed", ks.Tenant, ks.liveKeys(), maxLiveKeys).
+		return Errorf(CodeRefused, "the keyset of tenant %q would have %d unrevoked keys; at most %d are allowed", ks.Tenant, ks.liveKeys(), maxLiveKeys).
 			WithHint("wait until retiring keys have expired, or revoke one: cpctl key list")
 	}
 	return errs.asError("keyset/" + ks.Tenant)
@@ -165,7 +165,7 @@ func (ks *Keyset) checkFields(errs *fieldErrors) {
 		errs.add("keys", "has %d active keys; exactly one is required", n)
 	}
 	if n := count[KeyNext]; n > 1 {
-		errs.add("keys", "has %d next keys; at most one is allowed", n)
+		errs.add("keys", `has %d keys in state "next"; at most one is allowed`, n)
 	}
 	if n := count[KeyRevoked]; n > maxRevokedKeys {
 		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, maxRevokedKeys)
@@ -192,7 +192,7 @@ func (ks *Keyset) checkMore(seen map[string]bool, errs *fieldErrors) {
 
 		count[k.Alg+" "+k.State]++
 		if (k.State == KeyActive || k.State == KeyNext) && count[k.Alg+" "+k.State] > 1 {
-			errs.add(at+".state", "only one %s key is allowed for %s", k.State, k.Alg)
+			errs.add(at+".state", "only one key in state %s is allowed for algorithm %s", k.State, k.Alg)
 		}
 	}
 }
@@ -206,7 +206,7 @@ func (ks *Keyset) checkRotation(errs *fieldErrors) {
 
 	next := slices.ContainsFunc(ks.All(), func(k *Key) bool { return k.KID == r.KID && k.State == KeyNext })
 	if !next {
-		errs.add("rotation.kid", "must be the kid of a key in state next")
+		errs.add("rotation.kid", `must be the kid of a key in state "next"`)
 	}
 	if r.EffectiveAt == 0 {
 		errs.add("rotation.effective_at", "is required")

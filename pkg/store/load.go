@@ -12,7 +12,7 @@ import (
 func (t *Tx) Load(path string, b []byte) error {
 	if !isPublished(path) {
 		if strings.HasPrefix(path, "system/requests") || strings.HasPrefix(path, "system/stage/") {
-			return fmt.Errorf("%s is not a valid document path", path)
+			return fmt.Errorf("%s is not a valid object path", path)
 		}
 		if !json.Valid(b) {
 			return fmt.Errorf("%s is not valid JSON", path)

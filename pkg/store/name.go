@@ -254,7 +254,7 @@ func ParsePath(path string) (Ref, error) {
 	case len(part) == 4 && part[0] == "tenants" && (part[2] == "clients" || part[2] == "scopes"):
 		file, ok := strings.CutSuffix(part[3], ".json")
 		if !ok {
-			return Ref{}, fmt.Errorf("path %s is not a document path", quote(path))
+			return Ref{}, fmt.Errorf("path %s is not a valid object path", quote(path))
 		}
 		name, err := UnescapeName(file)
 		if err != nil {
@@ -262,7 +262,7 @@ func ParsePath(path string) (Ref, error) {
 		}
 		r = Ref{Kind: strings.TrimSuffix(part[2], "s"), Tenant: part[1], Name: name}
 	default:
-		return Ref{}, fmt.Errorf("path %s is not a document path", quote(path))
+		return Ref{}, fmt.Errorf("path %s is not a valid object path", quote(path))
 	}
 
 	if err := r.check(); err != nil {

@@ -74,7 +74,7 @@ func NotFound(ref Ref) *Error {
 	case "tenant":
 		return Errorf(CodeNotFound, errtext.TenantNotFound, ref.Tenant)
 	case "keyset":
-		return Errorf(CodeNotFound, "tenant %q has no keys", ref.Tenant).WithHint("see: cpctl key rotate -t %s", ref.Tenant)
+		return Errorf(CodeNotFound, "tenant %q has no signing keys", ref.Tenant).WithHint("see: cpctl key rotate -t %s", ref.Tenant)
 	}
 	return Errorf(CodeNotFound, "%s %q not found in tenant %q", ref.Kind, ref.Name, ref.Tenant)
 }

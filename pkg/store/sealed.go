@@ -79,13 +79,13 @@ func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	mark := []byte(`"` + old.Ciphertext + `"`)
 	i := bytes.Index(doc, mark)
 	if i < 0 || i != bytes.LastIndex(doc, mark) {
-		return nil, Errorf(CodeConflict, "the document must contain the encrypted value exactly once")
+		return nil, Errorf(CodeConflict, "cannot replace the encrypted value: it must appear exactly once in the object")
 	}
 
 	start := bytes.LastIndexByte(doc[:i], '{')
 	end := i + bytes.IndexByte(doc[i:], '}') + 1
 	if start < 0 || end <= i {
-		return nil, Errorf(CodeConflict, "the document must contain the encrypted value exactly once")
+		return nil, Errorf(CodeConflict, "cannot replace the encrypted value: it must appear exactly once in the object")
 	}
 
 	object := doc[start:end]
@@ -97,7 +97,7 @@ func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	for _, change := range [][2]string{{old.Enc, replacement.Enc}, {old.KeyID, replacement.KeyID}, {old.Nonce, replacement.Nonce}, {old.Ciphertext, replacement.Ciphertext}} {
 		from, to := []byte(`"`+change[0]+`"`), []byte(`"`+change[1]+`"`)
 		if bytes.Count(object, from) != 1 {
-			return nil, Errorf(CodeConflict, "cannot replace the encrypted value: its fields are not distinct")
+			return nil, Errorf(CodeConflict, "cannot replace the encrypted value: the contents of enc, key_id, nonce and ciphertext must each appear exactly once in it")
 		}
 		object = bytes.Replace(object, from, to, 1)
 	}

@@ -125,7 +125,7 @@ func (f *decoder) checkSettingKey(key string) {
 	}
 	switch key {
 	case secretFileMember:
-		f.errorf("is reserved: it works only in a manifest, where the cpctl command reads the file")
+		f.errorf("is allowed only in a manifest, because the cpctl command reads the secret file before it sends the request")
 	case sealedMember:
 		f.errorf("is reserved for encrypted values, which are not allowed here")
 	}

@@ -70,8 +70,8 @@ func (i *Issuer) checkLevel(name string, known uint32) error {
 func (i *Issuer) checkNewID(nodeID string) error {
 	for _, m := range i.Node.Members() {
 		if nodeID != "" && m.ID == nodeID {
-			return store.Errorf(store.CodeExists, "node id %s is already used by member %q", nodeID, m.Name).
-				WithHint("a node that has lost its disk must rejoin with an empty data directory and a new id; remove the member first: cpctl cluster remove %s", m.Name)
+			return store.Errorf(store.CodeExists, "node ID %s is already used by member %q", nodeID, m.Name).
+				WithHint("a node that has lost its disk must rejoin with an empty data directory and a new ID; remove the member first: cpctl cluster remove %s", m.Name)
 		}
 	}
 	return nil
@@ -257,7 +257,7 @@ func checkTokenPurpose(t *mutation.TokenRecord, req cluster.EnrolRequest) error 
 // "@" or "/" could make the address refer to another node.
 func checkNodeID(s string) error {
 	if id, err := uuid.Parse(s); err != nil || id.String() != s {
-		return store.Errorf(store.CodeInvalid, "invalid node id %q: must be a UUID", s)
+		return store.Errorf(store.CodeInvalid, "invalid node ID %q: must be a UUID", s)
 	}
 	return nil
 }

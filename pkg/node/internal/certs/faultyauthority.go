@@ -51,7 +51,7 @@ func checkCAAt(certPEM string, now time.Time) *invalidCA {
 }
 
 // authorityAdvice is the hint for a CA that is outside its validity period.
-const authorityAdvice = "check the clock; if it is correct: cpctl cluster rotate-ca; if the cluster has no leader: cpctl recover plan --help"
+const authorityAdvice = "check this node's clock; if it is correct, replace the CA: cpctl cluster rotate-ca; if the cluster has no leader, see: cpctl recover plan --help"
 
 // invalidCA returns the reason why the active CA is invalid, or nil.
 func (h *Holder) invalidCA() *invalidCA {

@@ -178,7 +178,7 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 			more = " and others"
 		}
 		return store.Errorf(store.CodeRefused, "certificates from the previous CA are still in use: %s%s", strings.Join(left, ", "), more).
-			WithHint("nodes renew immediately, and users after two thirds of the certificate's lifetime; revoke unneeded certificates\n(cpctl cert list), or pass --force, which requires their holders to log in again")
+			WithHint("nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\nrevoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again")
 	}
 
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})

@@ -57,7 +57,7 @@ func (h *Holder) SignOwn() error {
 
 	problem := "this node's certificate had expired"
 	if !expired {
-		problem = "this node's certificate was not yet valid because the signer's clock was ahead"
+		problem = "this node's certificate was not yet valid because the clock of the node that issued it was ahead"
 	}
 	h.Log.Warn(problem+"; using a temporary certificate until the leader issues a new one", "good_from", c.Begins, "expired", c.Ends)
 	return nil

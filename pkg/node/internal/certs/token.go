@@ -49,7 +49,7 @@ func (i *Issuer) RevokeToken(ctx context.Context, id string, by access.Actor) (*
 		return nil, err
 	}
 	if !pki.TokenID(id) {
-		return nil, store.Errorf(store.CodeInvalid, "invalid token id %q", id).WithHint("see: cpctl token list")
+		return nil, store.Errorf(store.CodeInvalid, "invalid token ID %q", id).WithHint("see: cpctl token list")
 	}
 	return i.changeToken(ctx, id, by, mutation.SysTokenRevoke, mutation.TokenRevoke{ID: id})
 }
@@ -75,7 +75,7 @@ func (i *Issuer) changeToken(ctx context.Context, id string, by access.Actor, ki
 func checkToken(req cluster.TokenRequest) error {
 	hash, err := hex.DecodeString(req.Hash)
 	if !pki.TokenID(req.ID) || err != nil || len(hash) != 32 || hex.EncodeToString(hash) != req.Hash {
-		return store.Errorf(store.CodeInvalid, "a token's id must have 16 hex digits, and its hash 64")
+		return store.Errorf(store.CodeInvalid, "a token's ID must have 16 hex digits, and its hash must have 64 hex digits")
 	}
 
 	most := maxTokenLife

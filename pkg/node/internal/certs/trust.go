@@ -24,7 +24,7 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 	later := f.Generation > c.ID.Generation
 	otherRecovery := f.Generation == c.ID.Generation && f.Recovery != c.ID.Recovery
 	if later || otherRecovery {
-		return store.Errorf(store.CodeIntegrity, "%s (generation %d) and %s (generation %d) come from different data directories: their generations or recoveries differ",
+		return store.Errorf(store.CodeIntegrity, "%s (generation %d) and %s (generation %d) come from different data directories: they do not belong to the same disaster recovery of the cluster",
 			h.Dir.File("raft"), f.Generation, h.Dir.File("tls", "node.crt"), c.ID.Generation)
 	}
 	return nil

@@ -92,7 +92,7 @@ func (c *check) checkState(ctx context.Context) {
 		return
 	}
 
-	problem := fmt.Sprintf("state differs from the majority, detected at index %d (digest %.12s, majority %.12s)", d.Index, d.Digest, d.Right)
+	problem := fmt.Sprintf("this node's state differs from the majority, detected at index %d (digest %.12s, majority %.12s)", d.Index, d.Digest, d.Right)
 	if c.repair {
 		err := c.Drift.Repair(ctx)
 		if err == nil {
@@ -109,7 +109,7 @@ func (c *check) checkState(ctx context.Context) {
 // checkPublished compares the files in data/ with the state.
 func (c *check) checkPublished(img *store.Image) {
 	if c.Drift.Drift() != nil {
-		c.result.Unchecked = "its published files are withdrawn until its state is repaired"
+		c.result.Unchecked = "this node's published files are marked as unusable until its state is repaired"
 		return
 	}
 

@@ -24,7 +24,7 @@ func PublishedKeySet(dir, tenant string) (*cluster.KeySet, error) {
 		return nil, store.Errorf(store.CodeUnavailable, "%v", err)
 	}
 	if !json.Valid(b) {
-		return nil, store.Errorf(store.CodeIntegrity, "the file jwks.json of %q is damaged", tenant).WithHint("repair it with: cpctl cluster check --repair")
+		return nil, store.Errorf(store.CodeIntegrity, "the file jwks.json of tenant %q is damaged", tenant).WithHint("repair it with: cpctl cluster check --repair")
 	}
 	return &cluster.KeySet{JWKS: b}, nil
 }

@@ -97,7 +97,7 @@ func (w *Watcher) saveMark() {
 		return
 	}
 	if err := w.options.Dir.SaveRecord(File, d); err != nil {
-		w.options.Log.Error("failed to write the drift marker; after a restart the drift would have to be detected again", "error", err)
+		w.options.Log.Error("failed to record on disk that this node's state differs from the majority; after a restart, the difference must be detected again", "error", err)
 		return
 	}
 	w.saved = d

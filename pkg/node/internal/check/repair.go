@@ -133,7 +133,7 @@ func (w *Watcher) repairOnce(ctx context.Context) error {
 	applied, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := w.stores.State.Wait(applied, img.Index); err != nil {
-		return store.Errorf(store.CodeUnavailable, "this node has not caught up with the fetched state at index %d: %v", img.Index, err)
+		return store.Errorf(store.CodeUnavailable, "this node has not caught up with the state that it fetched from another node at index %d: %v", img.Index, err)
 	}
 
 	// 3. Replace the drifted state.
@@ -199,7 +199,7 @@ func (w *Watcher) fetchState(ctx context.Context, minIndex uint64) (*store.Image
 		failures = append(failures, fmt.Errorf("node %q: %w", m.Name, err))
 	}
 
-	return nil, "", store.Errorf(store.CodeUnavailable, "no voter sent a state that a majority confirmed: %v", errors.Join(failures...))
+	return nil, "", store.Errorf(store.CodeUnavailable, "cannot fetch a copy of the state that a majority of the voters agrees with: %v", errors.Join(failures...))
 }
 
 // fetchFrom asks one voter for its state.
@@ -233,7 +233,7 @@ func (w *Watcher) receiveState(ctx context.Context, minIndex uint64, head snapsh
 	}
 
 	if 2*same <= voters {
-		return nil, store.Errorf(store.CodeUnavailable, "only %d of %d voters confirmed its state at index %d; a majority is required", same, voters, head.Index)
+		return nil, store.Errorf(store.CodeUnavailable, "only %d of %d voters confirmed the fetched state at index %d; a majority is required", same, voters, head.Index)
 	}
 
 	// 3. Read the archive.

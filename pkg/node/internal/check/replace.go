@@ -116,7 +116,7 @@ func (r *Replacement) Replace() error {
 		return err
 	}
 	if err := snapshots.KeepOnly(r.sink.ID()); err != nil {
-		return fmt.Errorf("remove the snapshots of the wrong state: %w", err)
+		return fmt.Errorf("remove the snapshots that contain this node's diverged state: %w", err)
 	}
 	if err := stores.Log.BeginBehindSnapshot(); err != nil {
 		return err

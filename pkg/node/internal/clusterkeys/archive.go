@@ -11,9 +11,9 @@ import (
 )
 
 // waysWithoutTheKey is the hint for an archive whose signing keys this cluster cannot decrypt.
-const waysWithoutTheKey = "with a copy of that cluster.key, restore into a new cluster:\n" +
+const waysWithoutTheKey = "if you have a copy of that cluster.key, restore into a new cluster:\n" +
 	"  cpctl restore FILE --offline --data-dir EMPTY-DIR --cluster-key-file COPY\n" +
-	"without it, restore the tenants, clients and scopes here, and keep this cluster's signing keys:\n" +
+	"otherwise, restore only the tenants, clients and scopes into this cluster, and keep this cluster's signing keys:\n" +
 	"  cpctl restore FILE " + errtext.WithoutKeysFlag
 
 // CheckArchive returns an error unless a current cluster key can decrypt the signing keys and
@@ -58,7 +58,7 @@ func (k *Keys) explainForeign(live *store.Image, keyID string) error {
 	for _, past := range records.Rollover(live).Past {
 		if past.ID == keyID {
 			return store.Errorf(store.CodeIntegrity, "the archive is encrypted with cluster key %s, which this cluster retired at %s; the current key is %s", keyID, past.At, k.Ring().IDs()).
-				WithHint("the old cluster.key with id %s is required; nothing was changed\n%s", keyID, waysWithoutTheKey)
+				WithHint("the old cluster.key with ID %s is required; nothing was changed\n%s", keyID, waysWithoutTheKey)
 		}
 	}
 

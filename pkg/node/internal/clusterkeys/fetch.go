@@ -52,7 +52,7 @@ func (k *Keys) warnLocked(want mutation.KeyName, seals bool) {
 
 	k.warned = time.Now()
 	if !seals {
-		k.log.Warn("no member provides the second cluster key of the rotation", "wanted", want.ID)
+		k.log.Warn("this node lacks one of the two cluster keys in the current key rotation, and no member can provide it", "wanted", want.ID)
 		return
 	}
 	k.log.Error("this node lacks the active cluster key and no member provides it: the node cannot lead or be promoted until it has the key",

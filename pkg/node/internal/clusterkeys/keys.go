@@ -140,7 +140,7 @@ func (k *Keys) Check(img *store.Image) error {
 	if len(want) == 0 || slices.ContainsFunc(k.Ring().Checks(), func(check string) bool { return knows(img, check) }) {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its id is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
+	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its key ID is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
 }
 
 // knows reports whether check identifies a current or former cluster key.

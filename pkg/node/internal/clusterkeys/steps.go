@@ -109,7 +109,7 @@ func (c *Call) findOrReplace(ctx context.Context, img *store.Image, state *mutat
 		return nil
 	}
 
-	k.log.Warn("no node has the cluster key that an earlier leader generated; generating another", "key", state.Next.ID)
+	k.log.Warn("no node has the new cluster key that an earlier leader generated; generating a replacement key", "key", state.Next.ID)
 	return c.Begin(ctx, img, state.Roll, state.Next.ID)
 }
 

@@ -253,10 +253,10 @@ func (c *Clock) Look() {
 	off := c.Skew()
 	switch before := c.off.Swap(off != 0); {
 	case off != 0 && !before:
-		c.options.Log.Error("clock_skew: this node's clock differs from the median of the voters; correct it and check that time synchronization is running",
+		c.options.Log.Error("clock_skew: this node's clock differs from the median of the voters' clocks; correct it and check that time synchronization is running",
 			"off", signed(off), "allowed", MaxSkew, "leads", c.options.Leads())
 	case off == 0 && before:
-		c.options.Log.Info("this node's clock agrees with the median of the voters again")
+		c.options.Log.Info("this node's clock agrees with the median of the voters' clocks again")
 	}
 }
 
@@ -268,7 +268,7 @@ func (c *Clock) LookAhead(state store.Time) {
 		c.options.Log.Error("time_ahead: the cluster time is in the future because a clock was wrong; once all clocks are correct, reset it with: cpctl cluster check --repair",
 			"ahead", ahead.Round(time.Second), "time", state)
 	case ahead == 0 && before:
-		c.options.Log.Info("the cluster time is no longer ahead of the clocks")
+		c.options.Log.Info("the cluster time is no longer ahead of the nodes' clocks")
 	}
 }
 

@@ -17,7 +17,7 @@ func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Ke
 		return store.Errorf(store.CodeInvalid, "the request has no key")
 	}
 	if slices.ContainsFunc(ks.All(), func(k *store.Key) bool { return k.KID == imported.KID }) {
-		return store.Errorf(store.CodeExists, "the keyset of %q has already used kid %q: a kid cannot be reused", ks.Tenant, imported.KID)
+		return store.Errorf(store.CodeExists, "the keyset of tenant %q has already used kid %q: a kid cannot be reused", ks.Tenant, imported.KID)
 	}
 	public, thumbprint, err := pki.CheckImportedKey(imported)
 	if err != nil {
@@ -26,7 +26,7 @@ func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Ke
 
 	chain := chainOf(public, imported.X5C)
 	if left := len(imported.X5C) - len(chain); left > 0 {
-		c.note = fmt.Sprintf("%d of %d certificates in the file do not belong to the chain of key %s and were left out", left, len(imported.X5C), imported.KID)
+		c.note = fmt.Sprintf("%d of %d certificates in the file do not belong to the chain of key %s and were ignored", left, len(imported.X5C), imported.KID)
 	}
 
 	k := store.Key{

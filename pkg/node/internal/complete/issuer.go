@@ -73,7 +73,7 @@ func (i Issuers) Check(img *store.Image) error {
 			errs = append(errs, store.Field{
 				Object:  store.Ref{Kind: "tenant", Tenant: slug}.String(),
 				Path:    "issuer",
-				Message: fmt.Sprintf("%s is served at the same URLs as %s, the issuer of tenant %q", issuer, theirs, other),
+				Message: fmt.Sprintf("%s would be served at the same URLs as %s, which is already the issuer of tenant %q", issuer, theirs, other),
 			})
 		}
 	}

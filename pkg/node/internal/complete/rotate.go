@@ -16,7 +16,7 @@ import (
 func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
 	if r.Request.Safe && r.Request.Alg == "" && justGenerated(ks, now) {
 		c.effectiveAt = now
-		c.note = "the cluster has just generated the first keys"
+		c.note = "no rotation is needed: the cluster has just generated the first signing keys"
 		return nil
 	}
 

@@ -152,11 +152,11 @@ func tooFull(full []Voter, u Use) *store.Error {
 	}
 	switch u {
 	case Changes:
-		return e.WithHint("free some disk space there; reads, deletions and revocations still work")
+		return e.WithHint("free some disk space in the listed directories; reads, deletions and revocations still work")
 	case Relief:
-		return e.WithHint("free some disk space there, or remove the node with: cpctl cluster remove %s", full[0].Name)
+		return e.WithHint("free some disk space on that node, or remove the node with: cpctl cluster remove %s", full[0].Name)
 	}
-	return e.WithHint("free some disk space there")
+	return e.WithHint("free some disk space in the listed directories")
 }
 
 // Mebibytes formats a byte count in MiB.

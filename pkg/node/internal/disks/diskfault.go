@@ -12,7 +12,7 @@ import (
 )
 
 // ErrLog is wrapped by errors that leave the log unwritable.
-var ErrLog = errors.New("the log cannot be written")
+var ErrLog = errors.New("the Raft log cannot be written")
 
 // Explain wraps err, which occurred in dir, in a class such as [ErrLog] and adds a hint for the
 // operator. A [*store.Error], such as one for corruption, keeps its own code and hint.
@@ -59,7 +59,7 @@ func ExplainDir(err error, path string) error {
 		return Explain(ErrLog, err, log)
 	}
 	return store.Errorf(store.CodeInternal, "the data directory %s cannot be written: %v", path, err).
-		WithHint("the node needs it for its socket and files; check the kernel log for why it is read-only, make it writable, then restart the node")
+		WithHint("the node keeps its socket and files in this directory; check the kernel log to see why the directory is read-only, make it writable, then restart the node")
 }
 
 // ExplainGroup adds a hint to an error from changing the group of the published files. Only root

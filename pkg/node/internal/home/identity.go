@@ -48,7 +48,7 @@ func (d *Dir) Load() (*Identity, error) {
 		return nil, err
 	}
 	if id.FormatVersion != store.FormatVersion {
-		return nil, store.Errorf(store.CodeNewer, "%s has format version %q; this build reads %s", d.File("node.json"), id.FormatVersion, store.FormatVersion)
+		return nil, store.Errorf(store.CodeNewer, "%s has format version %q; this version of cpctl supports %s", d.File("node.json"), id.FormatVersion, store.FormatVersion)
 	}
 	return &id, nil
 }

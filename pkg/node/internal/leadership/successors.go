@@ -91,7 +91,7 @@ func (h *Handover) unfit(m cluster.Member, p cluster.Progress, answers bool, com
 	case unwilling != "":
 		return unwilling
 	case p.Applied+MaxMissing < commit:
-		return fmt.Sprintf("is too far behind: it has applied entry %d of %d, and the maximum lag is %d", p.Applied, commit, MaxMissing)
+		return fmt.Sprintf("is too far behind: it has applied log entry %d of %d, and may lag by at most %d entries", p.Applied, commit, MaxMissing)
 	}
 
 	return ""

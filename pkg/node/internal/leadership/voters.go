@@ -145,7 +145,7 @@ func AskFollower(t raft.Transport, self raft.ServerID, s raft.Server, term uint6
 		var resp raft.AppendEntriesResponse
 		err := t.AppendEntries(s.ID, s.Address, &req, &resp)
 		if err == nil && (!resp.Success || resp.Term != term) {
-			err = fmt.Errorf("%w: %d instead of %d", errLaterTerm, resp.Term, term)
+			err = fmt.Errorf("%w: its term is %d, but this node's term is %d", errLaterTerm, resp.Term, term)
 		}
 		answered <- err
 	}()

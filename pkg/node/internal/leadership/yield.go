@@ -35,7 +35,7 @@ func (h *Handover) Yield(backoff *Backoff) {
 			continue
 		}
 
-		h.Log.Warn("this node is unfit to lead; transferring leadership", "to", to.Name, "reason", reason)
+		h.Log.Warn("this node cannot remain the leader; transferring leadership", "to", to.Name, "reason", reason)
 		err := h.HandTo(to.Member)
 		if err == nil {
 			if reason == ClockSkew {

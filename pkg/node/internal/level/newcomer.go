@@ -15,6 +15,6 @@ func CheckNewcomer(img *store.Image, name string, known uint32, version string) 
 	if known >= level {
 		return nil
 	}
-	return store.Errorf(store.CodeRefused, "node %q runs a version of cpctl that supports levels up to %d, but this cluster is at level %d", name, known, level).
+	return store.Errorf(store.CodeRefused, "node %q runs a version of cpctl that supports cluster levels up to %d, but this cluster is at level %d", name, known, level).
 		WithHint("install the leader's version (%s) or later and restart the node; its credentials for joining are still valid", version)
 }

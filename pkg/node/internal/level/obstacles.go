@@ -60,10 +60,10 @@ func (o obstacles) refusal(to uint32, because string) *store.Error {
 	}
 	if len(o.silent) > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s: not responding", names(o.silent)))
-		steps = append(steps, fmt.Sprintf("bring %s back or remove it from the cluster", names(o.silent)))
+		steps = append(steps, fmt.Sprintf("restart or remove %s", names(o.silent)))
 	}
 
-	return store.Errorf(store.CodeRefused, "%s needs level %d of the cluster, but not all nodes are ready for it (%s)", because, to, strings.Join(reasons, "; ")).
+	return store.Errorf(store.CodeRefused, "%s requires cluster level %d, but not all nodes are ready for that level (%s)", because, to, strings.Join(reasons, "; ")).
 		WithHint("%s, then try again; nothing was changed", strings.Join(steps, ", "))
 }
 

@@ -117,7 +117,7 @@ func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 		return err
 	}
 
-	r.Log.Info("raised the cluster level; versions that do not support it can no longer be members", "from", from, "to", to, "because", because)
+	r.Log.Info("raised the cluster level; nodes whose version of cpctl does not support the new level can no longer be members", "from", from, "to", to, "because", because)
 	r.Record(audit.Event{Actor: core.System, Type: string(mutation.SysLevel), Target: "cluster", Index: index, Revision: r.Node.Image().Revision(), Result: audit.OK})
 	return nil
 }

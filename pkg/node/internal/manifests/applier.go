@@ -147,7 +147,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 			return answer, err
 		}
 	}
-	return nil, store.Errorf(store.CodeConflict, "objects were modified %d times while the manifests were being applied", maxPlans).
+	return nil, store.Errorf(store.CodeConflict, "other requests modified the objects %d times while the manifests were being applied", maxPlans).
 		WithHint("this request changed nothing; try again")
 }
 
@@ -196,7 +196,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	answer.SetInherited(slices.Sorted(maps.Keys(r.replaced)))
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
 		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the diff has changed since it was shown; nothing was changed").
-			WithHint("review it again with cpctl diff, and create a new plan if you used one"))
+			WithHint("review the changes again with cpctl diff, and create a new plan if you used one"))
 	}
 	if len(p.Objects) == 0 {
 		return answer, false, nil

@@ -12,7 +12,7 @@ import (
 
 // errTenantReplaced reports that a plan's tenant was deleted or replaced after the plan was made.
 // The applier cannot detect that: it compares only the documents that the change writes.
-var errTenantReplaced = propose.NotProposed("a tenant has just been replaced")
+var errTenantReplaced = propose.NotProposed("a tenant was deleted and re-created while the request was in progress")
 
 // tenantUIDs maps the slugs of a plan's documents to the uids that they had when it was made.
 type tenantUIDs map[string]string

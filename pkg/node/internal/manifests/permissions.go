@@ -17,7 +17,7 @@ func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants
 	action := access.Write
 	switch {
 	case archived != mode.restores():
-		return store.Errorf(store.CodeInvalid, "a restore accepts only archived objects, and an apply only manifests")
+		return store.Errorf(store.CodeInvalid, "wrong kind of input: a restore request must contain objects from an archive, and an apply request must contain manifests")
 	case archived: // archived documents set every field, including server-managed ones
 		return a.Node.Authorize(by, access.Restore, "")
 	case !secrets && !needsWriteAccess(mode, by):

@@ -98,9 +98,9 @@ func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {
 	}
 
 	refusal := store.Errorf(store.CodeRefused, "node %q is running at both %s and %s: one uses a copy of the other's data directory", nameOf(member), member.Address, node.Address).
-		WithHint("stop one of them permanently and empty its data directory; the cluster keeps using the node at %s", member.Address)
+		WithHint("stop one of the two processes permanently and empty its data directory; the cluster keeps using the node at %s", member.Address)
 	if m.copied.Changed(refusal) {
-		m.Log.Warn("a member is running twice; keeping its old address", "name", nameOf(member), "at", member.Address, "and_at", node.Address, "hint", refusal.Hint)
+		m.Log.Warn("two processes are running as the same member; keeping the member's old address", "name", nameOf(member), "at", member.Address, "and_at", node.Address, "hint", refusal.Hint)
 	}
 	return refusal
 }

@@ -98,13 +98,13 @@ func (m *Members) RemoveLost(over <-chan struct{}) {
 
 		err := m.RemoveOneLost(a, all, index, member)
 		if err == nil {
-			m.Log.Warn("removed a lost member", "name", member.Name, "lost", lost.Round(time.Second))
+			m.Log.Warn("automatically removed an unreachable member", "name", member.Name, "lost", lost.Round(time.Second))
 			m.Record(audit.Event{Actor: core.System, Type: "member.remove", Target: "node/" + nameOf(member), Result: audit.OK,
 				Message: fmt.Sprintf("lost for %s", lost.Round(time.Second))})
 			return // index is stale after a configuration change
 		}
 		if m.unremoved.Changed(err) {
-			m.Log.Warn("cannot remove a lost member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
+			m.Log.Warn("cannot automatically remove an unreachable member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, in
 		return store.Errorf(store.CodeRefused, "node %q is responding again", nameOf(member))
 	}
 	if member.Voter && (!q.holds() || len(q.answering) < a.MinVoters) {
-		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d to respond", q, a.MinVoters)
+		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d responding voters", q, a.MinVoters)
 	}
 
 	_, current, err := m.Raft.Configuration()

@@ -65,7 +65,7 @@ func (m *Membership) handleDismissal(by cluster.Member, err error) {
 	if other := m.answeredBy(by, since); other != "" {
 		if m.dismissals.contradicted.Changed(err) {
 			m.Log.Error("members disagree on whether this node was removed; continuing to run", "says", nameOf(by), "does_not", other, "error", err,
-				"hint", "compare the output of cpctl cluster members on both; to find the member that has diverged: cpctl cluster check")
+				"hint", "compare the output of cpctl cluster members on both members; to find the member that has diverged: cpctl cluster check")
 		}
 		return
 	}

@@ -101,7 +101,7 @@ func (m *Members) FinishRemovals() {
 	for _, leaving := range records.Leaving(m.Node.Image()).Nodes {
 		_, err := m.finishLocked(ctx, leaving)
 		if err != nil && !errors.Is(err, core.ErrNotLeader) && m.unfinished.Changed(err) {
-			m.Log.Warn("a committed removal is not finished yet", "name", leaving.Name, "error", err)
+			m.Log.Warn("the removal of a member was committed but is not finished yet", "name", leaving.Name, "error", err)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func (m *Membership) Join(ctx context.Context) {
 
 		reason := firstHint(err)
 		if ctx.Err() == nil && logged.Changed(reason) {
-			m.Log.Warn("not admitted yet", "error", err, "reason", reason, "advertise", m.Identity.Advertise)
+			m.Log.Warn("this node has not been admitted to the cluster yet", "error", err, "reason", reason, "advertise", m.Identity.Advertise)
 		}
 
 		select {

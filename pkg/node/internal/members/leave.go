@@ -14,7 +14,7 @@ import (
 var ErrLeft = errors.New("this node has left the cluster")
 
 // Depart stops this node after the cluster has committed its departure. by is the requesting actor.
-func (m *Membership) Depart(by string) { m.end(fmt.Errorf("%w: as %s asked", ErrLeft, by)) }
+func (m *Membership) Depart(by string) { m.end(fmt.Errorf("%w: requested by %s", ErrLeft, by)) }
 
 // HoldDeparture delays the shutdown of a leaving node until release is called, so that the
 // requester can receive its response.

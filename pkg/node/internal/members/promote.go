@@ -96,7 +96,7 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 	}
 
 	if well := m.KeptUpFor(over, member.ID); well < m.SteadyFor {
-		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it has been caught up for only %s of the required %s", well.Round(100*time.Millisecond), m.SteadyFor)}
+		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it caught up with the leader only %s ago and must keep up for %s", well.Round(100*time.Millisecond), m.SteadyFor)}
 	}
 	return nil
 }
@@ -106,7 +106,7 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 func missingKey(img *store.Image, p cluster.Progress) string {
 	keys := records.ClusterKeys(img)
 	if len(keys) == 0 {
-		return "the cluster has no key yet"
+		return "the cluster key has not been created yet"
 	}
 	if records.Rollover(img).Phase != mutation.RollBegun {
 		keys = keys[:1]

@@ -55,7 +55,7 @@ func (m *Members) removeLocked(ctx context.Context, req cluster.RemoveRequest, b
 	// 1. Finish earlier removals.
 	for _, leaving := range records.Leaving(m.Node.Image()).Nodes {
 		if _, err := m.finishLocked(ctx, leaving); err != nil {
-			m.Log.Warn("a committed removal is not finished yet", "name", leaving.Name, "error", err)
+			m.Log.Warn("the removal of a member was committed but is not finished yet", "name", leaving.Name, "error", err)
 		}
 	}
 
@@ -203,7 +203,7 @@ func notFinished(member cluster.Member, err error) error {
 
 	out := store.Errorf(store.CodeUnknown, "%s node %q will be removed, but the removal is not finished yet: %s",
 		errtext.OutcomeDecided, nameOf(member), strings.TrimPrefix(err.Error(), propose.NothingChanged)).
-		WithHint("the leader will finish it; see: cpctl cluster status")
+		WithHint("the leader will finish the removal; see: cpctl cluster status")
 	var typed *store.Error
 	switch {
 	case !errors.As(err, &typed):
@@ -224,8 +224,8 @@ func (m *Members) answerRepeatedLocked(ctx context.Context, req cluster.RemoveRe
 	}
 
 	// 1. The ID may belong to a different request, or to a rejected one.
-	reused := store.Errorf(store.CodeRequestReused, "request id %s was already used for another change (%s)", req.RequestID, known.Op).
-		WithHint("nothing was changed; use a new request id")
+	reused := store.Errorf(store.CodeRequestReused, "request ID %s was already used for another change (%s)", req.RequestID, known.Op).
+		WithHint("nothing was changed; use a new request ID")
 	if known.Op != string(mutation.SysLeave) {
 		return nil, reused
 	}

@@ -148,7 +148,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 			return err
 		}
 		if p.options.Level != nil && c.Level > p.options.Level() {
-			return store.Errorf(store.CodeInternal, "the command requires level %d, but the cluster is at level %d", c.Level, p.options.Level())
+			return store.Errorf(store.CodeInternal, "the command requires cluster level %d, but the cluster is at level %d", c.Level, p.options.Level())
 		}
 		pr.time = c.Time
 		if c.ID == "" { // without a request record, c.Time may be earlier: see complete.Real

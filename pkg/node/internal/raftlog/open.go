@@ -234,7 +234,7 @@ func (s *Store) tailPath() string { return filepath.Join(filepath.Dir(s.path), "
 func (s *Store) checkEnd(noted tailRecord, first, last uint64) error {
 	switch {
 	case noted.Last > last:
-		return damageError(s.path, "log ends at entry %d, but entry %d was written", last, noted.Last)
+		return damageError(s.path, "log ends at entry %d, but this node had written entries up to %d", last, noted.Last)
 	case noted.Last >= max(first, 1):
 		at, err := s.tailAt(noted.Last)
 		if err == nil && at != noted {

@@ -250,7 +250,7 @@ func (p *pageFile) read(id uint64) ([]byte, error) {
 	pages := int64(len(b)) / p.page
 	used, err := checkPacked(b)
 	if err == nil && (used+p.page-1)/p.page != pages {
-		err = fmt.Errorf("%d bytes of content do not match its length of %d pages", used, pages)
+		err = fmt.Errorf("its content size (%d bytes) does not match its length (%d pages)", used, pages)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("page %d is damaged: %w", id, err)
@@ -369,7 +369,7 @@ func (p *pageFile) entry(key, value []byte) error {
 	case p.last == 0:
 		p.first = index
 	case index != p.last+1:
-		return fmt.Errorf("entry %d follows entry %d", index, p.last)
+		return fmt.Errorf("expected log entry %d, found entry %d", p.last+1, index)
 	}
 
 	p.last = index

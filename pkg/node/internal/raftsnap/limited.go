@@ -17,7 +17,7 @@ type Limited struct {
 	MayOpen func() error // returns an error if no snapshot may be read now; may be nil
 }
 
-var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the log: %w", unix.ENOSPC)
+var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 
 // Create implements raft.SnapshotStore. It fails when there is no room.
 func (s *Limited) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {

@@ -25,7 +25,7 @@ func (s *Store) Load(m *raft.SnapshotMeta, clusterID string) (*snapshot.Contents
 
 	c, err := snapshot.Read(archive, snapshot.Limits{})
 	if err == nil && (c.Manifest.Index != m.Index || c.Manifest.ClusterID != clusterID) {
-		err = fmt.Errorf("snapshot has unexpected index %d or cluster ID %s", c.Manifest.Index, c.Manifest.ClusterID)
+		err = fmt.Errorf("the snapshot's index (%d) or cluster ID (%s) is not the expected one", c.Manifest.Index, c.Manifest.ClusterID)
 	}
 	return c, err
 }

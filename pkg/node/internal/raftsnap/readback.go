@@ -44,7 +44,7 @@ func (b *ReadBack) Check(m *raft.SnapshotMeta, archive io.Reader) error {
 
 	_, err := snapshot.Read(&sharedReader{archive, img}, snapshot.Limits{})
 	if err != nil {
-		err = fmt.Errorf("cannot read the snapshot back: %w", err)
+		err = fmt.Errorf("cannot read the snapshot that was just written: %w", err)
 	}
 	b.note(err)
 	return err
@@ -65,7 +65,7 @@ func (b *ReadBack) note(err error) {
 	defer b.mu.Unlock()
 	if err == nil {
 		if b.failed != nil {
-			b.Log.Info("snapshots can be read back again")
+			b.Log.Info("new snapshots pass verification again")
 		}
 		b.failed, b.pause = nil, 0
 		return
@@ -74,7 +74,7 @@ func (b *ReadBack) note(err error) {
 	b.pause = min(max(2*b.pause, firstPause), maxPause)
 	b.next = time.Now().Add(b.pause)
 	b.failed = err
-	b.Log.Error("discarded a new snapshot that cannot be read back, so the log keeps growing: check this machine's disk and memory, "+
+	b.Log.Error("discarded a new snapshot that could not be read after it was written, so the Raft log keeps growing: check this machine's disk and memory, "+
 		"run cpctl snapshot save on another node, and upgrade cpctl if a newer version is available", "error", err, "again", b.pause)
 }
 

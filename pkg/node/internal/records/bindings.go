@@ -72,7 +72,7 @@ func (b Bindings) Revoke(command *mutation.Command) error {
 	}
 
 	if level, because := b.Level(); level > command.Level { // they were created during the restore
-		return store.Errorf(store.CodeRefused, "%s needs level %d; nothing was changed", because, level).WithHint("try again")
+		return store.Errorf(store.CodeRefused, "%s requires cluster level %d; nothing was changed", because, level).WithHint("try again")
 	}
 	changes, err := b.Revocations(command.Actor)
 	command.Mutations = append(command.Mutations, changes...)

@@ -78,7 +78,7 @@ func (o *Offline) CheckKeys() error {
 	return records.CheckSealed(o.Archive.Image, ring, func(keyID string) error {
 		if o.Keys == nil {
 			return store.Errorf(store.CodeInvalid, "the signing keys in the archive are encrypted with cluster key %s", keyID).
-				WithHint("pass a copy of the cluster.key that has this key: --cluster-key-file FILE")
+				WithHint("pass a copy of the cluster.key file that contains this key: --cluster-key-file FILE")
 		}
 		if !slices.ContainsFunc(ring.Keys(), func(k pki.ClusterKey) bool { return k.ID() == keyID }) {
 			return store.Errorf(store.CodeIntegrity, "the signing keys in the archive are encrypted with cluster key %s, but the key file has %s", keyID, ring.IDs()).

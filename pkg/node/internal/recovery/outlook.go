@@ -45,7 +45,7 @@ func Judge(all []*Survivor) (*Outlook, error) {
 	for _, s := range all {
 		if s.Begun != 0 {
 			o.Best = s
-			o.Why = fmt.Sprintf("its recovery as generation %d was interrupted and must be finished", s.Begun)
+			o.Why = fmt.Sprintf("a recovery from this directory (to generation %d) was interrupted and must be finished", s.Begun)
 			return o, nil
 		}
 	}
@@ -145,7 +145,7 @@ func (o *Outlook) reason() string {
 	case alone:
 		return "it is the only intact directory" + unusable
 	case sameEnd && len(o.Differ) > 0:
-		return "all intact directories end at the same entry " + end + ", but their states differ, so this one may be wrong" + unusable
+		return "all intact directories end at the same entry " + end + ", but their states differ, so the state in this directory may be wrong" + unusable
 	case sameEnd:
 		return "all intact directories end at the same entry " + end + unusable
 	case slices.ContainsFunc(o.All, func(s *Survivor) bool { return s.endsLater(best) }):

@@ -99,7 +99,7 @@ func (r *raftState) readCommitted(path, clusterID string) error {
 	case err != nil:
 		return err
 	case !whole:
-		r.addFault(store.Errorf(store.CodeIntegrity, "one of the two records of %s is damaged", path))
+		r.addFault(store.Errorf(store.CodeIntegrity, "one of the two records in %s is damaged", path))
 	case r.shown.ClusterID != clusterID:
 		r.addFault(store.Errorf(store.CodeIntegrity, "%s belongs to cluster %s", path, r.shown.ClusterID))
 	default:
@@ -225,7 +225,7 @@ func (r *raftState) checkCommitted(img *store.Image, logPath string) error {
 	if img.Term == r.shown.Term && img.StateDigest() == r.shown.Digest {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "replaying %s gives digest %.12s in term %d at entry %d, but this node had recorded %.12s in term %d",
+	return store.Errorf(store.CodeIntegrity, "replaying %s produces a different state than this node had recorded: got digest %.12s (term %d, entry %d), expected digest %.12s (term %d)",
 		logPath, img.StateDigest(), img.Term, img.Index, r.shown.Digest, r.shown.Term)
 }
 

@@ -12,7 +12,7 @@ func checkBegunOnce(all []*Survivor) error {
 		}
 		if first := begun[s.ClusterID]; first != nil {
 			return store.Errorf(store.CodeRefused, "recoveries of the same cluster were started in both %s (generation %d) and %s (generation %d)", first.Dir, first.Begun, s.Dir, s.Begun).
-				WithHint("only one can become the cluster: finish its recovery by passing only that --dir;\nnever start the other as it is: empty it and join it to the recovered cluster")
+				WithHint("only one directory can become the cluster: choose one, and finish its recovery by passing only that --dir;\ndo not start a node on the other directory until you have emptied it, then join that node to the recovered cluster")
 		}
 		begun[s.ClusterID] = s
 	}
@@ -42,11 +42,11 @@ func checkOneCluster(all []*Survivor) error {
 			if older.Generation > newer.Generation {
 				older, newer = newer, older
 			}
-			return store.Errorf(store.CodeInvalid, "%s belongs to generation %d of the cluster, but %s belongs to generation %d", older.Dir, older.Generation, newer.Dir, newer.Generation).
-				WithHint("%s was dropped when the cluster was recovered; omit it, and never start it again", older.Dir)
+			return store.Errorf(store.CodeInvalid, "%s (generation %d) predates a recovery of the cluster, but %s (generation %d) belongs to the recovered cluster", older.Dir, older.Generation, newer.Dir, newer.Generation).
+				WithHint("%s is not part of the recovered cluster; omit this directory, and never start a node on it again", older.Dir)
 		case s.Recovery != first.Recovery:
-			return store.Errorf(store.CodeInvalid, "%s and %s were recovered independently as generation %d", first.Dir, s.Dir, s.Generation).
-				WithHint("only one can be the cluster: keep one, then stop the other, empty it and join it to the first")
+			return store.Errorf(store.CodeInvalid, "%s and %s come from two separate recoveries of the same cluster (both are generation %d)", first.Dir, s.Dir, s.Generation).
+				WithHint("only one can remain the cluster: stop the other node, empty its data directory, and join it to the cluster that you keep")
 		}
 	}
 

@@ -201,7 +201,7 @@ func (s *Survivor) isOwnState(img *store.Image) bool {
 		return false
 	}
 	if f.Generation > s.Generation || (f.Generation == s.Generation && f.Recovery != s.Recovery) {
-		s.Faults = append(s.Faults, fmt.Sprintf("raft/ (generation %d) and node.json (generation %d) come from different generations or recoveries", f.Generation, s.Generation))
+		s.Faults = append(s.Faults, fmt.Sprintf("raft/ (generation %d) and node.json (generation %d) do not belong to the same disaster recovery of the cluster", f.Generation, s.Generation))
 		return false
 	}
 	return true
@@ -238,7 +238,7 @@ func (s *Survivor) checkCredentials() {
 		return
 	}
 	s.Nobody = s.relative(err)
-	s.Faults = append(s.Faults, s.Nobody+": restore it from a copy of this directory and start the node, or run a recovery to replace it")
+	s.Faults = append(s.Faults, s.Nobody+": restore the file from a backup of this directory and start the node, or run a recovery to replace the file")
 }
 
 func (s *Survivor) addFault(err error) { s.Faults = append(s.Faults, s.relative(err)) }

@@ -13,6 +13,6 @@ func (r *Restorer) DropAbandoned() {
 	if open == nil || !r.Turn.Idle() {
 		return
 	}
-	r.Log.Warn("dropping an abandoned stage", "actor", open.Actor, "since", open.Since.String())
+	r.Log.Warn("discarding the uploaded objects of an unfinished restore or apply", "actor", open.Actor, "since", open.Since.String())
 	staging.Abort(r.Node, core.System, open.ID)
 }

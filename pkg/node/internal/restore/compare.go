@@ -165,13 +165,13 @@ func (d *difference) level() (level uint32, because string) {
 		doc, err := store.DecodeDoc(change.Path, is.Bytes)
 		if err != nil {
 			level = max(level, complete.StoredLevel)
-			because = fmt.Sprintf("%s of the archive, which would fail validation in a request,", change.Path)
+			because = fmt.Sprintf("restoring %s, which fails current validation,", change.Path)
 			continue
 		}
 		needed, member := store.LevelOf(doc)
 		if needed > level {
 			level = needed
-			because = fmt.Sprintf("%s in %s of the archive", member, change.Path)
+			because = fmt.Sprintf("restoring %s, which uses %s,", change.Path, member)
 		}
 	}
 	return level, because

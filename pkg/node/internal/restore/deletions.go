@@ -62,7 +62,7 @@ func (d *Deletions) Save(img *store.Image, requestID string, slugs []string) (sa
 	if path == "" {
 		d.Log.Warn("failed to save an archive before deleting tenants", "tenant", slugs[0], "tenants", len(slugs), "error", err)
 		cause, _, _ := strings.Cut(shortCause(err).Error(), "\n") // the first of joined errors
-		return nil, fmt.Sprintf("node %q cannot write it: %s", d.Node(), cause)
+		return nil, fmt.Sprintf("node %q cannot write the archive: %s", d.Node(), cause)
 	}
 	if err != nil {
 		d.Log.Warn("failed to remove old archives of deleted tenants", "error", err)

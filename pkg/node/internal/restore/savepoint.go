@@ -126,7 +126,7 @@ func (k *Keeper) link(revision uint64, label, newLabel string) (path string, err
 }
 
 // errNoRoom aborts an archive that would use the space reserved for the log.
-var errNoRoom = errors.New("the remaining disk space is reserved for the log")
+var errNoRoom = errors.New("the remaining disk space is reserved for the Raft log")
 
 // shortCause replaces any disk-full error with plain ENOSPC.
 func shortCause(err error) error {

@@ -23,7 +23,7 @@ const maxAgeMargin = store.Duration(30 * time.Second)
 const tenantFile = "/tenant.json"
 
 // errMaxAgeUnrecorded holds back a command until the max-age that it lowers is recorded.
-var errMaxAgeUnrecorded = errors.New("the current jwks_max_age is not recorded")
+var errMaxAgeUnrecorded = errors.New("the current jwks_max_age must be recorded before it can be lowered")
 
 // ProposeRecordingMaxAge proposes a command with proposer. If the command lowers the jwks_max_age of
 // any tenant, it first commits the current value to [complete.CachedKeySets], where rotations find

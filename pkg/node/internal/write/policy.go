@@ -63,7 +63,7 @@ func (w *Writer) Policy(ctx context.Context, req cluster.PolicyRequest, by acces
 	// A retry must not revert what another admin has set since the first attempt.
 	if earlier := img.Request(req.RequestID); earlier != nil {
 		if earlier.Op != string(mutation.SysSettings) {
-			return nil, store.Errorf(store.CodeRequestReused, "request id %s was already used for another change (%s)", req.RequestID, earlier.Op)
+			return nil, store.Errorf(store.CodeRequestReused, "request ID %s was already used for another change (%s)", req.RequestID, earlier.Op)
 		}
 		answer.Changed, answer.Index = true, earlier.Index
 		return answer, nil

@@ -23,10 +23,10 @@ import (
 const maxCompletions = 32
 
 // errNothingLeft means that a rebuilt command has nothing to change.
-var errNothingLeft = store.Errorf(store.CodeInternal, "nothing to propose")
+var errNothingLeft = store.Errorf(store.CodeInternal, "the request no longer changes anything")
 
 // errHigherLevel means that a rebuilt command needs a higher level than the cluster has.
-var errHigherLevel = store.Errorf(store.CodeInternal, "a higher level is needed")
+var errHigherLevel = store.Errorf(store.CodeInternal, "the change requires a feature that the current cluster level does not support")
 
 // Options configure a [Writer].
 type Options struct {

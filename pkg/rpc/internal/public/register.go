@@ -56,7 +56,7 @@ func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Im
 	}
 
 	if by.token == "" && reg.usesClientCredentials() {
-		refuse(w, invalid("grant_types: client_credentials requires a registration token"))
+		refuse(w, invalid("grant_types: client_credentials requires a registrar token"))
 		return
 	}
 

@@ -75,7 +75,7 @@ func (c *Checks) Find(ctx context.Context, client string, secrets []store.Secret
 	}
 	if c.guesses.Full(client, time.Now()) {
 		return nil, store.Errorf(store.CodeUnavailable, "too many wrong secrets for %s: try again shortly", client).
-			WithHint("generated secrets are not rate limited: cpctl client secret rotate")
+			WithHint("secrets that cpctl generates are not rate limited; to generate one, run: cpctl client secret rotate")
 	}
 	for _, secret := range slow {
 		if secrethash.Verify(secret.Hash, []byte(text)) {

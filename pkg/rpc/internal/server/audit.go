@@ -83,7 +83,7 @@ func callMember[A, R any](ctx context.Context, s *Server, id string, within time
 		return r, "", nil
 	}
 
-	return r, "", store.Errorf(store.CodeNotFound, "member with id %q not found", id).WithHint("see: cpctl cluster members -o json")
+	return r, "", store.Errorf(store.CodeNotFound, "member with ID %q not found", id).WithHint("see: cpctl cluster members -o json")
 }
 
 // waitTime returns how long to wait for new lines.

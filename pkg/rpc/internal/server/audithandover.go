@@ -135,7 +135,7 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 	}
 	source, ok := s.member(args.Node)
 	if !ok || source.ID == s.node.ID() {
-		return none, store.Errorf(store.CodeNotFound, "no other member has the id %q", args.Node)
+		return none, store.Errorf(store.CodeNotFound, "ID %q does not belong to another member of this cluster", args.Node)
 	}
 
 	h := &handover{server: s, copies: copies, source: source, by: by.Actor}
@@ -238,7 +238,7 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 
 		if len(batch) > 0 {
 			if err := h.copies.AppendCopy(args.Node, name, batch); err != nil {
-				return stored, fmt.Errorf("node %q cannot store the copy: %w", h.server.node.Name(), err)
+				return stored, fmt.Errorf("node %q cannot store the copy of the audit log: %w", h.server.node.Name(), err)
 			}
 		}
 		stored, batch, size = page.Next, nil, 0
@@ -311,7 +311,7 @@ func (h *handover) complete(id string) error {
 	}
 	h.server.record.Record(audit.Event{Actor: h.by.String(), Serial: h.by.Serial, Source: h.by.Source,
 		Type: audit.TypeHandover, Target: "node/" + c.Name, Result: audit.OK,
-		Message: fmt.Sprintf("up to line %d, last hash %s, from node/%s", c.Last, c.Hash, h.source.Name)})
+		Message: fmt.Sprintf("up to record %d, last hash %s, from node/%s", c.Last, c.Hash, h.source.Name)})
 	return nil
 }
 

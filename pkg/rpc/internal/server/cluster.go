@@ -47,9 +47,9 @@ func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method string
 func (s *Server) noLeaderError() *store.Error {
 	name, since, disks := s.node.Name(), s.node.SinceContact(), s.describeFullDisks()
 	if since < 0 {
-		return store.Errorf(store.CodeUnavailable, "node %q %s and has had no contact with one since it started%s", name, errtext.NoLeader, disks)
+		return store.Errorf(store.CodeUnavailable, "node %q %s and has had no contact with a leader since it started%s", name, errtext.NoLeader, disks)
 	}
-	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with one was %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
+	return store.Errorf(store.CodeUnavailable, "node %q %s; its last contact with a leader was %s ago%s", name, errtext.NoLeader, since.Round(100*time.Millisecond), disks)
 }
 
 // recentReport is the maximum age of the progress reports that describeFullDisks uses. Without a

@@ -69,7 +69,7 @@ func autoremoveEvent(a *cluster.AutoremoveRequest) audit.Event {
 		return audit.Event{Type: "autoremove.set", Target: "cluster", Message: "off"}
 	}
 	return audit.Event{Type: "autoremove.set", Target: "cluster",
-		Message: fmt.Sprintf("after %s, while %d voters answer", a.Set.After, a.Set.MinVoters)}
+		Message: fmt.Sprintf("after %s, if at least %d voters respond", a.Set.After, a.Set.MinVoters)}
 }
 
 func enrolEvent(a *cluster.EnrolRequest) audit.Event {

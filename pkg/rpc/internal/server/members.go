@@ -18,7 +18,7 @@ import (
 func (s *Server) enrol(ctx context.Context, by Caller, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	if by.Source != access.Unix {
 		return nil, store.Errorf(store.CodeDenied, "%s is not using a node's Unix socket: adding a node over the network requires a join token", by).
-			WithHint("create one: cpctl token create --role node --name NAME --out FILE")
+			WithHint("create a join token: cpctl token create --role node --name NAME --out FILE")
 	}
 	args.Token, args.Secret = "", nil // tokens are accepted only over ProtocolEnrol
 	return onLeader(ctx, s, by, "Peer.Enrol", nodeHandler(Node.Enrol), args)

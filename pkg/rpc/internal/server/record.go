@@ -196,7 +196,7 @@ func (s *Server) recordRefusal(by access.Actor, eventType, target string, err er
 		Result: string(refused.Code), Message: messageOf(refused)}
 	e.TenantUID = s.eventTenantUID(&e)
 	if skipped > 0 {
-		e.Message = fmt.Sprintf("%d similar events omitted since the last line; %s", skipped, e.Message)
+		e.Message = fmt.Sprintf("%d similar events omitted since the previous audit record; %s", skipped, e.Message)
 	}
 	s.record.Record(e)
 }

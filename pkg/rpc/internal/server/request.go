@@ -43,8 +43,8 @@ func expiredRequestError(img *store.Image, id string) error {
 	counters := img.Counters()
 	horizon := max(counters.Horizon, counters.Time-store.RequestMemory-1)
 	if created := store.TimeOf(createdAt); ok && created <= horizon {
-		return store.Errorf(store.CodeRequestReused, "the outcome of request %s is unknown: it was created at %s, and the records of requests up to %s have expired", id, created, horizon).
-			WithHint("check the object; to make the change now, use a new request id")
+		return store.Errorf(store.CodeRequestReused, "the outcome of request %s is unknown: it was created at %s, and the records of requests created up to %s have expired", id, created, horizon).
+			WithHint("check the object; to make the change now, use a new request ID")
 	}
 	return nil
 }

@@ -99,8 +99,8 @@ func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) er
 	if s.hadSlug(ctx, img, by.Tenant, record.Revision) {
 		return nil
 	}
-	return store.Errorf(store.CodeRequestReused, "request id %s was already used for another change", id).
-		WithHint("nothing was changed; use a new request id")
+	return store.Errorf(store.CodeRequestReused, "request ID %s was already used for another change", id).
+		WithHint("nothing was changed; use a new request ID")
 }
 
 // hadSlug reports whether the tenant that has the slug in img also had it at the revision of a

@@ -41,9 +41,9 @@ func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 		gone += fmt.Sprintf(" and %d more", more)
 	}
 
-	lines = append(lines, output.Pair{"gone afterwards", gone})
+	lines = append(lines, output.Pair{"will be deleted", gone})
 	if r.Partial {
-		lines = append(lines, output.Pair{"not known", unknownEffect(r)})
+		lines = append(lines, output.Pair{"not reported", unknownEffect(r)})
 	}
 
 	return lines

@@ -287,7 +287,7 @@ func infoLines(e *cli.Env, i *snapshot.Info) []output.Pair {
 		lines = append(lines, output.Pair{"cluster", i.ClusterID}, output.Pair{"revision", i.Revision}, output.Pair{"level", i.Level},
 			output.Pair{"sha256", i.SHA256}, output.Pair{"digest", i.Digest}, output.Pair{"state digest", i.StateDigest})
 		for n, id := range i.SealKeyIDs {
-			lines = append(lines, output.Pair{map[bool]string{true: "sealed with"}[n == 0], id})
+			lines = append(lines, output.Pair{map[bool]string{true: "cluster keys"}[n == 0], id})
 		}
 		for n, slug := range i.Tenants {
 			lines = append(lines, output.Pair{map[bool]string{true: "tenants"}[n == 0], slug})

@@ -25,8 +25,8 @@ cannot be determined. With --node, the plan shows what would be lost by recoveri
 node instead.
 
 The command tries each member's last known address for up to two seconds, and lists the nodes
-that respond ("answers"). If any does, "recover run" refuses to recover the cluster. It also
-lists directories that end at the same log entry but have different states ("differ").
+that respond ("running"). If any does, "recover run" refuses to recover the cluster. It also
+lists directories that end at the same log entry but have different states ("mismatch").
 
 In JSON output, each entry of "directories" has "dir", "node", "last_term", "last_index",
 "snapshot_index", "shown_index" (0 if unknown), "revision", "digest", "state_digest",

@@ -162,9 +162,9 @@ func showRecovered(e *cli.Env, r *runDocument, lost []string) error {
 		{"kept", kept},
 	}
 	lines = append(lines, repeatKey("lost", lost)...)
-	lines = append(lines, output.Pair{"as it was", r.Aside})
+	lines = append(lines, output.Pair{"old data", r.Aside})
 	if len(r.Behind) > 0 {
-		lines = append(lines, output.Pair{"left behind", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; empty their data directories and join them again"})
+		lines = append(lines, output.Pair{"old members", strings.Join(r.Behind, ", ") + ": never restart these nodes with their old data; empty their data directories and join them again"})
 	}
 
 	return e.Pairs(append(lines, output.Pair{"next", r.Next}))

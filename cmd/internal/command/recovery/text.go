@@ -33,15 +33,15 @@ func showPlanText(e *cli.Env, o *node.Outlook, p *planDocument) error {
 
 	lines := []output.Pair{{"best", fmt.Sprintf("%s (%s): %s", o.Best.Name, o.Best.Dir, o.Why)}}
 	if o.Chosen != nil {
-		lines = append(lines, output.Pair{"taken", fmt.Sprintf("%s (%s), selected by --node", o.Chosen.Name, o.Chosen.Dir)})
+		lines = append(lines, output.Pair{"chosen", fmt.Sprintf("%s (%s), selected by --node", o.Chosen.Name, o.Chosen.Dir)})
 	}
 	if o.Best.Begun == 0 {
 		lines = append(lines, output.Pair{"cluster", fmt.Sprintf("%s, generation %d", p.ClusterID, p.Generation)}, output.Pair{"voters", votersText(o)})
 		if len(o.Answers) > 0 {
-			lines = append(lines, output.Pair{"answers", answersText(o)})
+			lines = append(lines, output.Pair{"running", answersText(o)})
 		}
 		for i, d := range o.Differ {
-			lines = append(lines, output.Pair{map[bool]string{true: "differ"}[i == 0], differText(d)})
+			lines = append(lines, output.Pair{map[bool]string{true: "mismatch"}[i == 0], differText(d)})
 		}
 		lines = append(lines, lossText(o)...)
 	}
@@ -70,18 +70,18 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 		case s.Begun != 0:
 			state = "unfinished"
 		case s.Whole() && len(s.Faults) == 0:
-			state = "whole"
+			state = "intact"
 		case s.Whole():
 			state = "usable"
 		case s.Gone != "":
-			state = "gone"
+			state = "removed"
 		case s.Image != nil && s.Drift == nil:
-			state = "sealed"
+			state = "undecryptable"
 		}
 
 		row := []string{d.Node, number(d.LastTerm), number(d.LastIndex), number(d.SnapshotIndex), number(d.ShownIndex), number(d.Revision), digest, e.When(d.LastCommandAt), state, d.Dir}
 		if wide {
-			row = append(row, d.NodeID, d.ClusterID, number(d.Generation), map[bool]string{true: "opens", false: ""}[d.KeyOpens])
+			row = append(row, d.NodeID, d.ClusterID, number(d.Generation), map[bool]string{true: "valid", false: ""}[d.KeyOpens])
 		}
 		t.Rows = append(t.Rows, row)
 	}
@@ -100,9 +100,9 @@ func number(n uint64) string {
 // paintState adds a symbol and a color to the state of a directory.
 func paintState(u output.Painter, s string) string {
 	switch s {
-	case "whole":
-		return u.Color(output.Green, "● whole")
-	case "damaged", "sealed", "gone":
+	case "intact":
+		return u.Color(output.Green, "● intact")
+	case "damaged", "undecryptable", "removed":
 		return u.Color(output.Red, "✗ "+s)
 	}
 	return u.Color(output.Yellow, "! "+s)

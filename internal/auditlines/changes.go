@@ -1,5 +1,5 @@
-// Package auditlines relates audit log lines to objects. [Changes] generates the lines for a
-// command that changes many objects, and [Filter] selects lines by object, tenant, actor, type and
+// Package auditlines relates audit records to objects. [Changes] generates the records for a
+// command that changes many objects, and [Filter] selects records by object, tenant, actor, type and
 // time.
 package auditlines
 
@@ -13,16 +13,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Source is the source field of the lines that [Changes] generates. Every node writes these lines
+// Source is the source field of the records that [Changes] generates. Every node writes these records
 // when it applies the command, so any one node's audit log has them all.
 const Source = "log"
 
-// maxNames limits the bytes of object names in one line, which may be at most 64 KiB in total.
+// maxNames limits the bytes of object names in one record, which may be at most 64 KiB in total.
 const maxNames = 48 << 10
 
 // Changes returns audit events for the objects changed by a bulk command, such as an apply or a
-// tenant deletion. It omits the object that the request's own audit line names. Objects with the
-// same tenant and action share an event, up to the size limit of a line.
+// tenant deletion. It omits the object that the request's own audit record names. Objects with the
+// same tenant and action share an event, up to the size limit of a record.
 func Changes(e *history.Effect) []audit.Event {
 	c := e.Command
 	if !slices.ContainsFunc(c.Mutations, changesMany) {
@@ -112,8 +112,8 @@ func verb(existed, exists bool) string {
 // namesAfter separates the operation from the object names in a message.
 const namesAfter = ": "
 
-// Operation returns the operation that caused a line from Changes, such as apply, and "" for
-// other lines.
+// Operation returns the operation that caused a record from Changes, such as apply, and "" for
+// other records.
 func Operation(l *audit.Line) string {
 	if l.Source != Source {
 		return ""
@@ -122,7 +122,7 @@ func Operation(l *audit.Line) string {
 	return operation
 }
 
-// Names returns the names of the objects that a line is about.
+// Names returns the names of the objects that a record is about.
 func Names(l *audit.Line) []string {
 	if l.Source == Source {
 		if _, names, many := strings.Cut(l.Message, namesAfter); many {

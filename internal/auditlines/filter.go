@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Filter selects audit lines. The zero value matches every line.
+// Filter selects audit records. The zero value matches every record.
 type Filter struct {
 	Tenant  string    `json:"tenant,omitempty"`  // matches the tenant's objects and the actions of its users
 	Objects []string  `json:"objects,omitempty"` // matches any of these objects, such as client/acme/web
@@ -20,7 +20,7 @@ type Filter struct {
 	Until   time.Time `json:"until,omitzero"`
 }
 
-// Match reports whether l matches the filter. A nil filter matches every line.
+// Match reports whether l matches the filter. A nil filter matches every record.
 func (f *Filter) Match(l *audit.Line) bool {
 	switch {
 	case f == nil:
@@ -37,7 +37,7 @@ func (f *Filter) Match(l *audit.Line) bool {
 	return len(f.Objects) == 0 || len(f.Names(l)) > 0
 }
 
-// MayMatch is a fast check on an undecoded line. If it returns false, the line cannot match.
+// MayMatch is a fast check on an undecoded record. If it returns false, the record cannot match.
 func (f *Filter) MayMatch(line string) bool {
 	if f == nil {
 		return true
@@ -84,7 +84,7 @@ func TenantOfActor(actor string) string {
 	return tenant
 }
 
-// Owner returns the slug of the tenant that a line belongs to: the actor's tenant if there is one,
+// Owner returns the slug of the tenant that a record belongs to: the actor's tenant if there is one,
 // otherwise the target's. It returns "" if neither has a tenant.
 func Owner(actor, target string) string {
 	slug := cmp.Or(TenantOfActor(actor), tenantOf(target))
@@ -100,8 +100,8 @@ func isType(eventType, pattern string) bool {
 	return eventType == pattern || strings.HasPrefix(eventType, pattern+".") || strings.HasSuffix(eventType, "."+pattern)
 }
 
-// BelongsTo reports whether a line that mentions t's slug belongs to t, and not to another tenant
-// that had the slug at the time. For lines without a tenant UID, it consults the baseline.
+// BelongsTo reports whether a record that mentions t's slug belongs to t, and not to another tenant
+// that had the slug at the time. For records without a tenant UID, it consults the baseline.
 func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool {
 	if l.TenantUID != "" {
 		return l.TenantUID == t.UID
@@ -110,7 +110,7 @@ func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool 
 }
 
 // Restrict removes from l the fields that a caller limited to the given tenant must not see. It
-// returns false if the caller must not see the line at all.
+// returns false if the caller must not see the record at all.
 func Restrict(l *audit.Line, tenant string) bool {
 	actorTenant := TenantOfActor(l.Actor)
 	byOtherTenant := actorTenant != "" && actorTenant != tenant
@@ -118,7 +118,7 @@ func Restrict(l *audit.Line, tenant string) bool {
 		return false
 	}
 
-	// Sequence numbers and hashes would leak information about the hidden lines.
+	// Sequence numbers and hashes would leak information about the hidden records.
 	l.Seq, l.Prev, l.Hash = 0, "", ""
 	if actorTenant == tenant {
 		return true

@@ -58,9 +58,10 @@ type Change struct {
 	RequestID string     `json:"request_id,omitempty"`
 	Operation string     `json:"operation"` // the requested operation, such as client.update or apply
 
-	// TenantUID identifies the object's tenant after the command, or before it if the command deleted
-	// the tenant. Earlier versions did not record it; see [Baseline]. FormerTenantUID is set if a
-	// restore replaced the tenant, and Before then belongs to the former tenant.
+	// TenantUID identifies the object's tenant after the command, or before it if the command
+	// deleted the tenant. Earlier versions did not record it; see [Baseline]. FormerTenantUID is
+	// set if a restore replaced the tenant with another of the same slug. The Before document then
+	// belongs to the former tenant.
 	TenantUID       string `json:"tenant_uid,omitempty"`
 	FormerTenantUID string `json:"former_tenant_uid,omitempty"`
 

@@ -48,7 +48,7 @@ const (
 )
 
 // isEmpty reports whether f has no changes. An empty file without a path is a placeholder for the
-// state after a hole.
+// state that follows a gap in the history.
 func (f file) isEmpty() bool { return f.from == f.to }
 
 func (f *file) finishedName() string {

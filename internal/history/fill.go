@@ -12,9 +12,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// holes returns the holes worth filling from another node, newest first. It skips holes whose
-// changes would soon be pruned again. A history that does not start at revision 0 has a hole at its
-// start, unless the oldest files were pruned.
+// holes returns the gaps in the history that are worth filling from another node, newest first. It
+// skips gaps whose changes would soon be pruned again. A history that does not start at revision 0
+// has a gap at its start, unless the oldest files were pruned.
 func (r *Record) holes() (all []Hole) {
 	files := r.list()
 	size := int64(0)
@@ -33,8 +33,8 @@ func (r *Record) holes() (all []Hole) {
 	return append(all, Hole{To: files[0].from})
 }
 
-// Fill fills the newest hole for which another node has changes. It reports whether it added any,
-// in which case another call may add more.
+// Fill fills the newest gap in the history for which another node has the changes. It reports
+// whether it added any changes, in which case another call may add more.
 func (r *Record) Fill(ctx context.Context, fetch Fetch) (filled bool, err error) {
 	for _, h := range r.holes() {
 		end, err := fetch(ctx, Query{After: Point{Revision: h.To.Revision - 1}, Last: h.To.Revision, Most: 1})

@@ -23,8 +23,8 @@ type Page struct {
 	Changes []Change `json:"changes"`
 	From    Point    `json:"from"` // the point after the last hole, from which Changes is contiguous
 
-	// Next and Skip are the After and Skip of the query for the next page. More reports whether that
-	// page is already available.
+	// To get the next page, pass Next as Query.After and Skip as Query.Skip. More reports whether
+	// that page is already available.
 	Next Point `json:"next"`
 	Skip int   `json:"skip,omitempty"`
 	More bool  `json:"more,omitempty"`

@@ -6,22 +6,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// UnknownTenant is the tenant uid of a change or audit line that cannot be attributed to a
+// UnknownTenant is the tenant uid of a change or audit record that cannot be attributed to a
 // tenant. Callers that are bound to a tenant never see such records.
 const UnknownTenant = "unknown"
 
 // Baseline lists the tenants that a node had when it first ran a version that records tenant uids.
-// Earlier versions wrote changes and audit lines with the slug alone, and the baseline decides
+// Earlier versions wrote changes and audit records with the slug alone, and the baseline decides
 // which tenant those belong to.
 type Baseline struct {
 	Time    time.Time         `json:"time"`
 	Tenants map[string]string `json:"tenants"` // uid by slug
 }
 
-// Inherits reports whether a record with t's slug but no UID, written at the given time, can belong
-// to t. It can if t had the slug at the upgrade. It also can if t was created between the upgrade
-// and the record, because an earlier version may have run again during that time. A tenant that was
-// deleted before the upgrade and restored later inherits nothing. A nil Baseline returns true.
+// Inherits reports whether a change or audit record that has the slug of tenant t, but no tenant
+// UID, can belong to t. It can if t had the slug when the node was upgraded to record UIDs. It also
+// can if t was created after the upgrade but before the record was written, because the node may
+// have been downgraded temporarily. A tenant that was deleted before the upgrade and restored later
+// inherits nothing. A nil Baseline returns true.
 func (b *Baseline) Inherits(t *store.Tenant, written time.Time) bool {
 	if b == nil {
 		return true

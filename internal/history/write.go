@@ -107,7 +107,9 @@ func (r *Record) advanceTo(e *entry) bool {
 	case ok && e.before.is(end):
 		return e.before != e.Point
 	case ok && e.Revision <= end.Revision && (e.again || e.before == e.Point || r.contains(e.Point)):
-		return false // already recorded; otherwise the node installed an older state, as after a repair
+		// The command is already recorded. An old revision that matches none of these conditions
+		// means that the node installed an older state, as after a repair.
+		return false
 	}
 
 	r.flush()

@@ -89,8 +89,7 @@ func checkTenantExists(img *store.Image, slug string) error {
 	return store.NotFound(store.Ref{Kind: "tenant", Tenant: slug})
 }
 
-// viewOf returns a document without hashes and sealed values. jwks.json is returned
-// unchanged.
+// viewOf returns a document without hashes and encrypted values. jwks.json is returned unchanged.
 func viewOf(d *store.Doc) (json.RawMessage, error) {
 	if strings.HasSuffix(d.Path, "/jwks.json") {
 		return d.Bytes, nil

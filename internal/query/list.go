@@ -59,7 +59,8 @@ func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.List
 	return r, nil
 }
 
-// documents yields the documents of a list after a.Continue, with their names.
+// documents yields the documents that a list request selects, with their names, starting after the
+// name a.Continue.
 func documents(img *store.Image, a cluster.ListRequest) func(yield func(*store.Doc, string) bool) {
 	return func(yield func(*store.Doc, string) bool) {
 		if a.Kind == "tenant" {
@@ -80,8 +81,8 @@ func documents(img *store.Image, a cluster.ListRequest) func(yield func(*store.D
 	}
 }
 
-// Tenants yields the tenant documents after a slug, with their slugs. It skips the other
-// documents between them.
+// Tenants yields the document and slug of each tenant whose slug sorts after the given one. It
+// skips the clients, scopes and keysets stored between them.
 func Tenants(img *store.Image, after string) iter.Seq2[*store.Doc, string] {
 	const prefix = "tenants/"
 	start := prefix

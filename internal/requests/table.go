@@ -139,7 +139,7 @@ func (t *Table) oldestPage() *page {
 	return t.last
 }
 
-// Oldest returns the mark of the oldest record, nil if there is none.
+// Oldest returns the time and digest of the oldest record, or nil if the table is empty.
 func (t *Table) Oldest() *Mark {
 	p := t.oldestPage()
 	if p == nil {

@@ -23,14 +23,15 @@ type Entry struct {
 	ID string `json:"id,omitempty"`
 
 	// Thumbprint identifies a key. It is empty for an imported key whose public key was erased by
-	// an earlier version. Such an entry matches by tenant and kid.
+	// an earlier version of cpctl. The key is then identified by its tenant and kid.
 	Thumbprint string `json:"thumbprint,omitempty"`
 
 	// VerifyOnly marks a key that was imported without its private part. Its revocation applies
 	// to this tenant only, because anyone can import the public key of another tenant.
 	VerifyOnly bool `json:"verify_only,omitempty"`
 
-	// Mark and Hash identify a secret; either is enough. A token has only a hash.
+	// Mark (a keyed digest) and Hash identify a client secret; a match of either is enough. A
+	// registration access token has only a hash.
 	Mark string `json:"mark,omitempty"`
 	Hash string `json:"hash,omitempty"`
 
@@ -50,9 +51,9 @@ type Change struct {
 	Restore bool
 }
 
-// Ended returns the entries to add to the revocation record when next replaces old: the credentials
-// that the change revokes, and earlier revocations that old lists but next does not. Either
-// document may be nil. next.Head is not used.
+// Ended returns the entries to add to the revocation record when the document next replaces the
+// document old. There is an entry for each credential that the change revokes, and for each earlier
+// revocation that old lists but next does not. Either document may be nil. next.Head is not used.
 func Ended(old, next *store.Doc, by Change) ([]Entry, error) {
 	if old == nil {
 		return nil, nil

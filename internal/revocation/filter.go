@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// listedSecretsLevel is the lowest level at which a client has the ended_secrets field.
+	// listedSecretsLevel is the lowest cluster level at which a client has the ended_secrets field.
 	listedSecretsLevel = 3
 
 	// maxListedSecrets is the maximum length of a client's ended_secrets.
@@ -31,7 +31,8 @@ type Withheld struct {
 	// archive contains another usable credential.
 	Remedy string
 
-	// state and alg describe the key's role in the archive. See keyOf for the meaning of alg.
+	// state and alg are the key's state and algorithm in the archive. alg is "" for the keyset's
+	// main algorithm.
 	state, alg string
 }
 
@@ -104,9 +105,10 @@ func (k *Known) FilterClient(c *store.Client) ([]Withheld, error) {
 	return withheld, nil
 }
 
-// mergeSecrets returns the secrets of a restored client whose active secret was revoked: its current
-// secrets, and the archived retiring secret if that is still valid. A client has at most two valid
-// secrets, so the archived one replaces a current retiring secret, as in any other restore.
+// mergeSecrets chooses the secrets for a restored client whose active secret in the archive has
+// since been revoked. The client keeps the secrets that it has in the cluster. If the archive also
+// has a retiring secret that is still valid, that secret is restored too. It then replaces any
+// retiring secret in the cluster, because a client can have at most two valid secrets.
 func (k *Known) mergeSecrets(archived, current *store.Client) []store.Secret {
 	i := slices.IndexFunc(archived.Secrets, func(s store.Secret) bool {
 		entry := Entry{Kind: kindSecret, Mark: s.Mark, Hash: s.Hash}
@@ -183,9 +185,9 @@ func (k *Known) MarkRevoked(ks *store.Keyset) ([]Withheld, error) {
 }
 
 // FilterKeyset is like [Known.MarkRevoked] but also replaces the revoked keys, so that ks can be
-// restored. If sameTenant is true, ks belongs to the tenant that currently has its slug, and that
-// tenant's active and next keys are the replacements. Otherwise the archived next key replaces a
-// revoked active key.
+// restored. sameTenant reports whether the tenant that owned ks still exists. If it does, its
+// current keys in the states "active" and "next" are the replacements. Otherwise, a revoked active
+// key is replaced by the archived key in state "next".
 //
 // usable is false if no active key remains, in which case the keyset cannot be stored.
 func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []Withheld, usable bool, err error) {
@@ -204,7 +206,7 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 		return nil, false, err
 	}
 
-	// 2. Replace active keys, and then next keys.
+	// 2. Replace the revoked keys: first those in state "active", then those in state "next".
 	for i, w := range withheld {
 		if w.state == store.KeyActive {
 			withheld[i].Remedy = k.replaceActive(ks, replacements, w.alg)
@@ -221,7 +223,8 @@ func (k *Known) FilterKeyset(ks *store.Keyset, sameTenant bool) (withheld []With
 		ks.Rotation = nil
 	}
 
-	// 3. Carry over the current keyset's revoked keys if there is no revocation record.
+	// 3. Below cluster level 4, a keyset is the only place that remembers its revoked keys. Copy
+	// them from the cluster's keyset into the restored keyset, so that they stay revoked.
 	listed := len(ks.All())
 	if k.keepInDocuments() {
 		for _, key := range current.All() {

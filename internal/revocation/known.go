@@ -39,7 +39,8 @@ func In(img *store.Image, now store.Time) *Known {
 }
 
 // keepInDocuments reports whether a restored document must inherit the revocations listed in the
-// current document. Below [Level] there is no revocation record to hold them.
+// document that it replaces. That is necessary while the cluster level is below [Level], because
+// there is no separate revocation record yet.
 func (k *Known) keepInDocuments() bool { return k.img.Counters().Level < Level }
 
 // key returns the revocation of a key that applies to a tenant, or nil.
@@ -83,10 +84,10 @@ func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
 	return current, entries, nil
 }
 
-// maxRehashed is the number of a client's newest revocations that are compared by hash even when
-// their marks (keyed digests) differ. The mark of a secret restored from another cluster was
-// computed with a different key, so only the hash identifies that secret. The number is limited
-// because each hash can take 50 ms.
+// maxRehashed limits how many of a client's newest revoked secrets are compared with a proposed
+// secret by their slow hash, which can take 50 ms each. Comparing the fast keyed digest (the mark)
+// is not always enough: for a secret restored from another cluster, that digest was computed with a
+// different key.
 const maxRehashed = 10
 
 // CheckSecret returns an error if a secret proposed for a client was revoked or has expired.

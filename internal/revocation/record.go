@@ -50,7 +50,8 @@ func clientSubject(tenant, id string) string { return digest("client", tenant, i
 func keySubject(thumbprint string) string    { return digest("key", thumbprint) }
 func kidSubject(tenant, kid string) string   { return digest("kid", tenant, kid) }
 
-// keySubjects returns the subjects under which a key of a tenant may be recorded.
+// keySubjects returns the SUBJECT path elements under which the revocation of a tenant's key may be
+// stored.
 func keySubjects(tenant string, k *store.Key) []string {
 	return []string{keySubject(Thumbprint(k)), kidSubject(tenant, k.KID)}
 }
@@ -124,11 +125,11 @@ func record(tx *store.Tx, entries []Entry, limit int) error {
 	return tx.PutSystem(sizePath, s)
 }
 
-// byImportance sorts entries so that the first to be evicted come last. Revocations by operators
-// precede expired secrets and revocations by self-registered clients. Within each of these two
-// classes, the newest entry of every tenant and kind comes first, then the second newest, and so
-// on. A tenant that fills the record therefore evicts its own old entries, and its secrets do not
-// displace its keys.
+// byImportance sorts entries from most to least important, so that eviction can drop them from the
+// end. Revocations by operators come before expired secrets and revocations by self-registered
+// clients. Within each of these two classes, the newest entry of every tenant and kind comes first,
+// then the second newest, and so on. A tenant that fills the revocation record therefore evicts its
+// own old entries, and its revoked secrets do not displace its revoked keys.
 func byImportance(entries []Entry) []Entry {
 	type group struct {
 		class        int
@@ -189,7 +190,8 @@ func Reinstate(tx *store.Tx, old, next *store.Doc, now store.Time) error {
 	return tx.PutSystem(sizePath, s)
 }
 
-// revived returns the recorded entries of the credentials that are valid in next and not in old.
+// revived returns the recorded revocations of credentials that are valid in the document next but
+// not in the document old.
 func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error) {
 	if next == nil || state.Get(sizePath) == nil {
 		return nil, nil

@@ -18,9 +18,9 @@ type Verified struct {
 	SHA256 string // hex-encoded hash of the verified content
 }
 
-// Open returns a reader that returns an error instead of [io.EOF] if the content has changed. That is
-// early enough, because a node reads the entire archive before acting on it. The reader can seek only
-// to the start.
+// Open returns a reader for the archive. If the file has changed since it was verified, the reader
+// returns an error instead of [io.EOF]. Failing at the end is early enough, because a node reads
+// the entire archive before acting on it. The reader can seek only to the start.
 func (v Verified) Open() (io.ReadSeekCloser, error) {
 	f, err := os.Open(v.Path)
 	if err != nil {

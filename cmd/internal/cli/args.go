@@ -89,8 +89,8 @@ func argsByFlag(e *Env, flag string) cobra.PositionalArgs {
 	}
 }
 
-// NotName returns the error for an argument that should have been passed with a flag instead of as
-// a name. what describes the argument, such as "a file".
+// NotName returns the error for a positional argument that should have been the value of a flag.
+// The parameter what describes the argument, such as "a file".
 func (e *Env) NotName(cmd *cobra.Command, word, what, flag string) error {
 	return Usagef("%q is %s, not a name", word, what).WithHint("did you mean: %s", e.withFlag(cmd, flag, []string{word}))
 }
@@ -264,8 +264,8 @@ func suggestedFor(cmd *cobra.Command, word string) string {
 	return ""
 }
 
-// commandsBelow returns the paths of the subcommands with this name in the groups of
-// cmd, such as "cpctl cluster status" for "status", and "cpctl client rm" for "rm".
+// commandsBelow searches the command groups under cmd for subcommands with the given name, and
+// returns their full paths. For example, it finds "cpctl cluster status" for "status".
 func commandsBelow(cmd *cobra.Command, name string) []string {
 	var paths []string
 	for _, group := range cmd.Commands() {

@@ -149,10 +149,11 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 	return nil
 }
 
-// noteUnusedLocalNode schedules a final note if the command uses a context while a node of a
-// different cluster is running on this machine. People who experiment with a local node can easily
-// mistake production output for test output, so even read commands print the note. It is omitted
-// with --context and with machine-readable output.
+// noteUnusedLocalNode arranges for a note to be printed at the end of the command if the command
+// talks to the cluster of a saved context while a node of a different cluster is running on this
+// machine. People who experiment with a local node can easily mistake production output for test
+// output, so even read-only commands print the note. It is omitted with --context and with
+// machine-readable output.
 func (e *Env) noteUnusedLocalNode() {
 	if e.clusterNoted || e.Flags.quiet || (e.Flags.Output != FormatTable && e.Flags.Output != FormatWide) {
 		return

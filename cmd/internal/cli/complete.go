@@ -45,8 +45,9 @@ func CompleteNames(env *Env, kind string, most int) Completer {
 	}
 }
 
-// CompleteFromServer returns the names from ask that have the prefix to and are not already in
-// args. It times out after [Patience].
+// CompleteFromServer calls ask to fetch names from a server. It returns the names that start with
+// the partly typed word (the parameter to) and are not already in args. It times out after
+// [Patience].
 func CompleteFromServer(e *Env, cmd *cobra.Command, args []string, to string, ask func(context.Context, Cluster) ([]string, error)) []cobra.Completion {
 	e.Flags.quiet, e.Flags.verbose = true, false
 	o, err := e.ClientOptions()

@@ -53,7 +53,8 @@ type Env struct {
 	// used.
 	Lookup func(ctx context.Context, host string) ([]string, error)
 
-	// Enrol exchanges a token for a certificate. If it is nil, the request goes to the cluster.
+	// Enrol exchanges a token for a certificate. If it is nil, the enrollment request goes to the
+	// cluster.
 	Enrol func(ctx context.Context, servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error)
 
 	// FollowLook is the poll interval of "audit --follow" (for the member list) and of "key export
@@ -202,8 +203,8 @@ func (e *Env) Servers() ([]string, error) {
 	return servers, nil
 }
 
-// CheckServer checks that an address is HOST:PORT or unix:PATH. what is the origin of
-// the address for messages, such as --server.
+// CheckServer checks that the address s is HOST:PORT or unix:PATH. The parameter what names the
+// source of the address in error messages, such as "--server".
 func CheckServer(what, s string) error {
 	path, local := strings.CutPrefix(s, "unix:")
 	switch {

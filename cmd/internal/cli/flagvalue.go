@@ -9,8 +9,8 @@ import (
 )
 
 // CheckSwitches rejects "--enabled false". A boolean flag takes its value only after "=", so
-// "false" would be parsed as a name. The word is accepted if it is the only name on the command
-// line, as in "tenant delete --yes no".
+// "false" would be parsed as an object name. Such a word is accepted if it is the only name on the
+// command line: "tenant delete --yes no" deletes the tenant named "no".
 func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 	for i := 0; i < len(words) && words[i] != "--"; i++ {
 		f := flagInWord(cmd, words[i])
@@ -32,8 +32,8 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 	return nil
 }
 
-// argumentsIn returns the indexes of the words of a command line that are neither flags nor
-// their values. A flag that cmd does not have counts as one without a value.
+// argumentsIn returns the indexes of the positional arguments in a command line. An unknown flag is
+// assumed to take no value.
 func argumentsIn(cmd *cobra.Command, words []string) (at []int) {
 	for i := 0; i < len(words); i++ {
 		switch f := flagInWord(cmd, words[i]); {
@@ -44,7 +44,7 @@ func argumentsIn(cmd *cobra.Command, words []string) (at []int) {
 		case words[i] == "-" || !strings.HasPrefix(words[i], "-"):
 			at = append(at, i)
 		case f != nil && f.NoOptDefVal == "":
-			i++ // its value
+			i++ // skip the flag's value
 		}
 	}
 	return at

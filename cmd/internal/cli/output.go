@@ -10,9 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Show prints the result of a command in the requested format. name is the output for -o name, and
-// people prints the table and wide formats. If printing fails, the error states that the command
-// itself succeeded.
+// Show prints the result of a command in the requested format. name is the output for -o name. The
+// callback people prints the human-readable formats (table and wide). If printing fails, the error
+// states that the command itself succeeded.
 func (e *Env) Show(doc any, name string, people func() error) error {
 	if err := e.Print(doc, name, people); err != nil {
 		return &UnprintedError{name, err}

@@ -29,9 +29,9 @@ func (h *Holder) needsRenewal(now time.Time) bool {
 }
 
 // startRenewal renews the context's certificate in the background if renewal is due. It also renews
-// the certificate after the command if a server belongs to a later cluster generation, so that the
-// client rejects nodes that were left out of a recovery. The caller must call end after the
-// command. A failed renewal does not fail the command.
+// the certificate after the command if a server has a later cluster generation (a counter that
+// increases with each disaster recovery). The client then rejects nodes that were left out of the
+// recovery. The caller must call end after the command. A failed renewal does not fail the command.
 func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || string(o.Credentials.CertPEM) != c.Certificate {

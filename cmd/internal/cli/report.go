@@ -37,7 +37,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 	}
 
 	p := problemOf(e.timeoutError(err))
-	if interrupted && p.Code != store.CodeUnknown { // an unknown outcome is more important
+	if interrupted && p.Code != store.CodeUnknown { // if the outcome of a write is unknown, report that instead of the interrupt
 		p = problem{Code: store.CodeUnavailable, Message: "interrupted", Retryable: true}
 	}
 	if more := e.variableHint(p); more != "" {

@@ -77,10 +77,10 @@ func createPending(path string, perm fs.FileMode) (*PendingFile, error) {
 	return &PendingFile{File: f, Path: path}, nil
 }
 
-// BeginNewFile is BeginFile for a path that must not exist. An existing file may be an
-// unused token, of which there is no copy.
+// BeginNewFile is like [BeginFile], but fails if the path exists. The existing file could hold the
+// only copy of an unused token.
 func BeginNewFile(path string) (*PendingFile, error) {
-	if err := CheckOutput(path); err != nil { // first, or the hint would be to remove a node's file
+	if err := CheckOutput(path); err != nil { // check this first, so that the hint below never suggests removing a node's file
 		return nil, err
 	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {

@@ -29,8 +29,8 @@ type Setting struct {
 	From   string `json:"from,omitempty"` // --server, CPCTL_SERVER, the name of the context
 }
 
-// GivenFlag returns the value of a global flag from the command line or the
-// environment. Its source is FromDefault if it is in neither.
+// GivenFlag returns the value of a global flag from the command line or the environment. If neither
+// sets the flag, the result's Source is FromDefault.
 func (e *Env) GivenFlag(flag string) Setting {
 	s := Setting{Name: flag, Source: FromDefault}
 	if e.Flags.set == nil {

@@ -62,9 +62,9 @@ func ReaderGone(fd int) bool {
 	return err == nil && state[0].Revents&unix.POLLERR != 0
 }
 
-// stdoutLostReason returns why output to stdout is lost, or "". For a closed descriptor
-// the Go runtime opens /dev/null for reading and writing, while a shell opens it only
-// for writing.
+// stdoutLostReason returns the reason why output to stdout would be lost, or "". If stdout was
+// closed at startup, the Go runtime opens /dev/null in its place for reading and writing. The mode
+// distinguishes this from a deliberate ">/dev/null", which the shell opens only for writing.
 func stdoutLostReason() string {
 	const stdout = 1
 	if ReaderGone(stdout) {

@@ -13,8 +13,8 @@ func (e *Env) systemDir() string {
 	return "/var/lib/cpctl"
 }
 
-// systemNode returns the data directory of root's node on this machine if the user has no node of
-// their own and probably meant root's. Otherwise it returns "".
+// systemNode returns the system-wide data directory if a node runs there as root and the user, who
+// has no node of their own, probably meant that node. Otherwise it returns "".
 func (e *Env) systemNode() string {
 	s, err := e.ServerSetting()
 	if err != nil || s.Source != FromDefault || e.Root {

@@ -29,7 +29,7 @@ func returnMemory(ctx context.Context, every time.Duration) {
 			quiet = 0
 		}
 		allocated = total
-		if quiet == idleIntervals { // only once, because the runtime also collects an idle process every two minutes
+		if quiet == idleIntervals { // collect only once per idle period; after that, the runtime collects every two minutes
 			debug.FreeOSMemory()
 		}
 

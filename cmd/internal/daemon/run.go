@@ -55,7 +55,7 @@ func (f *Options) Run(ctx context.Context, env *cli.Env) error {
 	defer streams.close()
 
 	err := runNode(ctx, env, f, streams, ignoreHangups())
-	env.ReportError(err, false) // print it while stderr is still buffered and cannot block
+	env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 	return cli.Exit(cli.ExitCode(err), nil)
 }
 
@@ -157,7 +157,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 		if code := node.ExitCode(err); code >= 11 && code <= 13 { // damaged data, unreadable entry or failed write
 			env.ReportError(cli.Exit(code, err), false)
 			streams.close()
-			exit(code) // immediately, because Raft must not continue
+			exit(code) // exit immediately, because Raft must not continue
 		}
 		failed <- err
 	}

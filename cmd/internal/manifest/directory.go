@@ -19,8 +19,8 @@ func isDirectory(path string) bool {
 
 // folder finds the manifests in a directory tree. It follows symbolic links, even out of the tree,
 // because Kubernetes volumes consist of links and tenants may share a directory. Each file is
-// listed once, however many links point to it. An unreadable directory is an error, because "apply
-// --prune" would delete the objects defined in it.
+// listed once, however many links point to it. An unreadable directory is an error: if it were
+// skipped, "apply --prune" would delete the objects defined in it.
 type folder struct {
 	files  []string        // sorted
 	others []string        // files and hidden directories skipped because of their names, sorted

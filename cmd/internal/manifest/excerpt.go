@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// excerptWidth is the maximum number of characters shown, chosen to fit a terminal. A line of JSON
-// Lines can have thousands.
+// excerptWidth is the maximum number of characters shown from a source line, chosen to fit a
+// terminal. In a JSON Lines file, a line can have thousands of characters.
 const excerptWidth = 68
 
 // maxExcerptLine is the longest line, in bytes, that is searched for secrets to hide. Errors

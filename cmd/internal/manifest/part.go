@@ -25,7 +25,7 @@ type part struct {
 
 	// These are set when the first error is located.
 	root    *yaml.Node                           // the parsed text
-	indexes map[*yaml.Node]map[string]*yaml.Node // the members of mappings in root, by name
+	indexes map[*yaml.Node]map[string]*yaml.Node // the fields of each mapping in root, by name
 }
 
 // position is a 1-based line and column, counted in characters. The zero value means unknown.
@@ -102,7 +102,7 @@ func (s *source) documents() ([]*Document, []cli.Fault) {
 	return s.openAll(s.split())
 }
 
-// openAll fills the placeholders of the documents that split returned and reads their members.
+// openAll fills in the placeholders of the documents that split returned, and parses their fields.
 func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []cli.Fault) {
 	s.count = len(docs)
 	wrong := make([]*store.Field, len(docs))

@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// secretMember is the client field that specifies the source of the secret.
+// secretMember is the name of the client field that specifies the source of the secret.
 const secretMember = "client_secret"
 
 // MaxSecretFile is the maximum size of a secret file, in bytes.
@@ -155,9 +155,9 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 	return string(b), nil
 }
 
-// OneSecret extracts a single-line secret from text. It rejects hashes, because anyone who has seen
-// the hash could then authenticate with it. optional names the argument to omit in order to have a
-// secret generated.
+// OneSecret extracts a single-line secret from text. It rejects text that looks like a hash,
+// because anyone who has seen the hash could then authenticate with it. For the hint, optional
+// names the argument that the user can omit to have a secret generated.
 func OneSecret(text, optional string) (string, error) {
 	secret, err := oneLine(text)
 	if err != nil {

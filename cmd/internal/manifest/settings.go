@@ -23,8 +23,8 @@ func replaceSecretFiles(value json.RawMessage, replacement func(path string) (js
 	return replaceToDepth(value, jsontree.MaxDepth, replacement)
 }
 
-// replaceToDepth implements replaceSecretFiles. Each level parses its text again, so it
-// stops at the depth from which the server rejects the document anyway.
+// replaceToDepth implements replaceSecretFiles. Each nesting level parses its JSON again, so the
+// recursion stops at the depth beyond which the server rejects the document anyway.
 func replaceToDepth(value json.RawMessage, depth int, replacement func(path string) (json.RawMessage, error)) (json.RawMessage, error) {
 	if depth == 0 || !bytes.Contains(value, []byte(secretFileMember)) || value[0] != '{' {
 		return value, nil

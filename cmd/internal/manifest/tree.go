@@ -30,8 +30,8 @@ type Tree struct {
 	Dir string
 	By  string // "export" or "import"; each command has its own record
 
-	// Inherited counts the replaced or removed files that came from an export without a record. A
-	// backup was kept of each.
+	// Inherited counts the replaced or removed files that were exported by an earlier version,
+	// which wrote no checksum file. Each of them was backed up first.
 	Inherited int
 
 	above   string               // path prefix of the tenant directories: "" or "tenants/"
@@ -218,7 +218,8 @@ func (t *Tree) Write(c *Change) error {
 	return nil
 }
 
-// copyIfInherited keeps a copy of a file that predates the record, because it may contain edits.
+// copyIfInherited backs up a file that was exported before checksums were recorded, because it may
+// contain undetected edits.
 func (t *Tree) copyIfInherited(path string, text []byte) error {
 	if !t.isInherited(path, text) {
 		return nil

@@ -133,8 +133,8 @@ func (v *Values) NoteUnused(e *cli.Env) {
 	}
 }
 
-// fill replaces the placeholders in all texts of a JSON value and charges the values to a
-// budget. The result is incomplete if there are errors.
+// fill replaces the placeholders in all strings of a JSON value, and counts the inserted bytes
+// against the expansion budget room. The result is incomplete if there are errors.
 func (v *Values) fill(doc json.RawMessage, room *budget) (json.RawMessage, []fillError) {
 	if v == nil {
 		return doc, nil
@@ -193,8 +193,9 @@ func (f *expander) use(v *value) bool {
 	return !f.stopped
 }
 
-// value returns a JSON value with its texts filled. Each level parses its text again, so
-// it stops at the depth from which the server rejects the document anyway.
+// value returns a JSON value with the placeholders in its strings filled in. Each nesting level
+// parses its JSON again, so the recursion stops at the depth beyond which the server rejects the
+// document anyway.
 func (f *expander) value(doc json.RawMessage) json.RawMessage {
 	doc = bytes.TrimSpace(doc)
 	if f.stopped || len(f.path) > jsontree.MaxDepth {
@@ -233,7 +234,7 @@ func (f *expander) value(doc json.RawMessage) json.RawMessage {
 	return doc
 }
 
-// child fills a member or an item of the current value.
+// child fills in the placeholders in one field or list item of the current value.
 func (f *expander) child(s step, doc json.RawMessage) json.RawMessage {
 	f.path = append(f.path, s)
 	doc = f.value(doc)
@@ -257,7 +258,7 @@ func (f *expander) string(doc json.RawMessage) json.RawMessage {
 	return output.Quoted(f.text(s))
 }
 
-// text replaces the placeholders in a text.
+// text replaces the placeholders in s.
 func (f *expander) text(s string) string {
 	var b strings.Builder
 	for !f.stopped {
@@ -290,8 +291,8 @@ func (f *expander) text(s string) string {
 	return b.String()
 }
 
-// suggest returns a hint at a value with a similar name, or "". Each search reads all
-// names, so only the first maxErrors missing names get one.
+// suggest returns a hint that names a defined value similar to name, or "". Each search scans all
+// names, so only the first maxErrors missing names get a hint.
 func (v *Values) suggest(name string) string {
 	hint, cached := v.suggestions[name]
 	if cached || name == "" || len(v.suggestions) == maxErrors {

@@ -60,12 +60,14 @@ func (t *Tree) load() error {
 	return nil
 }
 
-// inherited is the suffix of a record entry for a file that predates the record.
+// inherited is the suffix of a checksum entry for a file that was exported before checksums were
+// recorded.
 const inherited = "#inherited"
 
-// inheritFiles records the files that an earlier version seems to have exported. Those versions
-// wrote into a folder named tenants and kept no record. An edit that preserves the format cannot be
-// detected, so a copy is kept when such a file is replaced or removed.
+// inheritFiles records checksums for the files that an earlier version seems to have exported.
+// Those versions wrote into a directory named "tenants" and recorded no checksums. An edit that
+// preserves the format cannot be detected, so such a file is backed up before it is replaced or
+// removed.
 func (t *Tree) inheritFiles() {
 	for _, name := range t.manifestFiles(t.above) {
 		path := filepath.Join(t.Dir, filepath.FromSlash(name))
@@ -168,7 +170,8 @@ func (t *Tree) IsWritten(path string) (bool, error) {
 // IsRecorded reports whether the command generated the file, even if it was edited later.
 func (t *Tree) IsRecorded(path string) bool { return t.sums[t.name(path)] != "" }
 
-// SaveRecord saves what Write and Remove have changed in the record.
+// SaveRecord writes the checksum file, including the changes made by [Tree.Write] and
+// [Tree.Remove].
 func (t *Tree) SaveRecord() error {
 	if err := t.load(); err != nil {
 		return err

@@ -136,7 +136,7 @@ const (
 	// spent checking for duplicate keys.
 	mergeCost = 32
 
-	// memberCost is what copying a merged member is charged to the budget, in bytes.
+	// memberCost is the number of bytes charged to the expansion budget for copying a merged field.
 	memberCost = 16
 )
 
@@ -256,14 +256,14 @@ func (c *converter) object(n *yaml.Node, lines bool) {
 	c.json = append(c.json, '}')
 }
 
-// yamlMember is a member of an object.
+// yamlMember is a field of a YAML object.
 type yamlMember struct {
 	name  string
 	key   *yaml.Node
 	value *yaml.Node
 }
 
-// members returns the members of an object, with those that "<<" merges into it.
+// members returns the fields of an object, including those merged into it with "<<".
 func (c *converter) members(n *yaml.Node) []yamlMember {
 	all := make([]yamlMember, 0, len(n.Content)/2)
 	merges := false
@@ -341,7 +341,7 @@ func (c *converter) merged(n *yaml.Node) []yamlMember {
 	return nil
 }
 
-// name returns the name of a member as it is written.
+// name returns a field name exactly as it is written in the file.
 func (c *converter) name(key *yaml.Node) string {
 	key = resolved(key)
 	if key.Kind != yaml.ScalarNode {
@@ -435,8 +435,9 @@ func resolved(n *yaml.Node) *yaml.Node {
 	return nil
 }
 
-// member returns the value of a member of n, a node of the part, or nil if there is none.
-// Merged members count. Each mapping is indexed once, since a document may have many errors.
+// member returns the value of the named field of the mapping n, or nil if there is none. It also
+// finds fields merged with "<<". Each mapping is indexed once, since a document may have many
+// errors to locate.
 func (p *part) member(n *yaml.Node, name string) *yaml.Node {
 	if n == nil || n.Kind != yaml.MappingNode {
 		return nil

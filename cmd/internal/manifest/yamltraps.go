@@ -149,8 +149,8 @@ var lineNumber = lazy.Regexp(`^yaml: (?:line [0-9]+: )?`)
 // the enclosing block instead of the error.
 func parserMessage(err error) string { return lineNumber().ReplaceAllString(err.Error(), "") }
 
-// maxSearch limits the text that is parsed to find the position of an error, in bytes. A
-// node uses maxInlineSearch, because other requests wait meanwhile.
+// maxSearch limits the bytes that are parsed to find the position of an error. For HTTP requests, a
+// node uses maxInlineSearch instead, because other requests have to wait during the search.
 const (
 	maxSearch       = 32 << 20
 	maxInlineSearch = 4 << 20

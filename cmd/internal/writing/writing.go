@@ -86,8 +86,8 @@ func Send(ctx context.Context, e *cli.Env, c cli.Cluster, req *mutation.Request)
 	return ans, nil
 }
 
-// AddRetryHint adds a hint to the error of an unknown outcome: the same command with
-// the request id of the first attempt.
+// AddRetryHint adds a hint to err if the outcome of the request is unknown. The hint repeats the
+// command with the request ID of the first attempt, which makes a retry safe.
 func AddRetryHint(e *cli.Env, err error, id string) error {
 	var typed *store.Error
 	if !errors.As(err, &typed) || typed.Code != store.CodeUnknown || id == "" {
@@ -108,7 +108,7 @@ func retryCommand(e *cli.Env, id string) string {
 	for i := 0; i < len(e.Args); i++ {
 		switch a := e.Args[i]; {
 		case !end && a == flag:
-			i++ // its value
+			i++ // skip the flag's value
 		case !end && strings.HasPrefix(a, flag+"="):
 		case !end && a == "--": // the rest are arguments
 			end, words = true, append(words, flag, id, a)

@@ -254,7 +254,7 @@ func (a *applyFlags) show(applied *cluster.Applied) error {
 	return a.env.Line(difference.Summary(applied))
 }
 
-// planned starts rendering the diff while the leader is still applying it.
+// planned starts rendering the diff while the leader is still applying the changes.
 func (a *applyFlags) planned(objects []plan.Object) {
 	if f := a.env.Flags.Output; f == cli.FormatTable || f == cli.FormatWide {
 		a.text = difference.NewText(a.env.Painter(), objects)

@@ -14,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Hashing a secret that a person may have chosen costs the leader 25 ms of CPU time. Large numbers
-// of them are hashed in batches before the apply, which keeps each request short and lets the
-// command show progress.
+// A secret that a person may have chosen needs a slow hash, which costs the leader 25 ms of CPU
+// time. If there are many such secrets, they are hashed in batches before the apply. This keeps
+// each request short and lets the command show progress.
 const (
 	fewSecrets    = 100 // up to this many are hashed by the apply request itself
 	secretsAtOnce = 50  // batch size
@@ -35,9 +35,10 @@ func (m *manifests) slowSecrets() (n int) {
 	return n
 }
 
-// hashSecrets has the leader hash the secrets of the changed clients. The leader caches the hashes
-// for the apply that follows, but the cache is lost if leadership changes. A slow pass is therefore
-// repeated: a fast pass shows that the cache is warm and the apply will finish within the timeout.
+// hashSecrets asks the leader to hash the secrets of the changed clients. The leader caches the
+// hashes for the apply that follows, but the cache is lost if leadership changes. hashSecrets
+// therefore sends all secrets again until one pass is fast, which shows that the current leader has
+// the hashes and the apply will finish within the timeout.
 func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	for range hashRounds {
 		start := a.env.CurrentTime()

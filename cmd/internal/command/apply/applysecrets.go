@@ -56,9 +56,9 @@ func (m *manifests) announceSecrets(wanted []plan.Wanted) {
 	}
 }
 
-// generateSecrets generates a secret for each client that needs one and whose manifest refers to none.
-// Every secret is synced to disk before any is sent. An existing secret file, such as one left by
-// an interrupted run, is reused.
+// generateSecrets generates a secret for each client that needs one and has no secret source in its
+// manifest. All secrets are synced to disk before any of them is sent. An existing secret file,
+// such as one left by an interrupted run, is reused.
 func (m *manifests) generateSecrets(dir string, objects []plan.Object) error {
 	need := map[string]bool{}
 	first := ""

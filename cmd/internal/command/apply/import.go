@@ -197,10 +197,10 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	})
 }
 
-// goneFromExport returns the previously imported files whose objects are missing from this export,
-// within the export's tenants. It fails if the export would change a tenant's settings but has none
-// of the tenant's existing clients: such an export is from another server, and the existing clients
-// rely on those settings.
+// goneFromExport returns the previously imported files whose objects are missing from the export
+// being imported. It considers only the tenants in that export. It fails if the export would change
+// a tenant's settings but contains none of the tenant's existing clients. Such an export probably
+// comes from a different server, and the existing clients rely on the current settings.
 func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) {
 	there := map[store.Ref]bool{}
 	gone := []string{}

@@ -114,9 +114,10 @@ func NewRestore(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
-// confirmRestore shows what a restore would change. So that users notice a wrong cluster, it makes
-// them type the name of the context, or of the leader if there is no context. It skips the prompt
-// if an earlier attempt has already succeeded.
+// confirmRestore shows what a restore would change and asks for confirmation. The user must type
+// the name of the context, or the leader's name if there is no context, which guards against
+// restoring into the wrong cluster. The prompt is skipped if an earlier attempt has already
+// succeeded.
 func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, name string, args cluster.RestoreRequest, yes bool) error {
 	what := "replace the whole state with " + name
 	if args.WithoutKeys {

@@ -102,8 +102,9 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 	}
 	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
 
-	// If the leader cannot decrypt the archive's values, it suggests a full restore, which would
-	// revert all other tenants. Only the hint distinguishes this error from others with its code.
+	// If the leader cannot decrypt the archive's values, its hint suggests a full restore, which
+	// would revert all other tenants. Replace that hint. The error has no code of its own, so it is
+	// recognized by the text of the hint.
 	var rejected *store.Error
 	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && errtext.IsForeignArchive(rejected.Hint) {
 		rejected.Hint = "nothing was changed; a running cluster decrypts only with its own cluster key, even with --cluster-key-file\n" +

@@ -12,14 +12,15 @@ import (
 // maxNamedMissing limits the notes about former members that precede the records.
 const maxNamedMissing = 5
 
-// formerSince returns the former members that may have written records since a time. A nil time
-// means from now on.
+// formerSince returns the former members that may have written audit records at or after since. If
+// since is nil, the caller wants only future records.
 func formerSince(former []cluster.FormerMember, since *time.Time) []cluster.FormerMember {
 	return slices.DeleteFunc(former, func(f cluster.FormerMember) bool { return since == nil || f.Expires.Before(*since) })
 }
 
-// noteMissing reports the former members whose records since a time are missing, at most limit of
-// them by name. A nil time means all records.
+// noteMissing prints notes about former members whose audit records for the queried period are
+// unavailable. It names at most limit members. The period starts at since, or is unbounded if since
+// is nil.
 func noteMissing(e *cli.Env, former []cluster.FormerMember, since *time.Time, limit int) {
 	missing := 0
 	for _, f := range former {

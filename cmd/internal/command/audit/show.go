@@ -9,15 +9,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// Query selects the audit log lines to show.
+// Query selects the audit records to show.
 type Query struct {
 	Since  *time.Time         // nil: begin at the end of the logs
-	Follow bool               // stream new lines until the context is done
-	Limit  int                // show only this many of the newest existing lines; 0 means all
-	Find   *auditlines.Filter // nil matches all lines
+	Follow bool               // stream new records until the context is done
+	Limit  int                // show only this many of the newest existing records; 0 means all
+	Find   *auditlines.Filter // nil matches all records
 }
 
-// Show prints the matching lines from all members' logs, oldest first.
+// Show prints the matching records from all members' logs, oldest first.
 func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 	nodes, former, err := members(ctx, c)
 	if err != nil {

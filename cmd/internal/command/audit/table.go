@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/audit"
 )
 
-// table prints audit log lines as they arrive. Each column is as wide as its widest cell so far,
+// table prints audit records as they arrive. Each column is as wide as its widest cell so far,
 // so rows are buffered to get stable widths.
 type table struct {
 	env       *cli.Env
@@ -25,8 +25,8 @@ type table struct {
 	hasHeader bool
 }
 
-// manyNames is the maximum number of objects in one line that get a row each. Larger lines are
-// summarized unless a filter is set.
+// manyNames is the maximum number of table rows for one audit record, with one row per object. A
+// record that names more objects is summarized, unless a filter is set.
 const manyNames = 20
 
 // bufferedRows is the number of rows to buffer before printing.
@@ -51,7 +51,7 @@ func inOrder(row []string, order []int) []string {
 	return append(cells, row[len(shortTitles):]...)
 }
 
-// add prints or buffers one audit log line.
+// add prints or buffers one audit record.
 func (t *table) add(line string) error {
 	t.lines++
 	e := t.env

@@ -87,10 +87,10 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 type page struct {
 	of    *memberLog
 	reply *cluster.AuditAnswer
-	err   error // from the server, not from the member
+	err   error // error from the contacted server, as opposed to the member that owns the log
 }
 
-// fetchPage fetches the next matching lines of a member's log. It skips pages without matches,
+// fetchPage fetches the next matching records of a member's log. It skips pages without matches,
 // which occur because a node limits its search time and earlier versions do not filter at all.
 func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster.AuditRequest) page {
 	args.Node = one.node.ID
@@ -115,7 +115,7 @@ func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster
 	}
 }
 
-// addPage stores a page in its log. It prints a note if lines are missing, once for each
+// addPage stores a page in its log. It prints a note if records are missing, once for each
 // unresponsive member.
 func (t *memberLogs) addPage(p page) error {
 	if errors.Is(p.err, store.ErrNotFound) { // the member was removed; continue with the others
@@ -157,14 +157,14 @@ func (t *memberLogs) addPage(p page) error {
 	return nil
 }
 
-// setNextTime sets nextTime to the time of the next line.
+// setNextTime sets nextTime to the time of the next record.
 func (o *memberLog) setNextTime() {
 	if len(o.lines) > 0 {
 		o.nextTime = decode(o.lines[0]).Time
 	}
 }
 
-// decode parses a line. It returns a zero Line if the line is damaged.
+// decode parses a record. It returns a zero Line if the record is damaged.
 func decode(line string) *audit.Line {
 	l := new(audit.Line)
 	if json.Unmarshal([]byte(line), l) != nil {
@@ -173,7 +173,7 @@ func decode(line string) *audit.Line {
 	return l
 }
 
-// markPrinted records a line and reports whether it is new, that is, not another node's record of a
+// markPrinted remembers an audit record and reports whether it is new, and not another node's copy of a
 // change that was already shown.
 func (t *memberLogs) markPrinted(line string) bool {
 	if !strings.Contains(line, `"source":"`+auditlines.Source+`"`) {
@@ -187,7 +187,7 @@ func (t *memberLogs) markPrinted(line string) bool {
 	return !known
 }
 
-// showMerged shows all existing lines, sorted by time.
+// showMerged shows all existing records, sorted by time.
 func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) error {
 	for {
 		var next *memberLog
@@ -216,7 +216,7 @@ func (t *memberLogs) showMerged(ctx context.Context, show func(string) error) er
 	}
 }
 
-// follow shows new lines until ctx is done.
+// follow shows new records until ctx is done.
 func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	pages, found := make(chan page), make(chan []cluster.MemberName)
@@ -242,7 +242,7 @@ func (t *memberLogs) follow(ctx context.Context, c cli.Cluster, show func(string
 				if one != nil && !one.removed {
 					continue
 				}
-				if one == nil { // all its lines are new
+				if one == nil { // a new member, none of whose records have been shown
 					one = &memberLog{node: n}
 					t.logs = append(t.logs, one)
 				}

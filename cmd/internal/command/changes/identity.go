@@ -26,8 +26,8 @@ func tenantName(c *history.Change) string {
 // another with the same name. Otherwise it returns the UIDs that the leader must find when it
 // applies the undo.
 //
-// later has the object's changes after c. ofTenant has the changes of the tenant document from c's
-// revision on.
+// later holds the changes to the object after c. ofTenant holds the changes to the tenant's own
+// document, starting at the revision of c.
 func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.Identity, error) {
 	expect := &plan.Identity{UID: uidOf(c.After)}
 	if c.TenantUID != history.UnknownTenant {

@@ -390,8 +390,8 @@ func reversePatch(c *history.Change) (patch map[string]any, notes []string, err 
 	return patch, notes, nil
 }
 
-// keepsSecrets reports whether now has a secret everywhere that old has one. The values may differ;
-// the history does not store them.
+// keepsSecrets reports whether the value now has a secret at every position where the value old has
+// one. It cannot compare the secrets themselves, because the history does not store them.
 func keepsSecrets(old, now json.RawMessage) bool {
 	var was, is any
 	if json.Unmarshal(old, &was) != nil || json.Unmarshal(now, &is) != nil {

@@ -16,8 +16,8 @@ import (
 // maxRestoreCommands is the maximum number of restore commands in a hint.
 const maxRestoreCommands = 10
 
-// restoreHint returns the commands that restore the tenants which the changes of one request
-// deleted, or "" if they deleted none.
+// restoreHint returns the commands that restore the tenants deleted by changes, which all belong to
+// one request. It returns "" if no tenant was deleted.
 func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) string {
 	var slugs []string
 	for i := range changes {
@@ -55,7 +55,8 @@ func findArchive(ctx context.Context, c cli.Cluster, change *history.Change) *cl
 		return nil
 	}
 
-	// The list is newest first. A request id can be used again after it has expired.
+	// The list is sorted newest first. Compare revisions too, because an expired request ID can be
+	// reused.
 	i := slices.IndexFunc(list.Items, func(a cluster.Archive) bool { return a.Revision < change.Revision })
 	if i < 0 {
 		return nil

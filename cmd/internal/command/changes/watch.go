@@ -371,7 +371,7 @@ func (w *watch) print(lines []byte) error {
 	return w.layout.Write(w.env.Out, rows)
 }
 
-// execute runs the command until it succeeds.
+// execute runs the --exec command, and retries until it succeeds.
 func (w *watch) execute(ctx context.Context, lines []byte) error {
 	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
 		command := cli.Shell(ctx, w.command)

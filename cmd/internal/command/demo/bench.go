@@ -85,7 +85,7 @@ func numbers(s string) ([]int, error) {
 type bench struct {
 	env     *cli.Env
 	levels  []int // numbers of clients
-	calls   int   // for each operation and level
+	calls   int   // number of calls for each operation and each number of clients
 	dial    func() cli.Cluster
 	tenant  string
 	created bool         // the tenant may exist
@@ -150,7 +150,7 @@ func (b *bench) measure(ctx context.Context) ([]benchRun, error) {
 	defer c.Close()
 	var runs []benchRun
 	for i, clients := range b.levels {
-		if i > 0 { // each level starts with an empty tenant
+		if i > 0 { // each number of clients starts with an empty tenant
 			if err := b.cleanUp(ctx); err != nil {
 				return runs, err
 			}
@@ -249,7 +249,7 @@ func (b *bench) runLevel(ctx context.Context, name string, clients int, call fun
 	return summary(name, clients, took, time.Since(start)), nil
 }
 
-// timed makes a call and returns its duration, 0 if it failed.
+// timed makes a call and returns its duration, or 0 if the call failed.
 func timed(ctx context.Context, c cli.Cluster, i int, call func(context.Context, cli.Cluster, int) error) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTime)
 	defer cancel()

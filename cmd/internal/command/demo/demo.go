@@ -76,7 +76,7 @@ type demo struct {
 	revision uint64 // revision of the last arrival printed
 }
 
-// arrival is a change that has reached the file of a node.
+// arrival is a change that has appeared in a node's published file.
 type arrival struct {
 	node     string
 	revision uint64
@@ -200,7 +200,7 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 	}
 }
 
-// arrived prints an arrival, with an empty line between two changes.
+// arrived prints that a change has reached a node. An empty line separates different changes.
 func (d *demo) arrived(a arrival) error {
 	if d.revision != 0 && d.revision != a.revision {
 		if err := d.printLines(""); err != nil {

@@ -209,7 +209,7 @@ func listSecrets(e *cli.Env, secrets []secretItem, info cluster.ReadInfo, read *
 			return err
 		}
 		name := s.ID
-		if arrange.All { // the arguments of `client secret revoke`
+		if arrange.All { // print names in the form that `client secret revoke` accepts
 			name = "client/" + s.Tenant + "/" + s.ClientID + " " + s.ID
 		}
 		all = append(all, reading.Listed{Name: name, Document: item})

@@ -32,8 +32,8 @@ func NewScope(env *cli.Env) *cobra.Command {
 	return nounCommand(env, scopes, "Manage OAuth scopes")
 }
 
-// detachMode adds --mode, which decides whether a scope in use is kept or removed from
-// the documents that use it.
+// detachMode adds the --mode flag of "scope delete". For a scope that is in use, the flag selects
+// between refusing the deletion and removing the scope from the objects that use it.
 func detachMode(cmd *cobra.Command) func(*mutation.Request) {
 	mode := &cli.Choice{Value: "restrict", Words: []string{"restrict", "detach"}}
 	cmd.Flags().Var(mode, "mode", "`MODE` for deleting a scope that is in use: restrict rejects the deletion, and detach removes the scope from the objects that use it")

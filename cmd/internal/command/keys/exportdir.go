@@ -142,7 +142,8 @@ func (d *keyDir) update(ctx context.Context, changed keyChanges) (modified bool,
 	return modified || exported, errors.Join(append(failed, err)...)
 }
 
-// clean removes the files in own whose keys may no longer sign, and returns the remaining names.
+// clean removes key files whose keys may no longer sign. It considers only the files listed in own,
+// which this command manages, and returns the names of those that remain.
 func (d *keyDir) clean(own []string, wanted map[string]Item, keys map[string][]Item) (kept []string, err error) {
 	for _, name := range own {
 		tenant, _, _ := strings.Cut(name, ".")
@@ -158,8 +159,8 @@ func (d *keyDir) clean(own []string, wanted map[string]Item, keys map[string][]I
 	return kept, nil
 }
 
-// missing returns the names of the files to export, and the names that are needed but taken by
-// files that are not in own.
+// missing returns the names of the key files that need to be exported. foreign lists the needed
+// names that are occupied by files which this command does not manage (those not listed in own).
 func (d *keyDir) missing(own []string, wanted map[string]Item) (missing, foreign []string) {
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		if d.holdsKey(name, wanted[name]) {
@@ -181,8 +182,9 @@ func (d *keyDir) read(ctx context.Context) (keys map[string][]Item, err error) {
 	read := cluster.ReadOptions{Stale: true}
 	err = d.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		if d.due.all {
-			// The status waits for unresponsive members, so it is not requested for single changes.
-			// If the node is replaced under --follow, all keys are due.
+			// A status request waits for unresponsive members, so skip it when only some tenants
+			// have changed. If the node is replaced while --follow runs, all keys are read again,
+			// along with the status.
 			status, err := c.Status(ctx)
 			if err != nil {
 				return err

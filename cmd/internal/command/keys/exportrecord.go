@@ -44,10 +44,10 @@ func (d *keyDir) readRecord() (keyRecord, error) {
 // cluster.
 const unknownCluster = "unknown"
 
-// assignUnmarked returns a copy of the record in which entries written by earlier versions have a
-// cluster ID. Those versions exported only one cluster into a directory. The entries are assigned to
-// the current cluster, unless some file must have come from another cluster and no file holds a key
-// of the current cluster.
+// assignUnmarked returns a copy of the record in which every entry has a cluster ID. Earlier
+// versions recorded no ID, and exported only one cluster into a directory. Their entries are
+// normally assigned to the current cluster. They get unknownCluster instead if at least one file
+// must have come from another cluster and no file holds a key of the current cluster.
 func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys map[string][]Item) keyRecord {
 	var unmarked []string
 	for name, from := range record {
@@ -57,7 +57,8 @@ func (d *keyDir) assignUnmarked(record keyRecord, wanted map[string]Item, keys m
 	}
 
 	hasOwnKey := func(name string) bool { return d.hasKeyOf(name, keys) }
-	// If the active key is older than the file, an export from this cluster would have written it.
+	// A file that is newer than the active key would contain that key if it had been exported from
+	// this cluster.
 	newerThanActiveKey := func(name string) bool {
 		active, found := wanted[name]
 		st, err := os.Lstat(d.file(name))
@@ -123,8 +124,9 @@ func (d *keyDir) readKeyFile(name string) ([]byte, error) {
 	return os.ReadFile(d.file(name))
 }
 
-// setAside renames a file of another cluster whose name this cluster needs. The new name depends on
-// the content, so it never replaces a different key. It does not end in .jwk, so signers ignore it.
+// setAside renames a key file that was exported from another cluster, to free its name for a key of
+// this cluster. The new name is derived from the content, so the rename never overwrites a
+// different key. The new name does not end in .jwk, so signers ignore the file.
 func (d *keyDir) setAside(name string) error {
 	b, err := d.readKeyFile(name)
 	defer clear(b)

@@ -85,7 +85,7 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 	}
 	reachable := true
 	for _, n := range status.Nodes {
-		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only the latter
+		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only LastBackup
 			found.backupNodes = append(found.backupNodes, n.ID)
 		}
 		if n.Name == leaving || n.ID == leaving {
@@ -96,7 +96,8 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 		return found
 	}
 
-	// The list waits for unresponsive members. Leave enough time for the removal.
+	// Listing archives waits for unresponsive members, so limit it to leave enough time for the
+	// removal.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)

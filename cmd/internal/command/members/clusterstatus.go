@@ -61,8 +61,8 @@ func runClusterStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	})
 }
 
-// countVoters returns the number of voters and how many of them are reachable, excluding the node
-// whose ID is without.
+// countVoters returns the number of voters and how many of them are reachable. The parameter
+// without is the ID of a node to exclude from both counts.
 func countVoters(nodes []cluster.NodeStatus, without string) (voters, reachable int) {
 	for _, n := range nodes {
 		if n.Role != "non-voter" && (without == "" || n.ID != without) {
@@ -130,8 +130,8 @@ func expiringCertsText(e *cli.Env, ending []cluster.CertInfo) string {
 	return text + "; see: cpctl cert list"
 }
 
-// levelText lists the nodes that support a lower level than some other node, as happens during an
-// upgrade. It returns "" if there are none.
+// levelText lists the nodes that support a lower feature level than some other node, as happens
+// during an upgrade. It returns "" if there are none.
 func levelText(st *cluster.Status) string {
 	var newest uint32
 	for _, n := range st.Nodes {
@@ -239,7 +239,7 @@ func figureText(n cluster.NodeStatus, figure uint64) string {
 	return strconv.FormatUint(figure, 10)
 }
 
-// levelOf returns the highest level that a node supports, or "" if it is unknown.
+// levelOf returns the highest feature level that a node supports, or "" if it is unknown.
 func levelOf(n cluster.NodeStatus) string {
 	if n.Level == 0 {
 		return ""

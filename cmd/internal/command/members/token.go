@@ -37,7 +37,8 @@ const (
 	// defaultTokenTTL is the default lifetime of a token, long enough to copy it to another machine.
 	defaultTokenTTL = time.Hour
 
-	// defaultRegistrarTTL is the default lifetime of a registration token, which programs store and reuse.
+	// defaultRegistrarTTL is the default lifetime of a registrar token, which programs store and
+	// reuse.
 	defaultRegistrarTTL = 90 * 24 * time.Hour
 )
 
@@ -88,7 +89,7 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	}
 
 	args.TTL = store.Duration(ttl)
-	if env.Flags.TenantGiven { // a tenant from the environment would bind the user by accident
+	if env.Flags.TenantGiven { // use only an explicit -t; a default tenant would restrict the token by accident
 		args.Tenant = env.Flags.Tenant
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return createToken(ctx, env, c, args, out) })

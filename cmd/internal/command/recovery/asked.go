@@ -16,8 +16,8 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// isRunning reports whether the node that s belongs to is running, which means that s is a copy of
-// its data directory.
+// isRunning reports whether the node that owns the data directory s is still running. If it is, s
+// must be a copy of the directory that the node uses.
 func isRunning(o *node.Outlook, s *node.Survivor) bool {
 	return slices.ContainsFunc(o.Answers, func(a node.Answer) bool { return a.NodeID == s.NodeID })
 }
@@ -41,7 +41,7 @@ func answersText(o *node.Outlook) string {
 }
 
 // checkNoneRunning rejects a recovery while any node of the cluster is running. Such a node would
-// stop permanently on contact with the new generation, even if it belongs to a healthy majority.
+// stop permanently on contact with the recovered cluster, even if it belongs to a healthy majority.
 func checkNoneRunning(o *node.Outlook, s *node.Survivor) error {
 	if len(o.Answers) == 0 {
 		return nil

@@ -22,8 +22,8 @@ func keyHint(s *node.Survivor) string {
 	return fmt.Sprintf("%s is intact except for its cluster key: restore cluster.key from your copy or from another\nmember (all members have the same key), then run this command again", s.Dir)
 }
 
-// startCommand returns the command that starts the node of a directory with its former
-// addresses.
+// startCommand returns the command that starts a node on the data directory s, with the addresses
+// that the node had before.
 func startCommand(s *node.Survivor) string {
 	command := "cpctl node --data-dir " + store.ShellWord(s.Dir)
 	if s.Listen != "" {

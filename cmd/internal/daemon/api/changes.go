@@ -26,7 +26,8 @@ const (
 	progressInterval = time.Minute      // idle time after which a progress event is sent
 )
 
-// follower streams a cluster's changes in the format of "cpctl watch -o json".
+// follower streams a cluster's changes to one HTTP client, in the format of "cpctl watch -o json".
+// It is unrelated to Raft followers.
 type follower struct {
 	calls    Calls
 	query    history.Query // query for the next batch of changes
@@ -48,8 +49,9 @@ func follow(c Calls, r *request) (any, error) {
 		f.query.Objects = []string{object}
 	}
 
-	// 1. Find the starting point. Without a cursor, start past the end of the history. The node
-	// reports that as a gap, which makes the follower send all objects.
+	// 1. Find the starting point. If the client sent no cursor, ask for a revision beyond the end
+	// of the history. The node reports a gap in response, and after a gap the stream sends the
+	// current state of every object.
 	f.query.After = history.Point{Revision: math.MaxUint64}
 	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // a reconnecting client sends the header
 	if cursor != "" && cursor != "now" {
@@ -61,7 +63,7 @@ func follow(c Calls, r *request) (any, error) {
 	}
 
 	// 2. Make the first call before streaming, while an error status can still be sent.
-	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // 0 would not wait for the published files
+	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // with WaitMS 0, the node would also return changes that it has not published yet
 	if err != nil {
 		return nil, err
 	}
@@ -80,8 +82,9 @@ func follow(c Calls, r *request) (any, error) {
 	}), nil
 }
 
-// run sends a and all later changes. It returns when the caller disconnects or the cluster has had no
-// leader for some time. The caller can then resume from its last cursor.
+// run sends the changes in the response a, and then all later changes. It returns when the HTTP
+// client disconnects or the cluster has had no leader for some time. The client can then resume
+// from its last cursor.
 func (f *follower) run(ctx context.Context, a *cluster.HistoryAnswer) {
 	for {
 		if err := f.send(ctx, a); err != nil {

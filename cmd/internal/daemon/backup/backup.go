@@ -69,7 +69,7 @@ func New(o Options) *Keeper {
 	return &Keeper{Options: o}
 }
 
-// findLast looks up the time of the last successful backup from before a restart.
+// findLast looks up the time of the last backup that succeeded before the node restarted.
 func (k *Keeper) findLast() {
 	if _, err := os.Stat(k.file(unfinished)); err == nil {
 		return // the node was stopped before its last backup was done

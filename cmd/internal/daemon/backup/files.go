@@ -24,8 +24,8 @@ const (
 	notCopied  = ".not-copied.tgz"
 )
 
-// stamp matches the suffix of a backup's name: a human-readable time and the revision. In earlier
-// versions, the prefix before it was just "cpctl".
+// stamp matches the end of a backup's file name: a human-readable time and the revision. In files
+// from earlier versions of cpctl, only "cpctl" precedes this suffix.
 var stamp = lazy.Regexp(`^-\d{8}T\d{6}Z-r\d+\.tgz$`)
 
 // file returns the path of this node's file with the given suffix. The name includes the cluster ID

@@ -44,7 +44,7 @@ type Figures struct {
 	LogAppends     uint64
 	LogAppendTime  time.Duration // total duration of all appends
 	CertificateEnd time.Time
-	AuditLost      uint64 // audit log lines that could not be written
+	AuditLost      uint64 // audit records that could not be written
 	HistoryLost    uint64 // commands that could not be written to the history
 	KeysDue        int    // tenants whose signing keys need to be generated or rotated
 }

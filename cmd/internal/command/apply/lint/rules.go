@@ -38,8 +38,8 @@ var clusterRules = []rule{
 	{"missing-scope", missingRegistrationScopes},
 }
 
-// warningRules apply to the cluster and to manifests. Every new rule belongs here: in the lists
-// above it would make "lint --exit-code" fail in pipelines that pass today.
+// warningRules apply to the cluster and to manifests. Add every new rule here. Adding it to rules
+// or clusterRules would make "lint --exit-code" fail in pipelines that used to pass.
 var warningRules = []rule{
 	{"issuer-collision", collidingIssuers},
 }

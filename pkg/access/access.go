@@ -38,7 +38,7 @@ type Actor struct {
 	Name   string `json:"name"`             // the certificate's holder, or the numeric user ID on the Unix socket
 	Tenant string `json:"tenant,omitempty"` // tenant that the actor is bound to, if any
 	Serial string `json:"serial,omitempty"` // certificate serial; empty on the Unix socket
-	Source string `json:"source,omitempty"` // "unix", or the remote address that the first node saw
+	Source string `json:"source,omitempty"` // "unix", or the caller's address as seen by the node that it connected to
 }
 
 // Unix is the [Actor.Source] of a caller on a node's Unix socket.
@@ -48,13 +48,14 @@ const Unix = "unix"
 // can open the socket. Both could read the node's memory anyway, so they are admins.
 func Local(uid string) Actor { return Actor{Role: Admin, Name: uid, Source: Unix} }
 
-// Newcomer returns the actor for a caller that presents a token and has no certificate yet. The
-// table grants it nothing. The token alone determines what the caller may obtain.
+// Newcomer returns the actor for a caller that presents a join or login token and has no
+// certificate yet. This actor has no permissions. The token alone determines which certificate the
+// caller may obtain.
 func Newcomer(token, source string) Actor {
 	return Actor{Role: "token", Name: token, Source: source}
 }
 
-// String returns the name used in commands, logs and audit lines, such as "unix/1000", "node/n1",
+// String returns the name used in commands, logs and audit records, such as "unix/1000", "node/n1",
 // "operator/ana", "reader/ci@acme" or "token/00112233445566ff".
 func (a Actor) String() string {
 	switch {

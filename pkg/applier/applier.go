@@ -56,7 +56,7 @@ type change struct {
 	checkOnly bool
 
 	// revoked and removedTenants collect the credentials and tenants that the current mutation
-	// revokes or removes. They are used at level 4 and above.
+	// revokes or removes. They are used at cluster level 4 and above.
 	revoked        []revocation.Entry
 	removedTenants []string
 }
@@ -160,8 +160,8 @@ func Remembered(requests requestTable, c *mutation.Command) *Result {
 	if r := requests.Request(c.ID); r != nil {
 		return replay(r, c.Digest)
 	}
-	// The comparison includes the horizon, because the last record that was removed may belong to
-	// a request created at exactly that time.
+	// Records of requests up to the horizon time may have been dropped. A request created exactly at
+	// the horizon also counts as too old, because its record may be the last one that was dropped.
 	if horizon := max(requests.Counters().Horizon, c.Time-store.RequestMemory-1); c.Asked != 0 && c.Asked <= horizon {
 		return &Result{Refusal: store.Errorf(store.CodeRequestReused,
 			"request %s is too old, so the cluster cannot tell whether it was already applied: it was created at %s, and records of requests created up to %s have been discarded", c.ID, c.Asked, horizon).

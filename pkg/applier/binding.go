@@ -7,11 +7,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// bindingLevel is the first level at which certificate and token records store their tenant's UID.
+// bindingLevel is the first cluster level at which certificate and token records store their
+// tenant's UID.
 //
 // It is compared with the state's level rather than the command's, so that a command proposed just
-// before the level was raised does not create a record without a UID. This is safe because nodes
-// of older versions never apply entries to a state at this level.
+// before the cluster level was raised does not create a record without a UID. This is safe because
+// nodes of older versions never apply entries to a state at this level.
 const bindingLevel = 4
 
 // bindingUID returns the tenant UID to store in a new record that is bound to slug. It returns ""

@@ -111,7 +111,7 @@ func (ch *change) revokeCertificates(r mutation.Revoke) error {
 		}
 	}
 
-	if r.Line == "" { // this completes the node's removal
+	if r.Line == "" { // revoking all of a node's certificates is the last step of removing the node
 		if err := ch.deleteLeave(r.NodeID); err != nil {
 			return err
 		}

@@ -300,8 +300,9 @@ func (v *validator) checkIssuer(r replacement, t *store.Tenant) {
 		return
 	}
 
-	// The issuer's previous tenant may have released it in this change. If the change gives the
-	// issuer to several tenants, the index points to the last one written.
+	// The tenant that had the issuer before may have given it up in this change. If the change
+	// assigns the issuer to several tenants, the issuer index holds only the tenant that was written
+	// last.
 	for _, slug := range []string{v.before.issuers[t.Issuer], v.currentIssuerOwner(t.Issuer)} {
 		other := v.Get(store.TenantPath(slug))
 		if other != nil && slug != t.Slug && other.Head.(*store.Tenant).Issuer == t.Issuer {

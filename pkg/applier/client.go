@@ -23,7 +23,8 @@ func (ch *change) createClient(m *mutation.Mutation) error {
 
 	d, err := ch.clientDocument(m, t, nil)
 	registered := err == nil && d.Head.(*store.ClientHead).Registered
-	// The quota error takes precedence, because all versions must return the same error code.
+	// If the quota is exceeded, report that instead of any validation error, because all cpctl
+	// versions must return the same error code.
 	if full := ch.checkClientQuota(t, registered); full != nil {
 		return full
 	}

@@ -53,9 +53,10 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 	return ch.Keys(m.Tenant).Upsert(d)
 }
 
-// checkTransition validates each key's change of state. A key moves from next to active to
-// retiring and is then removed; it can be revoked at any point. A key must never return to an
-// earlier state, or be removed while tokens that it signed may still need to be verified.
+// checkTransition validates each signing key's change of state. A key goes through the states
+// "next", "active" and "retiring" and is then removed; it can be revoked at any point. A key must
+// never return to an earlier state, or be removed while tokens that it signed may still need to be
+// verified.
 func (ch *change) checkTransition(before, after *store.Keyset) error {
 	remaining := map[string]*store.Key{}
 	for _, k := range after.All() {

@@ -7,12 +7,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// recoverCluster applies sys.recover, which starts the cluster's next generation with a single
-// surviving node.
+// recoverCluster applies sys.recover, which restarts the cluster from a single surviving node after
+// a disaster. It increments the generation, a counter of such recoveries.
 //
 // All other nodes are removed, which frees their names. Operator certificates and tokens remain
-// valid. An open stage is dropped because no node can finish it. Pending removals are dropped too:
-// the other nodes are already gone, and the survivor must remain a member.
+// valid. Documents staged for an unfinished restore or apply are dropped because no node can commit
+// them. Pending removals are dropped too: the other nodes are already gone, and the survivor must
+// remain a member.
 func (ch *change) recoverCluster(r mutation.Recover) error {
 	var f mutation.Found
 	switch {

@@ -214,8 +214,9 @@ func (ch *change) setUpdated(m *store.Meta) {
 	m.UpdatedBy = ch.Actor
 }
 
-// timeOfUpdate returns the update time for a document. At level 3 and above it is never earlier
-// than the creation time, which can be in the future after the cluster time has been set back.
+// timeOfUpdate returns the update time for a document. At cluster level 3 and above it is never
+// earlier than the creation time, which can be in the future after the cluster time has been set
+// back.
 func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
 	if ch.Level < 3 {
 		return ch.Time

@@ -93,8 +93,9 @@ func (ch *change) checkStaged(d mutation.StageDoc) (s store.Staged, err error) {
 	return s, err
 }
 
-// storedLevel is the first level at which a stage accepts any document that an archive may contain,
-// even if it fails request validation. The leader validates the documents that a request modifies.
+// storedLevel is the first cluster level at which any document from an archive can be staged, even
+// one that fails the validation applied to requests. The leader still validates the documents that
+// a request modifies.
 const storedLevel = 3
 
 // storedDoc leniently decodes a document that failed request validation with validationErr. It
@@ -144,7 +145,7 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 			return err
 		}
 	}
-	if now != c.Base { // the leader will repeat the comparison
+	if now != c.Base { // the state changed; the leader will compare it with the archive again
 		return fmt.Errorf("the cluster is at revision %d, but the archive was compared with revision %d: %w", now, c.Base, errStale)
 	}
 
@@ -168,7 +169,7 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	}
 
 	counters := ch.Counters()
-	counters.Revision = max(counters.Revision, c.Revision) // the command itself adds one
+	counters.Revision = max(counters.Revision, c.Revision) // applying this command then increments the revision
 	ch.SetCounters(counters)
 	ch.modified = true
 	ch.unnamed = docs // there may be too many names to list in the result
@@ -185,7 +186,7 @@ func Expected(now, want uint64) error {
 		WithHint("to see which changes would be lost: cpctl restore FILE --dry-run")
 }
 
-// stageAbort applies sys.stage.abort, which discards the open stage.
+// stageAbort applies sys.stage.abort, which discards the documents staged for a restore or apply.
 func (ch *change) stageAbort(a mutation.StageAbort) error {
 	if err := ch.checkStage(a.Stage); err != nil {
 		return err
@@ -195,7 +196,8 @@ func (ch *change) stageAbort(a mutation.StageAbort) error {
 	return nil
 }
 
-// checkStage returns an error unless the stage with this ID is open.
+// checkStage returns an error unless id identifies the open stage (the multi-entry upload of
+// documents that is in progress).
 func (ch *change) checkStage(id string) error {
 	if open := ch.OpenStage(); open == nil || open.ID != id {
 		return store.Errorf(store.CodeConflict, "upload %s was canceled because a new leader was elected; nothing was changed", id)

@@ -107,8 +107,8 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds
 }
 
-// beginEpoch applies sys.epoch, a new leader's first entry. It drops any stage that a previous
-// leader left open, because no node can finish it.
+// beginEpoch applies sys.epoch, a new leader's first entry. It drops any documents that a previous
+// leader staged for a restore or apply, because no node can commit them.
 func (ch *change) beginEpoch(e mutation.Epoch) error {
 	if ch.OpenStage() != nil {
 		ch.DropStage()
@@ -146,9 +146,9 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 	return nil
 }
 
-// setTime applies sys.time, which sets the cluster time back. It requires that the command has no
-// other mutation and no request ID, and that no stage is open. Each of these would carry a
-// timestamp from before the correction and move the time forward again.
+// setTime applies sys.time, which sets the cluster time back. The command must have no other
+// mutation and no request ID, and no documents may be staged. Any of these would carry a timestamp
+// from before the correction and move the time forward again.
 func (ch *change) setTime(t mutation.TimeSet) error {
 	switch {
 	case ch.ID != "" || len(ch.Mutations) > 1:

@@ -10,9 +10,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 )
 
-// Size limits for the log files. A line is about 450 bytes, so a 16 MiB file holds about 37,000
-// lines: it is rarely rotated, yet small enough to open in an editor. The whole log holds about a
-// million lines. On a small disk it is limited to a tenth of the disk and uses smaller files.
+// Size limits for the log files. An audit record is about 450 bytes, so a 16 MiB file holds about
+// 37,000 records: it is rarely rotated, yet small enough to open in an editor. The whole log holds
+// about a million records. On a small disk it is limited to a tenth of the disk and uses smaller
+// files.
 const (
 	fileBytes    = 16 << 20
 	minFileBytes = 64 << 10 // lower bound for the rotation size on small disks
@@ -21,8 +22,8 @@ const (
 	minOldFiles  = 2 // rotated files kept regardless of disk size, so that rotation never empties the log
 )
 
-// syncDelay is how long a written line may stay unsynced. Writers do not wait for the sync: kill -9
-// loses no lines, but a power failure can lose those written in the last syncDelay.
+// syncDelay is how long a written audit record may stay unsynced. Writers do not wait for the sync:
+// kill -9 loses no records, but a power failure can lose those written in the last syncDelay.
 const syncDelay = 100 * time.Millisecond
 
 // Options configures a [Log]. Only Dir is required.
@@ -64,8 +65,8 @@ func (o Options) withDefaults() Options {
 }
 
 // Open opens the log in o.Dir and truncates any incomplete line left by a crash. Disk errors do not
-// make Open fail; the log retries on later writes. Until a retry succeeds, [Log.Record] drops lines
-// and, if o.Required is set, [Log.Ask] returns an error.
+// make Open fail; the log retries on later writes. Until a retry succeeds, [Log.Record] drops audit
+// records and, if o.Required is set, [Log.Ask] returns an error.
 func Open(o Options) *Log {
 	l := &Log{opts: o.withDefaults(), file: -1, dirFD: -1, syncRound: newRound(), unsynced: make(chan struct{}, 1), syncNow: make(chan struct{}, 1),
 		quit: make(chan struct{}), syncStopped: make(chan struct{})}
@@ -101,9 +102,9 @@ func (l *Log) Recordable() error {
 	return nil
 }
 
-// Ask logs a requested change and waits until the line is synced to disk. It does nothing unless
-// [Options.Required] is set. Concurrent callers share one sync. If Ask returns an error, which is a
-// [*store.Error] with CodeUnavailable, the caller must not make the change.
+// Ask logs a requested change and waits until the audit record is synced to disk. It does nothing
+// unless [Options.Required] is set. Concurrent callers share one sync. If Ask returns an error,
+// which is a [*store.Error] with CodeUnavailable, the caller must not make the change.
 func (l *Log) Ask(ctx context.Context, e Event) error {
 	if !l.opts.Required {
 		return nil
@@ -131,7 +132,7 @@ func (l *Log) Ask(ctx context.Context, e Event) error {
 		err = l.waitSync(ctx, w.round)
 	}
 	if err == nil && l.displacedCount.Load() != w.displacements {
-		err = errDisplaced // the line went to a file that is no longer part of the log
+		err = errDisplaced // the audit record went to a file that is no longer part of the log
 	}
 	if err != nil {
 		return l.unavailableError(err)

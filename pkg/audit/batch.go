@@ -9,15 +9,15 @@ import (
 )
 
 // Concurrent calls to Record are batched. The first caller acquires the log's lock and writes all
-// lines queued up to that point, while the other callers wait.
+// audit records queued up to that point, while the other callers wait.
 
-// waitingLines is the queue of lines for the next batch.
+// waitingLines is the queue of audit records for the next batch.
 type waitingLines struct {
 	mu   sync.Mutex
 	next *lineGroup // nil if the queue is empty
 }
 
-// lineGroup is a batch of lines that are written together.
+// lineGroup is a batch of audit records that are written together.
 type lineGroup struct {
 	lines []waitingLine
 	done  chan struct{} // closed when the write finishes or times out
@@ -28,8 +28,8 @@ type waitingLine struct {
 	at    time.Time
 }
 
-// add queues a line and returns its batch, or nil if the queue is full. If first is true, the
-// caller must write the batch.
+// add queues an audit record and returns its batch, or nil if the queue is full. If first is true,
+// the caller must write the batch.
 func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -44,7 +44,7 @@ func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 	return w.next, first
 }
 
-// take removes and returns the queued lines. Lines added later start a new batch.
+// take removes and returns the queued audit records. Records added later start a new batch.
 func (w *waitingLines) take() []waitingLine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -54,8 +54,8 @@ func (w *waitingLines) take() []waitingLine {
 }
 
 // Record appends an event to the log. It does not wait for a sync, and it times out if the disk
-// hangs. If the write fails or the queue is full, the line is dropped. Dropped lines are counted
-// and reported in the node's log, and in an audit.lost line once writes succeed again.
+// hangs. If the write fails or the queue is full, the record is dropped. Dropped records are
+// counted and reported in the node's log, and in an audit.lost record once writes succeed again.
 func (l *Log) Record(e Event) {
 	at := e.Time
 	if at.IsZero() {

@@ -20,9 +20,9 @@ import (
 )
 
 // A copy of another member's log is stored in members/<node id>/ under the log directory. Its files
-// are named like rotated log files, so [Verify] works on it, and copy.json holds its metadata. Files
-// are replaced atomically. A file's modification time is set to the time of its last line, so that
-// readers can skip old files and the oldest file can be deleted first.
+// are named like rotated log files, so [Verify] works on it, and copy.json holds its metadata.
+// Files are replaced atomically. A file's modification time is set to the time of its last audit
+// record, so that readers can skip old files and the oldest file can be deleted first.
 const (
 	copiesDir    = "members"
 	copyInfoFile = "copy.json"
@@ -39,12 +39,13 @@ type copyInfo struct {
 	Name     string `json:"name"`
 	Complete bool   `json:"complete"`
 
-	// Last and Hash identify the last line that was stored. The hash chain alone does not reveal
-	// that its end was cut off.
+	// Last and Hash identify the last audit record that was stored. The hash chain alone does not
+	// reveal that its end was cut off.
 	Last uint64 `json:"last,omitempty"`
 	Hash string `json:"hash,omitempty"`
 
-	// Sizes has the size of each file by name, which reveals missing lines without reading the files.
+	// Sizes has the size of each file by name, which reveals missing audit records without reading
+	// the files.
 	Sizes map[string]int64 `json:"sizes,omitempty"`
 }
 
@@ -53,11 +54,12 @@ type storedCopy struct {
 	Copy
 	info  copyInfo
 	files []oldFile
-	fault *Fault // why the copy is damaged
+	fault *Fault // describes the damage to the copy, or is nil
 }
 
-// compareWithInfo returns the first difference between the files and copy.json, or nil. An
-// incomplete copy may be ahead of copy.json, because lines are written first.
+// compareWithInfo returns the first difference between a copied log's files and its metadata in
+// copy.json, or nil. While copying is in progress, the files may contain more than copy.json lists,
+// because they are written first.
 func (c *storedCopy) compareWithInfo() *Fault {
 	if c.info.Last == 0 {
 		return nil
@@ -130,7 +132,8 @@ func (l *Log) loadCopy(id string) (*storedCopy, error) {
 	c := &storedCopy{Copy: Copy{ID: id}, info: readCopyInfo(dir), files: files}
 
 	if len(files) > 0 {
-		// A copy with a damaged last line is still listed, so that verifying it reports the damage.
+		// A copy with a damaged last audit record is still listed, so that verifying it reports the
+		// damage.
 		newest := files[len(files)-1]
 		c.Last = newest.firstSeq
 		if line, err := readLastLine(filepath.Join(dir, oldName(newest.firstSeq)), newest.size); err == nil {
@@ -143,7 +146,8 @@ func (l *Log) loadCopy(id string) (*storedCopy, error) {
 	return c, nil
 }
 
-// loadIntactCopy is loadCopy for callers that update copy.json, which would hide any damage.
+// loadIntactCopy is like loadCopy but fails if the copied log is damaged. Callers use it before
+// they update copy.json, because the update would hide the damage.
 func (l *Log) loadIntactCopy(id string) (*storedCopy, error) {
 	c, err := l.loadCopy(id)
 	if err == nil && c.Damaged {
@@ -161,7 +165,7 @@ func readCopyInfo(dir string) copyInfo {
 	return info
 }
 
-// readLastLine decodes the line that ends at an offset of a file.
+// readLastLine decodes the audit record that ends at an offset of a file.
 func readLastLine(path string, end int64) (*Line, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -177,9 +181,9 @@ func readLastLine(path string, end int64) (*Line, error) {
 	return readLine(b[bytes.LastIndexByte(b, '\n')+1:])
 }
 
-// AppendCopy appends lines, as [Log.Read] returns them, to the copy of a member's log, and returns
-// when they are on disk. It skips lines that the copy already has. All copies together have the
-// same size limit as the log itself, beyond which their oldest files are deleted.
+// AppendCopy appends audit records, as [Log.Read] returns them, to the copy of a member's log, and
+// returns when they are on disk. It skips records that the copy already has. All copies together
+// have the same size limit as the log itself, beyond which their oldest files are deleted.
 func (l *Log) AppendCopy(id, name string, lines []string) error {
 	l.copyMu.Lock()
 	defer l.copyMu.Unlock()
@@ -315,7 +319,8 @@ func (l *Log) removeCopyFile(path string) error {
 	return os.Remove(path)
 }
 
-// CompleteCopy marks a copy as complete and returns its description.
+// CompleteCopy marks this node's copy of a member's audit log as complete and returns its
+// description.
 func (l *Log) CompleteCopy(id string) (Copy, error) {
 	l.copyMu.Lock()
 	defer l.copyMu.Unlock()
@@ -371,8 +376,8 @@ func (l *Log) ReadCopy(id string, c Cursor, since time.Time, maxBytes int) (*Pag
 	return p, nil
 }
 
-// VerifyCopy checks the hash chain in the copy of a member's log, and that none of the lines that
-// were stored is missing.
+// VerifyCopy checks the hash chain in the copy of a member's log, and that none of the audit
+// records that were stored is missing.
 func (l *Log) VerifyCopy(id string) (*Report, error) {
 	l.copyMu.Lock()
 	c, err := l.loadCopy(id)

@@ -6,14 +6,14 @@ import "time"
 // the copy's last sequence number and hash, so the node's own hash chain also protects the copy.
 const TypeHandover = "audit.handover"
 
-// Copy describes a node's copy of another member's log. The lines are stored verbatim, so their
-// hash chain can be verified like the original.
+// Copy describes a node's copy of another member's log. The audit records are stored verbatim, so
+// their hash chain can be verified like the original.
 type Copy struct {
 	// ID and Name identify the member that wrote the log.
 	ID   string `json:"id"`
 	Name string `json:"name"`
 
-	// Last, Hash and Until are the sequence number, hash and time of the last line.
+	// Last, Hash and Until are the sequence number, hash and time of the last audit record.
 	Last  uint64    `json:"last"`
 	Hash  string    `json:"hash"`
 	Until time.Time `json:"until"`

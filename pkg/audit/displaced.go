@@ -11,8 +11,8 @@ import (
 )
 
 // Another program, such as logrotate, may move, remove, replace or truncate the current file while
-// the log is open. Lines written to such a displaced file would never be read, so the log continues
-// the hash chain in a new file, whose first line describes the event.
+// the log is open. Records written to such a displaced file would never be read, so the log
+// continues the hash chain in a new file, whose first audit record describes the event.
 
 // Reopen closes the current file and opens it again by name. The log does this automatically when
 // it detects that the file was moved. Reopen does it immediately, ignoring the retry interval.
@@ -93,11 +93,12 @@ func (l *Log) displacedLocked() string {
 	return ""
 }
 
-// endsWithLastLineLocked reports whether the files on disk end with the last line that this Log
-// wrote. It allows one more line, because a write that returned an error may have reached the disk.
+// endsWithLastLineLocked reports whether the files on disk end with the last audit record that this
+// Log wrote. It allows one more record, because a write that returned an error may have reached the
+// disk.
 func (l *Log) endsWithLastLineLocked(last *Line) bool {
 	if last == nil {
-		last, _ = l.lastOldLine() // an unreadable line counts as a mismatch
+		last, _ = l.lastOldLine() // an unreadable audit record counts as a mismatch
 	}
 	switch {
 	case last == nil:
@@ -136,7 +137,7 @@ func (l *Log) resumeLocked(size int64) error {
 
 // setAsideLocked renames a current file that has unexpected content and creates an empty file. If
 // the old file starts with a sequence number of this log, it is named like a rotated file so that
-// its lines remain readable.
+// its audit records remain readable.
 func (l *Log) setAsideLocked() (name string, err error) {
 	name = fmt.Sprintf("cut-%012d", l.lastSeq)
 	first := firstSeqOf(l.file, 0)

@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Log is an open audit log. It is safe for concurrent use. Lines are written in call order.
+// Log is an open audit log. It is safe for concurrent use. Records are written in call order.
 type Log struct {
 	opts Options
 
@@ -27,20 +27,20 @@ type Log struct {
 	mu          sync.Mutex
 	dirFD       int       // descriptor of the directory, or -1 if not open
 	file        int       // descriptor of the current file, or -1 if not open
-	firstSeq    uint64    // sequence number of the current file's first line, or 0 if it is empty
-	size        int64     // bytes of complete lines in the current file
+	firstSeq    uint64    // sequence number of the current file's first audit record, or 0 if it is empty
+	size        int64     // bytes of complete audit records in the current file
 	fullSize    int64     // size at which the current file is rotated
 	partialLine bool      // the current file ends in a partial line
 	mustRotate  bool      // a sync failed, so the current file is unreliable and must not be appended to
-	lastSeq     uint64    // sequence number of the last line
-	lastHash    string    // hash of the last line
+	lastSeq     uint64    // sequence number of the last audit record
+	lastHash    string    // hash of the last audit record
 	oldFiles    []oldFile // rotated files, oldest first
 	lineBuf     []byte
 
 	displacement string // how another program changed the current file; cleared once logged
 
 	failure      error     // why writes are failing, or nil
-	lost         uint64    // dropped lines not yet reported in an audit.lost line
+	lost         uint64    // dropped records not yet reported in an audit.lost record
 	loggedAt     time.Time // when the node's log last reported the failure
 	openFailedAt time.Time // when opening the files last failed
 	nextLine     chan struct{}
@@ -52,8 +52,8 @@ type Log struct {
 	displacedCount atomic.Int64 // number of times another program moved or changed the current file
 	hung           atomic.Bool  // a disk operation timed out and has not returned yet
 	waiting        waitingLines
-	dropped        atomic.Uint64 // lines dropped because the queue was full
-	allLost        atomic.Uint64 // total lines dropped since Open
+	dropped        atomic.Uint64 // audit records dropped because the queue was full
+	allLost        atomic.Uint64 // total audit records dropped since Open
 
 	unsynced, syncNow chan struct{}
 	quit, syncStopped chan struct{}
@@ -86,8 +86,8 @@ func (l *Log) Failing() string {
 	return err.Error()
 }
 
-// add writes lines, preceded by an audit.lost line if any were dropped. It returns the number of
-// lines written, which may be less than len(lines) and is 0 on error.
+// add writes records, preceded by an audit.lost record if any were dropped. It returns the number
+// of records written, which may be less than len(lines) and is 0 on error.
 func (l *Log) add(lines ...waitingLine) (written int, err error) {
 	if err := l.ready(); err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func (l *Log) add(lines ...waitingLine) (written int, err error) {
 	return l.writeLines(lines)
 }
 
-// recordLost writes a line with the number of lost lines, if there are any.
+// recordLost writes a record with the number of lost records, if there are any.
 func (l *Log) recordLost() error {
 	if l.lost == 0 {
 		return nil
@@ -153,18 +153,18 @@ func (l *Log) ready() error {
 	return nil
 }
 
-// writeOwnLine writes a line about the log itself.
+// writeOwnLine writes an audit record about the log itself.
 func (l *Log) writeOwnLine(kind, text string) error {
 	e := Event{Actor: systemActor, Type: kind, Result: OK, Message: text}
 	_, err := l.writeLines([]waitingLine{{e, l.opts.Now()}})
 	return err
 }
 
-// maxWrite is the buffer size in bytes at which writeLines stops adding lines.
+// maxWrite is the buffer size in bytes at which writeLines stops adding audit records.
 const maxWrite = 64 << 10
 
-// writeLines writes one or more of the lines in a single system call and returns their number. It
-// stops early when the file is full or the buffer reaches maxWrite.
+// writeLines writes one or more of the audit records in a single system call and returns their
+// number. It stops early when the file is full or the buffer reaches maxWrite.
 func (l *Log) writeLines(lines []waitingLine) (written int, err error) {
 	b := l.lineBuf[:0]
 	hash := l.lastHash
@@ -193,10 +193,10 @@ func (l *Log) writeLines(lines []waitingLine) (written int, err error) {
 	return written, nil
 }
 
-// Lost returns how many lines could not be written since the log was opened.
+// Lost returns how many audit records could not be written since the log was opened.
 func (l *Log) Lost() uint64 { return l.allLost.Load() }
 
-// countLost counts a line that could not be written.
+// countLost counts an audit record that could not be written.
 func (l *Log) countLost(err error) {
 	l.lost++
 	l.allLost.Add(1)
@@ -218,7 +218,8 @@ func (l *Log) unavailableError(err error) *store.Error {
 		l.opts.Node, l.Path(), err).WithHint("check that node's disk, or send the request to another node")
 }
 
-// Close syncs all lines and closes the log. If the disk hangs, it gives up after closeTimeout.
+// Close syncs all audit records and closes the log. If the disk hangs, it gives up after
+// closeTimeout.
 func (l *Log) Close() error { return l.closeWithin(closeTimeout) }
 
 // close closes the log without a timeout.
@@ -277,7 +278,7 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Wait blocks until the log has a line after seq, ctx is done, or the log is closed.
+// Wait blocks until the log has an audit record after seq, ctx is done, or the log is closed.
 func (l *Log) Wait(ctx context.Context, seq uint64) {
 	more, err := withTimeout(l, func() (chan struct{}, error) { return l.lineAfter(seq), nil })
 	if err == nil && more == nil {
@@ -285,13 +286,13 @@ func (l *Log) Wait(ctx context.Context, seq uint64) {
 	}
 
 	select {
-	case <-more: // nil if the disk hangs, and then blocks forever
+	case <-more: // if the disk hangs, more is nil and this case is never selected
 	case <-ctx.Done():
 	}
 }
 
-// lineAfter returns a channel that is closed when the next line is written. It returns nil if
-// there already is a line after seq, or if the log is closed.
+// lineAfter returns a channel that is closed when the next audit record is written. It returns nil
+// if there already is a record after seq, or if the log is closed.
 func (l *Log) lineAfter(seq uint64) chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

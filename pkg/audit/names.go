@@ -18,8 +18,8 @@ type oldFile struct {
 // current is the name of the file being written. Rotation renames it; see oldName.
 const current = "audit.jsonl"
 
-// oldName returns the name of the rotated file whose first line has the given sequence number. The
-// number is zero-padded so that names sort in log order.
+// oldName returns the name of the rotated file whose first audit record has the given sequence
+// number. The number is zero-padded so that names sort in log order.
 func oldName(first uint64) string { return fmt.Sprintf("audit-%012d.jsonl", first) }
 
 // parseOldName is the inverse of oldName.

@@ -12,24 +12,24 @@ import (
 // Cursor is a reader's position in the log. The zero value is the beginning. Seq determines the
 // position; File and Offset are hints that speed up finding it.
 type Cursor struct {
-	Seq    uint64 `json:"seq"`    // sequence number of the last line read
-	File   uint64 `json:"file"`   // sequence number of the first line in that file
-	Offset int64  `json:"offset"` // byte offset just past the last line read
+	Seq    uint64 `json:"seq"`    // sequence number of the last audit record read
+	File   uint64 `json:"file"`   // sequence number of the first audit record in that file
+	Offset int64  `json:"offset"` // byte offset just past the last audit record read
 }
 
-// Page is a batch of log lines, oldest first.
+// Page is a batch of audit records, oldest first.
 type Page struct {
 	Lines   []string `json:"lines"`
 	Next    Cursor   `json:"next"`
-	More    bool     `json:"more"`    // there are more lines
-	Damaged int      `json:"damaged"` // number of lines that were skipped because they are damaged
+	More    bool     `json:"more"`    // there are more audit records
+	Damaged int      `json:"damaged"` // number of audit records that were skipped because they are damaged
 }
 
 // logFile is a file of the log that is open for reading.
 type logFile struct {
 	f        *os.File
 	firstSeq uint64
-	lastSeq  uint64 // sequence number of the last line; set only for rotated files
+	lastSeq  uint64 // sequence number of the last audit record; set only for rotated files
 	size     int64
 	newest   bool // this is the current file
 }
@@ -43,10 +43,10 @@ func openPart(dir, name string, p *logFile) (_ *logFile, err error) {
 	return p, nil
 }
 
-// addLines adds the lines of a file to a page and reports whether the page is full.
+// addLines adds the audit records of a file to a page and reports whether the page is full.
 func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int) (full bool, err error) {
 	if st, err := from.f.Stat(); err == nil && !from.newest && st.ModTime().Before(since) {
-		return false, nil // all its lines are older
+		return false, nil // all its audit records are older
 	}
 
 	at, useOffset := int64(0), p.Next.File == from.firstSeq && p.Next.Offset > 0 && p.Next.Offset <= from.size
@@ -57,7 +57,7 @@ func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int)
 	for {
 		b, err := r.ReadSlice('\n')
 		at += int64(len(b))
-		if errors.Is(err, bufio.ErrBufferFull) { // too long to be a valid line
+		if errors.Is(err, bufio.ErrBufferFull) { // too long to be a valid audit record
 			p.Damaged++
 			for errors.Is(err, bufio.ErrBufferFull) {
 				b, err = r.ReadSlice('\n')

@@ -9,8 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Read returns the lines after a cursor that are not older than since. It stops after
-// the line that exceeds maxBytes.
+// Read returns the audit records after a cursor that are not older than since. It stops after the
+// record that exceeds maxBytes.
 func (l *Log) Read(c Cursor, since time.Time, maxBytes int) (*Page, error) {
 	p := &Page{Lines: []string{}, Next: c}
 	for size := 0; ; {
@@ -36,7 +36,7 @@ func (l *Log) Read(c Cursor, since time.Time, maxBytes int) (*Page, error) {
 	}
 }
 
-// End returns the cursor after the last line.
+// End returns the cursor after the last audit record.
 func (l *Log) End() Cursor {
 	end, _ := withTimeout(l, func() (Cursor, error) { // on timeout, end is the zero Cursor
 		l.mu.Lock()
@@ -55,8 +55,8 @@ func openForReader[T any](l *Log, open func() (T, error)) (T, error) {
 	return opened, err
 }
 
-// openNextLocked opens the file that contains the line after c or, if that file was deleted, the
-// next remaining file. It returns nil if there are no lines after c.
+// openNextLocked opens the file that contains the audit record after c or, if that file was
+// deleted, the next remaining file. It returns nil if there are no records after c.
 func (l *Log) openNextLocked(c Cursor) (*logFile, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

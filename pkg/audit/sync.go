@@ -17,7 +17,7 @@ type syncRound struct {
 func newRound() *syncRound { return &syncRound{done: make(chan struct{})} }
 
 // waitSync requests an immediate sync and waits for round r to finish. A sync starts only after the
-// lines of its round are written, so callers that write during a sync share the next round.
+// audit records of its round are written, so callers that write during a sync share the next round.
 func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
 	notify(l.syncNow)
 	select {
@@ -28,7 +28,8 @@ func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
 	}
 }
 
-// syncLoop syncs new lines immediately if a caller is waiting, and otherwise after syncDelay.
+// syncLoop syncs new audit records immediately if a caller is waiting, and otherwise after
+// syncDelay.
 func (l *Log) syncLoop() {
 	defer close(l.syncStopped)
 	var later <-chan time.Time

@@ -15,7 +15,7 @@ import (
 const (
 	diskTimeout     = 2 * time.Second  // how long a caller waits for the disk
 	closeTimeout    = 10 * time.Second // how long Close waits for the disk
-	maxWaitingLines = 4096             // how many lines can be queued while the disk hangs
+	maxWaitingLines = 4096             // how many audit records can be queued while the disk hangs
 )
 
 var errHung = fmt.Errorf("the disk has not responded for %s", diskTimeout)

@@ -14,14 +14,14 @@ import (
 type Report struct {
 	Files     int       `json:"files"`
 	Lines     uint64    `json:"lines"`
-	First     uint64    `json:"first"` // number of the first line
+	First     uint64    `json:"first"` // number of the first audit record
 	Last      uint64    `json:"last"`
 	From      time.Time `json:"from,omitzero"`
 	To        time.Time `json:"to,omitzero"`
-	Hash      string    `json:"hash"`      // hash of the last line, which covers all earlier lines
-	Recovered int       `json:"recovered"` // number of audit.recovered lines
-	Lost      int       `json:"lost"`      // number of audit.lost lines
-	Reopened  int       `json:"reopened"`  // number of audit.reopened lines
+	Hash      string    `json:"hash"`      // hash of the last audit record, which covers all earlier records
+	Recovered int       `json:"recovered"` // number of audit.recovered records
+	Lost      int       `json:"lost"`      // number of audit.lost records
+	Reopened  int       `json:"reopened"`  // number of audit.reopened records
 	Torn      int64     `json:"torn"`      // length of an incomplete last line, which the next start truncates
 	Fault     *Fault    `json:"fault"`     // the first problem, or null if the log is valid
 }
@@ -33,12 +33,12 @@ type Fault struct {
 	Problem string `json:"problem"`
 }
 
-// Verify checks the hash chain from the oldest remaining line to the newest. It detects lines that
-// were modified, removed, inserted or reordered.
+// Verify checks the hash chain from the oldest remaining audit record to the newest. It detects
+// records that were modified, removed, inserted or reordered.
 //
-// It cannot detect that the newest lines or the oldest files were deleted, or that an attacker with
-// write access recomputed the whole chain. To detect that, compare the hashes with a copy of the
-// log that is stored elsewhere.
+// It cannot detect that the newest audit records or the oldest files were deleted, or that an
+// attacker with write access recomputed the whole chain. To detect that, compare the hashes with a
+// copy of the log that is stored elsewhere.
 func Verify(dir string) (*Report, error) {
 	old, err := listOld(dir)
 	if err != nil {

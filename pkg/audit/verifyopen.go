@@ -4,7 +4,7 @@ package audit
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// Verify checks an open log up to its current last line.
+// Verify checks an open log up to its current last audit record.
 func (l *Log) Verify() (*Report, error) {
 	return verifyFiles(openForReader(l, l.openAll))
 }

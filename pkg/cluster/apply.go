@@ -27,7 +27,7 @@ type ApplyRequest struct {
 	Restore bool `json:"restore,omitempty"`
 
 	// Undo is the revision to revert, or 0. If it is set, the manifests are merge patches and have no
-	// owner, which makes earlier versions reject the request.
+	// owner. Versions without undo support reject the request because the owner is missing.
 	Undo uint64 `json:"undo,omitempty"`
 
 	plan.Options

@@ -10,21 +10,24 @@ import (
 // AuditRequest requests a page of one member's audit log.
 type AuditRequest struct {
 	Node   string       `json:"node,omitempty"` // node ID; defaults to the receiving node
-	Behind audit.Cursor `json:"behind"`         // return the lines after this position
-	Since  time.Time    `json:"since"`          // omit older lines
+	Behind audit.Cursor `json:"behind"`         // return the audit records after this position
+	Since  time.Time    `json:"since"`          // omit older audit records
 	End    bool         `json:"end,omitempty"`  // return only the position of the end of the log
 	WaitMS int64        `json:"wait_ms,omitempty"`
 
-	// Find selects the lines to return. Earlier versions ignore it.
+	// Find selects the audit records to return. Earlier versions ignore it.
 	Find *auditlines.Filter `json:"find,omitempty"`
 
-	// Holder is set if Node is a former member. It is the id of a member that has a copy of its log.
+	// Holder is set if Node is a former member. It is the ID of a current member that has a copy of
+	// Node's audit log.
 	Holder string `json:"holder,omitempty"`
 
-	// AllCopies, with End, makes [FormerMember.Holders] include every reachable member with a copy.
+	// AllCopies, together with End, makes [FormerMember.Holders] list every reachable member that has
+	// a copy of the former member's audit log.
 	AllCopies bool `json:"all_copies,omitempty"`
 
-	// Removals, with End, requests [AuditAnswer.Removals].
+	// Removals, together with End, asks for the removal times of former members; see
+	// [AuditAnswer.Removals].
 	Removals bool `json:"removals,omitempty"`
 }
 
@@ -40,16 +43,17 @@ type AuditAnswer struct {
 	// Former lists the former members, the most recent first. It accompanies Members.
 	Former []FormerMember `json:"former,omitempty"`
 
-	// Copies lists the logs of other members that a node has. Nodes send it to each other in
-	// response to End.
+	// Copies lists the responding node's copies of other members' audit logs. It is sent only between
+	// nodes, in response to a request with End set.
 	Copies []audit.Copy `json:"copies,omitempty"`
 
-	// Removals has the times at which former members were removed, by node id, as far as a node's
-	// logs show them. Nodes send it to each other.
+	// Removals maps the node ID of each former member to the time of its removal, if the responding
+	// node's audit logs record it. It is sent only between nodes.
 	Removals map[string]time.Time `json:"removals,omitempty"`
 }
 
-// FormerMember is a node that has left the cluster, and the best copy of its audit log.
+// FormerMember describes a node that has left the cluster, and where to find the most complete copy
+// of its audit log.
 type FormerMember struct {
 	ID   string `json:"id"`
 	Name string `json:"name"`
@@ -58,20 +62,23 @@ type FormerMember struct {
 	// Expires is when the node's last certificate expires. The node cannot have been a member later.
 	Expires time.Time `json:"expires,omitzero"`
 
-	// Removed is when the node was removed. It is zero if no reachable member has logged that, and
-	// may be zero if no records are missing.
+	// Removed is when the node was removed. It is zero if no reachable member has logged the removal.
+	// It may also be zero if a complete copy of the node's audit log exists.
 	Removed time.Time `json:"removed,omitzero"`
 
-	// Holders lists the members that are known to have a copy, including damaged ones.
+	// Holders lists the members that are known to have a copy of the node's audit log, even a damaged
+	// copy.
 	Holders []MemberName `json:"holders,omitempty"`
 
-	// Damaged reports that even the best copy is damaged.
+	// Damaged reports that even the best available copy of the node's audit log is damaged.
 	Damaged bool `json:"damaged,omitempty"`
 
-	// Holder is the member that has the best copy. It is nil if no reachable member has one.
+	// Holder is the member that has the best copy of the node's audit log. It is nil if no reachable
+	// member has a copy.
 	Holder *MemberName `json:"holder,omitempty"`
 
-	// MissingAfter is the time of the copy's last line if the copy is incomplete.
+	// MissingAfter is set if the copy of the node's audit log is incomplete. It is the time of the
+	// last copied record.
 	MissingAfter time.Time `json:"missing_after,omitzero"`
 }
 

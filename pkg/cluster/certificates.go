@@ -11,7 +11,7 @@ type EnrolRequest struct {
 	Voter  bool   // promote the node to voter once it has caught up
 	Token  string // token ID; empty on the Unix socket
 	Secret []byte // token secret
-	Level  uint32 `json:",omitempty"` // highest level that the node supports; 0 means 1
+	Level  uint32 `json:",omitempty"` // highest cluster level that the node supports; 0 means 1
 }
 
 // Enrolment is the response to an [EnrolRequest] or a [RenewRequest].

@@ -16,7 +16,7 @@ type AdmitRequest struct {
 	NodeID  string
 	Address string
 	Moved   bool   // the node is already a member and its address has changed
-	Level   uint32 `json:",omitempty"` // highest level that the node supports; 0 means 1
+	Level   uint32 `json:",omitempty"` // highest cluster level that the node supports; 0 means 1
 }
 
 // Promotion is the result of promoting a member to voter.
@@ -84,8 +84,8 @@ type RemoveAnswer struct {
 	Removed MemberName `json:"removed"`
 	*Votes             // nil if the responding node does not know the counts
 
-	// AuditLogMissing is the reason why no other member could copy the whole audit log of the
-	// removed one. It is empty if the handover succeeded.
+	// AuditLogMissing explains why no remaining member could copy the removed member's whole audit
+	// log. It is empty if the log was copied.
 	AuditLogMissing string `json:"audit_log_missing,omitempty"`
 }
 

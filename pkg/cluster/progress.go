@@ -56,16 +56,16 @@ type Progress struct {
 	Trusts   string // pki.BundleID of the CAs that the member trusts
 	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty if the certificate is valid
 
-	// Level is the highest level that the member is ready for. Versions that support only level 1
-	// omit it.
+	// Level is the highest cluster level that the member is ready for. Version 0.1.0 omits it.
 	Level uint32 `json:",omitempty"`
 
-	// KnownLevel is the highest level that the member's version supports. Versions that support at
-	// most level 2 omit it.
+	// KnownLevel is the highest cluster level that the member's cpctl version supports. Versions
+	// before 0.3.0 omit it.
 	KnownLevel uint32 `json:",omitempty"`
 
-	// AheadMS is how far the cluster's command time is ahead of the members' clocks, in milliseconds,
-	// or 0 if by less than a minute. Versions that support at most level 2 omit it.
+	// AheadMS is how far the timestamp of the cluster's latest command is ahead of the members'
+	// clocks, in milliseconds. It is 0 if the difference is less than a minute. Versions before 0.3.0
+	// omit it.
 	AheadMS int64 `json:",omitempty"`
 
 	History bool `json:",omitempty"` // the member keeps a change history that other members can request

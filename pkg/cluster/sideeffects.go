@@ -9,30 +9,32 @@ import (
 // SideEffects describes what an apply or a restore does in addition to changing documents, or
 // would do in a dry run. Each list has at most [MaxChanges] entries.
 type SideEffects struct {
-	// StillRevoked lists the keys, secrets and registration tokens of an archive that are not
-	// restored because they were revoked since.
+	// StillRevoked lists the archived keys, secrets and registration access tokens that are not
+	// restored because they were revoked after the archive was saved.
 	StillRevoked []store.Field `json:"still_revoked,omitempty"`
 
-	// Reinstated lists those that are restored although they were revoked.
+	// Reinstated lists the revoked keys, secrets and tokens that the restore makes valid again.
 	Reinstated []store.Field `json:"reinstated,omitempty"`
 
 	// RevokedAccess lists the certificates and tokens that are revoked because a restore removes
 	// or replaces their tenant.
 	RevokedAccess []store.Field `json:"revoked_access,omitempty"`
 
-	// Inherited lists the tenants that a partial restore, or one without keys, replaces by another
-	// tenant with the same slug. They keep their current signing keys. After a partial restore they
-	// also keep their other objects.
+	// Inherited lists the tenants that are replaced by a different tenant with the same slug, in a
+	// partial restore or a restore without keys. The restored tenant inherits the signing keys of the
+	// tenant that it replaces. In a partial restore it also inherits that tenant's other objects.
 	Inherited []string `json:"inherited,omitempty"`
 
-	// Unlisted is the number of entries that did not fit into the first three lists.
+	// Unlisted is the number of entries omitted from StillRevoked, Reinstated and RevokedAccess
+	// because of the length limit.
 	Unlisted int `json:"unlisted,omitempty"`
 
-	// RaisedLevel is the level to which the request raises the cluster, or 0.
+	// RaisedLevel is the cluster's new feature level if the request raises it, and otherwise 0.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 
-	// RevocationUnrecorded reports that the request revokes a secret or deletes a document with
-	// revocations, and that the cluster cannot be raised to the level that has the revocation record.
+	// RevocationUnrecorded reports that a revocation could not be added to the cluster's revocation
+	// list, because the cluster cannot be raised to feature level 4 yet. This affects requests that
+	// revoke a secret or that delete a document containing revoked credentials.
 	RevocationUnrecorded bool `json:"revocation_unrecorded,omitempty"`
 
 	// RevocationsChecked is true in every response to a restore, unless a node of an earlier
@@ -40,7 +42,8 @@ type SideEffects struct {
 	RevocationsChecked bool `json:"revocations_checked,omitempty"`
 }
 
-// SetLists sets the three lists, and counts the entries that exceed the limit.
+// SetLists sets StillRevoked, Reinstated and RevokedAccess, and counts the entries over the length
+// limit in Unlisted.
 func (s *SideEffects) SetLists(stillRevoked, reinstated, revokedAccess []store.Field) {
 	s.Unlisted = 0
 	limit := func(list []store.Field) []store.Field {

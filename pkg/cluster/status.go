@@ -41,7 +41,7 @@ type NodeStatus struct {
 	Digest         string   `json:"digest"`
 	StateDigest    string   `json:"state_digest"`
 	Version        string   `json:"version"`
-	Level          uint32   `json:"level"` // highest level that the member is ready for; 0 if it does not respond
+	Level          uint32   `json:"level"` // highest cluster level that the member is ready for; 0 if it does not respond
 
 	LastBackup store.Time `json:"last_backup,omitempty"` // time of the last automatic backup, if any
 

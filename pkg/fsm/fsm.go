@@ -74,7 +74,7 @@ type FSM struct {
 	delivered    atomic.Uint64 // last index that Raft delivered; trails the image after a restart
 	stopped      bool
 	trustChanged bool     // entries since the last image may have changed the trusted certificates
-	changed      []string // paths changed since the last image that trackChanges has drained from tx
+	changed      []string // changed paths that trackChanges has already taken from tx; kept for the next image
 	recent       recentStates
 	unsaved      atomic.Int64 // document changes since the latest Raft snapshot
 
@@ -248,7 +248,8 @@ func (f *FSM) Wait(ctx context.Context, index uint64) error {
 // Restore replaces the state with a Raft snapshot from the leader, which is in archive format.
 // Nothing changes unless the whole archive is valid. A snapshot that is not newer than the state is
 // ignored: Raft continues after the snapshot's index, and entries that were already applied are
-// skipped. A snapshot from an unsupported level stops the node, as an unsupported entry does.
+// skipped. A snapshot from an unsupported cluster level stops the node, as an unsupported entry
+// does.
 func (f *FSM) Restore(archive io.ReadCloser) error {
 	defer archive.Close()
 	if f.stopped {

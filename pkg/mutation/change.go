@@ -10,7 +10,7 @@ type Change struct {
 	// taken when the change was computed. If the digest differs when the command is applied, the
 	// change is computed again.
 	Before string     `json:"before"`
-	Docs   []StageDoc `json:"docs,omitempty"`  // both revisions of each document are 0
+	Docs   []StageDoc `json:"docs,omitempty"`  // create_revision and revision are 0 in each document
 	Stage  string     `json:"stage,omitempty"` // ID of the open stage
 }
 

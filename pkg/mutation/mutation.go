@@ -28,8 +28,8 @@ const (
 const (
 	SysEpoch       Kind = "sys.epoch"        // first entry of a new leader
 	SysFound       Kind = "sys.found"        // first command of a cluster
-	SysRecover     Kind = "sys.recover"      // start a new generation of the cluster with one member
-	SysLevel       Kind = "sys.level"        // raise the cluster's level
+	SysRecover     Kind = "sys.recover"      // restart the cluster from one surviving member after a disaster
+	SysLevel       Kind = "sys.level"        // raise the cluster's feature level
 	SysCert        Kind = "sys.cert"         // record an issued certificate
 	SysRevoke      Kind = "sys.revoke"       // revoke a node's certificates, or a certificate and its renewals
 	SysCA          Kind = "sys.ca"           // one step of a CA rotation
@@ -43,17 +43,17 @@ const (
 	SysLeave       Kind = "sys.leave"        // start removing a member
 	SysVote        Kind = "sys.vote"         // request the promotion of a non-voter
 	SysAutoremove  Kind = "sys.autoremove"   // configure the removal of unreachable members
-	SysStageBegin  Kind = "sys.stage.begin"  // open a stage for documents
-	SysStagePut    Kind = "sys.stage.put"    // add documents to the stage
+	SysStageBegin  Kind = "sys.stage.begin"  // start a multi-entry upload of documents (a stage)
+	SysStagePut    Kind = "sys.stage.put"    // add documents to the upload
 	SysStageCommit Kind = "sys.stage.commit" // publish the staged documents at one revision
-	SysStageAbort  Kind = "sys.stage.abort"  // discard the stage
+	SysStageAbort  Kind = "sys.stage.abort"  // discard the uploaded documents
 	SysChange      Kind = "sys.change"       // change several documents atomically
 	SysSettings    Kind = "sys.settings"     // change cluster-wide settings
 	SysTime        Kind = "sys.time"         // move the cluster's time backward
 )
 
-// kinds maps each kind to the level that introduced it. A command of a lower level must not contain
-// the kind.
+// kinds maps each mutation kind to the cluster level that introduced it. A command created at a
+// lower level must not contain that kind.
 var kinds = map[Kind]uint32{
 	TenantCreate: 1, TenantUpdate: 1, TenantDelete: 1,
 	ClientCreate: 1, ClientUpdate: 1, ClientDelete: 1,
@@ -67,7 +67,7 @@ var kinds = map[Kind]uint32{
 	SysTime: 3,
 }
 
-// levelOf returns the level that introduced a kind, or 0 if the kind is unknown.
+// levelOf returns the cluster level that introduced a kind, or 0 if the kind is unknown.
 func levelOf(kind Kind) uint32 { return kinds[kind] }
 
 // Flags are options of a mutation.
@@ -82,12 +82,12 @@ const (
 // Feature levels. Each command records the level at which it was created, and is always applied
 // with the behavior of that level.
 const (
-	// Level is the highest level that this build supports. Level 4 is not released yet, so it may
-	// still gain fields, values and kinds. A released level never changes.
+	// Level is the highest cluster level that this build supports. Level 4 is not released yet, so it
+	// may still gain fields, values and kinds. A released level never changes.
 	Level uint32 = 4
 
-	// FoundingLevel is the level at which a new cluster starts. When a request needs a higher level
-	// and every member supports that level, the leader raises it with sys.level.
+	// FoundingLevel is the cluster level at which a new cluster starts. When a request needs a higher
+	// level and every member supports that level, the leader raises it with sys.level.
 	FoundingLevel uint32 = 1
 )
 

@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// PackedLevel is the lowest level that allows packed documents and compressed entries.
+// PackedLevel is the lowest cluster level that allows packed documents and compressed entries.
 const PackedLevel = 2
 
 // MaxUnpacked is the maximum unpacked size in bytes of the documents in one sys.stage.put,

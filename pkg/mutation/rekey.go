@@ -32,7 +32,7 @@ type Rekey struct {
 	// retire.
 	Key        KeyName       `json:"key"`
 	Replaces   string        `json:"replaces,omitempty"`    // begin: ID of the new key of an abandoned rotation
-	RequestKey *store.Sealed `json:"request_key,omitempty"` // begin: for a cluster that was founded without one
+	RequestKey *store.Sealed `json:"request_key,omitempty"` // in the begin step, the new request digest key if the cluster has none yet
 }
 
 // Rollover is the document system/rekey.json, which is created by the first cluster key rotation.

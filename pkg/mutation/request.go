@@ -61,7 +61,7 @@ type Request struct {
 	KID      string          `json:"kid,omitempty"`       // key.revoke
 	Reason   string          `json:"reason,omitempty"`    // key.revoke, emergency key.rotate: reason for the audit log
 	Key      *ImportedKey    `json:"key,omitempty"`       // key.import
-	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties know the next key
+	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties have had time to fetch the new key
 
 	Registration *Registration `json:"registration,omitempty"` // client.create, client.update, client.delete: set for self-registration
 }
@@ -69,7 +69,7 @@ type Request struct {
 // Registration holds the credentials of a client that registers, updates or deletes itself over
 // HTTP. The leader decides whether they are sufficient.
 type Registration struct {
-	Token string `json:"token,omitempty"` // client.create: ID of the registration token
+	Token string `json:"token,omitempty"` // client.create: ID of the registrar token
 	Hash  string `json:"hash,omitempty"`  // hex SHA-256 of the registration access token; empty for a shared client
 }
 

@@ -22,7 +22,7 @@ type Epoch struct {
 type Found struct {
 	ClusterID  string       `json:"cluster_id"`
 	Generation uint64       `json:"generation"`
-	Recovery   string       `json:"recovery,omitempty"` // ID of the recovery that started this generation; empty for the first
+	Recovery   string       `json:"recovery,omitempty"` // ID of the latest disaster recovery; empty if there has been none
 	CA         string       `json:"ca"`                 // certificate, PEM
 	CAKey      store.Sealed `json:"ca_key"`             // the CA's private key, encrypted with the cluster key
 	KeyCheck   string       `json:"key_check"`          // lets a node verify that it has the right cluster key
@@ -34,12 +34,12 @@ type Found struct {
 	Heirs
 }
 
-// Recover is the payload of sys.recover, the first command of a generation. The cluster
+// Recover is the payload of sys.recover, the first command after a disaster recovery. The cluster
 // continues with one node and that node's state. All other nodes are removed.
 type Recover struct {
 	Generation  uint64      `json:"generation"`
 	Recovery    string      `json:"recovery"`
-	Certificate Certificate `json:"certificate"` // the surviving node's certificate in the new generation
+	Certificate Certificate `json:"certificate"` // the surviving node's new certificate
 }
 
 // Raise is the payload of sys.level: the cluster's new level.
@@ -68,8 +68,8 @@ type Certificate struct {
 	Line      string `json:"line,omitempty"`      // for a renewal, the serial of the original certificate
 	Authority string `json:"authority,omitempty"` // ID of the issuing CA; empty for the cluster's first CA
 
-	// TenantUID identifies the tenant that the holder is bound to. The applier sets it at level 4
-	// and above. It never appears in a payload.
+	// TenantUID identifies the tenant that the holder is bound to. The applier sets it at cluster
+	// level 4 and above. It never appears in a payload.
 	TenantUID string `json:"tenant_uid,omitempty"`
 }
 
@@ -170,10 +170,11 @@ type StageCommit struct {
 	Stage    string  `json:"stage"`
 	Base     uint64  `json:"base"`             // revision of the state that the archive was compared with
 	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ after the commit
-	Revision uint64  `json:"revision"`         // the archive's revision; the next revision exceeds both this and the state's
+	Revision uint64  `json:"revision"`         // the archive's revision; the commit gets a revision above both this and the current one
 	Expect   *uint64 `json:"expect,omitempty"` // if set, commit only if the state is at this revision
 
-	// Reinstate makes revoked keys and secrets in the stage valid again. It needs level 4.
+	// Reinstate makes revoked keys and secrets in the staged documents valid again. It requires
+	// cluster level 4.
 	Reinstate bool `json:"reinstate,omitempty"`
 }
 

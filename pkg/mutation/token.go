@@ -40,7 +40,8 @@ type TokenRecord struct {
 	RevokedAt store.Time `json:"revoked_at,omitempty"`
 	RevokedBy string     `json:"revoked_by,omitempty"`
 
-	// TenantUID identifies the tenant that the token is bound to. It is set at level 4 and above.
+	// TenantUID identifies the tenant that the token is bound to. It is set at cluster level 4 and
+	// above.
 	TenantUID string `json:"tenant_uid,omitempty"`
 }
 

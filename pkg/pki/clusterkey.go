@@ -32,8 +32,8 @@ func NewClusterKey() (k ClusterKey, err error) {
 	return k, err
 }
 
-// ID returns the public identifier that sealed values use to refer to the key. It is the first 64
-// bits of SHA-256(label, 0, key), as 16 lowercase hex digits.
+// ID returns the public identifier that encrypted values use to refer to the key. It is the first
+// 64 bits of SHA-256(label, 0, key), as 16 lowercase hex digits.
 func (k ClusterKey) ID() string {
 	sum := sha256.Sum256(append([]byte(labelID+"\x00"), k[:]...))
 	return hex.EncodeToString(sum[:8])

@@ -39,7 +39,8 @@ func RecoveredAt(recovery string) time.Time {
 	return time.Unix(id.Time().UnixTime()).UTC().Truncate(time.Second)
 }
 
-// generation returns the generation as it is written in the URI.
+// generation formats the generation (the disaster recovery counter) as it appears in the
+// certificate's URI.
 func (id Identity) generation() string {
 	s := strconv.FormatUint(id.Generation, 10)
 	if id.Recovery != "" {
@@ -61,8 +62,8 @@ func parseGeneration(s string) (generation uint64, recovery string, err error) {
 	return generation, recovery, nil
 }
 
-// OtherGeneration is the error for a peer that belongs to another generation or
-// recovery of the same cluster.
+// OtherGeneration is the error for a peer of the same cluster that has been through different
+// disaster recoveries than the local side: its generation number or its recovery ID differs.
 type OtherGeneration struct {
 	Own, Peer Identity
 }
@@ -101,7 +102,8 @@ func (e *OtherGeneration) refusal() *store.Error {
 		WithHint("two data directories were recovered separately, and only one can remain the cluster;\nstop the other node, empty its data directory, and join it to the cluster that you keep")
 }
 
-// leftBehindHint returns the hint about a node that belongs to an earlier generation.
+// leftBehindHint returns the hint for a node that was not part of the cluster's latest disaster
+// recovery.
 func leftBehindHint(own, peer Identity) string {
 	if own.Role != access.Node {
 		return "that node was not part of the recovery: connect to another server, and shut that node down permanently"

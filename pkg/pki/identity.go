@@ -30,7 +30,7 @@ type Identity struct {
 	NodeID     string // only for nodes
 	Serial     string // 32 lower-case hex digits; set by Sign and IdentityOf
 	Generation uint64 // 1 for a new cluster; increases with each recovery
-	Recovery   string // id of the recovery that began this generation; "" for the first
+	Recovery   string // ID of the latest disaster recovery; "" if there has been none
 }
 
 const uriScheme = "cpctl"

@@ -97,7 +97,7 @@ func (r Keyring) IDs() string {
 	return strings.Join(out, " and ")
 }
 
-// Open decrypts a value with the key that sealed it. See [ClusterKey.Open].
+// Open decrypts a value with the cluster key that encrypted it. See [ClusterKey.Open].
 func (r Keyring) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	for _, k := range r.Keys() {
 		if k.ID() == s.KeyID {

@@ -77,8 +77,8 @@ func NewcomerTLS(fingerprint [32]byte, alpn string) *tls.Config {
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{alpn},
 		SessionTicketsDisabled: true,
-		// The standard verification needs the certificate of the authority and a host
-		// name. VerifyConnection, which is always called, verifies the fingerprint instead.
+		// The standard verification needs the CA certificate and a host name. VerifyConnection, which
+		// is always called, verifies the CA fingerprint instead.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if cs.NegotiatedProtocol != alpn {

@@ -12,9 +12,8 @@ import (
 
 const sealEnc = "A256GCM"
 
-// Seal encrypts plain with AES-256-GCM, the derived key for sealing, and a random nonce
-// of 96 bits. That is safe for 2^32 values per cluster key (NIST SP 800-38D section
-// 8.3).
+// Seal encrypts plain with AES-256-GCM, using a key derived from k and a random 96-bit nonce. That
+// is safe for 2^32 values per cluster key (NIST SP 800-38D section 8.3).
 //
 // The aad strings, such as tenant, kid and algorithm, bind the ciphertext to its context:
 // [ClusterKey.Open] needs the same strings. The GCM additional data consists of the scheme label,
@@ -72,7 +71,7 @@ func (k ClusterKey) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	return plain, nil
 }
 
-// aead returns the cipher for sealed values.
+// aead returns the cipher for encrypted values.
 func (k ClusterKey) aead() (cipher.AEAD, error) {
 	block, err := aes.NewCipher(k.derive(labelSeal))
 	if err != nil {
@@ -81,7 +80,7 @@ func (k ClusterKey) aead() (cipher.AEAD, error) {
 	return cipher.NewGCM(block)
 }
 
-// additionalData returns the additional data of a sealed value.
+// additionalData returns the additional data of an encrypted value.
 func additionalData(keyID string, parts []string) []byte {
 	var b []byte
 	for _, p := range append([]string{labelSeal, keyID}, parts...) {

@@ -32,8 +32,8 @@ func DeriveSecret(seed []byte, requestID string) (string, error) {
 	return SecretPrefix + base64.RawURLEncoding.EncodeToString(raw), nil
 }
 
-// DeriveSalt returns the salt for the hash of the same secret. It is public and reveals
-// nothing about the seed.
+// DeriveSalt returns the salt for hashing the secret that [DeriveSecret] derives from the same
+// arguments. The salt is public and reveals nothing about the seed.
 func DeriveSalt(seed []byte, requestID string) ([16]byte, error) {
 	raw, err := deriveFromSeed(seed, labelSalt, requestID, 16)
 	if err != nil {

@@ -29,7 +29,7 @@ const rsaBits = 2048
 //
 // kid is the RFC 7638 SHA-256 thumbprint in base64url. The public key is compact JSON with its
 // fields in this order: kty; crv, x, y or n, e; kid; use ("sig"); alg. The private key is PKCS #8
-// DER, and the caller must seal it. An unknown alg results in a [*store.Error] with CodeInvalid.
+// DER, and the caller must encrypt it. An unknown alg results in a [*store.Error] with CodeInvalid.
 //
 // A key whose kid begins with "-" is discarded, because the kid would be parsed as a command-line
 // flag. This affects one key in 64.

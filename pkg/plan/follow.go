@@ -10,7 +10,8 @@ import (
 
 // planManifest plans the change that makes one document match its manifest.
 func (p *planner) planManifest(path string, w *Wanted) error {
-	// 1. Find the current document, or the system scope that its new tenant will be created with.
+	// 1. Find the current document. For a system scope of a tenant that this plan creates, use the
+	// scope's initial version.
 	ref := w.Ref()
 	doc := p.img.Get(path)
 	if err := p.checkIdentity(ref, doc, w.Expect); err != nil {
@@ -189,7 +190,8 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 	o := Object{Name: ref.String(), path: path, NeedsSecret: next.needsSecret}
 	exists := doc != nil && doc.Revision > 0
 	if exists {
-		// Compare before and after setting the ownership record, to tell an update from an adoption.
+		// Compare the documents both before and after setting the owner. If only the ownership record
+		// differs, the change is an adoption and not an update.
 		o.Revision = doc.Revision
 		sameValues := bytes.Equal(store.Encode(next.value), doc.Bytes)
 		*next.applied = applied
@@ -270,7 +272,7 @@ func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
 	return err
 }
 
-// canLockFields reports whether the cluster has reached level 4, which adds
+// canLockFields reports whether the cluster has reached feature level 4, which adds
 // [store.Client.LockedFields].
 func (p *planner) canLockFields() bool { return p.img.Counters().Level >= 4 }
 

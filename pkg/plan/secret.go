@@ -45,7 +45,8 @@ func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wan
 // activate makes a secret the client's active secret. matches identifies the secret among the
 // stored ones, and create builds it if the client does not have it yet.
 func (p *planner) activate(ref store.Ref, c *store.Client, d *document, matches func(store.Secret) bool, create func() (store.Secret, error)) error {
-	// A retiring secret would soon expire, so it has to be reactivated.
+	// If the secret matches a stored one that is retiring, reactivate it, because it would otherwise
+	// expire soon.
 	known := slices.IndexFunc(c.Secrets, matches)
 	if known >= 0 && c.Secrets[known].State == store.SecretActive {
 		return nil

@@ -74,7 +74,7 @@ func (p *Publisher) openChanges() (fd int, err error) {
 		unix.Close(fd)
 		return -1, err
 	}
-	p.changes += changesSize // earlier lines are lost, so readers must reload everything
+	p.changes += changesSize // the paths recorded earlier are lost, so readers must reload everything
 	return fd, nil
 }
 

@@ -64,7 +64,7 @@ type Publisher struct {
 	withdrawn  *string      // reason passed to Withdraw; nil unless the files are withdrawn
 	readmitted *store.Image // image passed to Readmit, until it is published
 
-	ended   bool // nothing more will be published
+	ended   bool // the publisher has stopped and will publish nothing more
 	wake    chan struct{}
 	stop    chan struct{}
 	stopped chan struct{}

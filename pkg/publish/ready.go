@@ -34,7 +34,7 @@ func (p *Publisher) prepare() error {
 	return err
 }
 
-// retryPrepare retries prepare, with backoff, after it failed in Open.
+// retryPrepare calls prepare again, with backoff, if the first call in Open failed.
 func (p *Publisher) retryPrepare() (more bool) {
 	if p.failures > 0 && p.idleTime() > 0 {
 		p.rejectChecks()

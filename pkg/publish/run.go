@@ -195,7 +195,7 @@ func (p *Publisher) degrade(b batch, err error) {
 	p.comparison = nil
 	p.comparisonFor = nil
 	if reason(err) == ReasonDiskFull {
-		p.work.expireAll() // space is more important than slow readers
+		p.work.expireAll() // free disk space now, even if slow readers still use the old files
 	}
 	p.deleteExpired(1 << 20)
 	p.work.removeIfEmpty()

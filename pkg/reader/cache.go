@@ -24,7 +24,7 @@ type Cache struct {
 	docs  map[Ref]any
 	at    appliedRecord     // record of the files from which docs were read
 	mark  *mark             // memory-mapped marker file; nil if it cannot be used
-	seen  [appliedSize]byte // content of mark when at was read
+	seen  [appliedSize]byte // content of the mapped marker file when the field at was set
 	until time.Time         // when to reopen data/, in case it was moved or removed
 
 	signers map[string]*signer // by file name
@@ -197,7 +197,7 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	m := c.mark
 	switch {
-	case now.Changes == 0: // an older node, which does not announce that it replaces data/
+	case now.Changes == 0: // the node runs an older version that replaces data/ without updating the marker file first
 		m = nil
 	case m == nil || now.inode != c.at.inode:
 		m, err = d.mapApplied(now.inode)

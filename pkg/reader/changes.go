@@ -61,8 +61,8 @@ func (r *Reader) changes(d dir, inode, from uint64, now appliedRecord) (all []Re
 	start := from % changesSize
 	text := string(append(ring[start:], ring[:start]...)[:now.Changes-from])
 
-	// The node may have written more during the read. The text is reliable only if the node is
-	// still within half a ring of from.
+	// The node may have written more to the ring buffer during the read. The text is reliable only if
+	// the node's write position is still less than half the buffer size past the offset from.
 	after, err := d.applied()
 	if err != nil || after.Changes-from > changesSize/2 {
 		return nil, false

@@ -45,14 +45,15 @@ type Options struct {
 	Lookup func(ctx context.Context, host string) ([]string, error)
 }
 
-// A Client makes calls to a cluster. It connects on first use and retries calls for which nothing
-// was proposed. It is safe for concurrent use, and concurrent calls share one connection.
+// A Client makes calls to a cluster. It connects on first use, and retries calls that failed before
+// anything was proposed to Raft. It is safe for concurrent use, and concurrent calls share one
+// connection.
 type Client struct {
 	opts Options
 
 	mu           sync.Mutex
 	conn         *wire.Conn
-	servers      []endpoint             // the resolved addresses of opts.Servers for this round
+	servers      []endpoint             // addresses of opts.Servers, resolved again for each pass through the list
 	current      int                    // index of the server in use, or of the next one to try
 	round        int                    // number of rounds in which all servers were tried; -1 before the first
 	outcomes     map[string]lastAttempt // by server
@@ -140,7 +141,8 @@ func ensureRequestID(id *string) (createdAt time.Time, noTime bool) {
 	return time.Now(), true
 }
 
-// logResponses returns a function that logs the stamp of each response.
+// logResponses returns a function that logs which node sent each response and how current its state
+// was.
 func logResponses(log *slog.Logger, server string) func(wire.Stamp) {
 	return func(st wire.Stamp) {
 		if st.Node != "" { // the response on a rejected connection has no stamp

@@ -21,7 +21,8 @@ import (
 // dialTimeout limits a single connection attempt, which leaves time to try the next server.
 const dialTimeout = 5 * time.Second
 
-// firstDialTimeout replaces dialTimeout in the first round if there are several servers.
+// firstDialTimeout replaces dialTimeout during the first pass through the server list, if there are
+// several servers.
 const firstDialTimeout = time.Second
 
 // dial connects to a node's Unix socket or TLS port and selects the given protocol.
@@ -74,9 +75,9 @@ func (c *Client) isSelf(conn *tls.Conn) bool {
 	return err == nil && id.NodeID == own.NodeID
 }
 
-// presentCertificate presents the client's certificate to a node of an earlier cluster generation. The
-// node learns from it that the cluster was recovered without it, and stops. This takes a second
-// connection, because dial aborts the handshake before the certificate is sent.
+// presentCertificate presents the client's certificate to a node that missed a disaster recovery.
+// The certificate shows the node that the cluster was recovered without it, and the node stops.
+// This takes a second connection, because dial aborts the handshake before the certificate is sent.
 func presentCertificate(ctx context.Context, server string, cfg *tls.Config) {
 	cfg = cfg.Clone()
 	cfg.VerifyConnection = nil

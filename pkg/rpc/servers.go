@@ -78,7 +78,7 @@ func (c *Client) hasMultipleServers() bool {
 	return len(c.servers) > 1
 }
 
-// allServers returns the servers of this round.
+// allServers returns the server addresses from the most recent name resolution.
 func (c *Client) allServers() []endpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -9,8 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// archiveWriter writes members to the tar stream. It stores the checksums of streamed members, of
-// which there are at most two. To save memory, it recomputes the other checksums at the end.
+// archiveWriter writes tar entries to the tar stream. It stores the checksums of streamed tar
+// entries, of which there are at most two. To save memory, it recomputes the other checksums at the
+// end.
 type archiveWriter struct {
 	blockWriter
 	header      []byte
@@ -19,7 +20,7 @@ type archiveWriter struct {
 	lastName    string
 }
 
-// add writes one member. It rejects a member that [Read] would reject at this position.
+// add writes one tar entry. It rejects a tar entry that [Read] would reject at this position.
 func (a *archiveWriter) add(m *member) error {
 	s, maxSize, err := sectionOf(m.name)
 	if err != nil {
@@ -55,7 +56,7 @@ func (a *archiveWriter) add(m *member) error {
 	return err
 }
 
-// writeContent writes a member's content. For a streamed member, it also stores the checksum.
+// writeContent writes a tar entry's content. For a streamed tar entry, it also stores the checksum.
 func (a *archiveWriter) writeContent(m *member) error {
 	if m.stream == nil {
 		_, err := a.Write(m.bytes)
@@ -89,7 +90,7 @@ func (a *archiveWriter) finish(img *store.Image, head []byte) error {
 	return a.flush()
 }
 
-// writeSums writes one checksum line per member. It skips the hashing if w only counts bytes.
+// writeSums writes one checksum line per tar entry. It skips the hashing if w only counts bytes.
 func (a *archiveWriter) writeSums(w io.Writer, img *store.Image, head []byte) error {
 	_, counting := w.(*countingWriter)
 	var line []byte

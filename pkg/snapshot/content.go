@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// readContent loads one member into the state. The caller adds the member's name to any error that
-// is not already a CodeIntegrity error.
+// readContent loads one tar entry into the state. The caller adds the tar entry's name to any error
+// that is not already a CodeIntegrity error.
 func (rd *reader) readContent(s section, name string, body io.Reader) error {
 	if s != tenantDocs && s != keyDocs {
 		if err := rd.docs.finish(); err != nil {

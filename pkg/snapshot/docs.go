@@ -25,7 +25,7 @@ func (rd *reader) addDoc(path string, b []byte) error {
 	return rd.docs.add(&pendingDoc{path: path, bytes: b, revision: rd.head.Revision}, len(b))
 }
 
-// loadDoc loads a document that has been checked. Errors include the member's name.
+// loadDoc loads a document that has been checked. Errors include the tar entry's name.
 func (rd *reader) loadDoc(p *pendingDoc) error {
 	if p.err == nil && p.jwksBytes != nil {
 		p.err = rd.comparePublic(p)

@@ -10,8 +10,8 @@ import (
 // Limits bounds the memory and time spent on an untrusted archive. Zero fields use the defaults.
 type Limits struct {
 	Total    int64  // total uncompressed size in bytes; 64 GiB if zero
-	Member   int64  // size of one member in bytes; 4 GiB if zero (documents have lower limits)
-	Members  int    // number of members; 16,000,000 if zero
+	Member   int64  // size of one tar entry in bytes; 4 GiB if zero (documents have lower limits)
+	Members  int    // number of tar entries; 16,000,000 if zero
 	Ratio    int64  // compression ratio, enforced after the first 64 MiB; 1,000 if zero
 	MaxLevel uint32 // highest feature level that the caller supports; mutation.Level if zero
 
@@ -24,7 +24,7 @@ const (
 	maxDoc       = 4 << 20  // a published or staged document; a log entry holds at most 1 MiB
 	maxLine      = 4 << 20  // a line of the request table
 	maxSystemDoc = 64 << 20 // a document under system/
-	maxOwnMember = 1 << 20  // manifest.json, system/counters.json
+	maxOwnMember = 1 << 20  // limit for manifest.json and system/counters.json
 )
 
 // withDefaults returns l with zero fields set to their defaults.

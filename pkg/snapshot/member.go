@@ -6,8 +6,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// section identifies a part of an archive. Sections appear in the order of the constants below,
-// and the members within a section are sorted by name.
+// section identifies a part of an archive. Sections appear in the order of the constants below, and
+// the tar entries within a section are sorted by name.
 type section int
 
 const (
@@ -31,8 +31,8 @@ const (
 	sumsName      = "SHA256SUMS"
 )
 
-// sectionOf returns a member's section and maximum size in bytes. It returns an error if name is
-// not allowed in an archive.
+// sectionOf returns the archive section that the named file belongs to, and the file's maximum size
+// in bytes. It returns an error if name is not allowed in an archive.
 func sectionOf(name string) (s section, limit int64, err error) {
 	switch name {
 	case headName:
@@ -106,7 +106,7 @@ func localName(name string) bool {
 	return true
 }
 
-// plainByte reports whether c is allowed in a member's name.
+// plainByte reports whether c is allowed in a tar entry's name.
 func plainByte(c byte) bool {
 	alphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
 	return alphanumeric || strings.IndexByte("._-~%", c) >= 0

@@ -14,7 +14,7 @@ import (
 
 // An archive is authenticated by an HMAC in manifest.json. The HMAC's input is the SHA-256 of the
 // SHA256SUMS file, computed as if the hmac field in manifest.json were all zeros. It therefore
-// covers the name, content and order of every member, including any manifest.json fields that
+// covers the name, content and order of every tar entry, including any manifest.json fields that
 // this version does not know.
 //
 // Authenticating only the state digests in manifest.json would not be enough. They are arithmetic
@@ -102,7 +102,7 @@ func hmacOf(key Key, digest []byte) string {
 }
 
 // digestToWrite computes the input of an archive's HMAC. This takes an extra pass over the state,
-// because the HMAC is stored in the first member.
+// because the HMAC is stored in the first tar entry.
 func digestToWrite(img *store.Image, manifest Manifest) ([]byte, error) {
 	head, err := encodeMember(manifest)
 	if err != nil {

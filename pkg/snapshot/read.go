@@ -19,7 +19,7 @@ import (
 type Contents struct {
 	Manifest Manifest
 	Image    *store.Image // the state
-	Members  int          // number of members, including manifest.json and SHA256SUMS
+	Members  int          // number of tar entries, including manifest.json and SHA256SUMS
 	Size     int64        // archive size in bytes
 	SHA256   string       // hex-encoded checksum of the archive
 	Proof    Proof        // not verified by Read; pass it to [Check]
@@ -29,7 +29,7 @@ type Contents struct {
 // state or one of these errors:
 //
 //   - a [*store.Error] with CodeIntegrity if the input is corrupt, truncated, malicious, not an
-//     archive, or over a limit. The message is a single line that names the affected member.
+//     archive, or over a limit. The message is a single line that names the affected entry.
 //   - a [*store.Error] with CodeNewer if the archive is intact but has a newer major format
 //     version, a level above lim.MaxLevel, or documents in a newer format.
 //   - a wrapped error from r.
@@ -77,14 +77,14 @@ type reader struct {
 	newer         error             // set if a newer version wrote the archive; only checksums are then verified
 	validationErr error             // first non-fatal validation error; see decodeDoc
 	section       section
-	name          string // name of the current member
+	name          string // name of the current tar entry
 	sums          []memberSum
 	lowerNames    map[string]string // lowercased name -> name, for system documents
 	docs          parallelLoader[*pendingDoc]
 	records       parallelLoader[*pendingRecord]
 	nextSequence  uint64       // minimum sequence number of the next request record
-	hash          hash.Hash    // running checksum of the current member
-	buf           bytes.Buffer // content of the current member, unless it is streamed
+	hash          hash.Hash    // running checksum of the current tar entry
+	buf           bytes.Buffer // content of the current tar entry, unless it is streamed
 
 	// shared, if not nil, looks up a document that is already in memory. If that document is
 	// identical to the archive's, it is reused to save memory.
@@ -154,7 +154,7 @@ func (rd *reader) readArchive(src *archiveSource) (*store.Image, error) {
 	return rd.checkState()
 }
 
-// nextMember checks a member's position and size, reads its content and records its checksum.
+// nextMember checks a tar entry's position and size, reads its content and records its checksum.
 func (rd *reader) nextMember(name string, size int64) error {
 	first := rd.name == ""
 	rd.name = name
@@ -189,7 +189,7 @@ func (rd *reader) nextMember(name string, size int64) error {
 	return nil
 }
 
-// readMember validates and loads a member. If the archive is from a newer version of cpctl, it
+// readMember validates and loads a tar entry. If the archive is from a newer version of cpctl, it
 // only checks that the name is safe.
 func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 	if rd.newer != nil {
@@ -229,7 +229,7 @@ func (rd *reader) readMember(name string, size int64, body io.Reader) error {
 	return err
 }
 
-// checkMissing returns an error if advancing to the given section would skip a required member.
+// checkMissing returns an error if advancing to the given section would skip a required tar entry.
 func (rd *reader) checkMissing(to section) error {
 	if to > countersMember && rd.section < countersMember {
 		return damaged("%s is missing", countersName)
@@ -242,7 +242,7 @@ func (rd *reader) checkMissing(to section) error {
 
 const newerHint = "use the version of cpctl that wrote the archive, or a later version"
 
-// checkSums compares each line of SHA256SUMS with the checksum computed for that member.
+// checkSums compares each line of SHA256SUMS with the checksum computed for that tar entry.
 func (rd *reader) checkSums() error {
 	if rd.newer == nil {
 		if err := rd.checkMissing(sumsMember); err != nil {

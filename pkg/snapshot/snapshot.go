@@ -2,7 +2,7 @@
 // image. The same format serves Raft snapshots and the archives that operators save. The package
 // can also compare two images. (The files under data/ are written by package publish.)
 //
-// An archive is a gzip-compressed tar file that contains only regular files, called members:
+// An archive is a gzip-compressed tar file that contains only regular files, called tar entries:
 //
 //	manifest.json                 always first: describes the archive
 //	tenants/...                   documents, sorted by path
@@ -13,9 +13,9 @@
 //	system/stage-deletions.txt    paths that the open stage deletes, one per line, sorted;
 //	                              omitted if there are none
 //	system/requests.jsonl         the request table, one record per line
-//	SHA256SUMS                    always last: sha256sum(1) lines for all other members
+//	SHA256SUMS                    always last: sha256sum(1) lines for all other entries
 //
-// Equal states produce identical archives. Every member has timestamp 0, owner 0 and mode 0600.
+// Equal states produce identical archives. Every tar entry has timestamp 0, owner 0 and mode 0600.
 // The package writes tar headers itself (tar.go), so that they do not depend on the Go version.
 // Names longer than 100 bytes use a PAX record. The gzip level is 1, and the compressor receives
 // fixed-size blocks.
@@ -23,7 +23,7 @@
 // [Read] rejects any archive that deviates from this form or exceeds the caller's [Limits]. If
 // manifest.json shows that a newer version of cpctl wrote the archive, Read still verifies the
 // checksums before reporting that. Within format version 1, later versions may only add fields to
-// manifest.json. Any change to documents or members requires a higher level or major version.
+// manifest.json. Any change to documents or tar entries requires a higher level or major version.
 //
 // [Write] fails rather than produce an archive that Read would reject.
 //
@@ -82,7 +82,7 @@ func ManifestOf(img *store.Image, clusterID string) Manifest {
 	}
 }
 
-// encodeMember encodes a JSON member that is not a document.
+// encodeMember encodes v as JSON for a tar entry that is not a document.
 func encodeMember(v any) ([]byte, error) {
 	b, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {

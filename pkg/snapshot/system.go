@@ -80,7 +80,8 @@ func (rd *reader) stage(path string, doc *store.Doc) error {
 	return nil
 }
 
-// readDeletions reads the paths that the open stage deletes.
+// readDeletions reads the paths of the documents that an unfinished restore or apply has staged for
+// deletion.
 func (rd *reader) readDeletions(body io.Reader) error {
 	last := ""
 	for line, err := range lines(body) {
@@ -104,9 +105,9 @@ func (rd *reader) readDeletions(body io.Reader) error {
 	return nil
 }
 
-// lines yields the lines of a member, including their newlines. Each line is valid only until the
-// next iteration. Iteration stops with an error if a read fails, a line is too long, or the last
-// line has no newline.
+// lines yields the lines of a tar entry, including their newlines. Each line is valid only until
+// the next iteration. Iteration stops with an error if a read fails, a line is too long, or the
+// last line has no newline.
 func lines(body io.Reader) func(yield func([]byte, error) bool) {
 	return func(yield func([]byte, error) bool) {
 		br := bufio.NewReaderSize(body, 16<<10)

@@ -8,15 +8,15 @@ import (
 )
 
 // Archives use the subset of the POSIX.1-2017 pax format that is needed for regular files with
-// fixed metadata. A header depends only on the member's name and size. The reader can therefore
+// fixed metadata. A header depends only on the tar entry's name and size. The reader can therefore
 // compare the whole header with the expected bytes, instead of separately checking links, devices,
 // directories, owners, modes, timestamps and PAX records.
 
 const (
 	blockSize = 512
 	shortName = 100       // longest name that fits in a ustar header, in bytes
-	maxName   = 512       // longest member name, in bytes
-	maxSize   = 1<<33 - 1 // largest member size that fits in eleven octal digits
+	maxName   = 512       // longest tar entry name, in bytes
+	maxSize   = 1<<33 - 1 // largest tar entry size that fits in eleven octal digits
 	paxName   = "././@PaxHeader"
 )
 
@@ -75,15 +75,15 @@ func padding(size int64) int64 { return -size & (blockSize - 1) }
 // that error.
 type tarReader struct {
 	r    io.Reader
-	left int64 // unread bytes of the current member
-	pad  int64 // zero bytes after the current member
+	left int64 // unread bytes of the current tar entry
+	pad  int64 // zero bytes after the current tar entry
 	err  error
 	head []byte // buffer for the header
 	want []byte // buffer for the expected header
 }
 
-// next advances to the next member. It returns io.EOF at the end-of-archive marker, provided that
-// no data follows the marker.
+// next advances to the next tar entry. It returns io.EOF at the end-of-archive marker, provided
+// that no data follows the marker.
 func (t *tarReader) next() (name string, size int64, err error) {
 	if t.err == nil {
 		name, size, t.err = t.header()
@@ -92,7 +92,7 @@ func (t *tarReader) next() (name string, size int64, err error) {
 	return name, size, t.err
 }
 
-// header reads and checks the header of a member.
+// header reads and checks the header of a tar entry.
 func (t *tarReader) header() (string, int64, error) {
 	t.head = t.head[:0]
 	if err := t.block(); err != nil {
@@ -186,7 +186,7 @@ func (t *tarReader) end() error {
 	return io.EOF
 }
 
-// Read reads the current member.
+// Read reads the current tar entry.
 func (t *tarReader) Read(p []byte) (int, error) {
 	if t.err != nil {
 		return 0, t.err
@@ -198,13 +198,13 @@ func (t *tarReader) Read(p []byte) (int, error) {
 	n, err := t.r.Read(p[:min(int64(len(p)), t.left)])
 	t.left -= int64(n)
 	if err == io.EOF && t.left+t.pad == 0 {
-		err = nil // this member is complete; next will detect the missing end-of-archive marker
+		err = nil // this tar entry is complete; next will detect the missing end-of-archive marker
 	}
 	t.err = earlyEOF(err)
 	return n, t.err
 }
 
-// close reads the padding of the current member and returns io.EOF if it is valid.
+// close reads the padding of the current tar entry and returns io.EOF if it is valid.
 func (t *tarReader) close() error {
 	t.head = append(t.head[:0], zeroBlock[:t.pad]...)
 	t.pad = 0

@@ -37,7 +37,7 @@ func (c *countingWriter) Write(p []byte) (int, error) {
 
 // Write writes an archive of img to w. A transaction that started from img may run concurrently.
 //
-// Memory use does not depend on the size of the state, because member sizes and checksums are
+// Memory use does not depend on the size of the state, because tar entry sizes and checksums are
 // computed in additional passes. Errors from w are wrapped. If the state cannot be represented as
 // an archive, Write returns a CodeInternal error, possibly after writing partial output.
 func Write(w io.Writer, img *store.Image, clusterID string) error {
@@ -87,7 +87,8 @@ type member struct {
 	stream func(io.Writer) error
 }
 
-// size returns the member's size in bytes. For a streamed member, it runs the stream to count them.
+// size returns the tar entry's size in bytes. For a streamed tar entry, it runs the stream to count
+// them.
 func (m *member) size() (int64, error) {
 	if m.stream == nil {
 		return int64(len(m.bytes)), nil
@@ -97,7 +98,7 @@ func (m *member) size() (int64, error) {
 	return c.n, err
 }
 
-// members yields every member except SHA256SUMS, in archive order.
+// members yields every tar entry except SHA256SUMS, in archive order.
 func members(img *store.Image, head []byte) iter.Seq2[*member, error] {
 	return func(yield func(*member, error) bool) {
 		var m member // reused, to save an allocation for each document
@@ -146,7 +147,8 @@ func members(img *store.Image, head []byte) iter.Seq2[*member, error] {
 	}
 }
 
-// deletionLines yields the paths that the open stage deletes.
+// deletionLines yields the paths of the documents that an unfinished restore or apply has staged
+// for deletion.
 func deletionLines(img *store.Image) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for s := range img.StagedDocs() {

@@ -76,8 +76,8 @@ type Secret struct {
 	ExpiresAt Time   `json:"expires_at"`
 }
 
-// EndedSecret identifies a revoked or expired secret by its mark and its hash. Earlier versions
-// stored the hash only if there was no mark.
+// EndedSecret identifies a revoked or expired secret by its keyed digest ([Secret.Mark]) and its
+// hash. Earlier versions stored the hash only if there was no keyed digest.
 type EndedSecret struct {
 	ID      string `json:"id"`
 	Mark    string `json:"mark,omitempty"`

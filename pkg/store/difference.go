@@ -73,7 +73,7 @@ func DifferenceOf(old, updated []byte, named []string) ([]FieldDifference, error
 		return Difference(old, updated)
 	}
 	if slices.ContainsFunc(named, func(path string) bool { return strings.HasPrefix(path, "settings.") }) {
-		shown, err := View(updated) // hides sealed values
+		shown, err := View(updated) // hides encrypted values
 		if err != nil {
 			return nil, err
 		}

@@ -46,7 +46,7 @@ type KeysetHead struct {
 
 	Alg       string // algorithm of the active key
 	Activated Time   // when the active key was activated
-	Published Time   // when the newest key in state next was published; 0 if there is none
+	Published Time   // when the newest key in state "next" was published; 0 if there is none
 	Rotation  Time   // when the scheduled rotation is due; 0 if none is scheduled
 	MoreAlgs  string // additional algorithms that have an active key, sorted and space-separated
 }

@@ -203,7 +203,7 @@ func checkSigningJWK(path string, raw []byte, alg string, imported bool, errs *f
 
 // octetKeys maps the RFC 8037 curves that only client keys may use to their key sizes in bytes. The
 // authorization server encrypts to X25519 and X448 keys, and clients sign with Ed448 keys. These
-// curves require level 3.
+// curves require cluster level 3.
 var octetKeys = map[string]int{"X25519": 32, "X448": 56, "Ed448": 57}
 
 // isOctetKey reports whether a key is on one of the curves of octetKeys.
@@ -213,13 +213,14 @@ func isOctetKey(key *jsontree.Node) bool {
 }
 
 // hasUnknownKeyType reports whether a key has an unknown kty. Such keys are ignored (RFC 7517
-// section 5), and storing one requires level 3.
+// section 5), and storing one requires cluster level 3.
 func hasUnknownKeyType(key *jsontree.Node) bool {
 	kty := key.Get("kty")
 	return kty != nil && kty.Kind == jsontree.String && !contains([]string{"RSA", "EC", "OKP", "oct"}, kty.Text)
 }
 
-// hasLevel3Key reports whether jwks, a valid key set or null, contains a key that requires level 3.
+// hasLevel3Key reports whether jwks, a valid key set or null, contains a key that requires cluster
+// level 3.
 func hasLevel3Key(jwks []byte) bool {
 	set, _ := jsontree.Parse(jwks) // already validated
 	if set == nil {

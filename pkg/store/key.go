@@ -21,7 +21,7 @@ type Keyset struct {
 	Keys          []Key  `json:"keys"`
 
 	More     []Key     `json:"more,omitempty"`     // keys for additional algorithms, each with its own active key
-	Rotation *Rotation `json:"rotation,omitempty"` // scheduled rotation that waits for relying parties to fetch the next key
+	Rotation *Rotation `json:"rotation,omitempty"` // scheduled rotation that waits for relying parties to fetch the new key
 	Applied  *Applied  `json:"applied,omitempty"`
 	Meta
 }
@@ -76,7 +76,7 @@ var keyStates = []string{KeyNext, KeyActive, KeyRetiring, KeyRevoked}
 
 // Limits for a keyset.
 const (
-	maxLiveKeys    = 64 // next, active and retiring together
+	maxLiveKeys    = 64 // total keys in the states "next", "active" and "retiring"
 	maxRevokedKeys = 32
 	maxReason      = 200 // characters of revoke_reason
 	maxChain       = 10  // certificates per key
@@ -86,7 +86,7 @@ const (
 // default, because every relying party must support RS256 (OpenID Connect Core section 15.1).
 var SigningAlgs = []string{"RS256", "PS256", "ES256", "ES384", "EdDSA"}
 
-// level2Algs are the signing algorithms that require level 2.
+// level2Algs are the signing algorithms that require cluster level 2.
 var level2Algs = []string{"RS384", "RS512", "PS384", "PS512", "ES512"}
 
 // All returns the keys in Keys, followed by the keys in More.
@@ -116,7 +116,7 @@ func (ks *Keyset) checkStored(errs *fieldErrors) {
 // CheckKeyset validates a keyset without looking at other documents.
 //
 // A keyset must have exactly one active key, at most one next key, at most 64 live keys and 32
-// revoked keys, and no duplicate kid. Next and active keys must have a sealed private key, and
+// revoked keys, and no duplicate kid. Next and active keys must have an encrypted private key, and
 // other keys must not. Every key must have the timestamps that its state requires. Every key that
 // is not revoked must have a public JWK whose RFC 7638 thumbprint is the kid.
 //
@@ -179,7 +179,7 @@ func (ks *Keyset) checkFields(errs *fieldErrors) {
 }
 
 // checkMore validates the keys for additional algorithms. Each algorithm may have at most one
-// active and one next key. seen holds the kids in ks.Keys.
+// active key and one key in state "next". seen holds the kids in ks.Keys.
 func (ks *Keyset) checkMore(seen map[string]bool, errs *fieldErrors) {
 	count := map[string]int{}
 	for i := range ks.More {
@@ -197,7 +197,7 @@ func (ks *Keyset) checkMore(seen map[string]bool, errs *fieldErrors) {
 	}
 }
 
-// checkRotation checks that a scheduled rotation has a time and refers to a key in state next.
+// checkRotation checks that a scheduled rotation has a time and refers to a key in state "next".
 func (ks *Keyset) checkRotation(errs *fieldErrors) {
 	r := ks.Rotation
 	if r == nil {
@@ -287,8 +287,8 @@ func (k *Key) checkChain(at string, errs *fieldErrors) {
 	})
 }
 
-// checkPrivateKey checks that next and active keys have a sealed private key, and that
-// the others have none.
+// checkPrivateKey checks that keys in state "next" or "active" have an encrypted private key, and
+// that keys in other states have none.
 func (k *Key) checkPrivateKey(at string, errs *fieldErrors) {
 	switch k.State {
 	case KeyNext, KeyActive:
@@ -304,15 +304,15 @@ func (k *Key) checkPrivateKey(at string, errs *fieldErrors) {
 	}
 }
 
-// maxCiphertext is the maximum size of a sealed value in bytes. An 8192-bit RSA key in PKCS #8
+// maxCiphertext is the maximum size of an encrypted value in bytes. An 8192-bit RSA key in PKCS #8
 // takes less than 5 KiB.
 const maxCiphertext = 16 << 10
 
-// sealedEnc is the encryption algorithm of sealed values.
+// sealedEnc is the encryption algorithm of encrypted values.
 const sealedEnc = "A256GCM"
 
-// check validates the format of a sealed value: AES-256-GCM with a 96-bit nonce and a ciphertext
-// that ends in a 128-bit tag.
+// check validates the format of an encrypted value: AES-256-GCM with a 96-bit nonce and a
+// ciphertext that ends in a 128-bit tag.
 func (s *Sealed) check(at string, errs *fieldErrors) {
 	checkEqual(at+".enc", s.Enc, sealedEnc, errs)
 	if !kidChars.matches(s.KeyID, 64) {

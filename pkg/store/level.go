@@ -30,7 +30,7 @@ func LevelOf(doc any) (level uint32, member string) {
 	return 1, ""
 }
 
-// levelOfMember returns the level that introduced an optional field.
+// levelOfMember returns the cluster level that introduced an optional field.
 func levelOfMember(f reflect.StructField) uint32 {
 	if tag := f.Tag.Get("level"); tag != "" {
 		return uint32(tag[0] - '0')
@@ -38,8 +38,8 @@ func levelOfMember(f reflect.StructField) uint32 {
 	return 2
 }
 
-// newestMember returns the highest level among the optional fields that are set, and the path of
-// the first field with that level. Level 1 has no optional fields.
+// newestMember returns the highest cluster level among the optional fields that are set, and the
+// path of the first field with that level. Level 1 has no optional fields.
 func newestMember(v reflect.Value, path string) (level uint32, member string) {
 	level = 1
 	consider := func(l uint32, found string) {
@@ -69,7 +69,8 @@ func newestMember(v reflect.Value, path string) (level uint32, member string) {
 	return level, member
 }
 
-// fieldWithLevel3Value returns the path of a field whose value is invalid below level 3, or "".
+// fieldWithLevel3Value returns the path of a field whose value is invalid below cluster level 3, or
+// "".
 func fieldWithLevel3Value(doc any) string {
 	switch doc := doc.(type) {
 	case *Tenant:
@@ -100,7 +101,8 @@ func fieldWithLevel3Value(doc any) string {
 	return ""
 }
 
-// fieldWithLevel2Value returns the path of a field whose value is invalid at level 1, or "".
+// fieldWithLevel2Value returns the path of a field whose value is invalid at cluster level 1, or
+// "".
 func fieldWithLevel2Value(doc any) string {
 	switch doc := doc.(type) {
 	case *Tenant:
@@ -142,9 +144,9 @@ func fieldWithLevel2Value(doc any) string {
 // usesCertificate reports whether an authentication method uses a client certificate.
 func usesCertificate(method string) bool { return method == AuthTLS || method == AuthSelfSignedTLS }
 
-// firstLevel2Setting returns the path of the first setting that requires level 2, or "". A setting
-// requires level 2 if it contains a sealed value, or a number or boolean under a name that is
-// reserved for secrets.
+// firstLevel2Setting returns the path of the first setting that requires cluster level 2, or "". A
+// setting requires level 2 if it contains an encrypted value, or a number or boolean under a name
+// that is reserved for secrets.
 func firstLevel2Setting(settings map[string]json.RawMessage) string {
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		raw := settings[name]

@@ -181,9 +181,9 @@ func JWKSPath(slug string) string { return "keys/" + slug + "/jwks.json" }
 
 // Ref identifies one document, or, with the kind "key", one key of a keyset.
 type Ref struct {
-	Kind   string // tenant slug; may be "global" for a keyset, jwks or key
-	Tenant string // slug; of a keyset, jwks or key also "global"
-	Name   string // client_id, scope name or kid; empty for the others
+	Kind   string // tenant, client, scope, keyset, jwks or key
+	Tenant string // tenant slug; may be "global" for a keyset, jwks or key
+	Name   string // client_id, scope name or kid; empty for other kinds
 }
 
 // Path returns the path of the document under data/. For a key it is the path of its

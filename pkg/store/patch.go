@@ -236,8 +236,9 @@ func documentName(kind, tenant, name string) string {
 	return r.String()
 }
 
-// serverMembers are ignored in a patch. They are accepted because output has them, and
-// output can be used as input. The exception is "registered", which a new client keeps.
+// serverMembers lists the fields that are ignored in a patch. They are accepted so that command
+// output, which contains them, can be used as input. The exception is "registered", which is
+// honored when a client is created.
 var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed", "published"}
 
 // fixedMember is a field that a patch may omit but not change.
@@ -275,8 +276,10 @@ func parsePatchIn(room *jsontree.Room, patch []byte) *patchDecoder {
 // remove deletes a top-level field from the patch.
 func (p *patchDecoder) remove(name string) { p.root.Remove(name) }
 
-// merge validates and removes the fields that callers cannot set, and decodes the remaining fields
-// into doc. def holds the defaults to which null resets a field. merge leaves the patch empty.
+// merge applies the patch to doc. It first checks that the patch does not change the uid or any
+// field in fixed, and drops those fields and the server-set fields from the patch. It then decodes
+// the remaining fields into doc; a null resets a field to its value in def. The patch is empty
+// afterward.
 func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 	for _, x := range fixed {
 		v := p.root.Get(x.name)

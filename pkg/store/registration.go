@@ -25,9 +25,10 @@ var registrationFields = []string{
 	"backchannel_user_code_parameter",
 }
 
-// RegistrationFields returns the fields of a client that a registration request (RFC 7591) sets under
-// the same name. A request also sets scopes and localized, which it spells differently. All other
-// fields, such as enabled, the lifetimes and the settings, are reserved for operators.
+// RegistrationFields returns the names of the fields that are the same in a registration request
+// (RFC 7591) and in a client document. A request also sets "scopes" and "localized", but under
+// different names. All other fields, such as enabled, the lifetimes and the settings, are reserved
+// for operators.
 func RegistrationFields() []string { return slices.Clone(registrationFields) }
 
 // AcceptsRegistrationToken reports whether the client's registration access token (RFC 7592) may be
@@ -37,7 +38,8 @@ func (c *Client) AcceptsRegistrationToken(t *Tenant) bool {
 }
 
 // TakenOver reports whether an operator has adopted a self-registered client or rotated its secret.
-// Earlier versions left the token's hash in such a client.
+// Such a client may still hold the hash of its registration access token, because earlier versions
+// did not remove it.
 func (c *Client) TakenOver() bool {
 	rotated := slices.ContainsFunc(c.Secrets, func(s Secret) bool { return s.ID != "s1" })
 	return c.Applied != nil || c.FirstParty || rotated
@@ -47,8 +49,8 @@ func (c *Client) TakenOver() bool {
 // the client from before to c. Every code path that lets an operator change a client must call it.
 //
 // Adopting the client or changing its secrets revokes the token. Otherwise the changed fields that
-// the token could overwrite are added to LockedFields. That needs level 4; if canLock is false, the
-// token is revoked instead.
+// the token could overwrite are added to LockedFields. That needs cluster level 4; if canLock is
+// false, the token is revoked instead.
 func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 	if c.RegistrationTokenHash == "" {
 		return nil

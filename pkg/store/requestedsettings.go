@@ -62,7 +62,7 @@ func checkRequestedSettings(settings, before map[string]json.RawMessage, errs *f
 }
 
 // checkRequestedSetting recursively checks the setting n. It skips lists, because they cannot hold
-// sealed values. Only the rule for stored settings (checkListSetting) applies inside lists.
+// encrypted values. Only the rule for stored settings (checkListSetting) applies inside lists.
 func checkRequestedSetting(path jsontree.Path, name string, n, old *jsontree.Node, errs *fieldErrors) {
 	if n == nil || n.Get(sealedMember) != nil {
 		return

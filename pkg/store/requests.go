@@ -122,8 +122,8 @@ func (t *Tx) Remember(r Record) {
 
 // SetBack moves the state's time backward and drops all request records, because their timestamps
 // would be in the future. Without the records it is unknown whether an earlier request took effect,
-// so SetBack also moves the horizon. This rejects earlier requests, and any request too close in
-// time to be distinguished from them.
+// so SetBack also moves [Counters.Horizon]. Retries of earlier requests are then rejected, as are
+// new requests whose creation time is too close to tell them apart.
 func (t *Tx) SetBack(to Time) {
 	for oldest := t.requests.Oldest(); oldest != nil; oldest = t.requests.Oldest() {
 		t.requests.RemoveOldest()

@@ -8,10 +8,11 @@ import (
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
-// SealedIn returns a document's sealed values in document order. A sealed value is an object with
-// exactly the fields of [Sealed]. In a published document it counts only under "private_key" (in
-// keysets) or "sealed" (in settings), because an ordinary setting could have the same shape. In a
-// system document it may appear anywhere. Most documents contain no ciphertext and are not parsed.
+// SealedIn returns a document's encrypted values in document order. An encrypted value is an object
+// with exactly the fields of [Sealed]. In a published document it counts only under "private_key"
+// (in keysets) or "sealed" (in settings), because an ordinary setting could have the same shape. In
+// a system document it may appear anywhere. Most documents contain no ciphertext and are not
+// parsed.
 func SealedIn(path string, doc []byte) []Sealed {
 	if !bytes.Contains(doc, []byte(`"ciphertext"`)) {
 		return nil
@@ -21,8 +22,8 @@ func SealedIn(path string, doc []byte) []Sealed {
 	return findSealed(root, system, system, nil)
 }
 
-// findSealed appends the sealed values in n to found. mayBeSealed says whether n itself
-// can be one, childrenMayBeSealed whether any value below n can.
+// findSealed appends the encrypted values in n to found. mayBeSealed says whether n itself can be
+// one, childrenMayBeSealed whether any value below n can.
 func findSealed(n *jsontree.Node, mayBeSealed, childrenMayBeSealed bool, found []Sealed) []Sealed {
 	if n == nil {
 		return found
@@ -63,8 +64,8 @@ func asSealed(n *jsontree.Node) (s Sealed, ok bool) {
 	return s, len(n.Members) == 4 && has == [4]bool{true, true, true, true}
 }
 
-// SealedUnder reports whether a document has a value that is sealed with the cluster
-// key of that id. It is fast for documents that do not contain the id.
+// SealedUnder reports whether a document has a value that is encrypted with the cluster key of that
+// id. It is fast for documents that do not contain the id.
 func SealedUnder(path string, doc []byte, keyID string) bool {
 	if !bytes.Contains(doc, []byte(`"`+keyID+`"`)) {
 		return false
@@ -73,8 +74,8 @@ func SealedUnder(path string, doc []byte, keyID string) bool {
 	return slices.ContainsFunc(SealedIn(path, doc), func(s Sealed) bool { return s.KeyID == keyID })
 }
 
-// Reseal returns a copy of doc with the sealed value old replaced by replacement. All other bytes
-// are unchanged. It fails unless doc contains old exactly once.
+// Reseal returns a copy of doc with the encrypted value old replaced by replacement. All other
+// bytes are unchanged. It fails unless doc contains old exactly once.
 func Reseal(doc []byte, old, replacement Sealed) ([]byte, error) {
 	mark := []byte(`"` + old.Ciphertext + `"`)
 	i := bytes.Index(doc, mark)

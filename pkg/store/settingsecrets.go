@@ -12,7 +12,7 @@ import (
 // MaxSettingSecret is the maximum size in bytes of a secret in settings.
 const MaxSettingSecret = 8 << 10
 
-// SettingSecret is a sealed value in the settings of a tenant or client.
+// SettingSecret is an encrypted value in the settings of a tenant or client.
 type SettingSecret struct {
 	Path  []string // keys from settings down to the value
 	Value Sealed
@@ -21,7 +21,7 @@ type SettingSecret struct {
 // Name returns the dotted path used in messages, such as settings.smtp.password.
 func (s *SettingSecret) Name() string { return "settings." + strings.Join(s.Path, ".") }
 
-// SettingSecrets returns the sealed values in a document's settings, in document order.
+// SettingSecrets returns the encrypted values in a document's settings, in document order.
 func SettingSecrets(doc []byte) []SettingSecret {
 	if !bytes.Contains(doc, []byte(`"ciphertext"`)) {
 		return nil
@@ -36,7 +36,7 @@ func SettingSecrets(doc []byte) []SettingSecret {
 	return found
 }
 
-// ReplaceSettingSecrets returns a copy of doc in which each sealed setting is replaced by the
+// ReplaceSettingSecrets returns a copy of doc in which each encrypted setting is replaced by the
 // result of calling replacement. A nil result removes the setting.
 func ReplaceSettingSecrets(doc []byte, replacement func(SettingSecret) *Sealed) ([]byte, error) {
 	var errs fieldErrors
@@ -62,7 +62,7 @@ func ReplaceSettingSecrets(doc []byte, replacement func(SettingSecret) *Sealed) 
 }
 
 // SecretTexts returns the plaintext secrets in a merge patch's settings, which the leader must
-// seal. An empty string means that the secret's file could not be read and the stored secret is
+// encrypt. An empty string means that the secret's file could not be read and the stored secret is
 // kept.
 func SecretTexts(patch []byte) (texts []string) {
 	eachSetting(patch, func(_ []string, v *jsontree.Node) {
@@ -75,7 +75,7 @@ func SecretTexts(patch []byte) (texts []string) {
 
 // SealSettings returns a copy of a merge patch with every {"sealed": "text"} in its settings
 // encrypted. current is the canonical document, or nil if it does not exist. seal is called with
-// each secret's path, its plaintext and its current sealed value, if any.
+// each secret's path, its plaintext and its current encrypted value, if any.
 //
 // A patch that cannot be parsed is returned unchanged. Its errors are reported when it is applied.
 func SealSettings(patch, current []byte, seal func(path []string, text string, sealed *Sealed) (Sealed, error)) ([]byte, error) {
@@ -119,10 +119,10 @@ func SealSettings(patch, current []byte, seal func(path []string, text string, s
 }
 
 // eachSetting calls f for every value in the settings of a document or patch, except values inside
-// lists. It does nothing if doc cannot contain a sealed value.
+// lists. It does nothing if doc cannot contain an encrypted value.
 func eachSetting(doc []byte, f func(path []string, v *jsontree.Node)) {
 	if !bytes.Contains(doc, []byte(sealedMember)) && !bytes.Contains(doc, []byte(`\u`)) {
-		return // callers look only for sealed values
+		return // callers look only for encrypted values
 	}
 
 	root, _ := jsontree.Parse(doc)
@@ -133,7 +133,7 @@ func eachSetting(doc []byte, f func(path []string, v *jsontree.Node)) {
 	})
 }
 
-// walkObjects calls f for n and every object nested in it, except sealed values. path holds the
+// walkObjects calls f for n and every object nested in it, except encrypted values. path holds the
 // keys that lead to the object.
 func walkObjects(n *jsontree.Node, path []string, f func(path []string, in *jsontree.Node)) {
 	if n == nil || n.Kind != jsontree.Object || n.Get(sealedMember) != nil {
@@ -146,7 +146,7 @@ func walkObjects(n *jsontree.Node, path []string, f func(path []string, in *json
 	}
 }
 
-// node returns a sealed value as JSON.
+// node returns an encrypted value as JSON.
 func (s *Sealed) node() *jsontree.Node {
 	n := jsontree.NewObject()
 	n.Add("ciphertext", jsontree.NewString(s.Ciphertext))

@@ -26,7 +26,7 @@ type Staged struct {
 	sum  Digest
 }
 
-// OpenStage returns the open stage, or nil.
+// OpenStage returns the multi-command upload of documents that is in progress, or nil.
 func (s *state) OpenStage() *Stage {
 	var st Stage
 	if !s.System(stagePath, &st) {
@@ -47,7 +47,7 @@ func (s *state) StagedDocs() iter.Seq[*Staged] {
 // StageBytes returns the size of all staged documents, in bytes.
 func (s *state) StageBytes() int64 { return s.stageBytes }
 
-// BeginStage opens a stage.
+// BeginStage starts an upload of documents that spans several commands; see [Stage].
 func (t *Tx) BeginStage(st Stage) error { return t.PutSystem(stagePath, st) }
 
 // PutStaged stages a document, or its deletion if b is nil. The caller must check the

@@ -32,9 +32,9 @@ type Tenant struct {
 	MoreKeyAlgs     []string                   `json:"more_key_algs,omitempty"` // signing algorithms in addition to key_policy.alg
 	Endpoints       Endpoints                  `json:"endpoints,omitzero" level:"3"`
 
-	// Registration controls who may register clients over HTTP: holders of a registration token
-	// ("token"), anyone ("open"), or no one (empty). Self-registered clients may have only the
-	// scopes in RegistrationScopes.
+	// Registration controls who may register clients over HTTP: holders of a registrar token
+	// ("token"), anyone ("open"), or no one (empty). Self-registered clients may have only the scopes
+	// in RegistrationScopes.
 	Registration       string   `json:"registration,omitempty" level:"3"`
 	RegistrationScopes []string `json:"registration_scopes,omitempty" level:"3"`
 
@@ -131,7 +131,7 @@ const (
 	GrantTokenExchange     = "urn:ietf:params:oauth:grant-type:token-exchange"
 	GrantJWTBearer         = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 
-	grantCIBA = "urn:openid:params:grant-type:ciba" // login on a separate device; requires level 3
+	grantCIBA = "urn:openid:params:grant-type:ciba" // login on a separate device; requires cluster level 3
 )
 
 // Authentication methods of clients at the token endpoint.
@@ -341,7 +341,7 @@ func (t *Tenant) checkDurations(errs *fieldErrors) {
 		errs.add("key_policy.rotation_period", "%s must be longer than key_policy.prepublish (%s); try %s",
 			kp.RotationPeriod, kp.Prepublish, max(minRotationPeriod, 2*kp.Prepublish))
 	} else if live := t.rotatedKeys(); kp.Rotates && live > maxRotatedKeys {
-		// Each algorithm has one active key, one next key and its retiring keys.
+		// Each algorithm has one active key, one key in state "next", and its retiring keys.
 		retiring := Duration(maxRotatedKeys/(1+len(t.MoreKeyAlgs)) - 3)
 		least := Duration((time.Duration(kp.VerificationTTL/retiring) + time.Second).Truncate(time.Second))
 		errs.add("key_policy.rotation_period", "%s is too short: %d keys would be published at once, because each old key is kept for key_policy.verification_ttl (%s); use %s or more",

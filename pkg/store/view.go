@@ -17,8 +17,8 @@ import (
 //	stored  {"sealed": {"ciphertext": "...", "enc": "A256GCM", "key_id": "...", "nonce": "..."}}
 //	shown   {"sealed": true}
 //
-// In input, {"sealed": true} keeps the existing sealed value. A patch replaces a sealed value and
-// never merges into it. The keys "sealed" and "secret_file" are reserved. The CLI turns
+// In input, {"sealed": true} keeps the existing encrypted value. A patch replaces an encrypted
+// value and never merges into it. The keys "sealed" and "secret_file" are reserved. The CLI turns
 // {"secret_file": PATH} into {"sealed": "text"}, which the leader encrypts with [SealSettings]
 // before the patch is merged.
 const (
@@ -27,8 +27,8 @@ const (
 	maxSettingKey    = 128 // bytes
 )
 
-// secretWords identify settings that must be stored sealed. A key matches if it equals one of the
-// words, or ends in "_" followed by one, ignoring case.
+// secretWords identify settings that must be stored encrypted. A key matches if it equals one of
+// the words, or ends in "_" followed by one, ignoring case.
 var secretWords = []string{"password", "secret", "dsn", "private_key", "token"}
 
 // secretWord returns the element of secretWords that key matches, or "".
@@ -131,8 +131,8 @@ func (f *decoder) checkSettingKey(key string) {
 	}
 }
 
-// sealedSetting resolves an object that has the key "sealed". It returns the new sealed value, or
-// the old value for {"sealed": true}.
+// sealedSetting resolves an object that has the key "sealed". It returns the new encrypted value,
+// or the old value for {"sealed": true}.
 func (f *decoder) sealedSetting(old, n *jsontree.Node) *jsontree.Node {
 	v := n.Get(sealedMember)
 	f.path.PushMember(sealedMember)
@@ -181,7 +181,7 @@ func (f *decoder) checkListSetting(n *jsontree.Node) {
 }
 
 // View redacts a canonical document for output. It removes secret hashes and private keys, and
-// shows sealed settings as {"sealed": true}. Applying the result as a patch changes nothing.
+// shows encrypted settings as {"sealed": true}. Applying the result as a patch changes nothing.
 //
 // The result may be doc itself, so the caller must not modify it.
 func View(doc []byte) ([]byte, error) {
@@ -213,7 +213,8 @@ func View(doc []byte) ([]byte, error) {
 	return append(n.Append(make([]byte, 0, len(doc)), 0), '\n'), nil
 }
 
-// withoutHashes removes the hash and mark lines from a canonical client's secrets.
+// withoutHashes removes the "hash" and "mark" fields from the secrets in a canonical client
+// document.
 func withoutHashes(doc []byte) []byte {
 	if !bytes.Contains(doc, []byte(`"hash"`)) {
 		return doc
@@ -245,7 +246,7 @@ func removeMember(n *jsontree.Node, name string) {
 	}
 }
 
-// hideSealed replaces every sealed value below n by true.
+// hideSealed replaces every encrypted value below n by true.
 func hideSealed(n *jsontree.Node) {
 	if n == nil {
 		return

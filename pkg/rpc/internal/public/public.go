@@ -178,8 +178,8 @@ func issuerOwner(img *store.Image, address string) string {
 		return ""
 	}
 	if len(slugs) > 1 {
-		// Resolve a stored collision as earlier versions do, so that an upgrade does not change
-		// whose keys are served.
+		// Several stored tenants may have issuers with this address. Pick the same tenant as earlier
+		// versions do, so that an upgrade does not change whose keys are served.
 		for _, issuer := range []string{"http://" + address + "/", "http://" + address, "https://" + address + "/", "https://" + address} {
 			if slug, found := img.IssuerOf(issuer); found {
 				return slug

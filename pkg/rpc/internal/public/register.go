@@ -73,13 +73,13 @@ func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Im
 	writeJSON(w, http.StatusCreated, answer)
 }
 
-// anyone is the actor name of callers without a registration token.
+// anyone is the actor name of callers without a registrar token.
 const anyone = "anyone"
 
 // registrar is a caller who registers clients with a tenant.
 type registrar struct {
 	access.Actor
-	token  string // the ID of the registration token, or "" for an anonymous caller
+	token  string // the ID of the registrar token, or "" for an anonymous caller
 	tenant *store.Tenant
 	img    *store.Image
 }
@@ -90,7 +90,7 @@ func (h *Handler) anonymousRegistrar(r *http.Request, img *store.Image, t *store
 	return registrar{Actor: by, tenant: t, img: img}
 }
 
-// registrar authenticates the caller by its registration token. The token is optional if the tenant
+// registrar authenticates the caller by its registrar token. The token is optional if the tenant
 // allows open registration.
 func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) (registrar, error) {
 	by := h.anonymousRegistrar(r, img, t)

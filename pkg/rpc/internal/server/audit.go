@@ -17,14 +17,15 @@ import (
 
 // Limits on reading audit logs.
 const (
-	auditPage         = 256 << 10        // bytes per page; well below MaxFrame, because JSON escaping expands the lines
+	auditPage         = 256 << 10        // bytes per page; well below MaxFrame, because JSON escaping expands the audit records
 	auditSearchTime   = time.Second      // a search returns partial results after this time
 	auditTimeout      = 5 * time.Second  // time for another member to respond
-	maxAuditWait      = 30 * time.Second // longest wait for new lines
+	maxAuditWait      = 30 * time.Second // longest wait for new audit records
 	auditCheckTimeout = 2 * time.Minute  // enough to verify half a gigabyte on a slow disk
 )
 
-// audit returns a page of a member's audit log. If there are no new lines, it waits up to a.WaitMS.
+// audit returns a page of a member's audit log. If there are no new records, it waits up to
+// a.WaitMS.
 func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	within := auditTimeout + waitTime(a.WaitMS)
 	r, silent, err := callMember(ctx, s, cmp.Or(a.Holder, a.Node), within, (*Server).auditHere, "Peer.Audit", by, by.Tenant, a)
@@ -86,13 +87,13 @@ func callMember[A, R any](ctx context.Context, s *Server, id string, within time
 	return r, "", store.Errorf(store.CodeNotFound, "member with ID %q not found", id).WithHint("see: cpctl cluster members -o json")
 }
 
-// waitTime returns how long to wait for new lines.
+// waitTime returns how long to wait for new audit records.
 func waitTime(ms int64) time.Duration {
 	return min(time.Duration(max(ms, 0))*time.Millisecond, maxAuditWait)
 }
 
-// auditHere returns the matching lines from this node's audit log, or from its copy of a former
-// member's log. A caller who is bound to a tenant gets only that tenant's lines.
+// auditHere returns the matching records from this node's audit log, or from its copy of a former
+// member's log. A caller who is bound to a tenant gets only that tenant's records.
 func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 	if err := s.checkAuditAccess(ctx, by.Actor, by.Tenant); err != nil {
 		return nil, err
@@ -118,14 +119,14 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 		read = func(c audit.Cursor, since time.Time, maxBytes int) (*audit.Page, error) {
 			return copies.ReadCopy(a.Node, c, since, maxBytes)
 		}
-		a.WaitMS = 0 // a former member writes no more lines
+		a.WaitMS = 0 // a former member writes no more audit records
 	}
 
 	tenant, err := s.boundTenant(s.node.Image(), by.Actor)
 	if err != nil {
 		return nil, err
 	}
-	if tenant != nil && tenant.CreatedAt.Std().After(a.Since) { // earlier lines cannot belong to this tenant
+	if tenant != nil && tenant.CreatedAt.Std().After(a.Since) { // earlier audit records cannot belong to this tenant
 		a.Since = tenant.CreatedAt.Std()
 	}
 
@@ -160,8 +161,9 @@ func (s *Server) auditHere(ctx context.Context, by Caller, a cluster.AuditReques
 	}
 }
 
-// filterLine returns a line redacted for the caller. ok is false if the line does not match the
-// filter or the caller may not see it. tenant is the caller's tenant, or nil for an admin.
+// filterLine returns an audit record redacted for the caller. ok is false if the record does not
+// match the filter or the caller may not see it. tenant is the caller's tenant, or nil for an
+// admin.
 func (s *Server) filterLine(line string, wanted *auditlines.Filter, tenant *store.Tenant) (shown string, ok bool) {
 	if wanted == nil && tenant == nil {
 		return line, true
@@ -204,8 +206,8 @@ func (s *Server) auditCheckHere(ctx context.Context, by Caller, args cluster.Aud
 	return &cluster.AuditCheckAnswer{Report: *r}, nil
 }
 
-// checkAuditAccess checks that this node has an audit log and that the caller may read the lines of
-// tenant, or all lines if tenant is "".
+// checkAuditAccess checks that this node has an audit log and that the caller may read the records
+// of tenant, or all records if tenant is "".
 func (s *Server) checkAuditAccess(ctx context.Context, by access.Actor, tenant string) error {
 	if err := s.authorizeIn(ctx, by, access.Auditing, tenant); err != nil {
 		return err

@@ -13,15 +13,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// heldCopies lists this node's copies of other members' audit logs. A copy that is still being
-// followed is up to date, so it is reported as complete.
+// heldCopies lists this node's copies of other members' audit logs. A copy that this node is still
+// updating from its source is current, so it is reported as complete.
 func (s *Server) heldCopies() ([]audit.Copy, error) {
 	copies, ok := s.record.Recorder.(copyStore)
 	if !ok {
 		return nil, nil
 	}
 
-	followed := s.followed.ids() // read first, because following stops only after the copy is marked complete
+	followed := s.followed.ids() // read before listing the copies, because an ID is dropped only after its copy is marked complete
 	held, err := copies.Copies()
 	for i := range held {
 		held[i].Complete = held[i].Complete || (followed[held[i].ID] && !held[i].Damaged)
@@ -60,7 +60,7 @@ func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy,
 	var former []cluster.FormerMember
 	for _, node := range removed {
 		f := cluster.FormerMember{ID: node.NodeID, Name: node.Name, Expires: node.NotAfter.Std()}
-		if by.Tenant == "" { // the reason names an admin
+		if by.Tenant == "" { // hidden from tenant-bound callers, because the removal reason names an admin
 			f.Why = node.Why
 		}
 
@@ -119,7 +119,7 @@ func (s *Server) removedNodes(members []cluster.Member) []mutation.Certificate {
 	for _, c := range slices.SortedFunc(maps.Values(newest), func(a, b mutation.Certificate) int { return cmp.Compare(b.IssuedAt, a.IssuedAt) }) {
 		if decision := leaving.Of(c.NodeID); decision != nil {
 			c.Why = decision.Why
-		} else if !c.Removed() { // it is still joining
+		} else if !c.Removed() { // the node is not a member yet because it is still joining
 			continue
 		}
 		removed = append(removed, c)

@@ -28,7 +28,8 @@ const (
 	// reachTimeout is how long a member has to respond before it is treated as unreachable.
 	reachTimeout = 3 * time.Second
 
-	// followTime is how long a member follows the log while it waits for the removal.
+	// followTime is how long a member keeps copying new audit records from a departing member while
+	// it waits for the removal.
 	followTime = time.Minute
 
 	// followInterval is the longest delay between checks for the removal.
@@ -42,7 +43,8 @@ const (
 	copyBatch = 1 << 20
 )
 
-// handoverWithoutLeader is the reason why a handover is not attempted while no leader is known.
+// handoverWithoutLeader is the reason reported when a departing member's audit log is not copied
+// because no leader is known.
 const handoverWithoutLeader = "there was no leader"
 
 // copyStore is a [Recorder] that can keep the logs of other members. *audit.Log implements it.
@@ -148,7 +150,8 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 		return none, err
 	}
 
-	// Copy the member's own log first, because the older logs also exist on other members.
+	// Copy the departing member's own log first, because other members also have the logs of former
+	// members.
 	cursor, err := h.resume(ctx, copyOf(existing, source.ID))
 	if err == nil {
 		cursor, err = h.pull(ctx, source.Name, cluster.AuditRequest{Node: source.ID, Behind: cursor})
@@ -216,8 +219,8 @@ func (h *handover) resume(ctx context.Context, existing audit.Copy) (audit.Curso
 	return audit.Cursor{}, h.copies.DeleteCopy(existing.ID)
 }
 
-// pull appends the lines after args.Behind to the copy of args.Node, and returns the position after
-// the last line that it has stored.
+// pull appends the audit records after args.Behind to the copy of args.Node, and returns the
+// position after the last record that it has stored.
 func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequest) (audit.Cursor, error) {
 	stored := args.Behind
 	var batch []string
@@ -248,8 +251,8 @@ func (h *handover) pull(ctx context.Context, name string, args cluster.AuditRequ
 	}
 }
 
-// inherit pulls the source's copy of a former member's log, unless this node's copy is at least as
-// complete.
+// inherit fetches the departing member's copy of a former member's audit log, unless this node's
+// own copy is at least as complete.
 func (h *handover) inherit(ctx context.Context, theirs, ours audit.Copy) error {
 	_, isMember := h.server.member(theirs.ID)
 	if isMember || ours.Complete || ours.Last > theirs.Last || (ours.Damaged && theirs.Damaged) {
@@ -315,14 +318,15 @@ func (h *handover) complete(id string) error {
 	return nil
 }
 
-// followedLogs tracks the members whose logs this node follows, with one goroutine each.
+// followedLogs tracks the departing members whose audit logs this node keeps copying, with one
+// goroutine each.
 type followedLogs struct {
 	mu        sync.Mutex
 	deadlines map[string]time.Time // by node id
 }
 
-// extend restarts the wait for a member's removal. It reports whether the caller has to start
-// following.
+// extend resets the deadline for a member's removal. It reports whether the caller must start a
+// goroutine to copy that member's audit log.
 func (f *followedLogs) extend(id string) (start bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -334,7 +338,8 @@ func (f *followedLogs) extend(id string) (start bool) {
 	return !following
 }
 
-// finish stops following if done is true or the deadline has passed, and reports whether it did.
+// finish stops tracking a member if done is true or its deadline has passed, and reports whether
+// tracking stopped.
 func (f *followedLogs) finish(id string, done bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -345,7 +350,7 @@ func (f *followedLogs) finish(id string, done bool) bool {
 	return true
 }
 
-// ids returns the IDs of the members whose logs are being followed.
+// ids returns the IDs of the members whose audit logs are still being copied.
 func (f *followedLogs) ids() map[string]bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -18,7 +18,8 @@ import (
 // Events from automatic removals and from earlier versions have only the node's name.
 const removedIDPrefix = "node id "
 
-// removalSearches remembers the progress of the searches, so that each reads a line only once.
+// removalSearches remembers the progress of the searches, so that each reads an audit record only
+// once.
 type removalSearches struct {
 	mu     sync.Mutex
 	byNode map[string]*removalSearch
@@ -30,8 +31,9 @@ type removalSearch struct {
 	cursors map[string]audit.Cursor // by the id of the node that wrote the log
 }
 
-// removalTimes returns the removal times of former members by node ID. It skips members whose log
-// this node has a complete copy of. It stops after auditSearchTime, and the next call resumes there.
+// removalTimes returns the removal times of former members by node ID. It skips a member if this
+// node has a complete copy of that member's audit log. The search stops after auditSearchTime, and
+// the next call resumes it.
 func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy) map[string]time.Time {
 	deadline := time.Now().Add(auditSearchTime)
 	s.removals.mu.Lock()
@@ -67,13 +69,13 @@ func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy)
 	return times
 }
 
-// scan continues the search in one log. It ignores lines from before the node's last certificate,
-// which may be about an earlier node with the same name.
+// scan continues the search in one log. It ignores audit records from before the node's last
+// certificate, which may be about an earlier node with the same name.
 func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
 	for r.found.IsZero() && time.Now().Before(deadline) {
 		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage)
 		if err != nil {
-			return // reported when the caller reads that log
+			return // the error is reported when the caller reads this audit log directly
 		}
 		r.cursors[logID] = page.Next
 		for _, text := range page.Lines {
@@ -90,7 +92,7 @@ func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(
 	}
 }
 
-// removesNode reports whether a line records the end of a node's membership.
+// removesNode reports whether an audit record marks the end of a node's membership.
 func removesNode(line *audit.Line, node mutation.Certificate) bool {
 	if line.Result != audit.OK {
 		return false
@@ -107,7 +109,7 @@ func removesNode(line *audit.Line, node mutation.Certificate) bool {
 }
 
 // recordSelfRemoval logs a removal that the removed node itself has forwarded to this leader. That
-// node logs the result too, but usually too late for the other members to copy the line.
+// node logs the result too, but usually too late for the other members to copy the record.
 func (s *Server) recordSelfRemoval(by Caller, args cluster.RemoveRequest, answer *cluster.RemoveAnswer) {
 	if !by.Forwarded || by.Conn.NodeID != answer.Removed.ID || !s.hasAuditLog() {
 		return

@@ -48,7 +48,7 @@ func CertsOf(img *store.Image, now store.Time) []cluster.CertInfo {
 	return out
 }
 
-// trustedAuthorities returns the ids of the trusted certificate authorities.
+// trustedAuthorities returns the ids of the trusted CAs.
 func trustedAuthorities(img *store.Image) (ids []string) {
 	var f mutation.Found
 	img.System(applier.ClusterPath, &f)

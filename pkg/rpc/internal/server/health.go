@@ -14,7 +14,7 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 	defer cancel()
 	h := &cluster.HealthAnswer{Node: s.node.Name()}
 	index, err := s.ready(ctx, by)
-	if m, known := s.node.Leader(); known { // after the wait, because the name of the leader is in the state
+	if m, known := s.node.Leader(); known { // look up the leader only after catching up, because its name comes from the replicated state
 		h.Leader = s.node.NameOf(m.ID)
 	}
 	if err != nil {

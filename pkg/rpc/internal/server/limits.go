@@ -15,7 +15,7 @@ const (
 	refusalTimeout = 5 * time.Second
 )
 
-// DeniedRate limits the audit lines for denied calls and rejected tokens. The burst covers an
+// DeniedRate limits the audit records for denied calls and rejected tokens. The burst covers an
 // operator's run of mistakes and is still short enough to read. The sustained rate produces at most
 // 40 MB a day.
 var DeniedRate = limit.Rate{PerSecond: 1, AtOnce: 64}

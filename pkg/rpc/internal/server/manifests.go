@@ -79,7 +79,7 @@ func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, r
 	if err := <-sent; err != nil {
 		return err
 	}
-	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() { // the caller reads the objects in the meantime
+	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() { // wait until the change is published; the client is still reading the list of changed objects
 		applied.Published = s.published(ctx, applied.Index)
 	}
 	return wire.WriteJSON(conn, reply)

@@ -40,7 +40,7 @@ func (s *Server) join(ctx context.Context, by Caller, args cluster.AdmitRequest)
 
 // remove removes a member from the cluster.
 func (s *Server) remove(ctx context.Context, by Caller, args cluster.RemoveRequest) (*cluster.RemoveAnswer, error) {
-	args.Left = false // only leave sets it
+	args.Left = false // callers may not set Left; only Server.leave does
 	missing := s.handOverAuditLog(ctx, by, args.Name)
 	r, err := s.removeMember(ctx, by, args)
 	if err == nil {
@@ -87,7 +87,8 @@ func (s *Server) roster(ctx context.Context, _ Caller, _ struct{}) (*cluster.Ros
 		return nil, err
 	}
 
-	// Read this before the members, so that it covers no decision that is newer than the list.
+	// Read the time of the latest removal decision before reading the member list, so that the time
+	// is never newer than the list.
 	decided := lastDecided(s.node.Image())
 	members, index := s.node.Roster()
 	return &cluster.Roster{Index: index, Decided: decided, Members: members}, nil

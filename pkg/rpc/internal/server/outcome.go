@@ -111,8 +111,8 @@ func messageOf(e *store.Error) string {
 	return e.Message
 }
 
-// stageOf returns the stage reached by a request that the caller will retry, or "" if the outcome
-// is final.
+// stageOf returns a label for the progress of a request that the caller will retry, or "" if the
+// outcome is final.
 func stageOf(e *audit.Event, reply any) string {
 	if r, ok := reply.(*cluster.Rekeyed); ok && e.Result == audit.OK && !r.Done {
 		return r.Phase

@@ -17,12 +17,12 @@ import (
 
 // Recorder writes the audit log of this node. *audit.Log implements it.
 type Recorder interface {
-	// Ask records a requested change in advance if the audit log is required. If Ask returns an
-	// error, the change must not be made.
+	// Ask logs a requested change before it is made, if the node runs with --audit-required. If Ask
+	// returns an error, the change must not be made.
 	Ask(context.Context, audit.Event) error
 	Record(audit.Event)
-	Required() bool  // reports whether Ask does anything
-	Failing() string // the reason why lines cannot be written now, or ""
+	Required() bool  // reports whether changes must be logged before they are made
+	Failing() string // returns why writes to the audit log are failing, or "" if they succeed
 	// Recordable returns the error that Ask would return now.
 	Recordable() error
 
@@ -32,8 +32,8 @@ type Recorder interface {
 	Verify() (*audit.Report, error)
 }
 
-// auditRecord combines the audit log with the limits on repeated lines. All calls are recorded
-// through recordCall.
+// auditRecord holds the audit log and the rate limiters that suppress repeated records. All calls
+// are logged through recordCall.
 type auditRecord struct {
 	Recorder
 	pending   limit.Once    // requests without a final outcome, by actor, event and request id
@@ -80,8 +80,8 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 		return work(ctx)
 	}
 
-	// Clients retry requests that fail temporarily or take several steps. Write only one line for the
-	// request, one for each stage that it reaches, and one for its outcome.
+	// Clients retry requests that fail temporarily or take several steps. Write only one audit record
+	// for the request, one for each stage that it reaches, and one for its outcome.
 	r := &s.record
 	key := e.Actor + " " + e.Type + " " + e.Target + " " + e.RequestID
 	if e.Source != access.Unix && r.denials.Full(e.Actor, time.Now()) {
@@ -104,8 +104,8 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 		return v, err
 	}
 
-	// Limit the lines about denied calls, which could otherwise push other lines out of
-	// the log.
+	// Limit the audit records about denied calls, which could otherwise push other records out of the
+	// log.
 	if e.Result == string(store.CodeDenied) && e.Source != access.Unix {
 		ok, dropped := r.denials.Take(e.Actor, 1, time.Now())
 		if !ok {
@@ -121,8 +121,8 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 }
 
 // recordEnrolment is like recordCall for a caller that has presented only a token ID. Anyone can
-// make up an ID, so the request is recorded in advance only if the token exists, and the lines for
-// rejected requests are rate limited.
+// make up an ID, so the request is recorded in advance only if the token exists, and the records
+// for rejected requests are rate limited.
 func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Event, work func(context.Context) (*cluster.Enrolment, error)) (*cluster.Enrolment, error) {
 	work = withRecovery(s, work)
 	if e == nil {
@@ -176,8 +176,8 @@ func (s *Server) Refused(by access.Actor, protocol string, err error) {
 	s.recordRefusal(by, "connect", protocol, err)
 }
 
-// recordRefusal records a rejected connection or read. It suppresses repeated lines, because a caller
-// could otherwise fill the disk or push other lines out of the log at no cost.
+// recordRefusal records a rejected connection or read. It suppresses repeated records, because a
+// caller could otherwise fill the disk or push other records out of the log at no cost.
 func (s *Server) recordRefusal(by access.Actor, eventType, target string, err error) {
 	if !s.hasAuditLog() {
 		return

@@ -110,7 +110,7 @@ func (c *row[A, R]) do(ctx context.Context, s *Server, by Caller, args A) (v R, 
 	return v, err
 }
 
-// signal is a call with an empty response that has no stamp.
+// signal is a call whose response is empty and omits the usual [wire.Stamp].
 type signal[A any] func(by *wire.Caller, args A)
 
 func (signal[A]) Messages() (call, reply any) { return new(wire.Call[A]), new(wire.Reply[struct{}]) }
@@ -167,7 +167,8 @@ func find(service, name string) (Call, error) {
 // stateAnswer is a response that knows the index of the state it was read from.
 type stateAnswer interface{ ShownAt() uint64 }
 
-// stamp returns the stamp for a response.
+// stamp returns the metadata sent with a response: the responding node and how current its state
+// is.
 func (s *Server) stamp(answer any) wire.Stamp {
 	st := wire.Stamp{Node: s.node.Name(), Index: s.node.Image().Index, AgeMS: s.age()}
 	if of, ok := answer.(stateAnswer); ok {

@@ -15,15 +15,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// This file decides which tenant a record belongs to. The slug is not enough, because a deletion or
-// a restore can pass it to another tenant.
+// This file determines which tenant an audit record or history entry belongs to. The slug is not
+// enough, because after a deletion or a restore a different tenant may have the same slug.
 
 // baselineNode is a node that can attribute records written by earlier versions to tenants.
 type baselineNode interface {
 	TenantBaseline() *history.Baseline
 }
 
-// baseline returns the node's baseline, or nil if it has none.
+// baseline returns the data that the node uses to attribute records without a tenant UID to
+// tenants, or nil if it has none.
 func (s *Server) baseline() *history.Baseline {
 	if node, ok := s.node.(baselineNode); ok {
 		return node.TenantBaseline()
@@ -70,8 +71,9 @@ func (s *Server) eventTenantUID(e *audit.Event) string {
 	return cmp.Or(img.TenantUID(slug), history.UnknownTenant)
 }
 
-// concludeTenantUID corrects the tenant uid of an event after its call, which may have created the
-// tenant, raced with its replacement, or replayed a request to an earlier tenant.
+// concludeTenantUID corrects an audit event's tenant UID after the call has finished. The call may
+// have created the tenant, the tenant may have been replaced during the call, or the call may have
+// been a retry of a request to an earlier tenant with the same slug.
 func (s *Server) concludeTenantUID(ctx context.Context, e *audit.Event) {
 	before, after := e.TenantUID, s.eventTenantUID(e)
 	switch {
@@ -85,8 +87,9 @@ func (s *Server) concludeTenantUID(ctx context.Context, e *audit.Event) {
 	}
 }
 
-// checkReplay rejects the request id of a caller who is bound to a tenant if the id was used while
-// another tenant had the slug. Replaying it would return the other tenant's outcome.
+// checkReplay rejects a request from a tenant-bound caller if its request ID was already used while
+// a different tenant had the same slug. Replaying the request would reveal the other tenant's
+// outcome.
 func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) error {
 	if by.Tenant == "" {
 		return nil
@@ -103,8 +106,8 @@ func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) er
 		WithHint("nothing was changed; use a new request ID")
 }
 
-// hadSlug reports whether the tenant that has the slug in img also had it at the revision of a
-// request that is still in the request table.
+// hadSlug reports whether slug referred to the same tenant at the given revision as it does in img.
+// The revision must belong to a request that is still in the request table.
 func (s *Server) hadSlug(ctx context.Context, img *store.Image, slug string, revision uint64) bool {
 	if revision >= img.Revision() {
 		return true

@@ -94,13 +94,14 @@ func (c *Conn) sendPing(service string) {
 	}()
 }
 
-// silenceCounter counts the beats since a connection last received something.
+// silenceCounter counts the timer ticks (see [Beat]) since a connection last received data.
 type silenceCounter struct {
 	heard uint64 // RawConn.reads at the last beat
 	beats int
 }
 
-// beat must be called once per beat. It reports whether the caller should give up.
+// beat must be called once per timer tick. It reports whether the client should give up on the
+// connection.
 func (s *silenceCounter) beat(c *Conn, service string) bool {
 	heard := c.Raw.reads.Load()
 	if heard != s.heard {

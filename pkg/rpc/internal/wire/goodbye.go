@@ -11,7 +11,7 @@ import (
 type Goodbye struct {
 	Err     *store.Error
 	Removed bool // the caller is a node that was removed from the cluster
-	Unsound bool // the caller is not at fault: the server's state has diverged from the majority's
+	Unsound bool // the rejection is not about the caller: the server's state has diverged from the majority's
 }
 
 // Error returns the reason.

@@ -35,9 +35,9 @@ func (n *Node) newKeptArchives() keptArchives {
 	}
 }
 
-// WriteArchive writes a state of this node as an archive for operators, and returns its manifest.
-// The archive has an HMAC under the cluster key that is current in that state. If the node has not
-// received that key yet, the archive has no HMAC, which is better than no backup.
+// WriteArchive writes the state img to w as an archive and returns the archive's manifest. The
+// archive is authenticated with an HMAC that uses the active cluster key of img. If this node has
+// not received that key yet, it omits the HMAC, which is better than writing no backup.
 func (n *Node) WriteArchive(w io.Writer, img *store.Image) (snapshot.Manifest, error) {
 	key, err := n.keys.SealingKey(img)
 	if err != nil {
@@ -52,8 +52,9 @@ func (n *Node) AuthenticateArchive(proof snapshot.Proof) snapshot.Authenticity {
 	return n.keys.Authenticate(proof)
 }
 
-// Archives returns the archives that this node wrote before restores and deletions of tenants. If a
-// directory cannot be read, it returns the archives in the other one together with the error.
+// Archives returns the archives that this node wrote before restores and before tenant deletions.
+// The two kinds are in separate directories. If one directory cannot be read, Archives returns the
+// contents of the other along with the error.
 func (n *Node) Archives(req cluster.ArchivesRequest) ([]cluster.Archive, error) {
 	deletions, err := n.archives.deletions.List(req.RequestID)
 	if req.RequestID != "" {

@@ -13,15 +13,15 @@ import (
 // baselineFile stores the node's [history.Baseline] in the data directory.
 const baselineFile = "tenant-uids.json"
 
-// TenantBaseline returns the tenants that own the history and the audit lines that earlier versions
-// wrote without a tenant uid.
+// TenantBaseline returns the tenant UIDs that apply to old history and audit records, which earlier
+// versions wrote without a tenant UID.
 func (n *Node) TenantBaseline() *history.Baseline { return n.baseline }
 
 // loadBaseline reads the baseline, or creates it from the current state at the first start of this
 // version. It must run before raft starts, because new entries may replace a tenant.
 //
-// A problem with the file does not stop the node. If it is damaged, the baseline is empty, so only
-// callers without a tenant binding see the old records.
+// A problem with the baseline file does not stop the node. If the file is damaged, the baseline is
+// empty, and only callers that are not bound to a tenant can see records without a tenant UID.
 func (n *Node) loadBaseline() {
 	n.baseline = new(history.Baseline)
 	found, err := n.dir.LoadRecord(baselineFile, n.baseline)

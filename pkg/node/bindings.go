@@ -7,9 +7,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 )
 
-// revokeOrphanedBindings revokes the certificates and tokens whose tenant does not exist. A restore
-// by an earlier version leaves them valid, and they would work for the next tenant with that slug.
-// A new leader calls it before it accepts requests, so no such tenant can be created in between.
+// revokeOrphanedBindings revokes the certificates and tokens whose tenant does not exist. Earlier
+// versions left them valid when a restore removed the tenant, so they would grant access to the
+// next tenant with the same slug. A new leader calls this method before it accepts requests, so
+// that such a tenant cannot be created first.
 func (n *Node) revokeOrphanedBindings() {
 	img := n.Image()
 	orphans := records.BindingsOf(img, n.clock.ForCommand(), func(slug string) bool { return img.TenantUID(slug) == "" })

@@ -82,8 +82,8 @@ func (n *Node) Revoked(serial string) bool {
 // Farewell returns an error if this node's state shows that a certificate was revoked or its node
 // was removed. nodeID is empty for a user's certificate.
 //
-// A node whose state has diverged from the majority never sets removed, because a single such
-// report can stop the other node permanently.
+// A node whose state has diverged from the majority always returns removed as false, because a
+// single false report of a removal can stop the peer permanently.
 func (n *Node) Farewell(serial, nodeID string) (why *store.Error, removed bool) {
 	why, removed = certs.Refusal(host{n}.Image(), serial, nodeID)
 	return why, removed && n.Drifted() == nil
@@ -133,9 +133,9 @@ func (n *Node) Rotate(ctx context.Context, req cluster.RotateRequest, by access.
 	return n.issuer.Rotate(ctx, req, by)
 }
 
-// may authorizes an action on the leader, by the actor's certificate and role. The certificate is
-// checked again because the node that accepted the connection may not have applied its revocation
-// yet, while the leader has applied every acknowledged one.
+// may checks on the leader that the actor's certificate is valid and that its role allows the
+// action. The node that accepted the connection has already checked the certificate, but it may not
+// have applied a recent revocation. The leader has applied every acknowledged revocation.
 func (n *Node) may(by access.Actor, do access.Action, tenant string) error {
 	if err := n.Good(by); err != nil {
 		return err

@@ -47,7 +47,8 @@ func (n *Node) onDisk(ctx context.Context, index uint64) (bool, error) {
 }
 
 // Rekey starts or continues a rotation of the cluster key. If it returns before the rotation is
-// finished, call it again with the Roll of the response. It runs only on the leader.
+// finished, call it again and pass the rotation ID from the response's Roll field. It runs only on
+// the leader.
 func (n *Node) Rekey(ctx context.Context, roll string, by access.Actor) (*cluster.Rekeyed, error) {
 	return n.keys.Rekey(ctx, roll, by)
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ReadIndex returns the log index that a linearizable read beginning now must
-// have seen. Only a leader that has applied an entry of its own term answers,
-// and only after a quorum confirmed that it still leads.
+// ReadIndex returns the log index that a node must have applied to serve a linearizable read that
+// starts now. It succeeds only on a leader that has applied an entry of its own term, and only
+// after a quorum has confirmed its leadership.
 func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	if _, err := n.leading(ctx); err != nil {
 		return 0, err

@@ -17,7 +17,7 @@ type host struct{ *Node }
 
 var _ core.Node = host{}
 
-// Image returns the state of this node. Before that is loaded it returns an empty one.
+// Image returns this node's state, or an empty state if it has not been loaded yet.
 func (h host) Image() *store.Image {
 	if h.fsm == nil {
 		return store.NewImage()

@@ -38,8 +38,9 @@ func (h host) TransferLeadership(to cluster.Member) error {
 	})
 }
 
-// RefusesChanges probes Raft with a configuration change that cannot succeed, because its index
-// does not exist. Raft checks for a leadership transfer before it checks the index.
+// RefusesChanges reports whether Raft is rejecting writes because of a leadership transfer. It
+// submits a configuration change with a nonexistent index, which can never succeed. Raft checks for
+// a transfer before it checks the index, so the error reveals whether one is in progress.
 func (h host) RefusesChanges() bool {
 	const none = math.MaxUint64
 	err := h.change(func(r *raft.Raft) raft.Future { return r.RemoveServer("", none, enqueueTimeout) })
@@ -50,8 +51,9 @@ func (h host) AskAll() { h.pollMembers() }
 
 func (h host) ClockOffset(nodeID string) time.Duration { return h.clock.SkewOf(nodeID) }
 
-// Configuration reads the index from the log, because Raft does not expose it (see
-// [raftlog.Store.Membership]). It fails if the log's configuration differs from Raft's.
+// Configuration returns the members and the log index of the current Raft configuration. It reads
+// the index from the log, because Raft does not expose it (see [raftlog.Store.Membership]). It
+// fails if the configuration in the log differs from the one that Raft is using.
 func (h host) Configuration() ([]cluster.Member, uint64, error) {
 	current := h.raft().GetConfiguration()
 	if err := current.Error(); err != nil {

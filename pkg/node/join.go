@@ -26,8 +26,8 @@ func (n *Node) checkNewcomer() error {
 	return n.checkGroup()
 }
 
-// reuseJoinName reuses the name of an unfinished join if no name was configured, because the host name
-// may have changed since.
+// reuseJoinName takes the node name from an earlier, unfinished join attempt if no name is
+// configured. The default name is the host name, which may have changed since that attempt.
 func (n *Node) reuseJoinName() {
 	if !n.cfg.hostName {
 		return

@@ -21,9 +21,9 @@ import (
 
 // leaderTerm is one period of leadership, from winning an election until stepping down.
 type leaderTerm struct {
-	ready chan struct{} // closed once the epoch entry, and so every earlier entry, is applied
-	over  chan struct{} // closed when it ends
-	lost  chan struct{} // closed after lostPatience more
+	ready chan struct{} // closed once the term's first command, and so every earlier entry, is applied
+	over  chan struct{} // closed when the term ends
+	lost  chan struct{} // closed lostPatience after the term ends
 }
 
 // lostPatience is how long to wait for Raft to resolve pending entries after leadership is lost.
@@ -36,8 +36,8 @@ func (l *leaderTerm) end() {
 	time.AfterFunc(lostPatience, func() { close(l.lost) })
 }
 
-// leading returns once this node leads and has applied an entry of its own
-// term. It does not wait for an election: another node may win it.
+// leading waits until this leader has applied an entry of its own term. If this node is not the
+// leader, it fails instead of waiting for an election, which another node may win.
 func (n *Node) leading(ctx context.Context) (*leaderTerm, error) {
 	l := n.lead.Load()
 	if l == nil {
@@ -101,8 +101,8 @@ func (n *Node) trackLeadership(birth *founding.Record) {
 }
 
 // begin starts a leader term and then runs the leader's periodic tasks. It first commits the epoch
-// entry, whose application implies that all earlier entries are applied. In a new cluster, the same
-// command stores the cluster's initial records.
+// entry, which is the first command of every term. Once that entry is applied, all earlier entries
+// are applied too. In a new cluster, the same command stores the cluster's initial records.
 func (n *Node) begin(l *leaderTerm, birth *founding.Record) {
 	if birth == nil {
 		n.clock.AwaitOthers(n.pollMembers, l.over)
@@ -168,7 +168,7 @@ func (n *Node) epoch(birth *founding.Record) error {
 	switch {
 	case refusal == nil:
 		return nil
-	case founds && refusal.Code == store.CodeExists: // an entry from the previous run has already initialized the cluster
+	case founds && refusal.Code == store.CodeExists: // an entry written before this node restarted has already initialized the cluster
 		return n.epoch(nil)
 	}
 	return refusal

@@ -32,7 +32,7 @@ func checkConfig(c Config) error {
 		return err
 	}
 	if c.Advertise == "" {
-		return port.CheckReachable(host, "1", c.Listen) // the port is known once it is open
+		return port.CheckReachable(host, "1", c.Listen) // use a placeholder, because the real port is not known until the node listens
 	}
 
 	host, number, err := port.SplitAddress("--advertise", c.Advertise)

@@ -154,7 +154,7 @@ type RemoveRequest struct {
 	NoTime  bool       // the request's age is unknown
 	Again   bool       // an earlier attempt may still be in flight
 	Members uint64     // index of the configuration that the caller saw; 0 matches any
-	Decided store.Time // commit time of the newest unfinished removal that the caller saw
+	Decided store.Time // commit time of the newest unfinished removal that the caller knew about
 	Left    bool       // the node itself was asked to leave
 }
 
@@ -179,8 +179,9 @@ const MinAutoremove = members.MinAutoremove
 // Autoremove returns the setting for removing lost members, or nil if it is off.
 func (n *Node) Autoremove() *mutation.Autoremove { return n.members.Autoremove() }
 
-// SetAutoremove changes the autoremove setting. A zero delay turns it off. If seen is not nil, the
-// call fails when the setting matches neither seen nor a. It runs only on the leader.
+// SetAutoremove changes the autoremove setting to a. A zero delay turns it off. seen, if not nil,
+// is the setting that the caller last read: the call fails if the current setting is neither seen
+// nor a. It runs only on the leader.
 func (n *Node) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	return n.members.SetAutoremove(ctx, a, seen, by)
 }

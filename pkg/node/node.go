@@ -50,8 +50,7 @@ const (
 	ProtocolEnrol  = port.ProtocolEnrol // the only one that needs no client certificate
 )
 
-// Mux takes the connections of one TCP port and hands each to the listener of its
-// protocol.
+// Mux accepts connections on one TCP port and passes each to the listener for its protocol.
 type Mux = port.Mux
 
 // Config configures a node. Only Dir is required.
@@ -64,7 +63,7 @@ type Config struct {
 	Group     int    // group that may read data/; 0 for none
 	FilesDir  string // parent directory of data/; Dir if empty
 	Version   string // program version, shown in status
-	MaxLevel  uint32 // highest level that the cluster may reach while this node is a member; mutation.Level if zero
+	MaxLevel  uint32 // highest cluster level allowed while this node is a member; mutation.Level if zero
 
 	SnapshotInterval  time.Duration // how often to check whether a Raft snapshot is due; if zero, 10 min, or 30 s with a SnapshotThreshold
 	SnapshotThreshold uint64        // new entries that make a snapshot due; 1024 if zero
@@ -108,8 +107,9 @@ type Config struct {
 	// DigestAt requests another member's state digest at a log index. own is this node's digest,
 	// or "". If DigestAt is nil, states are not compared.
 	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
-	// FetchState downloads another member's state, at index behind or later, and passes the archive
-	// and its manifest to take. If FetchState is nil, a diverged state is not repaired.
+	// FetchState downloads another member's state and calls take with the archive and its manifest.
+	// The parameter behind is the lowest acceptable log index of that state. If FetchState is nil,
+	// a diverged state is not repaired.
 	FetchState func(ctx context.Context, m cluster.Member, behind uint64, take func(snapshot.Manifest, io.Reader) error) error
 	// Seek lists HOST:PORT addresses to search when no member responds at its known address. Every
 	// IP address of each HOST is tried.
@@ -120,13 +120,15 @@ type Config struct {
 	// a leader can change its address.
 	Move func(ctx context.Context, to cluster.Member, req cluster.AdmitRequest) error
 
-	// Record receives audit events for the leader's automatic changes, and for the changes of
-	// commands that do not name their objects. It must not block on the node. It may be nil.
+	// Record receives audit events for the leader's automatic changes, and for changes made by
+	// commands that do not list the objects they affect. It must not wait for the node. It may be
+	// nil.
 	Record func(audit.Event)
 	// Changed receives each command's effect on documents before the change is visible, and again
 	// when the log is replayed at startup. It must not block. It may be nil.
 	Changed func(*history.Effect)
-	// Refused is called for refused connections that had a certificate of this cluster. It may be nil.
+	// Refused, if not nil, is called when the node rejects a connection whose peer presented a
+	// certificate from this cluster's CA.
 	Refused func(by access.Actor, protocol string, err error)
 	// Renew requests this node's next certificate from the leader. If it is nil, only a leader can
 	// renew its certificate.
@@ -164,14 +166,14 @@ type Node struct {
 	files     *publish.Publisher
 	place     *disks.Place // location of the published files
 	fsm       *fsm.FSM
-	port      net.Listener // held until mux takes it over
+	port      net.Listener // the TCP listener, until it is passed to mux
 	mux       *port.Mux
 	running   atomic.Pointer[running]      // raft and its transport; replaced by restartRaft
 	restart   chan string                  // requests a Raft restart, with the reason
 	lifecycle core.SlowMutex               // serializes Raft restarts and Close
 	loaded    bool                         // the snapshot and the log have been replayed
 	begun     uint64                       // index of the state that the node started with
-	ends      struct{ index, term uint64 } // the last entry of the log at the start
+	ends      struct{ index, term uint64 } // the last log entry at startup
 
 	proposer *propose.Proposer
 	handover *leadership.Handover
@@ -179,31 +181,31 @@ type Node struct {
 	lead     atomic.Pointer[leaderTerm]
 	disk     *disks.Budget // disk space for the log
 	writer   *write.Writer
-	look     chan struct{} // wakes watch
+	look     chan struct{} // wakes the watch goroutine
 	clock    *clustertime.Clock
 	settling sync.Mutex        // held while settled changes
-	unnoted  publish.Committed // the write to raft/committed that is deferred until settled
+	unnoted  publish.Committed // value to write to raft/committed once settled is true
 	settled  atomic.Bool       // the state is at least as recent as any served before the restart
 
 	notes      chan bool      // Raft's leadership notifications
-	deposed    chan struct{}  // another node was elected while raft waits for the disk
+	deposed    chan struct{}  // signals that another node was elected while Raft was blocked on the disk
 	peers      *members.Table // latest status of each member
 	members    *members.Members
-	membership *members.Membership // of this node
+	membership *members.Membership // manages this node's own membership
 	levels     *level.Raiser
 	restorer   *restore.Restorer
 	archives   keptArchives
 	manifests  *manifests.Applier
-	open       *port.Conns // connections with a certificate
+	open       *port.Conns // open connections whose peers presented a certificate
 	closing    chan struct{}
-	alive      context.Context // ends with closing
+	alive      context.Context // canceled when the node shuts down
 	stop       context.CancelFunc
 	stopped    sync.Once
 	done       sync.WaitGroup
 
 	drift    *check.Watcher
 	readBack *raftsnap.ReadBack
-	pauses   chan raftPause // changes that watch runs while Raft is stopped
+	pauses   chan raftPause // functions for the watch goroutine to run while Raft is stopped
 }
 
 // Image returns this node's latest state. The image is immutable.
@@ -221,11 +223,12 @@ func (n *Node) ClusterID() string { return n.self.ClusterID }
 // Address returns the host:port by which the others reach this node.
 func (n *Node) Address() string { return n.self.Advertise }
 
-// Listener returns the listener for one of the port's protocols. Except with [ProtocolEnrol], peers
-// have presented a certificate from this cluster's CA.
+// Listener returns the listener for a protocol, such as [ProtocolRaft]. Every peer that it accepts
+// has presented a certificate from this cluster's CA, unless the protocol is [ProtocolEnrol].
 func (n *Node) Listener(protocol string) net.Listener { return n.mux.Listener(protocol) }
 
-// Dial connects to another member with one of the port's protocols, and verifies its identity.
+// Dial opens a TLS connection to member m and verifies that the peer's certificate belongs to m.
+// protocol is the ALPN protocol to request, such as [ProtocolRaft].
 func (n *Node) Dial(ctx context.Context, m cluster.Member, protocol string) (net.Conn, error) {
 	return n.members.Moved.Dial(m.ID, m.Address, func(address string) (net.Conn, error) { return n.dial(ctx, m.ID, address, protocol) })
 }
@@ -240,7 +243,7 @@ func (n *Node) dial(ctx context.Context, nodeID, address, protocol string) (net.
 	return n.open.Dial(ctx, cfg, address)
 }
 
-// WaitApplied returns when this node has applied a log index.
+// WaitApplied waits until this node has applied the log entry at index.
 func (n *Node) WaitApplied(ctx context.Context, index uint64) error {
 	if err := n.sound(); err != nil {
 		return err
@@ -284,8 +287,8 @@ func (n *Node) whileAlive(ctx context.Context) (context.Context, context.CancelF
 	return ctx, func() { forget(); cancel() }
 }
 
-// Readable returns nil if this node may serve stale reads. It may not if its state has diverged, or
-// if it started without a valid raft/committed and has not caught up yet.
+// Readable returns nil if this node may serve stale reads. It returns an error if the state has
+// diverged, or if the node started without a valid raft/committed file and has not caught up yet.
 func (n *Node) Readable() error {
 	if err := n.sound(); err != nil {
 		return err
@@ -332,7 +335,7 @@ func (n *Node) Close() error {
 	errs := []error{ended, n.mux.Close()}
 	n.proposer.Close()
 	n.done.Wait()
-	if err := n.files.Close(); err != nil { // the next start rebuilds them from the log
+	if err := n.files.Close(); err != nil { // the next start rebuilds the published files from the log
 		n.cfg.Log.Warn("stopping the node although its published files are not up to date", "error", err)
 	}
 	n.place.Close()

@@ -20,7 +20,8 @@ const (
 	stuckForever = "raft is rejecting all writes because of a leadership transfer that has already ended"
 )
 
-// askRestart has watch restart raft. It never blocks: raft's own goroutines call it.
+// askRestart asks the watch goroutine to restart Raft. It never blocks, because Raft's own
+// goroutines call it.
 func (n *Node) askRestart(why string) {
 	select {
 	case n.restart <- why:
@@ -52,8 +53,8 @@ type raftPause struct {
 	done   chan error
 }
 
-// withoutRaft stops raft, calls change, and starts raft again on the changed files.
-// It returns the error of change, or why change was not called.
+// withoutRaft stops Raft, calls change, and restarts Raft on the changed files. It returns the
+// error from change, or the error that prevented the call.
 func (n *Node) withoutRaft(ctx context.Context, change func() error) error {
 	pause := raftPause{change: change, done: make(chan error, 1)}
 	select {
@@ -114,8 +115,9 @@ func (n *Node) resumeRaft() error {
 	return n.startRaft()
 }
 
-// loadInstalled loads the newest snapshot if the state machine is behind it. Raft resumes after that
-// snapshot without reading it, and the previous instance may have saved it without restoring it.
+// loadInstalled loads the newest snapshot if the state machine is behind it. A new Raft instance
+// assumes that this snapshot is already loaded, but the previous instance may have stopped after
+// saving it and before loading it.
 func (n *Node) loadInstalled() error {
 	newest, err := n.logs.NewestSnapshot()
 	if err != nil {

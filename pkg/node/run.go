@@ -28,8 +28,8 @@ type running struct {
 	once      sync.Once
 }
 
-// stopPatience is how long to wait for Raft's goroutines to exit. One that awaits a follower's
-// response can take up to CallTimeout, but holds no lock and modifies nothing.
+// stopPatience is how long to wait for Raft's goroutines to exit. A goroutine that is waiting for a
+// follower's response can take up to CallTimeout, but it holds no lock and modifies nothing.
 const stopPatience = 3 * time.Second
 
 var errStuck = errors.New("some raft goroutines have not exited")
@@ -50,7 +50,8 @@ func (r *running) stop() error {
 	}
 }
 
-// await waits for a Raft future or for shutdown, since Raft leaves some futures unresolved then.
+// await waits until a Raft future completes or Raft shuts down. Raft never completes some of the
+// futures that are pending at shutdown.
 func (r *running) await(future func() error) error { return r.awaitUntil(future, nil) }
 
 // awaitUntil is like await, but also returns when lost is closed.
@@ -73,8 +74,8 @@ func (r *running) awaitUntil(future func() error, lost <-chan struct{}) error {
 	}
 }
 
-// enqueueTimeout is how long raft may take to accept an entry or a change of its
-// members. After that it was certainly not proposed.
+// enqueueTimeout is how long Raft may take to accept an entry or a membership change. If the
+// timeout expires, the entry or change was definitely not proposed.
 const enqueueTimeout = 2 * time.Second
 
 // appendEntry submits an entry to Raft. wait blocks until the entry is applied and returns the

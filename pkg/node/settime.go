@@ -15,8 +15,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// checkTime reports if the cluster time is ahead of the nodes' clocks, and with repair sets it back.
-// It does nothing on a follower.
+// checkTime adds a problem to result if the cluster time is ahead of the nodes' clocks. If repair
+// is set, it also sets the cluster time back. It does nothing on a follower.
 func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfCheck) {
 	state := n.Image().Counters().Time
 	if n.clock.Ahead(state) == 0 || !n.Leads() {
@@ -45,8 +45,8 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 }
 
 // setTimeBack resets the cluster time to the nodes' clocks. This clears the request table, whose
-// records would lie in the future, so earlier requests are rejected from then on. setTimeBack waits
-// until new requests can be distinguished from those by their timestamps.
+// timestamps would otherwise lie in the future, so retries of earlier requests are rejected from
+// then on. setTimeBack returns once new requests get later timestamps than those earlier requests.
 func (n *Node) setTimeBack(ctx context.Context) error {
 	// 1. Check that the clocks are correct.
 	if _, err := n.leading(ctx); err != nil {

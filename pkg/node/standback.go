@@ -17,8 +17,9 @@ const (
 	standBackPause = time.Minute
 )
 
-// standBackTime is how long the others have to elect a leader. They notice that this one is silent
-// within two heartbeat timeouts, and an election that fails takes up to two election timeouts.
+// standBackTime is how long this leader stays silent so that the other voters can elect a new one.
+// They notice the silence within two heartbeat timeouts, and a failed election takes up to two
+// election timeouts.
 func (c Config) standBackTime() time.Duration {
 	return max(minStandBack, 3*c.HeartbeatTimeout+2*c.ElectionTimeout)
 }
@@ -28,7 +29,7 @@ func (c Config) standBackTime() time.Duration {
 func (n *Node) watchDisk(ctx context.Context) {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
-	var next time.Time // when this node may stand back again
+	var next time.Time // earliest time at which this leader may go silent again
 	for {
 		select {
 		case <-tick.C:

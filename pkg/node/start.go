@@ -226,7 +226,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // fewer lets a slow follower loop on snapshots
+	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects a shorter one
 	c.standstill = cmp.Or(c.standstill, standstillPatience)
@@ -277,7 +277,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	}
 	if _, err := os.Lstat(n.dir.File(members.ApplicantFile)); err == nil {
 		switch {
-		case id != nil: // left behind by a crash right after enrollment
+		case id != nil: // a crash right after enrollment may have left the file of the join attempt
 			if err := disk.Remove(n.cfg.disk, n.dir.File(members.ApplicantFile)); err != nil {
 				return nil, err
 			}

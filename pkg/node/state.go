@@ -123,7 +123,7 @@ func (n *Node) openState() error {
 	if n.committed.Damaged() {
 		n.cfg.Log.Warn("one of the two records in raft/committed is damaged: this node serves no data until it has caught up with a leader")
 	}
-	// A damaged record may have been the newer one.
+	// If one of the two records in raft/committed is damaged, it may have been the newer one.
 	if (known && !n.committed.Damaged()) || n.caughtUp() {
 		if err := n.settle(); err != nil {
 			return disks.Explain(fsm.ErrMarker, err, raftDir)
@@ -151,9 +151,9 @@ func (n *Node) checkLostLog() error {
 	return nil
 }
 
-// note writes raft/committed before the corresponding image becomes visible. Until the node has
-// settled, it defers the write, because the next start would mistake that index for the highest one
-// ever served.
+// note writes raft/committed before the corresponding state becomes visible. Until [Node.settle]
+// has run, it defers the write. The node may have served a higher index before it restarted, and
+// the next start would mistake the lower index for the highest one ever served.
 func (n *Node) note(c publish.Committed) error {
 	n.settling.Lock()
 	defer n.settling.Unlock()
@@ -185,9 +185,9 @@ func (n *Node) settle() error {
 	return nil
 }
 
-// caughtUp reports whether the state is at least as recent as any served before the restart, without
-// relying on raft/committed. Anything served was in the local log or snapshot, and was committed
-// before any entry of a later term.
+// caughtUp reports whether the state is at least as recent as any that this node served before it
+// restarted, without relying on raft/committed. Every entry that the node served was in its log or
+// snapshot at startup, and was committed before any entry of a later term.
 func (n *Node) caughtUp() bool {
 	img := n.Image()
 	return img.Index >= n.ends.index || (img.Index > n.begun && img.Term > n.ends.term)
@@ -304,7 +304,7 @@ func noLog(err error, dir string) error {
 	return disks.Explain(ErrLog, err, dir)
 }
 
-// stopLog ends the process for a log that cannot be written.
+// stopLog stops the process because the log cannot be written.
 func (n *Node) stopLog(err error) { n.fail(disks.Explain(ErrLog, err, n.dir.File("raft"))) }
 
 // stopMarker ends the process when raft/committed cannot be written.

@@ -17,7 +17,7 @@ import (
 const (
 	watchEvery = 500 * time.Millisecond
 
-	followerTurns = 6 // followers poll only every sixth tick, since only status uses the results
+	followerTurns = 6 // followers poll the members only every sixth tick, because they need the results only for status output
 )
 
 // heard returns a member's latest status and whether it is recent.
@@ -151,11 +151,11 @@ func (n *Node) noteDisks() {
 	n.disk.SetVoters(count, votes, voters)
 }
 
-// Space reports whether the disk of a subdirectory of the data directory has room beyond the log's
-// needs, and returns the disk's size in bytes.
+// Space reports whether the disk that holds dir has free space beyond what is reserved for the log,
+// and returns the disk's size in bytes. dir is a subdirectory of the data directory.
 func (n *Node) Space(dir string) (spare bool, total uint64) { return n.disk.HasRoomIn(dir) }
 
-// Changeable is nil when a write may be proposed now: a majority has room for it.
+// Changeable returns nil if a majority of the voters has enough disk space for a write.
 func (n *Node) Changeable() error { return n.disk.Check() }
 
 // pollMembers immediately polls the other members for their status and clocks.

@@ -16,7 +16,7 @@ type Credentials struct {
 	pki.Credentials // as stored in tls/
 
 	ID     pki.Identity
-	Begins time.Time // shortly before issued, to allow for clock skew
+	Begins time.Time // start of validity; slightly before the time of issue, to allow for clock skew
 	issued time.Time
 	Ends   time.Time
 

@@ -59,7 +59,7 @@ func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.
 	return i.withKey(e, access.Node), nil
 }
 
-// checkLevel refuses a node whose version is too old for the level of the cluster.
+// checkLevel rejects a node whose version does not support the cluster's feature level.
 func (i *Issuer) checkLevel(name string, known uint32) error {
 	self, _ := i.Heard(i.Node.ID())
 	return level.CheckNewcomer(i.Node.Image(), name, known, self.Version)
@@ -111,8 +111,8 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 		return nil, err
 	}
 
-	// 1. Validate the token. Rejecting it or returning an earlier certificate requires a state that
-	// is no older than the request.
+	// 1. Validate the token. Before rejecting the token or returning a previously issued
+	// certificate, make sure that the state includes everything committed before the request.
 	now := i.now()
 	t, again, err := checkTokenUse(i.Node.Image(), req, key, now)
 	if again || err != nil {
@@ -131,8 +131,8 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 		}
 	}
 
-	// 2. Issue a certificate. A concurrent attempt with the same key may have won, so return the
-	// certificate that was recorded.
+	// 2. Issue a certificate. A concurrent attempt with the same key may have committed first, so
+	// return whichever certificate was recorded.
 	role := access.Role(t.Role)
 	if !again {
 		if err := i.enrolWith(ctx, &t, req, key, by); err != nil {

@@ -21,7 +21,7 @@ import (
 
 // invalidCA describes a CA that is outside its validity period.
 type invalidCA struct {
-	reason string // for status
+	reason string // shown in status output
 	from   time.Time
 	until  time.Time
 }
@@ -67,9 +67,10 @@ func (h *Holder) logInvalidCA() {
 	h.Log.Error("logins and joins are unavailable: "+fault.Error(), "clock", h.Clock(), "hint", authorityAdvice)
 }
 
-// replacesAuthority reports whether this node replaces an invalid CA automatically, which requires
-// it to be the only member. If a new CA would expire before the current one starts, the clock is
-// assumed to be unset, as on a machine without a battery, and the CA is kept.
+// replacesAuthority reports whether this node replaces an invalid CA automatically, which it does
+// only if it is the only member. If the clock is so far behind that a new CA would expire before
+// the current CA becomes valid, the clock is assumed to be unset and the CA is kept. This happens
+// on machines without a clock battery.
 func (h *Holder) replacesAuthority(fault *invalidCA) bool {
 	if len(h.Node.Members()) != 1 || records.Found(h.Node.Image()).OldCA != "" {
 		return false
@@ -126,8 +127,8 @@ func (i *Issuer) replaceInvalidCA(ctx context.Context) {
 	}
 }
 
-// retireInvalidCA retires the invalid previous CA, unless it signed an unexpired certificate of
-// another holder.
+// retireInvalidCA stops trusting the previous, invalid CA, unless another node or a user still has
+// an unexpired certificate from it.
 func (i *Issuer) retireInvalidCA(ctx context.Context, f mutation.Found) error {
 	if !i.holder.signedBy(f.CA) {
 		return nil

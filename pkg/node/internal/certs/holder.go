@@ -16,7 +16,7 @@ type Holder struct {
 
 	current    atomic.Pointer[Credentials]
 	selfSigned atomic.Pointer[Credentials] // the latest credentials from SignOwn
-	files      sync.Mutex                  // held while tls/ is changed, or compared with current
+	files      sync.Mutex                  // held while the files in tls/ are changed or compared with the current credentials
 
 	look  chan struct{} // wakes KeepValid
 	sweep chan struct{} // wakes CloseRevoked
@@ -25,7 +25,7 @@ type Holder struct {
 	faults  limit.Once // suppresses repeated log lines about an invalid CA
 }
 
-// NewHolder returns a Holder that has no certificate before Use is called.
+// NewHolder returns a Holder without a certificate. Call [Holder.Use] to load one.
 func NewHolder(o Options) *Holder {
 	return &Holder{Options: o, look: make(chan struct{}, 1), sweep: make(chan struct{}, 1)}
 }

@@ -14,14 +14,16 @@ const (
 	// renewPoll is the delay between checks for a due renewal.
 	renewPoll = 200 * time.Millisecond
 
-	// Retries back off up to renewPause, but leave room for at least renewAttempts before expiry.
+	// The delay between renewal attempts grows up to renewPause, but stays short enough for at
+	// least renewAttempts attempts before the certificate expires.
 	renewAttempts = 20
 	renewPause    = 5 * time.Minute
 
-	renewTimeout = 3 * time.Second // for the leader's answer
+	renewTimeout = 3 * time.Second // how long to wait for the leader's response
 )
 
-// renewal gets a certificate for the key of a request, from the leader.
+// renewal is a function that sends a certificate signing request (CSR) to the leader and returns
+// the new certificate.
 type renewal func(ctx context.Context, csr []byte) (*cluster.Enrolment, error)
 
 // KeepValid renews this node's certificate and keeps the trusted CAs in sync with the cluster until

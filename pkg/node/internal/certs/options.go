@@ -29,7 +29,8 @@ type Options struct {
 	Clock       func() time.Time
 	ClockOffset func() time.Duration
 
-	// ClusterKeys returns this node's cluster keys. SealingKey returns the active one in a state.
+	// ClusterKeys returns this node's cluster keys. SealingKey returns the cluster key that is
+	// active in the given state.
 	ClusterKeys func() pki.Keyring
 	SealingKey  func(*store.Image) (pki.ClusterKey, error)
 
@@ -39,7 +40,7 @@ type Options struct {
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 	// Leader returns the member that leads, if this node knows it.
 	Leader func() (cluster.Member, bool)
-	// AskLeader has the leader renew the certificate of this node. It may be nil.
+	// AskLeader asks the leader to renew this node's certificate. It may be nil.
 	AskLeader func(ctx context.Context, leader cluster.Member, csr []byte) (*cluster.Enrolment, error)
 	// Record writes this node's automatic changes to the audit log.
 	Record func(audit.Event)

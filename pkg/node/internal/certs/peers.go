@@ -23,8 +23,8 @@ func (h *Holder) TrustChanged() {
 	core.Wake(h.sweep)
 }
 
-// CloseRevoked closes the connections of revoked certificates after each change of trust,
-// until the context ends.
+// CloseRevoked closes the connections of peers with revoked certificates each time
+// [Holder.TrustChanged] is called. It runs until ctx is done.
 func (h *Holder) CloseRevoked(ctx context.Context) {
 	for {
 		select {

@@ -12,7 +12,7 @@ import (
 // its node was removed. nodeID is empty for a user's certificate.
 func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed bool) {
 	record := records.Certificate(img, serial)
-	if record.Serial == "" && nodeID != "" { // newer than the state, or signed by the node itself
+	if record.Serial == "" && nodeID != "" { // the certificate is newer than the state, or the node signed it itself
 		record = records.Nodes(img)[nodeID]
 	}
 	if !record.Revoked {
@@ -33,8 +33,9 @@ func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed
 }
 
 // CheckActor validates an actor's certificate against img, which must be the latest state. Actors
-// that use a socket or a token have no certificate and always pass. A user's certificate must be
-// recorded, since records outlive expiry. A node's certificate is unrecorded if the node signed it.
+// that use a socket or a token have no certificate and always pass. A user's certificate must have
+// a record in the state, because records are kept until after the certificate expires. A node's
+// certificate has no record if the node signed it itself.
 func CheckActor(img *store.Image, by access.Actor) error {
 	if by.Serial == "" {
 		return nil

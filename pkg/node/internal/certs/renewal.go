@@ -16,9 +16,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Renewals are rate limited because even readers may renew, and each certificate stays in the state
-// until it expires. An identity gets at most renewalsAtOnce certificates per TTL/renewalsSpan. The
-// limit is above one to allow for lost responses and full disks.
+// Renewals are rate limited, because even users with the reader role may renew, and each
+// certificate stays in the state until it expires. An identity gets at most renewalsAtOnce
+// certificates in each period of TTL/renewalsSpan. More than one is allowed so that a caller can
+// retry after a lost response or a full disk.
 const (
 	renewalsAtOnce = 8
 	renewalsSpan   = 10

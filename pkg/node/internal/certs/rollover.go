@@ -119,8 +119,8 @@ func (i *Issuer) AdvanceRollover(ctx context.Context) {
 	i.replaceInvalidCA(ctx)
 }
 
-// switchAuthority activates the next CA once every member trusts it. Any member that did not would
-// reject the others' new certificates.
+// switchAuthority activates the next CA once every member trusts it. A member that did not trust it
+// yet would reject the new certificates of the other members.
 func (i *Issuer) switchAuthority(ctx context.Context) {
 	f := records.Found(i.Node.Image())
 	if f.NextCA == "" || len(i.membersLackingCA(f)) > 0 {
@@ -184,9 +184,9 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
 }
 
-// oldCAHolders returns the sorted names of those who still hold a certificate from the previous CA.
-// It checks the newest certificate of each renewal chain, if valid, and the certificate that each
-// member reports using.
+// oldCAHolders returns the sorted names of the nodes and users that still hold a certificate from
+// the previous CA. It checks the newest certificate of each renewal chain, if valid, and the
+// certificate that each member reports using.
 func (i *Issuer) oldCAHolders(f mutation.Found) (holders []string) {
 	add := func(role, name, tenant string) {
 		holder := access.Actor{Role: access.Role(role), Name: name, Tenant: tenant}.String()

@@ -17,9 +17,10 @@ const selfSignedTTL = time.Hour
 // SignOwn signs a temporary certificate for this node if its certificate expired while the node was
 // down or had no leader.
 //
-// This grants no new power, because every node has the CA's encrypted key and the cluster key. It
-// lets a cluster restart after months of downtime. A node that was removed in the meantime learns
-// that from the first member that it reaches, because node records are kept.
+// Self-signing gives the node no new privileges, because every node already has the CA's encrypted
+// key and the cluster key that decrypts it. It lets a cluster restart after months of downtime. A
+// node that was removed in the meantime is still rejected by the first member that it reaches,
+// because the records of removed nodes are kept.
 //
 // SignOwn also replaces a certificate that is not yet valid because the signer's clock was ahead,
 // unless this node's own clock is behind.

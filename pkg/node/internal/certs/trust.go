@@ -20,7 +20,8 @@ func (h *Holder) CheckCluster(img *store.Image) error {
 		return store.Errorf(store.CodeIntegrity, "%s is not this cluster's CA certificate", h.Dir.File("tls", "ca.crt"))
 	}
 
-	// An earlier generation is allowed, because a new node replays it.
+	// The generation increases with each disaster recovery. The state may be from an earlier
+	// generation than the certificate, because a new node replays old log entries.
 	later := f.Generation > c.ID.Generation
 	otherRecovery := f.Generation == c.ID.Generation && f.Recovery != c.ID.Recovery
 	if later || otherRecovery {

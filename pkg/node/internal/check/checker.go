@@ -35,7 +35,8 @@ type Checker struct {
 	Drift     *Watcher
 	Log       *slog.Logger
 
-	// Settled reports whether the node knows how far it had applied the log before it restarted.
+	// Settled reports whether the node's state is known to be at least as recent as before its last
+	// restart.
 	Settled func() bool
 	// ClusterKey returns the expected contents of cluster.key.
 	ClusterKey func() []byte

@@ -36,7 +36,8 @@ type answer struct {
 }
 
 // majority returns the digest shared by more than half of all voters, or "" if there is none.
-// others names the voters that differ from that digest or, without a majority, from own.
+// others names the voters whose digest differs from the majority's. If there is no majority, it
+// names those whose digest differs from own.
 func majority(voters int, own string, answers []answer) (right string, others []string) {
 	count := map[string]int{}
 	for _, a := range answers {
@@ -147,8 +148,8 @@ func (w *Watcher) noteSplit(index uint64, own string, others []string) {
 	}
 }
 
-// digests requests every voter's digest at index and sends own along with the request. If this
-// node is a voter, the answers include own.
+// digests requests every voter's state digest at index. Each request includes own, which is this
+// node's digest. If this node is a voter, own is also one of the results.
 func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters int, answers []answer) {
 	var mu sync.Mutex // guards answers
 	var asked sync.WaitGroup

@@ -39,9 +39,9 @@ func (c *check) checkContent(name string, want []byte) {
 	}
 }
 
-// checkCommitted checks raft/committed, which records the last index exposed to readers. Of its two
-// records, the damaged one may have been the newer, so the file is rewritten only once the node
-// knows that index again (see Checker.Settled).
+// checkCommitted checks raft/committed, which stores the last log index exposed to readers. The
+// file holds two records. If one is damaged, it may have been the newer one, so the file is
+// rewritten only after the node has caught up again (see Checker.Settled).
 func (c *check) checkCommitted() {
 	fault, repaired := c.Stores.Shown.Check(c.repair && c.Settled())
 	if fault != "" {
@@ -94,8 +94,8 @@ func (c *check) checkSnapshots() {
 	}
 }
 
-// checkModes reports files that other users may read or change. The node would not start
-// with them. A repair makes them private.
+// checkModes reports private files that other users can read or change, which would prevent the
+// node's next start. A repair restricts their permissions.
 func (c *check) checkModes() {
 	err := c.Dir.TooOpen(func(name string, is, want fs.FileMode) error {
 		repaired := c.repair && os.Chmod(c.Dir.File(name), want) == nil

@@ -69,7 +69,7 @@ func (w *Watcher) AllowSnapshot() error {
 // Report records that the node's state has drifted. It first stops serving the state and then
 // writes the drift marker.
 func (w *Watcher) Report(d cluster.Drift) {
-	w.marking.Lock() // a repair cannot be requested in between
+	w.marking.Lock() // blocks repair requests until the drift is recorded
 	w.drift.Store(&d)
 	w.stores.Files.Withdraw(w.Refusal().Message)
 	w.marking.Unlock()

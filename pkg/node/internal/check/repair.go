@@ -29,9 +29,9 @@ import (
 //  4. The drift marker is removed and all published files are replaced at once.
 
 const (
-	repairPause    = 5 * time.Second  // after a failed repair
-	confirmTimeout = 2 * time.Second  // for the voters to confirm a state
-	applyTimeout   = 30 * time.Second // for the log to catch up with a fetched state; allows for an election
+	repairPause    = 5 * time.Second  // delay before retrying a failed repair
+	confirmTimeout = 2 * time.Second  // how long to wait for the voters to confirm a fetched state
+	applyTimeout   = 30 * time.Second // how long to wait for the log to catch up with a fetched state; allows for an election
 )
 
 // repairs lets concurrent callers of Repair wait for the same attempt.
@@ -88,7 +88,7 @@ func (w *Watcher) Repair(ctx context.Context) error {
 
 // RunRepairs performs requested repairs, one at a time, until ctx is done.
 func (w *Watcher) RunRepairs(ctx context.Context) {
-	again := time.NewTimer(0) // a repair may have been asked for before the start
+	again := time.NewTimer(0) // a repair may have been requested before the node restarted
 	defer again.Stop()
 	for {
 		select {
@@ -116,7 +116,7 @@ func (w *Watcher) RunRepairs(ctx context.Context) {
 	}
 }
 
-// repairOnce makes one attempt.
+// repairOnce makes one attempt to replace this node's state with the majority's.
 func (w *Watcher) repairOnce(ctx context.Context) error {
 	if err := w.canRepair(); err != nil {
 		return err

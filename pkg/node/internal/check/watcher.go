@@ -28,7 +28,8 @@ type Host interface {
 	// Others returns the latest status reported by each other member.
 	Others() []cluster.Progress
 
-	// Settled reports whether the node knows how far it had applied the log before it restarted.
+	// Settled reports whether the node's state is known to be at least as recent as before its last
+	// restart.
 	Settled() bool
 
 	// RaftLeads reports whether Raft is in the leader state, even if the node is not yet ready to
@@ -87,14 +88,14 @@ type Watcher struct {
 	repairs repairs
 
 	// The remaining fields are used only by Run.
-	comparedAt time.Time     // when the voters were last polled
-	pause      time.Duration // delay before the next poll
-	undecided  int           // consecutive polls without a majority
-	differing  string        // diverged nodes that were last logged
+	comparedAt time.Time     // when the voters were last asked for their state digests
+	pause      time.Duration // delay before the voters are asked again
+	undecided  int           // number of comparisons in a row in which no state digest was shared by a majority of voters
+	differing  string        // names of the diverged nodes in the last log message
 }
 
-// New returns the Watcher of a node. Load must be called before it is used, and Attach
-// before Run.
+// New returns a Watcher for host. Call [Watcher.Load] before any other method, and call
+// [Watcher.Attach] before [Watcher.Run].
 func New(host Host, options Options) *Watcher {
 	return &Watcher{
 		host:    host,
@@ -104,13 +105,13 @@ func New(host Host, options Options) *Watcher {
 	}
 }
 
-// Attach sets the stores, once the node has opened them.
+// Attach gives the Watcher access to the node's stores. Call it once they are open.
 func (w *Watcher) Attach(stores Stores) { w.stores = stores }
 
 // compareEvery is the interval at which the members' reported digests are compared with this node's.
 const compareEvery = 500 * time.Millisecond
 
-// Run compares states until ctx ends.
+// Run periodically compares this node's state with the other members' states until ctx is done.
 func (w *Watcher) Run(ctx context.Context) {
 	tick := time.NewTicker(compareEvery)
 	defer tick.Stop()

@@ -25,7 +25,7 @@ func (k *Keys) CheckArchive(archive *store.Image) error {
 	for i, name := range records.ClusterKeys(live) {
 		_, has := ring.Key(name.ID, name.Check)
 		seals := i == 0
-		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // the next key has not encrypted anything yet
+		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // a newly generated key encrypts nothing until the rotation switches to it
 	}
 
 	return records.CheckSealed(archive, ring, func(keyID string) error {

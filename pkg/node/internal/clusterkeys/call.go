@@ -18,7 +18,7 @@ import (
 const (
 	callTime      = 2 * time.Second       // time budget of a call, after which it returns its progress
 	pollInterval  = 50 * time.Millisecond // between checks while a call waits
-	voterlessTime = 5 * time.Second       // how long to wait for responsive non-voters to fetch the key
+	voterlessTime = 5 * time.Second       // how long to wait for responsive non-voters to fetch the new cluster key
 )
 
 // Rekey starts a rotation of the cluster key, or continues one that an earlier call or leader

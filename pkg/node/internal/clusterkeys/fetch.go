@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// fetchTimeout bounds one search for a key among the members.
+// fetchTimeout limits one attempt to fetch a cluster key from the other members.
 const fetchTimeout = time.Second
 
 // fetchLocked asks the members for a key that this node lacks. seals is true for the active key.

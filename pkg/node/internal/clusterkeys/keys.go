@@ -20,7 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// keyFile is the file with the cluster keys, below the data directory.
+// keyFile is the file in the data directory that stores the cluster keys.
 const keyFile = "cluster.key"
 
 // Options configure [Keys].
@@ -60,7 +60,7 @@ type Keys struct {
 
 	ring       atomic.Pointer[pki.Keyring]
 	requestKey atomic.Pointer[openedRequestKey]
-	rekeying   chan struct{} // holds a token unless Rekey is running
+	rekeying   chan struct{} // semaphore that allows one Rekey call at a time; empty while a call is running
 
 	mu     sync.Mutex // held while cluster.key is changed; guards the fields below
 	made   string     // check value of the key that this node generated for a rotation
@@ -143,7 +143,7 @@ func (k *Keys) Check(img *store.Image) error {
 	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its key ID is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
 }
 
-// knows reports whether check identifies a current or former cluster key.
+// knows reports whether the key check value belongs to a current or former cluster key.
 func knows(img *store.Image, check string) bool {
 	roll := records.Rollover(img)
 	return roll.Knows(check) || slices.ContainsFunc(records.ClusterKeys(img), func(k mutation.KeyName) bool { return k.Check == check })

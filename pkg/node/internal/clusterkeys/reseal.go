@@ -48,7 +48,7 @@ func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *muta
 		switch {
 		case outcome.Err != nil:
 			return nil, outcome.Err
-		case outcome.Result.Stale: // a document has changed, which is less likely in a smaller batch
+		case outcome.Result.Stale: // a document changed concurrently; a smaller batch makes that less likely
 			limit = max(limit/2, 1)
 		case outcome.Result.Refusal != nil:
 			return nil, outcome.Result.Refusal

@@ -64,14 +64,15 @@ func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces strin
 	return nil
 }
 
-// Step proposes one step.
+// Step proposes one step of a cluster key rotation.
 func (c *Call) Step(ctx context.Context, step mutation.Rekey) error {
 	index, err := core.Record(ctx, c.Keys.node, c.Actor, mutation.SysRekey, step)
 	c.index = max(c.index, index)
 	return err
 }
 
-// HandOut activates the new key if the members have it. Otherwise it describes those that do not.
+// HandOut activates the new cluster key once the members have fetched it. Until then, it returns
+// descriptions of the members that lack the key.
 func (c *Call) HandOut(ctx context.Context, img *store.Image, state *mutation.Rollover) (waiting []string, err error) {
 	k := c.Keys
 	if _, ok := k.Ring().Key(state.Next.ID, state.Next.Check); !ok {
@@ -95,8 +96,8 @@ func (c *Call) HandOut(ctx context.Context, img *store.Image, state *mutation.Ro
 	return nil, nil
 }
 
-// findOrReplace asks the members for the new key, which an earlier leader generated and this one does
-// not have. If no member has it, another key replaces it.
+// findOrReplace asks the members for the new cluster key, which an earlier leader generated and
+// this leader does not have. If no member has the key, it generates a replacement.
 func (c *Call) findOrReplace(ctx context.Context, img *store.Image, state *mutation.Rollover) error {
 	k := c.Keys
 	k.mu.Lock()

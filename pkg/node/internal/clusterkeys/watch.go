@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	watchEvery = 250 * time.Millisecond // how often the keys are compared with those of the state
+	watchEvery = 250 * time.Millisecond // interval for comparing this node's cluster keys with those listed in the state
 	askEvery   = time.Second            // pause before members are asked again for a key
-	warnEvery  = 10 * time.Second       // how often the log says that a key is missing
+	warnEvery  = 10 * time.Second       // interval between warnings about a missing key
 )
 
 // Watch keeps this node's cluster keys in sync with the state until ctx is done.
@@ -56,8 +56,9 @@ func (k *Keys) Watch(ctx context.Context) {
 	}
 }
 
-// Update syncs this node's keys with img and reports whether they now match. It deletes a key only
-// if the key is retired or its slot is needed, and never before the node has the active key.
+// Update syncs this node's cluster keys with img and reports whether they now match. It deletes a
+// key only if the key is retired or has to make room for another, and never before the node has the
+// active key.
 func (k *Keys) Update(img *store.Image) (done bool, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -114,7 +115,7 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 	return done, nil
 }
 
-// losesKey reports whether a key is in one ring and not in the next.
+// losesKey reports whether the keyring had contains a key that is missing from next.
 func losesKey(had, next pki.Keyring) bool {
 	return slices.ContainsFunc(had.Keys(), func(key pki.ClusterKey) bool {
 		_, kept := next.Key(key.ID(), key.Check())
@@ -122,9 +123,10 @@ func losesKey(had, next pki.Keyring) bool {
 	})
 }
 
-// mayDeleteKey reports whether a key that img no longer needs can be deleted. The published files must
-// have reached img, because an authorization server may decrypt their values. The state must also
-// be durable, because a power failure would restore an older state that needs the key.
+// mayDeleteKey reports whether a cluster key that img no longer needs can be deleted. The published
+// files must be up to date with img, because an authorization server may use the key to decrypt
+// values in older files. img must also be durable, because otherwise a power failure could restore
+// an older state that needs the key.
 func (k *Keys) mayDeleteKey(img *store.Image) (bool, error) {
 	if !k.options.Settled() {
 		return false, nil
@@ -134,9 +136,10 @@ func (k *Keys) mayDeleteKey(img *store.Image) (bool, error) {
 	return k.options.OnDisk(ctx, img.Index)
 }
 
-// maybeNextLocked reports whether an unlisted key may yet be listed, because this node generated it
-// or has not applied its begin step. Once the node has applied an entry from the current leader, it
-// has all earlier entries, so a key that is still unknown was never committed.
+// maybeNextLocked reports whether a cluster key that img does not list may still become the new key
+// of a rotation. That is possible if this node generated the key, or has not yet applied the entry
+// that begins the rotation. Once the node has applied an entry from the current leader, it has all
+// earlier entries, so a key that is still unlisted was never committed.
 func (k *Keys) maybeNextLocked(img *store.Image, key pki.ClusterKey) bool {
 	check := key.Check()
 	behind := img.Term != k.options.Term() || !k.options.Settled()

@@ -161,14 +161,16 @@ func (c *Clock) Time() (now time.Time, off time.Duration) {
 	return now, off
 }
 
-// ForCommand is the time of a command that this node proposes now as the leader.
+// ForCommand returns the current time for use as the timestamp of a command that this leader
+// proposes.
 func (c *Clock) ForCommand() store.Time {
 	now, _ := c.Time()
 	return store.TimeOf(now)
 }
 
-// AtMost returns the time to use for expiry in a command with the given timestamp. It caps the
-// timestamp at the current time, because an unchecked clock may have pushed command time ahead.
+// AtMost returns the time against which a command checks expiry: the command's timestamp or the
+// current time, whichever is earlier. A wrong clock may have pushed command timestamps into the
+// future.
 func (c *Clock) AtMost(command store.Time) store.Time {
 	return min(command, c.ForCommand())
 }
@@ -202,11 +204,11 @@ func (c *Clock) Unjudged() bool {
 // awaitTimeout is how long a new leader waits for clock readings from a majority.
 const awaitTimeout = 2 * time.Second
 
-// AwaitOthers polls the voters' clocks before a new leader's first command, until a majority has been
-// read, awaitTimeout passes or over is closed. Command time never decreases, so a timestamp years
-// ahead would persist. A leader that can commit normally gets the readings quickly; the timeout
-// covers voters that replicate but do not report their status. ask runs in the background, because
-// it waits for all members and a majority is enough.
+// AwaitOthers polls the voters' clocks before a new leader proposes its first command. It returns
+// when a majority of the clocks has been read, awaitTimeout passes, or over is closed. The check
+// matters because command timestamps never decrease, so one that is years ahead would affect all
+// later commands. The timeout covers voters that replicate the log but do not report their status.
+// ask runs in the background, because it waits for all members and a majority is enough.
 func (c *Clock) AwaitOthers(ask func(), over <-chan struct{}) {
 	var asking atomic.Bool
 	for until := time.Now().Add(awaitTimeout); c.Unjudged() && time.Now().Before(until); c.Look() {

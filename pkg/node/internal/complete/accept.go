@@ -14,18 +14,19 @@ const (
 	// maxDocuments limits the documents in a state. An archive may hold twice as many.
 	maxDocuments = 8_000_000
 
-	// StoredLevel is the first level at which a restore accepts archived documents that [Accept]
-	// rejects.
+	// StoredLevel is the lowest cluster level at which a restore accepts archived documents that
+	// [Accept] would reject.
 	StoredLevel = 3
 
-	// EndedLevel is the first level at which the cluster tracks revoked and expired secrets.
+	// EndedLevel is the lowest cluster level at which revoked and expired client secrets are
+	// tracked.
 	EndedLevel = 3
 
 	// sizeReserve is the room, in bytes, for the revision numbers that the applier adds.
 	sizeReserve = 64
 
-	// rotationReserve is what an import leaves free in a keyset, so that it can still be
-	// rotated. A key that was rotated takes less than 1 KiB.
+	// rotationReserve is the number of bytes that a key import must leave free in a keyset
+	// document, so that the keys can still be rotated. Each rotated key takes less than 1 KiB.
 	rotationReserve = 24 << 10
 )
 
@@ -70,7 +71,8 @@ type Need struct {
 	Ends string
 }
 
-// add raises n to cover document b. was is the stored version, or nil. decoded is nil if b is invalid.
+// add raises the required cluster level, if necessary, to the level that document b needs. was is
+// the stored version of the document, or nil. decoded is nil if b is invalid.
 func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if n.Level == mutation.Level {
 		return
@@ -119,7 +121,8 @@ func Stored(ref store.Ref, b []byte) (any, error) {
 	return store.Stored[store.Keyset](doc)
 }
 
-// checkCount refuses to create documents if the state would have more than most.
+// checkCount returns an error if creating docs would bring the number of documents in the state
+// above the limit most.
 func checkCount(img *store.Image, docs []mutation.StageDoc, most int) error {
 	n := img.Counts()
 	total := 3*n.Tenants + n.Clients + n.Scopes // the keys of a tenant are two files

@@ -9,8 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Advise adds a hint to the rejection of a client, with the commands that create its missing scopes
-// and relax its tenant's policy. Rejections from the applier have no such hint.
+// Advise adds a hint to the error for a rejected OAuth client. The hint lists the commands that
+// create the missing scopes and relax the tenant's policy. The applier's errors contain no such
+// hint.
 func (r *PendingRequest) Advise(img *store.Image, c *Completion, err error) error {
 	var refusal *store.Error
 	if !errors.As(err, &refusal) || refusal.Code != store.CodeInvalid || refusal.Hint != "" || c == nil || c.Command == nil {
@@ -31,7 +32,7 @@ func (r *PendingRequest) Advise(img *store.Image, c *Completion, err error) erro
 	return err
 }
 
-// adviseClient adds the commands that would make a client acceptable to its rejection.
+// adviseClient adds a hint to refusal that lists the commands to run so that client c is accepted.
 func adviseClient(img *store.Image, c *store.Client, refusal *store.Error) error {
 	tenant := img.Get(store.TenantPath(c.Tenant))
 	if tenant == nil || refusal.Hint != "" {

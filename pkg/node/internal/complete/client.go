@@ -63,8 +63,8 @@ func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, 
 	return r.update(c, doc, next, &next.Meta, mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: r.Request.Tenant, Name: id}, now)
 }
 
-// createClient completes client.create. existing is the client of that name, nil if
-// there is none.
+// createClient builds the command for client.create. existing is the stored client with the same
+// name, or nil.
 func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing *store.Doc, now store.Time) (*Completion, error) {
 	patch, err := r.amend(img, c.Ref, existing, nil)
 	if err != nil {
@@ -123,7 +123,7 @@ func noteOnScheme(c *store.Client) string {
 	return fmt.Sprintf("another application could register the scheme %s and intercept authorization codes; use a scheme based on a domain that you own (RFC 8252 section 7.1)", scheme)
 }
 
-// patchedClient returns a client as it would be with a patch.
+// patchedClient returns the result of applying a patch to a stored client.
 func patchedClient(doc *store.Doc, ref store.Ref, patch []byte) (any, error) {
 	current, err := store.Stored[store.Client](doc)
 	if err != nil {

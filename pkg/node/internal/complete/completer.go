@@ -61,7 +61,7 @@ func (c Completer) Begin(img *store.Image, now store.Time, req *mutation.Request
 	return r, nil
 }
 
-// values returns the values of all elements.
+// values returns the JSON values of all elements in the given lists.
 func values(lists ...[]store.Element) []json.RawMessage {
 	var all []json.RawMessage
 	for _, list := range lists {
@@ -79,8 +79,9 @@ func Level(img *store.Image) uint32 { return max(img.Counters().Level, mutation.
 // exceeds the clock skew that is allowed between two leaders.
 const MaxAhead = store.Duration(time.Minute)
 
-// Real returns the time that a command writes into documents, and from which lifetimes count. It is
-// the command time, unless a wrong clock has pushed that more than [MaxAhead] past clock.
+// Real returns the time that a command writes into documents, and from which lifetimes are
+// measured. This is normally the command's timestamp. If a wrong clock has pushed the timestamp
+// more than [MaxAhead] into the future, Real returns clock instead.
 func Real(command, clock store.Time) store.Time {
 	if command > clock.Add(MaxAhead) {
 		return clock

@@ -8,11 +8,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Completion is a completed request.
+// Completion is the result of turning a request into a command. It also holds the data needed to
+// build the response.
 type Completion struct {
 	Ref     store.Ref         // the request's target
 	Command *mutation.Command // nil if there is nothing to change
-	Because string            // the feature that needs a higher level, for messages; or ""
+	Because string            // the feature that needs a higher cluster level, for use in messages; "" if there is none
 
 	op        mutation.Op
 	created   uint64     // the document's create_revision; 0 if the command creates it

@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// containsSealed reports whether input contains an encrypted value. A value copied from elsewhere
-// could be decrypted for readers who must not see it.
+// containsSealed reports whether input contains an encrypted value. Such input is unsafe: a caller
+// could copy the ciphertext from another object and have it decrypted for readers who must not see
+// it.
 func containsSealed(input []byte) bool {
 	// Skip decoding for input that cannot contain the key "sealed".
 	if !bytes.Contains(input, []byte("ealed")) && !bytes.Contains(input, []byte(`\u`)) {

@@ -10,8 +10,8 @@ import (
 )
 
 // digestOf returns the digest that identifies retries of a request. It covers the requested change
-// but no details of the attempt. It is keyed, because it is replicated and the request may contain
-// an imported secret.
+// but nothing that varies between attempts. The digest is keyed, because it is stored on every node
+// and the request may contain an imported secret.
 func digestOf(req *mutation.Request, key pki.RequestKey) store.RequestDigest {
 	asked := *req
 	asked.ID = ""

@@ -15,7 +15,7 @@ import (
 type generated struct {
 	uids     []string
 	clientID string
-	keys     []store.Key // sealed
+	keys     []store.Key // signing keys, with their private parts encrypted
 	secret   *clientSecret
 }
 
@@ -24,13 +24,14 @@ type clientSecret struct {
 	plain string // "" if it was imported
 	hint  string
 	hash  string
-	mark  string // "" if the hash is fast to verify
+	mark  string // keyed digest of the secret, for fast comparison; "" if the hash itself is fast to verify
 }
 
-// markLevel is the level from which a secret may have a mark.
+// markLevel is the lowest cluster level at which a client secret may be stored with a mark, which
+// is a keyed digest used for fast comparison.
 const markLevel = 2
 
-// stored returns the stored form of the secret at a level, without its ID and state.
+// stored returns the secret as it is stored at the given cluster level, without its ID and state.
 func (s *clientSecret) stored(level uint32) store.Secret {
 	secret := store.Secret{Hint: s.hint, Hash: s.hash}
 	if level >= markLevel {
@@ -42,7 +43,7 @@ func (s *clientSecret) stored(level uint32) store.Secret {
 // MaxImportedSecret is the maximum length of an imported secret, in bytes.
 const MaxImportedSecret = 256
 
-// uid returns the i-th id of the request: a UUIDv7, so that ids sort by time.
+// uid returns the i-th UID generated for the request. UIDs are UUIDv7, so that they sort by time.
 func (g *generated) uid(i int) string {
 	for len(g.uids) <= i {
 		id := uuid.Must(uuid.NewV7()) // never fails
@@ -67,9 +68,9 @@ func (g *generated) newClientID() string {
 	return g.clientID
 }
 
-// newSecret hashes the imported secret of the request, or derives one from the seed.
-// The caller keeps the seed, so that a retry shows the same secret and nothing is stored
-// in clear.
+// newSecret hashes the secret that the request imports, or derives a new secret from the request's
+// seed. The caller sends the same seed with each retry, so a retry returns the same secret even
+// though the plaintext is never stored.
 func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
 	if r.generated.secret != nil {
 		return r.generated.secret, nil
@@ -122,11 +123,11 @@ func (r *PendingRequest) SecretIn(doc *store.Doc) string {
 	return ""
 }
 
-// signingKey returns the i-th new signing key of the request, sealed for its tenant.
-// The caller sets its times and its state.
+// signingKey returns the i-th signing key generated for the request, with its private part
+// encrypted. The caller sets the key's times and state.
 func (r *PendingRequest) signingKey(i int, tenant, alg string) (store.Key, error) {
-	// Regenerate keys that were encrypted with a previous cluster key, which may be gone. They were
-	// never used.
+	// Regenerate any signing keys that were encrypted with a previous cluster key, which may have
+	// been deleted. This is safe because those signing keys were never used.
 	keys := r.generated.keys
 	if i < len(keys) && (keys[i].PrivateKey.KeyID != r.sealingKey.ID() || keys[i].Alg != alg) {
 		keys = keys[:i]

@@ -9,8 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// importKey adds an external key to a keyset. An active key retires the current active key. A next
-// key replaces the current next key, which has not signed anything.
+// importKey adds an externally generated key to a keyset. Importing it in state "active" retires
+// the current active key. Importing it in state "next" replaces the current key in that state,
+// which has not signed anything yet.
 func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	imported := r.Request.Key
 	if imported == nil {

@@ -12,8 +12,8 @@ import (
 // Issuers describes the tenants that a change writes or deletes. The leader uses it to keep issuers
 // unique by their [store.IssuerAddress]; the applier compares only their exact text.
 //
-// Commands are pipelined, so a check is conclusive only while the change holds a reservation of its
-// [Issuers.Addresses].
+// Several commands can be in flight at once, so the result of [Issuers.Check] is reliable only
+// while the caller has reserved the addresses returned by [Issuers.Addresses].
 type Issuers struct {
 	slugs  []string          // in the order of the change
 	bySlug map[string]string // the issuer after the change; "" for a deleted tenant
@@ -48,9 +48,10 @@ func (i Issuers) Addresses() []string {
 	return addresses
 }
 
-// Check returns an error if the change gives a tenant a new issuer whose address another tenant has
-// after the change. A tenant that keeps its issuer is not checked, so a stored collision does not
-// block unrelated updates. Identical issuers are left to the applier, which rejects them.
+// Check returns an error if the change gives a tenant a new issuer that has the same normalized
+// address as another tenant's issuer. Tenants that keep their issuer are not checked, so an
+// existing collision does not block unrelated updates. Exact duplicates are left to the applier,
+// which rejects them.
 func (i Issuers) Check(img *store.Image) error {
 	written := map[string][]string{} // slugs by address
 	for _, slug := range i.slugs {
@@ -83,8 +84,8 @@ func (i Issuers) Check(img *store.Image) error {
 	return store.Invalid("the change", errs)
 }
 
-// collision returns the first of the candidates whose issuer after the change is another spelling
-// of the issuer of slug, and that spelling.
+// collision looks among the candidate tenants for one whose issuer, after the change, is a
+// different spelling of the issuer of tenant slug. It returns the first such tenant and its issuer.
 func (i Issuers) collision(img *store.Image, slug string, candidates []string) (other, theirs string) {
 	issuer := i.bySlug[slug]
 	for _, other := range candidates {
@@ -121,7 +122,8 @@ func (c *Completion) Issuers() Issuers {
 	return IssuersOf(docs)
 }
 
-// checkIssuer is [Issuers.Check] for a request, whose errors name a single object.
+// checkIssuer runs [Issuers.Check] for a single request and words the error for that request's
+// object.
 func (c *Completion) checkIssuer(img *store.Image) error {
 	var invalid *store.Error
 	if !errors.As(c.Issuers().Check(img), &invalid) {

@@ -17,7 +17,8 @@ const (
 	// maxCachedKeySets bounds the setting, which has to fit into one command.
 	maxCachedKeySets = 1000
 
-	// anyTenant is the entry that absorbs the tenants beyond that bound. It applies to all tenants.
+	// anyTenant is the key of a catch-all entry that is used once there are maxCachedKeySets
+	// entries. The entry applies to all tenants.
 	anyTenant = "*"
 )
 
@@ -30,8 +31,8 @@ type CachedKeySets map[string]CachedKeySet
 
 // CachedKeySet describes the cached copies of one tenant's key set.
 type CachedKeySet struct {
-	MaxAge store.Duration `json:"max_age"` // with which they were served
-	Until  store.Time     `json:"until"`   // when the last of them expires
+	MaxAge store.Duration `json:"max_age"` // the jwks_max_age with which the copies were served
+	Until  store.Time     `json:"until"`   // when the last cached copy expires
 }
 
 // Setting decodes a cluster setting into v. It leaves v unchanged if the setting is absent.
@@ -42,7 +43,7 @@ func Setting(img *store.Image, name string, v any) {
 	}
 }
 
-// CachedKeySetsOf returns the record in a state. The result is never nil.
+// CachedKeySetsOf returns the [CachedKeySets] setting stored in img. The result is never nil.
 func CachedKeySetsOf(img *store.Image) CachedKeySets {
 	cached := CachedKeySets{}
 	Setting(img, CachedKeySetsSetting, &cached)
@@ -57,7 +58,7 @@ func (c CachedKeySets) For(slug string) CachedKeySet {
 	return c[slug].merge(c[anyTenant])
 }
 
-// Add merges an entry into the record.
+// Add merges set into the entry for a tenant.
 func (c CachedKeySets) Add(slug string, set CachedKeySet) {
 	if _, exists := c[slug]; !exists && len(c) >= maxCachedKeySets {
 		slug = anyTenant
@@ -69,11 +70,11 @@ func (s CachedKeySet) merge(other CachedKeySet) CachedKeySet {
 	return CachedKeySet{MaxAge: max(s.MaxAge, other.MaxAge), Until: max(s.Until, other.Until)}
 }
 
-// Covers reports whether s imposes at least the wait of other.
+// Covers reports whether s delays a key rotation at least as long as other does.
 func (s CachedKeySet) Covers(other CachedKeySet) bool { return s.merge(other) == s }
 
-// knownAt returns the time by which every cached key set that lacks a key has expired. published
-// is when the key was added to the set.
+// knownAt returns the time by which relying parties will have seen a new key, because every cached
+// key set without it has expired. published is when the key was added to the key set.
 func (s CachedKeySet) knownAt(published store.Time, policy store.KeyPolicy) store.Time {
 	return max(published.Add(policy.JWKSMaxAge), min(published.Add(s.MaxAge), s.Until))
 }

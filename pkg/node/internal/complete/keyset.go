@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// platformPolicy is for the platform's own keys, which belong to no tenant: the
-// defaults of a tenant's key_policy.
+// platformPolicy is the key policy for the platform's own keys, which belong to no tenant. It
+// equals the default key_policy of a tenant.
 var platformPolicy = store.KeyPolicy{
 	Alg:             store.SigningAlgs[0],
 	VerificationTTL: store.Duration(25 * time.Hour),
@@ -28,7 +28,8 @@ func KeyPolicy(tenant *store.Doc) store.KeyPolicy {
 	return tenant.Head.(*store.Tenant).KeyPolicy
 }
 
-// NewKeyset generates an owner's first keyset, with an encrypted active key and next key.
+// NewKeyset generates the first keyset of a tenant or of the platform. It has two encrypted keys,
+// in states "active" and "next".
 func NewKeyset(owner, alg string, sealingKey pki.ClusterKey, actor string, now store.Time) (*store.Keyset, error) {
 	r := &PendingRequest{actor: actor, sealingKey: sealingKey}
 	ks := &store.Keyset{FormatVersion: store.FormatVersion, Kind: "keyset", Tenant: owner, Meta: r.newMeta(now)}
@@ -149,8 +150,9 @@ func (r *PendingRequest) revokeKey(ks *store.Keyset, policy store.KeyPolicy, now
 	}
 }
 
-// revokeKeyAt revokes the key at index i of ks.All. If it was the active one, the next key becomes
-// active. The revoked key stays in the keyset, so that its kid is not reused and the reason is known.
+// revokeKeyAt revokes the key at index i of ks.All. If that key was active, the key in state "next"
+// becomes active. The revoked key stays in the keyset, so that its kid is not reused and the reason
+// for the revocation is kept.
 func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPolicy, now store.Time) error {
 	k := ks.All()[i]
 	wasActive := k.State == store.KeyActive
@@ -171,7 +173,7 @@ func (r *PendingRequest) revokeKeyAt(ks *store.Keyset, i int, policy store.KeyPo
 	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
 }
 
-// activateNext activates the next key among one algorithm's keys.
+// activateNext activates the key in state "next". All of the given keys have the same algorithm.
 func activateNext(keys []store.Key, now store.Time) {
 	for i := range keys {
 		if k := &keys[i]; k.State == store.KeyNext {
@@ -181,7 +183,8 @@ func activateNext(keys []store.Key, now store.Time) {
 	}
 }
 
-// addMissingKeys generates the keys that an algorithm lacks: an active one and a next one.
+// addMissingKeys generates keys as needed so that an algorithm has one key in state "active" and
+// one in state "next".
 func (r *PendingRequest) addMissingKeys(keys *[]store.Key, tenant, alg string, now store.Time) error {
 	for _, state := range []string{store.KeyActive, store.KeyNext} {
 		if slices.ContainsFunc(*keys, func(k store.Key) bool { return k.State == state }) {

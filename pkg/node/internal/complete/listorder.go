@@ -2,8 +2,9 @@ package complete
 
 import "slices"
 
-// inOrderOf gives each next list the order of its current list if both have the same elements, so
-// that documents compare equal. Use it only for lists whose order is insignificant.
+// inOrderOf reorders the proposed list of each pair to match the current list, if both have the
+// same elements, so that the documents compare equal. Use it only for lists whose order does not
+// matter.
 func inOrderOf(pairs ...listPair) {
 	for _, p := range pairs {
 		if slices.Equal(slices.Sorted(slices.Values(p.current)), slices.Sorted(slices.Values(*p.next))) {

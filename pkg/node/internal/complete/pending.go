@@ -24,23 +24,23 @@ type PendingRequest struct {
 	// is denied once the slug belongs to another tenant.
 	BoundSlug, BoundUID string
 
-	// OmitNewDefaults leaves out defaults that the cluster's level does not know yet. It is for a
-	// cluster that cannot be raised.
+	// OmitNewDefaults omits default values that need a higher cluster level. It is set when the
+	// cluster level cannot be raised.
 	OmitNewDefaults bool
 
 	// RaisedLevel is the level to which the cluster was raised for this request, or 0.
 	RaisedLevel uint32
 
-	// Unrecorded is set if the request needs the revocation record and the cluster cannot be
-	// raised to its level.
+	// Unrecorded is set if the request revokes something, but the cluster cannot be raised to the
+	// feature level at which revocations are recorded.
 	Unrecorded bool
 
 	completer Completer
-	key       pki.RequestKey // for the marks of secrets
+	key       pki.RequestKey // key for the keyed digests (marks) of client secrets
 	actor     string
 	digest    store.RequestDigest
 	asked     store.Time // time of the first attempt; 0 if unknown
-	timeSet   *store.Doc // the record of the last time reset when asked was computed
+	timeSet   *store.Doc // the record of the most recent cluster time reset, as of when the asked field was computed
 	generated generated
 	automatic bool // the leader made this request to rotate keys that are due, see Tend
 
@@ -254,7 +254,7 @@ func (r *PendingRequest) expectedRevision() (revision uint64, given bool, err er
 	return *flag, true, nil
 }
 
-// patch returns the document in the request, {} if there is none.
+// patch returns the request's JSON document, or {} if the request has none.
 func (r *PendingRequest) patch() []byte {
 	if len(bytes.TrimSpace(r.Request.Patch)) == 0 {
 		return []byte("{}")
@@ -267,8 +267,9 @@ func (r *PendingRequest) newMeta(now store.Time) store.Meta {
 	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: r.actor}
 }
 
-// keepExisting handles --if-not-exists. If the document exists, it changes nothing and reports done.
-// It uses patched to apply the patch, and adds a note if the result differs from the document.
+// keepExisting handles --if-not-exists. If the document exists, it changes nothing and returns done
+// as true. It also calls patched to try the patch, and adds a note to the response if the patch
+// would have changed the document.
 func (r *PendingRequest) keepExisting(c *Completion, doc *store.Doc, patch []byte, patched func(*store.Doc, store.Ref, []byte) (any, error)) (done bool, err error) {
 	revision, given, err := r.expectedRevision()
 	if err != nil {

@@ -67,8 +67,9 @@ func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 // lockedFieldsLevel is the level that [store.Client.LockedFields] needs.
 const lockedFieldsLevel = 4
 
-// recordOperatorChange limits the registration access token of a client that an operator changes
-// from doc to next, and adds a note if that revokes the token.
+// recordOperatorChange restricts a self-registered client's registration access token after an
+// operator changes the client from doc to next. If the change revokes the token, it adds a note to
+// the response.
 func (r *PendingRequest) recordOperatorChange(c *Completion, doc *store.Doc, next *store.Client) error {
 	if next.RegistrationTokenHash == "" {
 		return nil

@@ -8,9 +8,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NeedsRecord returns the name of an object whose change the revocation record would have to
-// store, if the cluster is below the level that has the record. Otherwise it returns "". A
-// document without bytes is deleted.
+// NeedsRecord checks whether a change has to be stored in the revocation record while the cluster
+// level is still too low to have that record. If so, it returns the name of an affected object, and
+// otherwise "". An entry of docs without bytes stands for a deletion.
 func NeedsRecord(img *store.Image, docs []mutation.StageDoc, by revocation.Change) string {
 	if Level(img) >= revocation.Level {
 		return ""
@@ -29,7 +29,7 @@ func NeedsRecord(img *store.Image, docs []mutation.StageDoc, by revocation.Chang
 	return ""
 }
 
-// NeedsRecord is [NeedsRecord] for the completed request.
+// NeedsRecord calls the function [NeedsRecord] with the documents that this request changes.
 func (c *Completion) NeedsRecord(img *store.Image) string {
 	if Level(img) >= revocation.Level {
 		return ""
@@ -48,7 +48,7 @@ func (c *Completion) NeedsRecord(img *store.Image) string {
 	return NeedsRecord(img, docs, revocation.Change{Time: c.Command.Time, Actor: c.Command.Actor})
 }
 
-// SaltOf returns the salt for the hash of the secret with a mark.
+// SaltOf derives the salt for hashing a client secret from the secret's mark.
 //
 // The mark is a keyed digest of the tenant, the client id and the secret, so it is as unique and
 // unpredictable as a random salt. Unlike a random salt, it gives a secret the same hash each time

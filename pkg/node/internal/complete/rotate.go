@@ -11,8 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// rotateKeys completes key.rotate. A safe rotation is scheduled for when relying parties' caches
-// have the next keys, and is immediate if they already do.
+// rotateKeys builds the command for key.rotate. A safe rotation is scheduled for the time when
+// relying parties will have fetched the keys in state "next". If that time has passed, the rotation
+// is immediate.
 func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet, now store.Time) error {
 	if r.Request.Safe && r.Request.Alg == "" && justGenerated(ks, now) {
 		c.effectiveAt = now
@@ -45,8 +46,9 @@ func (r *PendingRequest) rotateKeys(c *Completion, ks *store.Keyset, policy stor
 	return r.rotateNow(ks, policy, r.Request.Alg, now)
 }
 
-// addNextKeys generates a next key for each algorithm that has none, which happens when a restore
-// withholds a revoked key. Without one, a rotation would activate a key that was never published.
+// addNextKeys generates a key in state "next" for each algorithm that has none, which happens when
+// a restore omits a revoked key. Otherwise a rotation would activate a key that was never
+// published.
 func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	for _, alg := range algsOf(ks.More) {
 		err := r.changeAlgKeys(ks, alg, func(line *[]store.Key) error { return r.addMissingKeys(line, ks.Tenant, alg, now) })
@@ -57,8 +59,9 @@ func (r *PendingRequest) addNextKeys(ks *store.Keyset, policy store.KeyPolicy, n
 	return r.addMissingKeys(&ks.Keys, ks.Tenant, policy.Alg, now)
 }
 
-// justGenerated reports whether the cluster generated the first keys within the last minute. A rotation
-// request is then assumed to ask for those first keys.
+// justGenerated reports whether the cluster automatically generated the keyset's first keys within
+// the last minute. A rotation request in that period is treated as a request to create the first
+// keys.
 func justGenerated(ks *store.Keyset, now store.Time) bool {
 	return ks.UpdatedBy == "system" && ks.UpdatedAt == ks.CreatedAt && now < ks.CreatedAt.Add(minute)
 }
@@ -102,8 +105,8 @@ func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, cach
 }
 
 // rotationDue reports whether the rotation period has passed and relying parties have had time to
-// fetch the next key. active is the current key's activation time, and next is the next key's
-// publication time.
+// fetch the key in state "next". The parameter active is when the current key was activated, and
+// next is when its successor was published.
 func rotationDue(policy store.KeyPolicy, cached CachedKeySet, active, next, now store.Time) bool {
 	known := max(next.Add(policy.Prepublish), cached.knownAt(next, policy))
 	return policy.Rotates && active.Add(policy.RotationPeriod) <= now && known <= now
@@ -122,7 +125,8 @@ func KeysDue(tenant *store.Tenant, keys *store.KeysetHead, cached CachedKeySet, 
 		keys.MoreAlgs != strings.Join(moreAlgs(tenant, keys.Alg), " "))
 }
 
-// Tend returns the leader's own request to make the automatic changes to an owner's keyset.
+// Tend returns an internal request with which the leader makes the automatic changes that are due
+// in a keyset, such as a scheduled rotation.
 func (c Completer) Tend(img *store.Image, now store.Time, id, owner, actor string) (*PendingRequest, error) {
 	r, err := c.Begin(img, now, &mutation.Request{ID: id, Op: mutation.OpKeyRotate, Tenant: owner}, actor)
 	if err == nil {
@@ -194,7 +198,7 @@ func (r *PendingRequest) changeAlgKeys(ks *store.Keyset, alg string, change func
 	return nil
 }
 
-// knownFrom returns the time by which relying parties will have fetched every next key.
+// knownFrom returns the time by which relying parties will have fetched every key in state "next".
 func knownFrom(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) (known store.Time) {
 	for _, k := range ks.All() {
 		if k.State == store.KeyNext {
@@ -204,7 +208,8 @@ func knownFrom(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) (k
 	return known
 }
 
-// settleRotation updates a scheduled rotation if the next key has been replaced.
+// settleRotation updates the time of a scheduled rotation if the key in state "next" has been
+// replaced.
 func settleRotation(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySet) {
 	next := keyIn(ks.Keys, store.KeyNext)
 	if ks.Rotation == nil || ks.Rotation.KID == next.KID {
@@ -214,7 +219,7 @@ func settleRotation(ks *store.Keyset, policy store.KeyPolicy, cached CachedKeySe
 	ks.Rotation.EffectiveAt = max(ks.Rotation.EffectiveAt, knownFrom(ks, policy, cached))
 }
 
-// keyIn returns the first key in a state, or an empty one.
+// keyIn returns the first key with the given key state, or the zero Key if there is none.
 func keyIn(keys []store.Key, state string) store.Key {
 	i := slices.IndexFunc(keys, func(k store.Key) bool { return k.State == state })
 	if i < 0 {

@@ -36,8 +36,8 @@ func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, e
 	return r.update(c, doc, next, &next.Meta, m, now)
 }
 
-// createScope completes scope.create. existing is the scope of that name, nil if there
-// is none.
+// createScope builds the command for scope.create. existing is the stored scope with the same name,
+// or nil.
 func (r *PendingRequest) createScope(c *Completion, existing *store.Doc, m mutation.Mutation, now store.Time) (*Completion, error) {
 	patch, err := store.Amend(nil, r.patch(), r.Request.Set, r.Request.Add, r.Request.Remove)
 	if err != nil {
@@ -61,7 +61,7 @@ func (r *PendingRequest) createScope(c *Completion, existing *store.Doc, m mutat
 	return c, nil
 }
 
-// patchedScope returns a scope as it would be with a patch.
+// patchedScope returns the result of applying a patch to a stored scope.
 func patchedScope(doc *store.Doc, ref store.Ref, patch []byte) (any, error) {
 	current, err := store.Stored[store.Scope](doc)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// listsOtherSecrets reports whether a patch lists secrets that differ from have. It compares IDs, because
-// input and output contain no hashes.
+// listsOtherSecrets reports whether the secrets listed in a patch differ from the client's stored
+// secrets. It compares IDs, because requests and responses never contain the hashes.
 func listsOtherSecrets(patch []byte, have []store.Secret) bool {
 	var given struct{ Secrets []store.Secret }
 	if json.Unmarshal(patch, &given) != nil || given.Secrets == nil {
@@ -122,8 +122,9 @@ func (r *PendingRequest) checkImportedSecret(img *store.Image, client store.Ref,
 	return revocation.In(img, now).CheckSecret(client, r.isImportedSecret(client))
 }
 
-// isImportedSecret returns a function that reports whether a stored secret of a client is the one
-// in the request. It compares marks, and verifies the hash of a secret that has no mark.
+// isImportedSecret returns a function that reports whether a client's stored secret equals the
+// secret in the request. The function compares keyed digests (marks), and verifies the hash if the
+// stored secret has no mark.
 func (r *PendingRequest) isImportedSecret(client store.Ref) func(store.Secret) bool {
 	plain := *r.Request.Secret
 	mark := r.key.SecretMark(client.Tenant, client.Name, plain)

@@ -19,9 +19,10 @@ func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, 
 	return SealSettings(ref, patch, doc, key)
 }
 
-// SealSettings encrypts the secret settings in a merge patch for current, which may be nil. It keeps
-// the existing ciphertext if the plaintext is unchanged, so that reapplying a manifest is a no-op,
-// and also if the plaintext is empty, so that a diff does not need the secrets.
+// SealSettings encrypts the secret settings in a merge patch. current is the stored document, or
+// nil. The existing ciphertext is kept in two cases: if the plaintext is unchanged, so that
+// reapplying a manifest is a no-op, and if the plaintext is empty, so that a diff does not need the
+// secrets.
 func SealSettings(ref store.Ref, patch []byte, current *store.Doc, key pki.ClusterKey) ([]byte, error) {
 	var before []byte
 	if current != nil {

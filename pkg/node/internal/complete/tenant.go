@@ -60,11 +60,11 @@ func (r *PendingRequest) tenantSlug() (string, error) {
 	return "", store.Errorf(store.CodeInvalid, "the input describes tenant %q, not %q", *doc.Slug, r.Request.Name)
 }
 
-// createTenant completes tenant.create, with the scopes that every tenant has. existing
-// is the tenant of that name, nil if there is none.
+// createTenant builds the command for tenant.create, which also creates the tenant's system scopes.
+// existing is the stored tenant with the same slug, or nil.
 func (r *PendingRequest) createTenant(img *store.Image, c *Completion, existing *store.Doc, now store.Time) (*Completion, error) {
 	// 1. Build the patch.
-	slug := json.RawMessage(strconv.Quote(c.Ref.Tenant)) // it has nothing to escape
+	slug := json.RawMessage(strconv.Quote(c.Ref.Tenant)) // a slug has no characters that need escaping
 	patch, err := r.amend(img, c.Ref, existing, nil, store.Element{Path: "slug", Value: slug})
 	if err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func (r *PendingRequest) createTenant(img *store.Image, c *Completion, existing 
 	return c, nil
 }
 
-// patchedTenant returns a tenant as it would be with a patch.
+// patchedTenant returns the result of applying a patch to a stored tenant.
 func patchedTenant(doc *store.Doc, _ store.Ref, patch []byte) (any, error) {
 	current, err := store.Stored[store.Tenant](doc)
 	if err != nil {

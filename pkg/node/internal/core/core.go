@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// System is the actor of commands that no operator asked for.
+// System is the actor recorded for commands that the cluster issues automatically.
 const System = "system"
 
 // ErrNotLeader is returned by a node that is not the leader. Nothing was proposed, so the caller
@@ -75,7 +75,8 @@ type Levels interface {
 	Check(ctx context.Context, to uint32, because string) error
 }
 
-// Reach raises the cluster to a level. A dry run only checks that it could.
+// Reach raises the cluster's feature level to at least to. A dry run only checks that this is
+// possible.
 func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
 	if dryRun {
 		return levels.Check(ctx, to, because)
@@ -83,9 +84,10 @@ func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun
 	return levels.Raise(ctx, to, because)
 }
 
-// ReachRecord raises the cluster to the level that has the revocation record, and reports the
-// result in effects. A dry run only checks that it could. It returns no error, because a
-// revocation takes effect at every level. because names the object with the revocation.
+// ReachRecord tries to raise the cluster to the feature level at which revocations are recorded,
+// and stores the result in effects. A dry run only checks that this is possible. ReachRecord
+// returns no error, because a revocation takes effect even if it cannot be recorded. The parameter
+// because names the object whose credential is revoked.
 func ReachRecord(ctx context.Context, levels Levels, because string, dryRun bool, effects *cluster.SideEffects) (reached bool) {
 	// Leave the caller at least half of its time for the revocation itself.
 	if deadline, ok := ctx.Deadline(); ok {

@@ -100,9 +100,10 @@ func (b *Budget) Release(cost uint64) { b.released.Add(cost) }
 // Check returns an error that names the full voters, unless a majority has room for a change.
 func (b *Budget) Check() error { return b.check(Changes) }
 
-// check returns an error that names the full voters, unless a majority has room for the pending
-// commands. The leader must have room too, since it logs every entry first. Until another voter
-// takes over, the leader may use half of its reserve for any change.
+// check returns an error that names the voters with full disks, unless a majority has room for the
+// pending commands. The leader must have room too, because it writes every entry first. A leader
+// that is low on space may use half of its disk reserve for any change until another voter takes
+// over.
 func (b *Budget) check(u Use) error {
 	hasRoom := func(v Voter, u Use) bool { return v.Left(u) >= int64(b.charged.Load()-v.Released) }
 
@@ -165,8 +166,8 @@ func Mebibytes[N int | int64 | uint64](n N) string {
 }
 
 // useOf returns how much of the disk reserve a command may use. Deletions, revocations and small
-// system commands are accepted when space is low. Removing a node may be the remedy, so it is
-// accepted for as long as anything can be written.
+// system commands are accepted even when space is low. A node removal is accepted as long as
+// anything can be written, because removing a node with a full disk may solve the problem.
 func useOf(c *mutation.Command) Use {
 	switch op := mutation.Op(c.Op); op {
 	case mutation.OpTenantDelete, mutation.OpClientDelete, mutation.OpScopeDelete, mutation.OpClientSecretRevoke, mutation.OpKeyRevoke, OpRetire:

@@ -28,7 +28,8 @@ type Disk struct {
 	Total uint64 // bytes; 0 means unknown, and then no space is reserved
 }
 
-// Use is a class of writes. Its value is the number of quarters of the reserve it must leave free.
+// Use is a class of writes. Its value says how much of the disk reserve such writes must leave
+// free, in quarters: 4 means the whole reserve.
 type Use uint64
 
 const (
@@ -68,13 +69,15 @@ func (b *Budget) ownVoter() Voter {
 	})
 }
 
-// HasRoom reports whether other files may be written to the log's disk. It is called before each
-// file. Writes while the result is cached are small compared with the log's half of the reserve.
+// HasRoom reports whether files other than the log may be written to the log's disk. It is called
+// before each file is written. The result is cached briefly, which is safe because little can be
+// written in that time compared with the space reserved for the log.
 func (b *Budget) HasRoom() bool { return b.ownVoter().Left(Relief) > 0 }
 
 // HasRoomForEntries reports whether this node has disk space for entries from the leader. A batch
-// with an election or membership entry may use more of the reserve, because that entry may be the
-// remedy, and it cannot commit without this node if a majority is full.
+// with an election or membership entry may use more of the reserve. Such an entry may be needed to
+// remove a full node, and if a majority of the disks is full, it can commit only if full nodes
+// accept it.
 func (b *Budget) HasRoomForEntries(entries []*raft.Log) bool {
 	bytes := 0
 	for _, entry := range entries {

@@ -57,8 +57,8 @@ func unlock(dir *os.File) {
 // file files-dir records its path; without that file, it is the data directory. The marker in data/
 // cannot serve this purpose, because it is not synced and may be missing after a power failure.
 
-// ChooseFilesDir selects the directory in which to publish state and completes config for it. It
-// removes the published files from the previous directory.
+// ChooseFilesDir selects the directory for the published files and fills in config accordingly. It
+// removes the published files from the previously used directory.
 func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (place *Place, err error) {
 	config.Group = o.Group
 	if o.Group == 0 {
@@ -336,8 +336,8 @@ func removePublished(sys disk.FS, parent int, name, path string) error {
 	return err
 }
 
-// clearMarker overwrites the marker of the files, because readers may have it in memory. Otherwise
-// they would notice only after a second that it is gone.
+// clearMarker overwrites the .applied marker of the published files, because readers may have it
+// mapped into memory. If the marker were only deleted, they would take up to a second to notice.
 func clearMarker(sys disk.FS, dir int, name string) {
 	fd, err := disk.OpenFile(dir, name, unix.O_WRONLY)
 	if err != nil {

@@ -25,7 +25,7 @@ type Dir struct {
 	lock *os.File // nil if not locked
 
 	saving sync.Mutex // guards gone and serializes writes of node.json
-	gone   bool       // node.json records that the node left or was removed, and is final
+	gone   bool       // node.json records that the node left or was removed, and must not be written again
 }
 
 // Open creates the data directory if necessary, checks that other users cannot write to it, and

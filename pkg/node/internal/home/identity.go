@@ -24,7 +24,7 @@ type Identity struct {
 	Name          string `json:"name"`
 	ClusterID     string `json:"cluster_id"`
 	Generation    uint64 `json:"generation"`
-	Recovery      string `json:"recovery,omitempty"` // id of the recovery that began this generation; empty for the first one
+	Recovery      string `json:"recovery,omitempty"` // ID of the disaster recovery that started this generation; empty if the cluster was never recovered
 	Phase         string `json:"phase"`
 	Listen        string `json:"listen"`
 	Advertise     string `json:"advertise"`

@@ -90,9 +90,9 @@ func CheckFree(path string) error {
 	return (&Dir{lock: lock}).Close()
 }
 
-// lockExisting locks a data directory with its existing lock file, to which it writes
-// nothing. It still opens the file for writing, because NFS gives no exclusive lock
-// otherwise. If that is not permitted, no node is running on the directory.
+// lockExisting locks a data directory using its existing lock file, without writing to the file. It
+// still opens the file for writing, because NFS requires that for an exclusive lock. If the file
+// cannot be opened for writing, no node can be running in the directory.
 func lockExisting(path string) (*os.File, error) {
 	name := filepath.Join(path, "lock")
 	lock, err := os.OpenFile(name, os.O_RDWR, 0)

@@ -21,8 +21,8 @@ var privateFiles = []struct {
 	{"tls/ca.crt", 0o644},
 }
 
-// TooOpen calls each for every private file that other users can read or change, passing the
-// file's actual and recommended modes.
+// TooOpen calls the function each for every private file that other users can read or change. It
+// passes the file's name, its actual mode and the recommended mode.
 func (d *Dir) TooOpen(each func(name string, is, want fs.FileMode) error) error {
 	for _, p := range privateFiles {
 		info, err := os.Stat(d.File(p.name))

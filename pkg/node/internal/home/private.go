@@ -12,8 +12,8 @@ import (
 
 // makePrivate sets the mode of the data directory so that other users cannot read or change its
 // contents. If the directory is not empty and its mode is too permissive, other users may already
-// have read its files. makePrivate then returns an error instead, or only a warning if access is
-// limited to a group and the files themselves are private.
+// have read its files, so makePrivate returns an error instead. If only a group had access and the
+// files themselves are private, it returns a warning rather than an error.
 func makePrivate(path string, want os.FileMode) (warning string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -50,7 +50,7 @@ func IsSpare(name string) bool {
 	return name == "lock" || name == "lost+found" || strings.HasPrefix(name, disk.Unsaved+OfflineFile)
 }
 
-// isEmptyDir reports whether a directory has no entries except those of IsSpare.
+// isEmptyDir reports whether a directory is empty, ignoring the names that [IsSpare] accepts.
 func isEmptyDir(path string) bool {
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {

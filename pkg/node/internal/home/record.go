@@ -40,7 +40,7 @@ func (d *Dir) SaveRecord(name string, v any) error {
 	return disk.Save(d.Disk, d.File(name), b)
 }
 
-// LoadRecord decodes a record into v, and reports whether there is one.
+// LoadRecord decodes the named record file into v, and reports whether the file exists.
 func (d *Dir) LoadRecord(name string, v any) (found bool, err error) {
 	b, err := os.ReadFile(d.File(name))
 	if errors.Is(err, os.ErrNotExist) {

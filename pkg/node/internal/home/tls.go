@@ -10,12 +10,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// tlsNew is the directory for new credentials until all of them are on disk. After the
-// exchange with tls/ it has the old ones. The next start removes it in both cases.
+// tlsNew is the temporary directory to which new credentials are written. It is then swapped with
+// tls/, after which it holds the old credentials. If a crash leaves it behind, the next start
+// removes it.
 const tlsNew = "tls.new"
 
-// tlsNext is the directory for new credentials that are valid but not all in tls/ yet.
-// It is used only if the file system cannot exchange two directories.
+// tlsNext holds new credentials that are complete but have not all been moved into tls/ yet. It is
+// used only if the file system cannot swap two directories atomically.
 const tlsNext = "tls.next"
 
 // ReplaceTLS replaces the credentials in tls/ and returns when the new ones are on

@@ -25,7 +25,7 @@ func HoldAlone(r *raft.Raft, self raft.ServerID) error {
 		return nil
 	}
 
-	// Raft ends that wait when the heartbeat timeout gets shorter.
+	// Raft stops waiting for a leader when its heartbeat timeout is shortened.
 	timings := r.ReloadableConfig()
 	longer := timings
 	longer.HeartbeatTimeout += time.Millisecond

@@ -11,8 +11,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// followers tracks replication to the other members while this node is the leader. Raft does not
-// expose it, and a voter with a hung disk still responds to heartbeats, probes and status requests.
+// followers tracks the replication progress of the other members while this node is the leader.
+// Raft does not expose that progress. It is the only way to detect a voter with a hung disk, which
+// still responds to heartbeats, probes and status requests.
 type followers struct {
 	mu   sync.Mutex // guards byID
 	byID map[raft.ServerID]*follower
@@ -20,10 +21,10 @@ type followers struct {
 
 // follower is the replication progress of one member.
 type follower struct {
-	term     uint64    // of the leader that it follows
-	answered time.Time // start of the latest successful call; initially, of the first call
-	has      uint64    // last replicated index as of that call
-	declined time.Time // last failed leadership transfer to it
+	term     uint64    // the leader's term when this progress was recorded
+	answered time.Time // when the last successful AppendEntries call started, or the first call if none has succeeded
+	has      uint64    // last log index that the member has acknowledged
+	declined time.Time // when a leadership transfer to this member last failed
 }
 
 // called records the start of an AppendEntries call and returns the current time.
@@ -86,15 +87,16 @@ const (
 	// writes, so a retrying command must not repeat it immediately.
 	declinedFor = 10 * time.Second
 
-	// silentFor is how long a voter may accept no entries and still be chosen as the next leader.
-	// An election takes less time.
+	// silentFor is how long a voter may go without accepting entries and still be chosen as the
+	// next leader. It is longer than an election takes.
 	silentFor = 2 * time.Second
 
 	followerTick = 2 * time.Millisecond
 )
 
-// unwilling returns a reason from a voter's replication history not to transfer leadership to it,
-// or "". The reason is worded to follow the voter's name.
+// unwilling returns why leadership should not be transferred to a voter, based on its replication
+// history, or "" if there is no objection. The text is a phrase that follows the voter's name in a
+// message.
 func (h *Handover) unwilling(m cluster.Member) string {
 	progress, known := h.followers.of(raft.ServerID(m.ID))
 	if !known {

@@ -50,7 +50,7 @@ type Reporter struct {
 	Log    *slog.Logger
 }
 
-// Run reports until the context ends.
+// Run logs leadership changes until ctx is done.
 func (r Reporter) Run(ctx context.Context) {
 	tick := time.NewTicker(leaderPoll)
 	defer tick.Stop()

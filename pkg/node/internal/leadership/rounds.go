@@ -7,8 +7,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Rounds lets reads that wait share one confirmation of leadership. A read takes part
-// only in a round that begins after the read arrived. The zero value is ready for use.
+// Rounds lets concurrent reads share one leadership confirmation, called a round. A read joins only
+// a round that starts after the read arrived. The zero value is ready to use.
 type Rounds struct {
 	mu      sync.Mutex // guards the fields below
 	running bool

@@ -48,7 +48,7 @@ func (h *Handover) successors() []successor {
 	return all
 }
 
-// rank is 0 for the voters that are to be asked first.
+// rank returns the voter's priority as the next leader. Voters with rank 0 are tried first.
 func (s successor) rank() int {
 	switch {
 	case s.unfit == "":

@@ -94,7 +94,7 @@ func (h *Handover) Choose(name string) (cluster.Member, error) {
 	return cluster.Member{}, store.Errorf(store.CodeNotFound, "node %q is not a member of this cluster", name).WithHint("see: cpctl cluster members")
 }
 
-// best returns the first of the successors, if it may lead.
+// best returns the highest-ranked candidate for leader, or an error if it is unfit to lead.
 func (h *Handover) best(all []successor) (cluster.Member, error) {
 	if len(all) == 0 {
 		return cluster.Member{}, store.Errorf(store.CodeRefused, "cannot transfer leadership: node %q is the only voter", h.Node.Name())
@@ -133,7 +133,8 @@ func (h *Handover) HandTo(m cluster.Member) error {
 	return err
 }
 
-// notAsked reports whether raft's error says that the voter was not asked to lead.
+// notAsked reports whether a Raft error means that the leadership transfer failed before the target
+// voter was contacted.
 func notAsked(err error) bool {
 	never := []error{raft.ErrNotLeader, raft.ErrLeadershipTransferInProgress, raft.ErrEnqueueTimeout, raft.ErrRaftShutdown}
 	return slices.ContainsFunc(never, func(e error) bool { return errors.Is(err, e) })
@@ -142,7 +143,8 @@ func notAsked(err error) bool {
 // successionWait is how long to wait for the next leader. It allows for one extra election.
 const successionWait = 5 * time.Second
 
-// awaitLeader waits until to is the leader in a term later than before.
+// awaitLeader waits until the target of a transfer is the leader. The parameter before is the term
+// in which the transfer started; the new leader's term must be later.
 func (h *Handover) awaitLeader(ctx context.Context, to cluster.Member, before uint64) (*cluster.Transferred, error) {
 	ctx, cancel := context.WithTimeout(ctx, successionWait)
 	defer cancel()

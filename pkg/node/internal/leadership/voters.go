@@ -41,10 +41,10 @@ type Voters struct {
 	rounds map[raft.ServerID]*Rounds // one call to a voter at a time
 }
 
-// Confirm returns nil once a majority, including this node, has confirmed its leadership. It fails
-// when later terms rule out a majority, or when over is closed, which happens soon after a leader
-// loses its quorum. If changed is not nil, Confirm polls it to detect a change of the voters,
-// because a removed voter never responds.
+// Confirm returns nil once a majority of voters, including this node, has confirmed that this node
+// is the leader. It fails if so many voters are in a later term that no majority is possible. It
+// also fails when over is closed, which happens soon after a leader loses its quorum. If changed is
+// not nil, Confirm polls it to detect a membership change, because a removed voter never responds.
 func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64, over <-chan struct{}, changed func() bool) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

@@ -9,7 +9,7 @@ const ClockSkew = "clock_skew"
 const clockPause = 10 * time.Second
 
 // Yield transfers leadership if this node is unfit to lead and another voter is fit. The leader
-// calls it periodically with the same backoff.
+// calls it periodically, passing the same [Backoff] each time.
 func (h *Handover) Yield(backoff *Backoff) {
 	reason := h.reasonToYield()
 	if reason == "" {
@@ -18,7 +18,7 @@ func (h *Handover) Yield(backoff *Backoff) {
 	}
 	if reason == ClockSkew {
 		h.Peers.AskAll()
-		if h.Unfit() != ClockSkew { // all clocks were set at once
+		if h.Unfit() != ClockSkew { // the skew is gone, because all clocks were changed at about the same time
 			return
 		}
 	}
@@ -77,7 +77,7 @@ const (
 	maxYieldPause   = time.Minute
 )
 
-// wait doubles the pause, which begins now.
+// wait doubles the backoff delay and starts it at now.
 func (b *Backoff) wait(now time.Time) {
 	b.pause = min(max(2*b.pause, firstYieldPause), maxYieldPause)
 	b.next = now.Add(b.pause)

@@ -44,7 +44,8 @@ func (r *Raiser) findObstacles(to uint32, since time.Time) (found obstacles, err
 // none reports whether all members are ready.
 func (o obstacles) none() bool { return len(o.old)+len(o.held)+len(o.silent) == 0 }
 
-// certain reports whether polling again would not help.
+// certain reports whether some member definitely blocks the new cluster level, so that polling
+// again would not help.
 func (o obstacles) certain() bool { return len(o.old)+len(o.held) > 0 }
 
 // refusal returns an error that names the members that are not ready and how to fix each.

@@ -39,7 +39,7 @@ type Options struct {
 	// LockMembers blocks membership changes until unlock is called.
 	LockMembers func(ctx context.Context) (unlock func(), err error)
 
-	// Max is the highest level that this node agrees to (--max-level).
+	// Max is the highest cluster level that this node allows (--max-level).
 	Max uint32
 
 	// Patience is how long to keep polling an unresponsive member. The default is 3 seconds.
@@ -66,8 +66,8 @@ func New(o Options) *Raiser {
 	return &Raiser{Options: o}
 }
 
-// Ready returns the highest level that this node is ready for: Max, or the cluster's level if that
-// is already higher.
+// Ready returns the highest cluster level that this node allows: Max, or the current cluster level
+// if that is already higher.
 func (r *Raiser) Ready() uint32 {
 	level := complete.Level(r.Node.Image())
 	if level > r.Max {
@@ -78,10 +78,10 @@ func (r *Raiser) Ready() uint32 {
 	return max(level, r.Max)
 }
 
-// Raise raises the cluster to at least level to, after every member has confirmed that it is ready.
-// Otherwise it fails with [store.CodeRefused] and names the members that are not. because describes
-// what needs the level, such as "protected of tenant/acme", and starts the error message. No node
-// can join during the call.
+// Raise raises the cluster level to at least the given level, after every member has confirmed that
+// it is ready. Otherwise it fails with [store.CodeRefused] and names the members that are not
+// ready. The parameter because describes the feature that needs the level, such as "protected of
+// tenant/acme", and is the start of the error message. No node can join during the call.
 func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 	if complete.Level(r.Node.Image()) >= to {
 		return nil

@@ -29,8 +29,9 @@ const (
 	// maxPlans limits how often a change is replanned after concurrent writes to its documents.
 	maxPlans = 16
 
-	// maxInline is the most document bytes in one command; larger changes are staged. Documents
-	// grow by a third when they are encoded in a command.
+	// maxInline is the maximum total size of the documents in one command. Larger changes are
+	// uploaded to the staging area first. Documents grow by a third when they are encoded in a
+	// command.
 	maxInline = 128 << 10
 
 	// maxListed limits the clients without a secret that an error lists. maxRecorded limits the
@@ -38,7 +39,7 @@ const (
 	maxListed   = 1000
 	maxRecorded = 100
 
-	// patience is how long an apply waits for the stage.
+	// patience is how long an apply waits for another apply or restore to release the staging area.
 	patience = time.Minute
 )
 
@@ -50,7 +51,7 @@ type Options struct {
 	Node    core.Node
 	Keys    restore.Keys
 	Gate    *propose.WriterGate // shut while a restore commits
-	Turn    *staging.Turn       // grants exclusive use of the stage
+	Turn    *staging.Turn       // grants exclusive use of the staging area
 	Levels  core.Levels
 	Clock   func() store.Time                          // cluster time; command time may be ahead of it
 	HasRoom func() error                               // whether a majority has disk space for a change
@@ -77,18 +78,18 @@ type request struct {
 	by     access.Actor
 	digest store.RequestDigest
 	made   *made
-	saved  *cluster.Saved // the state before a restore
-	need   complete.Need  // of the newest plan
+	saved  *cluster.Saved // the archive of the state that was saved before a restore
+	need   complete.Need  // the cluster level that the latest plan requires
 
 	forgets bool // the cluster cannot be raised to the level that tracks revoked secrets
 
 	// effects accumulates the request's changes to the cluster's level across all its plans.
 	effects cluster.SideEffects
 
-	timeSet *store.Doc // the record of the last time reset when the request arrived
+	timeSet *store.Doc // the record of the most recent cluster time reset, as of when the request arrived
 
 	boundUID string          // UID of the caller's tenant when the request arrived
-	tenants  tenantUIDs      // of the newest plan
+	tenants  tenantUIDs      // UIDs of the tenants that the latest plan affects
 	replaced map[string]bool // slugs of the tenants that the newest plan replaces
 }
 
@@ -111,7 +112,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 			return nil, err
 		}
 	}
-	boundUID := a.Node.Image().TenantUID(by.Tenant) // before the authorization, which then covers this tenant
+	boundUID := a.Node.Image().TenantUID(by.Tenant) // read before authorizing, so that the authorization applies to this UID
 	if err := a.authorizeRequest(mode, wanted, req.PruneTenants, by); err != nil {
 		return nil, err
 	}
@@ -134,7 +135,7 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 	r := &request{ApplyRequest: req, mode: mode, wanted: compacted(wanted), by: by, boundUID: boundUID, made: a.newMade(ctx, key, by, !mode.hashesSecrets()), timeSet: a.Node.Image().Get(applier.TimePath)}
 	r.digest = digestOf(req, r.wanted, key)
 	if record := a.Node.Image().Request(req.RequestID); record != nil && record.Digest != r.digest {
-		r.digest = digestOf(req, wanted, key) // earlier versions digested the whitespace, too
+		r.digest = digestOf(req, wanted, key) // earlier versions included whitespace in the digest
 	}
 
 	// 3. Plan and commit, and start over if a document changes concurrently.
@@ -174,7 +175,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 
 	// 2. Compute and validate the plan.
 	r.made.now = complete.Real(now, a.Clock())
-	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() // the caller has seen the difference
+	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() // the caller has already seen the diff
 	r.KeepTenants = keepsTenants(r.by)
 	wanted, err := a.sealed(img, r)
 	if err != nil {
@@ -206,7 +207,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		if err == nil {
 			err = a.checkCluster(ctx, r, p, img)
 		}
-		if ctx.Err() == nil && errors.As(err, &answer.Refused) { // the caller still sees the difference
+		if ctx.Err() == nil && errors.As(err, &answer.Refused) { // return the diff along with the rejection
 			err = nil
 		}
 	}

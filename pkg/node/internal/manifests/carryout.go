@@ -15,7 +15,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// carryOut proposes the planned change, inline if possible and otherwise through the stage.
+// carryOut proposes the planned change. It puts the documents in the command if possible, and
+// otherwise uploads them to the staging area first.
 func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome
 	if err := a.HasRoom(); err != nil {
@@ -28,7 +29,8 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 	for _, d := range docs {
 		size += len(d.Bytes) + len(d.Path)
 	}
-	// Replacing a tenant closes the gate, which only the holder of the stage's turn may do.
+	// Replacing a tenant blocks all other writers, which only the current user of the staging area
+	// may do.
 	if size <= maxInline && len(r.replaced) == 0 && (r.mode.restores() || allValid(docs)) {
 		change, err := changeOf(img, docs, "")
 		if err != nil {
@@ -118,7 +120,8 @@ func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutat
 		return command, r.revokedAccess(img, now).Revoke(command)
 	}
 
-	// A write that was checked against the former tenant must not follow its replacement in the log.
+	// Block other writers, so that a write that was validated against the old tenant cannot enter
+	// the log after the tenant is replaced.
 	if len(r.replaced) > 0 {
 		if err := a.Gate.Close(ctx); err != nil {
 			return propose.Outcome{Err: err}

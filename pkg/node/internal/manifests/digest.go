@@ -13,8 +13,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// compacted returns the manifests without insignificant whitespace. Forwarding to the leader removes
-// it, and a request must be the same whichever node receives it.
+// compacted returns the manifests without insignificant whitespace. Forwarding a request to the
+// leader removes that whitespace, and the request's digest must not depend on whether it was
+// forwarded.
 func compacted(wanted []plan.Wanted) []plan.Wanted {
 	wanted = slices.Clone(wanted)
 	var buf bytes.Buffer

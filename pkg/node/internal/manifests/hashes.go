@@ -23,7 +23,7 @@ type hashes struct {
 	verify func(hash, secret string) bool
 	turns  chan struct{} // semaphore with one slot per CPU; each hash uses 19 MiB
 
-	made    recent[string, string] // by mark
+	made    recent[string, string] // cached hashes, by the secret's keyed digest (mark)
 	checked recent[check, bool]
 }
 
@@ -40,7 +40,8 @@ func newHashes() *hashes {
 	}
 }
 
-// of returns the hash of a secret. The same mark always gives the same hash.
+// of returns the hash of a secret. The salt is derived from mark, the secret's keyed digest, so the
+// same mark always gives the same hash.
 func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err error) {
 	salt := complete.SaltOf(mark)
 	if pki.IsGenerated(secret) {

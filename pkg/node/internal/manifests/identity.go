@@ -14,7 +14,8 @@ import (
 // The applier cannot detect that: it compares only the documents that the change writes.
 var errTenantReplaced = propose.NotProposed("a tenant was deleted and re-created while the request was in progress")
 
-// tenantUIDs maps the slugs of a plan's documents to the uids that they had when it was made.
+// tenantUIDs maps each tenant slug in a plan to the UID that the tenant had when the plan was
+// computed.
 type tenantUIDs map[string]string
 
 // tenantUIDsOf returns the tenants of docs in img.
@@ -29,7 +30,7 @@ func tenantUIDsOf(img *store.Image, docs []mutation.StageDoc) tenantUIDs {
 	return uids
 }
 
-// match reports whether every slug belongs to the same tenant in img.
+// match reports whether every tenant still has the same UID in img.
 func (uids tenantUIDs) match(img *store.Image) bool {
 	for slug, uid := range uids {
 		if img.TenantUID(slug) != uid {

@@ -10,10 +10,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reachLevel raises the cluster to the level that the documents of a plan need, before any of them
-// gets into the log: versions that do not know the level validate them differently. If the plan
-// revokes something, it also raises the cluster as far as it can toward the level that records
-// that. A dry run only checks. The result is stored in r.effects.
+// reachLevel raises the cluster to the feature level that a plan's documents need. This must happen
+// before the documents enter the log, because versions that do not support the level validate them
+// differently. If the plan revokes a credential, reachLevel also tries to reach the level at which
+// revocations are recorded. A dry run only checks that this is possible. The result is stored in
+// r.effects.
 func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (raised bool, err error) {
 	current := complete.Level(img)
 	revoking := ""
@@ -46,8 +47,9 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 	return raised, nil
 }
 
-// checkCluster returns the error with which the cluster itself would reject the plan of a dry run:
-// its disks are full, or a member does not know the level that the documents need.
+// checkCluster returns an error if the plan of a dry run could not be applied because of the
+// cluster's condition: the disks are full, or a member does not support the feature level that the
+// documents need.
 func (a *Applier) checkCluster(ctx context.Context, r *request, p *plan.Plan, img *store.Image) error {
 	if err := a.HasRoom(); err != nil {
 		return err

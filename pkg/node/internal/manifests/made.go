@@ -89,9 +89,10 @@ func (m *made) Secret(ref store.Ref, plain string) (store.Secret, error) {
 	return s, nil
 }
 
-// HasSecret reports whether a stored secret equals plain. It compares marks first. It verifies the
-// hash if the secret has no mark, and also if the hash is fast, because the mark of a secret from
-// another cluster's archive never matches.
+// HasSecret reports whether a stored secret equals plain. It first compares their keyed digests
+// (marks). It verifies the hash if the stored secret has no mark. It also verifies any hash that is
+// fast to compute, because a secret restored from another cluster's archive has a mark that never
+// matches.
 func (m *made) HasSecret(ref store.Ref, stored store.Secret, plain string) bool {
 	mark := m.key.SecretMark(ref.Tenant, ref.Name, plain)
 	if stored.Mark == mark {

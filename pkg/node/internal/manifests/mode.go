@@ -5,14 +5,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
 )
 
-// mode is what a request asks for. Its two parts are independent: an undo or a restore can be
-// previewed like any other apply.
+// mode describes what a request does (its action) and where its documents come from (its source).
+// The two are independent, so an undo or a restore can be previewed like any other apply.
 type mode struct {
 	action action
 	source source
 }
 
-// action is how much of a request is executed.
+// action says whether a request only previews a change or also commits it.
 type action int
 
 const (
@@ -63,7 +63,8 @@ func (m mode) restores() bool { return m.source == fromArchive }
 // hashesSecrets reports whether new secrets get real hashes, which are slow to compute.
 func (m mode) hashesSecrets() bool { return m.action == actionHash || m.action == actionCommit }
 
-// checksEverything reports whether the limit on deletions and missing secrets are checked too.
+// checksEverything reports whether the request also enforces the deletion limit and checks for
+// clients that lack a secret.
 func (m mode) checksEverything() bool { return m.action == actionCheck || m.action == actionCommit }
 
 // operation returns the name of the request in the request table and the history.

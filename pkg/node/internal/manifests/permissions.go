@@ -41,8 +41,8 @@ func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants
 	return nil
 }
 
-// needsWriteAccess reports whether a request is authorized as a write. A check is, unless the caller
-// is a reader, who checks on behalf of an operator.
+// needsWriteAccess reports whether a request requires write permission. A check (actionCheck)
+// requires it too, unless the caller has the reader role and is checking on behalf of an operator.
 func needsWriteAccess(mode mode, by access.Actor) bool {
 	return mode.action == actionCommit || (mode.action == actionCheck && !onlyReads(by))
 }
@@ -51,8 +51,8 @@ func needsWriteAccess(mode mode, by access.Actor) bool {
 // apply the manifests are then unknown.
 func onlyReads(by access.Actor) bool { return access.Check(by, access.Write, by.Tenant) != nil }
 
-// keepsTenants reports whether the caller, or the operator for whom a reader compares, may not
-// change tenants.
+// keepsTenants reports whether the request is not allowed to change tenants. For a caller with the
+// reader role, it considers the operator who would apply the manifests.
 func keepsTenants(by access.Actor) bool {
 	if onlyReads(by) {
 		by.Role = access.Operator

@@ -2,8 +2,8 @@ package manifests
 
 import "sync"
 
-// recent is a cache of recently used keys that keeps between most and 2*most entries once it is
-// full. It is safe for concurrent use.
+// recent is a cache that keeps the most recently used keys. Once full, it holds between one and two
+// times the number of entries set in the field most. It is safe for concurrent use.
 type recent[K comparable, V any] struct {
 	most int
 

@@ -84,8 +84,8 @@ func refusalOf(img *store.Image, p *plan.Plan, command *mutation.Command) *store
 	return applier.CheckDocuments(img, command, p.Documents())
 }
 
-// withStateErrors extends the validation errors of some manifests with the applier's errors for the
-// others, so that the caller sees all problems at once.
+// withStateErrors takes the validation errors of the invalid manifests and adds the errors that the
+// applier would report for the valid ones, so that the caller sees all problems at once.
 func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
 	var invalid *store.Error
 	if p == nil || !errors.As(err, &invalid) || invalid.Code != store.CodeInvalid {

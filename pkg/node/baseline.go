@@ -18,7 +18,7 @@ const baselineFile = "tenant-uids.json"
 func (n *Node) TenantBaseline() *history.Baseline { return n.baseline }
 
 // loadBaseline reads the baseline, or creates it from the current state at the first start of this
-// version. It must run before raft starts, because new entries may replace a tenant.
+// version. It must run before Raft starts, because new entries may replace a tenant.
 //
 // A problem with the baseline file does not stop the node. If the file is damaged, the baseline is
 // empty, and only callers that are not bound to a tenant can see records without a tenant UID.

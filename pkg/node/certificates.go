@@ -105,7 +105,7 @@ func (n *Node) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Ac
 	return n.issuer.Enrol(ctx, req, by)
 }
 
-// CreateToken records a new join, login or registration token. It runs only on the leader.
+// CreateToken records a new join, login or registrar token. It runs only on the leader.
 func (n *Node) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	return n.issuer.CreateToken(ctx, req, by)
 }

@@ -98,7 +98,7 @@ func (h host) reconfigure(ask func(*raft.Raft) raft.IndexFuture) error {
 	return propose.Classify(err)
 }
 
-// isStaleConfiguration reports whether raft rejected a membership change because the configuration
+// isStaleConfiguration reports whether Raft rejected a membership change because the configuration
 // has changed since the given index. Raft has no typed error for this.
 func isStaleConfiguration(err error) bool {
 	return err != nil && strings.HasPrefix(err.Error(), "configuration changed since")

@@ -174,7 +174,7 @@ func (n *Node) epoch(birth *founding.Record) error {
 	return refusal
 }
 
-// level returns the cluster's level in this node's state.
+// level returns the cluster level in this node's state.
 func (n *Node) level() uint32 { return complete.Level(n.Image()) }
 
 // system proposes mutations as one system command and returns its result and log index.

@@ -97,7 +97,7 @@ type Config struct {
 
 	between func(raft.BatchingFSM) raft.BatchingFSM // wraps the state machine
 
-	// FetchKey asks another member for a cluster key, by its id. It may be nil.
+	// FetchKey asks another member for a cluster key, by its ID. It may be nil.
 	FetchKey func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
 
 	// Probe requests another member's status. If it is nil, only Raft's information is used. The
@@ -168,7 +168,7 @@ type Node struct {
 	fsm       *fsm.FSM
 	port      net.Listener // the TCP listener, until it is passed to mux
 	mux       *port.Mux
-	running   atomic.Pointer[running]      // raft and its transport; replaced by restartRaft
+	running   atomic.Pointer[running]      // Raft and its transport; replaced by restartRaft
 	restart   chan string                  // requests a Raft restart, with the reason
 	lifecycle core.SlowMutex               // serializes Raft restarts and Close
 	loaded    bool                         // the snapshot and the log have been replayed
@@ -214,10 +214,10 @@ func (n *Node) Image() *store.Image { return n.fsm.Image() }
 // Name returns the node's name.
 func (n *Node) Name() string { return n.self.Name }
 
-// ID returns the node's id.
+// ID returns the node's ID.
 func (n *Node) ID() string { return n.self.NodeID }
 
-// ClusterID returns the id of the cluster.
+// ClusterID returns the ID of the cluster.
 func (n *Node) ClusterID() string { return n.self.ClusterID }
 
 // Address returns the host:port by which the others reach this node.

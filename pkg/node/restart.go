@@ -29,7 +29,7 @@ func (n *Node) askRestart(why string) {
 	}
 }
 
-// restartRaft starts a new raft on the same stores.
+// restartRaft starts a new Raft on the same stores.
 func (n *Node) restartRaft(why string) error {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()

@@ -98,7 +98,7 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	return nil
 }
 
-// timeLevel is the level that introduced sys.time.
+// timeLevel is the cluster level that introduced sys.time.
 const timeLevel = 3
 
 // checkClocks returns an error if the clocks may be wrong.

@@ -235,7 +235,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// timings returns the timings of raft.
+// timings returns the timings of Raft.
 func (c Config) timings() transport.Timings {
 	return transport.Timings{Heartbeat: c.HeartbeatTimeout, Election: c.ElectionTimeout,
 		SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold, TrailingLogs: c.TrailingLogs}

@@ -18,10 +18,10 @@ import (
 // maxTokenLife limits the lifetime of a token. An older token is likely a forgotten credential.
 const maxTokenLife = 7 * 24 * time.Hour
 
-// maxRegistrarLife limits the lifetime of a registration token, which is reusable.
+// maxRegistrarLife limits the lifetime of a registrar token, which is reusable.
 const maxRegistrarLife = 366 * 24 * time.Hour
 
-// CreateToken records a new join, login or registration token.
+// CreateToken records a new join, login or registrar token.
 func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err

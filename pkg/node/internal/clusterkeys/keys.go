@@ -29,7 +29,7 @@ type Options struct {
 	Dir  *home.Dir
 	Log  *slog.Logger
 
-	// Fetch asks another member for a cluster key, by its id. It may be nil.
+	// Fetch asks another member for a cluster key, by its ID. It may be nil.
 	Fetch func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
 	// Heard returns the recent status of a member, which may be this node.
 	Heard func(nodeID string) (cluster.Progress, bool)
@@ -45,7 +45,7 @@ type Options struct {
 
 	// Settled reports whether the state is at least as recent as before this node's last restart.
 	Settled func() bool
-	// Term returns the current term of raft.
+	// Term returns the current term of Raft.
 	Term func() uint64
 	// OnDisk reports whether the published files and the durable state have both reached a log
 	// index, so that a power failure cannot roll them back. It may block.

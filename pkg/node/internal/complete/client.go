@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// client completes client.create and client.update.
+// client builds the command for client.create and client.update.
 func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, error) {
 	// 1. Find the client.
 	id := r.Request.Name

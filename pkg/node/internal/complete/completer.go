@@ -72,7 +72,7 @@ func values(lists ...[]store.Element) []json.RawMessage {
 	return all
 }
 
-// Level returns the cluster's level in state img.
+// Level returns the cluster level in state img.
 func Level(img *store.Image) uint32 { return max(img.Counters().Level, mutation.FoundingLevel) }
 
 // MaxAhead is how far command time may be ahead of the clock and still be used in documents. It

@@ -7,7 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// SettingsLevel is the level that introduced cluster settings.
+// SettingsLevel is the cluster level that introduced cluster settings.
 const SettingsLevel = 2
 
 // CachedKeySetsSetting is the name of the cluster setting that stores [CachedKeySets].

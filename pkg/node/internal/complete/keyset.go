@@ -36,8 +36,8 @@ func NewKeyset(owner, alg string, sealingKey pki.ClusterKey, actor string, now s
 	return ks, r.addMissingKeys(&ks.Keys, owner, alg, now)
 }
 
-// keyset completes key.rotate, key.revoke, key.import and automatic rotations. Each command carries
-// the entire new keyset.
+// keyset builds the command for key.rotate, key.revoke, key.import and automatic rotations. Each
+// command carries the entire new keyset.
 func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, error) {
 	// 1. Find the keyset and its policy.
 	owner := r.Request.Tenant
@@ -94,7 +94,8 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 	return r.update(c, doc, ks, &ks.Meta, mutation.Mutation{Kind: mutation.KeyRotate, Tenant: owner}, now)
 }
 
-// createKeyset completes the first key.rotate or key.import of an owner that has no keys.
+// createKeyset builds the command for the first key.rotate or key.import of an owner that has no
+// keys.
 func (r *PendingRequest) createKeyset(img *store.Image, c *Completion, tenant *store.Doc, now store.Time) (*Completion, error) {
 	if r.Request.Op == mutation.OpKeyRevoke {
 		return nil, store.NotFound(c.Ref)

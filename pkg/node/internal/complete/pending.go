@@ -28,7 +28,7 @@ type PendingRequest struct {
 	// cluster level cannot be raised.
 	OmitNewDefaults bool
 
-	// RaisedLevel is the level to which the cluster was raised for this request, or 0.
+	// RaisedLevel is the cluster level to which the cluster was raised for this request, or 0.
 	RaisedLevel uint32
 
 	// Unrecorded is set if the request revokes something, but the cluster cannot be raised to the
@@ -70,7 +70,7 @@ func (r *PendingRequest) Command(now store.Time, changes ...mutation.Mutation) *
 }
 
 // Complete builds the request's command for a state and a timestamp. If the command's level is
-// higher than the state's, the caller must raise the cluster's level and call Complete again.
+// higher than the state's, the caller must raise the cluster level and call Complete again.
 func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion, error) {
 	if img.Get(applier.TimePath) != r.timeSet {
 		return nil, store.Errorf(store.CodeUnavailable, "nothing was changed: the cluster time was set back in the meantime")
@@ -102,7 +102,7 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 	return c, err
 }
 
-// accept validates the command's documents and returns the level that they need.
+// accept validates the command's documents and returns the cluster level that they need.
 func (r *PendingRequest) accept(img *store.Image, command *mutation.Command) (Need, error) {
 	var docs []mutation.StageDoc
 	for _, m := range command.Mutations {
@@ -167,7 +167,7 @@ func stored[T any](c *Completion, doc *store.Doc) (*T, error) {
 	return store.Stored[T](doc)
 }
 
-// delete completes the deletion of a tenant, a client or a scope.
+// delete builds the command for the deletion of a tenant, a client or a scope.
 func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.Kind, ref store.Ref) (*Completion, error) {
 	if err := checkNames(ref); err != nil {
 		return nil, err
@@ -200,8 +200,8 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 	return c, nil
 }
 
-// update completes a change to an existing document. next is the new version, and meta points to
-// its server-managed metadata.
+// update builds the command for a change to an existing document. next is the new version, and meta
+// points to its server-managed metadata.
 func (r *PendingRequest) update(c *Completion, doc *store.Doc, next any, meta *store.Meta, m mutation.Mutation, now store.Time) (*Completion, error) {
 	expected, given, err := r.expectedRevision()
 	if err != nil {

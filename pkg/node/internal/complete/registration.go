@@ -33,10 +33,10 @@ func (r *PendingRequest) checkRegistration(img *store.Image, now store.Time) err
 	return store.Errorf(store.CodeDenied, "tenant %q does not allow this registration", t.Slug)
 }
 
-// registrar is the role of registration tokens.
+// registrar is the role of registrar tokens.
 const registrar = "registrar"
 
-// isRegistrar reports whether id is a valid registration token for tenant.
+// isRegistrar reports whether id is a valid registrar token for tenant.
 func isRegistrar(img *store.Image, id, tenant string, now store.Time) bool {
 	var token mutation.TokenRecord
 	if !img.System(applier.TokenPath(id), &token) || token.Role != registrar || !token.BoundTo(tenant, img.TenantUID(tenant)) {
@@ -64,7 +64,7 @@ func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 	return nil
 }
 
-// lockedFieldsLevel is the level that [store.Client.LockedFields] needs.
+// lockedFieldsLevel is the cluster level that [store.Client.LockedFields] needs.
 const lockedFieldsLevel = 4
 
 // recordOperatorChange restricts a self-registered client's registration access token after an

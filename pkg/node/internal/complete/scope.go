@@ -5,7 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// scope completes scope.create and scope.update. An update is a create with the Replace flag.
+// scope builds the command for scope.create and scope.update. An update is a create with the
+// Replace flag.
 func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, error) {
 	c, doc, err := r.find(img, store.Ref{Kind: "scope", Tenant: r.Request.Tenant, Name: r.Request.Name})
 	if err != nil {

@@ -21,7 +21,7 @@ func listsOtherSecrets(patch []byte, have []store.Secret) bool {
 	return !slices.EqualFunc(given.Secrets, have, func(a, b store.Secret) bool { return a.ID == b.ID })
 }
 
-// clientSecret completes client.secret.rotate and client.secret.revoke.
+// clientSecret builds the command for client.secret.rotate and client.secret.revoke.
 func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Completion, error) {
 	// 1. Find the client.
 	c, doc, err := r.find(img, store.Ref{Kind: "client", Tenant: r.Request.Tenant, Name: r.Request.Name})

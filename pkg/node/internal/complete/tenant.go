@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// tenant completes tenant.create and tenant.update.
+// tenant builds the command for tenant.create and tenant.update.
 func (r *PendingRequest) tenant(img *store.Image, now store.Time) (*Completion, error) {
 	slug, err := r.tenantSlug()
 	if err != nil {

@@ -25,7 +25,7 @@ var ErrNotLeader = store.Errorf(store.CodeUnavailable, "this node is not the lea
 
 // Node is the running node that a component belongs to.
 type Node interface {
-	// ID returns the node's id, and Name its name in the cluster.
+	// ID returns the node's ID, and Name its name in the cluster.
 	ID() string
 	Name() string
 

@@ -139,7 +139,7 @@ func (k keys) RequestKey(*store.Image) (pki.RequestKey, error) { return k.key.Re
 // Clock returns the time of this node.
 func (l *Leader) Clock() time.Time { return time.Now().Add(time.Duration(l.ClockOffset.Load())) }
 
-// ID returns the id of the node.
+// ID returns the ID of the node.
 func (l *Leader) ID() string { return l.Identity.NodeID }
 
 // Name returns the name of the node.

@@ -10,5 +10,5 @@
 // Other packages keep small records in it with SaveRecord. The package does not know
 // the content of raft/ and data/, nor how a node joins or leaves a cluster.
 //
-// Begin reading at Open.
+// Start reading at [Open].
 package home

@@ -53,7 +53,7 @@ func (d *Dir) Load() (*Identity, error) {
 	return &id, nil
 }
 
-// checkNoLog returns an error if a directory without node.json has a raft log.
+// checkNoLog returns an error if a directory without node.json has a Raft log.
 func (d *Dir) checkNoLog() error {
 	for _, name := range []string{"raft.db", "committed", "tail"} {
 		if _, err := os.Lstat(d.File("raft", name)); err == nil {

@@ -18,7 +18,7 @@ type Raft interface {
 	// Leader returns the current leader, if known. Its Name is not set.
 	Leader() (cluster.Member, bool)
 
-	// Term is raft's current term. CommitIndex and LastIndex are those of its log.
+	// Term is Raft's current term. CommitIndex and LastIndex are those of its log.
 	Term() uint64
 	CommitIndex() uint64
 	LastIndex() uint64

@@ -52,7 +52,7 @@ func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64,
 	// 1. Ask all other voters at once.
 	answers := make(chan error)
 	voters := 0
-	left := 0 // voters that have not answered yet
+	left := 0 // voters that have not responded yet
 	for _, s := range servers {
 		if s.Suffrage != raft.Voter {
 			continue

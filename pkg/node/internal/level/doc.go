@@ -1,6 +1,7 @@
 // Package level raises the cluster's feature level, which determines the fields, values and kinds of
-// log entries that are allowed. A cluster starts at level 1. The leader raises the level only when
-// every member supports the new one, because a node stops at an entry that it cannot read.
+// log entries that are allowed. A cluster starts at level 1. The leader raises the cluster level
+// only when every member supports the new one, because a node stops at an entry that it cannot
+// read.
 //
 // Start reading at [Raiser.Raise]. Package complete determines which level a request needs.
 package level

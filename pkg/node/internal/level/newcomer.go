@@ -6,7 +6,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckNewcomer rejects a joining node that does not support the cluster's level, because it would
+// CheckNewcomer rejects a joining node that does not support the cluster level, because it would
 // stop at the first entry of that level. known is the highest level that the node reports, or 0 if
 // it reports none. version is the leader's version, which the hint recommends.
 func CheckNewcomer(img *store.Image, name string, known uint32, version string) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// obstacles lists the names of the members that prevent raising the level.
+// obstacles lists the names of the members that prevent raising the cluster level.
 type obstacles struct {
 	old    []string // run a version that does not support the level
 	held   []string // support the level but are limited by --max-level

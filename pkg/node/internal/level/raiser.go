@@ -46,10 +46,10 @@ type Options struct {
 	Patience time.Duration
 
 	Log    *slog.Logger
-	Record func(audit.Event) // called each time the level is raised
+	Record func(audit.Event) // called each time the cluster level is raised
 }
 
-// Raiser raises the cluster's level. It works only on the leader.
+// Raiser raises the cluster level. It works only on the leader.
 type Raiser struct {
 	Options
 	exceeded sync.Once // logs once that the cluster is above Max

@@ -83,7 +83,7 @@ type request struct {
 
 	forgets bool // the cluster cannot be raised to the level that tracks revoked secrets
 
-	// effects accumulates the request's changes to the cluster's level across all its plans.
+	// effects accumulates the request's changes to the cluster level across all its plans.
 	effects cluster.SideEffects
 
 	timeSet *store.Doc // the record of the most recent cluster time reset, as of when the request arrived
@@ -219,7 +219,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 		return answer, false, nil
 	}
 
-	// 3. Raise the cluster's level if necessary, and then plan again.
+	// 3. Raise the cluster level if necessary, and then plan again.
 	raised, err := a.reachLevel(ctx, r, p, img)
 	if err != nil || raised {
 		return nil, raised, err

@@ -41,7 +41,7 @@ func (m *made) Meta() store.Meta {
 	return store.Meta{CreatedAt: m.now, UpdatedAt: m.now, UpdatedBy: m.by.String()}
 }
 
-// UID returns the id of a new document.
+// UID returns the ID of a new document.
 func (m *made) UID(ref store.Ref) (string, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

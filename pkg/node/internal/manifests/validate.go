@@ -97,8 +97,8 @@ func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, 
 	return invalid
 }
 
-// accept validates a plan's documents and stores the level that they need in r.need. A restore may
-// include documents that would be rejected in any other request.
+// accept validates a plan's documents and stores the cluster level that they need in r.need. A
+// restore may include documents that would be rejected in any other request.
 func (r *request) accept(img *store.Image, p *plan.Plan) error {
 	need, err := complete.Accept(img, p.Documents())
 	if err != nil && !r.mode.restores() {

@@ -57,7 +57,7 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 	if known && before.Address == node.Address {
 		return nil
 	}
-	if !known { // the level may have risen since the node got its certificate
+	if !known { // the cluster level may have risen since the node got its certificate
 		self, _ := m.Peers.LastHeard(m.Node.ID())
 		if err := level.CheckNewcomer(img, node.Name, req.Level, self.Version); err != nil {
 			return err
@@ -80,9 +80,10 @@ func (m *Members) Admit(ctx context.Context, req cluster.AdmitRequest) error {
 // copyWait is the timeout for probing a member's old address.
 const copyWait = time.Second
 
-// checkNoCopy rejects an address change if the member still runs at its old address. The requester
-// then runs on a copy of the member's data directory, and the address would flip between the two.
-// A single node that is reachable at both addresses passes, because it advertises only the new one.
+// checkNoCopy rejects an address change if the member is still running at its old address. In that
+// case the requesting node was started from a copy of the member's data directory, and the member's
+// address would keep switching between the two nodes. A single node that is reachable at both
+// addresses passes the check, because it advertises only the new address.
 func (m *Members) checkNoCopy(ctx context.Context, node cluster.Member) error {
 	all, _, err := m.Raft.Configuration()
 	member, known := Find(all, node.ID)

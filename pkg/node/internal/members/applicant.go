@@ -28,8 +28,9 @@ type Applicant struct {
 // ApplicantFile stores the identity that an applicant requests.
 const ApplicantFile = "joining.json"
 
-// wantedIdentity is the identity that an applicant requests. It is kept on disk until the cluster's
-// response is saved: a join token is valid for only one key, so a retry after a crash needs that key.
+// wantedIdentity is the identity that a joining node requests. It is kept on disk until the
+// cluster's response is saved. A join token is valid for only one TLS key, so a retry after a crash
+// must use the same key.
 type wantedIdentity struct {
 	NodeID string `json:"node_id"`
 	Name   string `json:"name"`

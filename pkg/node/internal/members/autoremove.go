@@ -29,8 +29,9 @@ func (m *Members) Autoremove() *mutation.Autoremove {
 	return &a
 }
 
-// SetAutoremove changes the autoremove setting and returns the log index of the change. A zero delay
-// turns it off. If seen is not nil, the call fails when the setting matches neither seen nor a.
+// SetAutoremove changes the autoremove setting to a and returns the log index of the change. A zero
+// delay turns it off. seen, if not nil, is the setting that the caller last read: the call fails if
+// the current setting is neither seen nor a.
 func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return 0, err
@@ -75,9 +76,9 @@ func checkAutoremove(a mutation.Autoremove) error {
 	return nil
 }
 
-// RemoveLost removes at most one member that has been unresponsive for the configured time, as
-// observed by this leader in the term that ends when over is closed. A voter is removed only if the
-// remaining responsive voters are a majority and meet the configured minimum.
+// RemoveLost removes at most one member that has been unresponsive for the configured time. Only
+// time in the current leadership term counts; over is closed when that term ends. A voter is
+// removed only if the remaining responsive voters are a majority and meet the configured minimum.
 func (m *Members) RemoveLost(over <-chan struct{}) {
 	a := m.Autoremove()
 	if a == nil {

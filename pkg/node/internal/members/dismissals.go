@@ -47,10 +47,10 @@ func (d *dismissals) note(by string, now time.Time) (count int, since time.Time)
 	return len(d.saidAt), d.since
 }
 
-// handleDismissal handles a member's report that this node was removed. The removal is accepted if
-// two members report it, if there is no third member, or if this node's own state confirms it.
-// Otherwise the node keeps running as long as another member responds. If none does, it stops
-// without recording the removal, and checks again at its next start.
+// handleDismissal handles a member's report that this node was removed. The node accepts the
+// removal if two members report it, if the reporter is the only other member, or if its own state
+// confirms it. Otherwise it keeps running as long as some other member responds. If none responds,
+// the node stops without recording the removal and checks again at its next start.
 func (m *Membership) handleDismissal(by cluster.Member, err error) {
 	now := time.Now()
 	count, since := m.dismissals.note(by.ID, now)
@@ -94,8 +94,8 @@ func (m *Membership) knowsRemoved() bool {
 	return record.Removed() || !isMember(m.Node.Members(), m.Identity.NodeID)
 }
 
-// answeredBy returns the name of a member other than dismisses that has responded since the given
-// time, or "" if there is none.
+// answeredBy returns the name of a member that has responded since the given time, or "" if there
+// is none. It skips the member that reported this node's removal (dismisses).
 func (m *Membership) answeredBy(dismisses cluster.Member, since time.Time) string {
 	for _, member := range m.Node.Members() {
 		if member.ID == dismisses.ID || member.ID == m.Identity.NodeID {

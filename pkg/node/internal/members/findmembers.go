@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	searchAfter = 3 * time.Second // without a leader
-	searchPause = 2 * time.Second // between two searches
+	searchAfter = 3 * time.Second // how long a node goes without a leader before it searches for other members
+	searchPause = 2 * time.Second // delay between searches
 )
 
 // findMembers searches the --join addresses for other members when this node has had no leader for
@@ -77,8 +77,8 @@ func (m *Membership) searchAt(all []cluster.Member, address string) {
 	}
 }
 
-// introduce sends this node's address to a newly found member. That member may be unable to reach
-// any other, and the leader may not know its address.
+// introduce sends this node's address to a member that it has just found. That member may be unable
+// to reach any other node, and the leader may not know where the member is.
 func (m *Membership) introduce(member cluster.Member) {
 	if m.TellMoved == nil {
 		return

@@ -52,7 +52,7 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 
 	// 1. Check that the remaining voters have a quorum.
 	q := m.quorumWithout(all, member)
-	if member.Voter && !q.holds() { // others were lost in the meantime
+	if member.Voter && !q.holds() { // other voters became unreachable after the removal was committed
 		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
 			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	}

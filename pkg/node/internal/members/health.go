@@ -20,8 +20,8 @@ type memberHealth struct {
 
 // healthSince is the health of one member. At most one field is set.
 type healthSince struct {
-	well   time.Time // caught up since
-	silent time.Time // unresponsive since
+	well   time.Time // since when the member has been caught up
+	silent time.Time // since when the member has been unresponsive
 }
 
 // NoteHealth records the result of a poll. answered and well hold the IDs of the members that
@@ -66,7 +66,7 @@ func (h *memberHealth) KeptUpFor(term <-chan struct{}, nodeID string) time.Durat
 	return h.span(term, func() time.Time { return h.members[nodeID].well })
 }
 
-// SilentFor returns for how long a member has not answered this leader.
+// SilentFor returns how long a member has not responded to this leader.
 func (h *memberHealth) SilentFor(term <-chan struct{}, nodeID string) time.Duration {
 	return h.span(term, func() time.Time { return h.members[nodeID].silent })
 }

@@ -60,15 +60,16 @@ func (m *Membership) Join(ctx context.Context) {
 	m.Log.Info("admitted to the cluster", "cluster", m.Identity.ClusterID)
 }
 
-// askToBeAdmitted makes one attempt.
+// askToBeAdmitted sends one membership request to the cluster.
 func (m *Membership) askToBeAdmitted(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, joinWait)
 	defer cancel()
 	return m.Joiner.Admit(ctx, cluster.AdmitRequest{NodeID: m.Identity.NodeID, Address: m.Identity.Advertise, Level: mutation.Level}, m.Credentials())
 }
 
-// firstHint returns the first line of an error's hint, or the error if it has none. After a timeout,
-// the message has only the elapsed time, while the hint starts with the servers' errors.
+// firstHint returns the first line of an error's hint, or the error itself if it has no hint. After
+// a timeout the hint is more useful than the message: the message has only the elapsed time, while
+// the hint starts with the errors from the servers.
 func firstHint(err error) error {
 	var e *store.Error
 	if !errors.As(err, &e) || e.Hint == "" {

@@ -7,8 +7,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/transport"
 )
 
-// DefaultLagPatience is how long a member may lag without improving. It includes CallTimeout,
-// because a follower's progress shows only after the call that carries the entries.
+// DefaultLagPatience is how long a member may lag without improving before it is reported as
+// lagging. It includes CallTimeout, because a follower's progress is visible only after the
+// AppendEntries call completes.
 const DefaultLagPatience = transport.CallTimeout + LostAfter
 
 // lagWatch detects members that respond but do not catch up, because their network or disk is too
@@ -17,20 +18,21 @@ type lagWatch struct {
 	patience time.Duration
 
 	mu    sync.Mutex
-	marks map[string]lagMark // by node id
+	marks map[string]lagMark // by node ID
 }
 
-// lagMark records the last time that a member gained on the others.
+// lagMark records the last time that a member made progress in catching up.
 type lagMark struct {
 	at      time.Time
 	looked  time.Time
 	highest uint64 // highest index applied by any member
-	lag     uint64 // of this member, in entries
+	lag     uint64 // how many entries this member was behind
 }
 
-// stays records a member's progress and reports whether it is persistently behind. The member gains
-// when its lag falls or when it reaches the previous mark's highest index. The second test is
-// needed because a healthy member's lag fluctuates under load.
+// stays records a member's progress and reports whether the member is persistently behind. A member
+// counts as catching up if its lag has decreased, or if it has reached the index that was the
+// cluster's highest at its last [lagMark]. The second condition is needed because a healthy
+// member's lag fluctuates under load.
 func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) bool {
 	lag := max(highest, applied) - applied
 

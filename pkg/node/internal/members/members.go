@@ -23,7 +23,7 @@ import (
 // autoChangeTimeout is the timeout for an automatic membership change.
 const autoChangeTimeout = 10 * time.Second
 
-// LostAfter is how long a member may be silent before it counts as lost.
+// LostAfter is how long a member may go without responding before it counts as lost.
 const LostAfter = 5 * time.Second
 
 // Raft gives access to the node's Raft configuration. Each change takes the index of the
@@ -74,7 +74,7 @@ type Members struct {
 	// These suppress repeated log lines.
 	unfinished limit.Once // unfinished removals
 	unremoved  limit.Once // lost members that cannot be removed
-	copied     limit.Once // members that run twice
+	copied     limit.Once // members that are running at two addresses
 }
 
 // New returns a [Members]. The node need not be the leader.
@@ -91,7 +91,7 @@ func (m *Members) Lock(ctx context.Context) error {
 	return m.changes.Lock(ctx, propose.MembersBusy)
 }
 
-// Unlock lets others change the members.
+// Unlock releases the lock on membership changes.
 func (m *Members) Unlock() { m.changes.Unlock() }
 
 // mayChange returns an error unless this node leads and the actor may change the members.

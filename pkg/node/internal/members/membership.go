@@ -16,7 +16,7 @@ import (
 
 // RaftState is a read-only view of the Raft configuration and leader.
 type RaftState interface {
-	// Configuration is as in Raft.
+	// Configuration is the same as [Raft.Configuration].
 	Configuration() (all []cluster.Member, index uint64, err error)
 
 	// Leads reports whether this node believes that it leads.
@@ -57,21 +57,21 @@ type MembershipOptions struct {
 type Membership struct {
 	MembershipOptions
 
-	// When the node has moved.
+	// These fields are used when this node's address has changed.
 	telling atomic.Bool // a goroutine is notifying the leader, and owns the next two fields
 	movedAt time.Time   // time of the first attempt; zero once the leader has the address
 	untold  limit.Once  // suppresses repeated log lines
 
-	// When the node looks for other members.
+	// These fields are used while this node searches for other members.
 	searchMu  sync.Mutex // guards searching and searched
 	searching bool
 	searched  time.Time // when the last search ended
 
-	// When other members refuse to talk to the node.
+	// These fields are used when other members reject this node.
 	dismissals dismissals
 	revoked    atomic.Pointer[error] // a member's report that this node's certificate was revoked
 
-	// When the node leaves.
+	// These fields are used while this node leaves the cluster.
 	ending    sync.Once
 	departing atomic.Int32 // leave requests that still await their response
 }

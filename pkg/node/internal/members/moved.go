@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 )
 
-// MovedMembers holds the new addresses of members whose address in raft's configuration is out of date. Only a
-// leader can change the configuration.
+// MovedMembers holds the new addresses of members whose address in Raft's configuration is out of
+// date. Only a leader can change the configuration.
 type MovedMembers struct {
 	node core.Node
 	log  *slog.Logger
@@ -45,9 +45,10 @@ func (m *MovedMembers) At(nodeID, configured string) string {
 	return configured
 }
 
-// Dial tries the address where a member was found, and then the configured address. The found
-// address is dropped only if the configured one works: the member may just be slow or restarting,
-// and no other member may know where it is.
+// Dial connects to a member. It first tries the new address at which the member was found, if any,
+// and then the address in the Raft configuration. It forgets the new address only if the configured
+// one works, because the member may just be slow or restarting and no other member may know where
+// it is.
 func (m *MovedMembers) Dial(nodeID, configured string, dial func(address string) (net.Conn, error)) (net.Conn, error) {
 	at := m.At(nodeID, configured)
 	conn, err := dial(at)
@@ -66,7 +67,7 @@ func (m *MovedMembers) Dial(nodeID, configured string, dial func(address string)
 	return conn, nil
 }
 
-// reach returns nil if a node answers at an address.
+// reach returns nil if a node responds at an address.
 func (m *MovedMembers) reach(ctx context.Context, nodeID, address string) error {
 	conn, err := m.connect(ctx, nodeID, address)
 	if err != nil {

@@ -101,8 +101,8 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 	return nil
 }
 
-// missingKey describes a required cluster key that a member lacks, or returns "". The next key is
-// required from the start of a rotation.
+// missingKey describes a required cluster key that a member lacks, or returns "". During a key
+// rotation, the new key is required from the first step on.
 func missingKey(img *store.Image, p cluster.Progress) string {
 	keys := records.ClusterKeys(img)
 	if len(keys) == 0 {
@@ -128,9 +128,9 @@ func (m *Members) KeepsUp(p cluster.Progress) bool {
 // promotePoll is the delay between Promote's readiness checks.
 const promotePoll = 100 * time.Millisecond
 
-// Promote makes a member a voter, even if it joined as a non-voter. The intent is committed first,
-// so that the next leader finishes the promotion if this one fails. No request ID is needed,
-// because a delayed call can only make the promotion that was requested.
+// Promote makes a member a voter, even if it joined as a non-voter. It first commits the intent to
+// promote, so that the next leader finishes the promotion if this leader fails. No request ID is
+// needed, because a delayed duplicate call can only cause the same promotion.
 func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
 	over, err := m.mayChange(ctx, by)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 type quorum struct {
 	without   string // name of the member to remove
 	answers   bool   // whether that member responds
-	voters    int    // before the removal
+	voters    int    // number of voters before the removal
 	answering []string
 	full      []string // responsive, but without disk space for changes
 	silent    []string

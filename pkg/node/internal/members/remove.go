@@ -17,15 +17,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A removal has three steps: commit the decision to the log, remove the member from the Raft
-// configuration, and revoke its certificates. Any leader completes a committed removal.
+// Removing a member takes three steps: commit the decision to the log, remove the member from the
+// Raft configuration, and revoke its certificates. If the leader fails after the first step, the
+// next leader performs the remaining steps.
 //
-// The order matters. If the certificates were revoked first, the unreachable voter would still
-// count, and four voters with one already dead would lose their quorum. If the configuration
-// changed before the decision, a crash would leave the certificates valid.
+// The order matters. If the certificates were revoked first, the voter would be unreachable but
+// still count toward the quorum size. For example, a cluster of four voters with one already down
+// would be left with two of the three that it needs. If the configuration were changed before the
+// decision is committed, a crash in between would leave the removed node with valid certificates.
 //
-// A committed removal cannot be canceled. An unreachable leader may have started it, and a node
-// that learns of its removal stops permanently, while the others would still rely on it.
+// A committed removal cannot be canceled. A previous leader that is now unreachable may already
+// have notified the node, and a node that learns of its removal stops permanently. After a
+// cancellation, the other members would rely on a node that never returns.
 
 // Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
 // members would have no quorum.
@@ -157,7 +160,7 @@ func revocation(leave mutation.Leave) mutation.Revoke {
 	return mutation.Revoke{NodeID: leave.NodeID, Name: leave.Name, Why: leave.Why}
 }
 
-// proposeRemoval proposes changes under the id of a request.
+// proposeRemoval proposes changes as one command that carries the request's ID.
 func (m *Members) proposeRemoval(ctx context.Context, req cluster.RemoveRequest, actor string, changes []mutation.Mutation) propose.Outcome {
 	return m.Node.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		c := &mutation.Command{ID: req.RequestID, Op: string(mutation.SysLeave), Actor: actor, Time: now, Level: complete.Level(m.Node.Image()), Mutations: changes}

@@ -127,7 +127,7 @@ func (m *Mux) accept() {
 		conn, err := m.ln.Accept()
 		if err == nil {
 			pause = shortest
-			done := m.handshakes.Add("", conn) // before the next Accept: goroutines that have not started count, too
+			done := m.handshakes.Add("", conn) // register before the next Accept, so that handshakes whose goroutines have not started yet count toward the limit
 			m.wg.Go(func() { m.handshake(conn, done) })
 			continue
 		}
@@ -202,7 +202,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	}
 
 	level := slog.LevelWarn
-	starting := err == errNotAccepted && (l == nil || l.isClosed()) // or stopping: the peer tries again
+	starting := err == errNotAccepted && (l == nil || l.isClosed()) // this node is starting or stopping, and the peer will retry
 	if starting || IsNoise(err) {
 		level = slog.LevelDebug
 	}

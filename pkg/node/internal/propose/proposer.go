@@ -8,23 +8,25 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Each entry costs every node a log write and an fsync, however many commands it holds. Commands
-// that arrive while others are in flight therefore share the next entry. No timer delays a command.
-// With few callers, up to four entries are in flight, so that no caller waits for another's fsync.
-// With many callers there is only one, because the CPU is then the bottleneck.
+// Each log entry costs every node a write and an fsync, no matter how many commands it holds.
+// Commands that arrive while others are in flight therefore share the next entry. No timer delays a
+// command. With few callers, up to four entries are in flight, so that no caller waits for
+// another's fsync. With many callers, only one entry is in flight at a time, because the CPU is
+// then the bottleneck.
 //
 // Batches are limited because a caller that just misses a huge batch would wait for two of them.
 // At 64 commands, the overhead per entry is already negligible.
 const (
 	entriesInFlight = 4
-	manyCommands    = 16 // with this many in flight, no further entry is submitted
+	manyCommands    = 16 // no further entry is submitted while this many commands are in flight
 	entryCommands   = 64
 	batchBytes      = 256 << 10
-	waitingCommands = 4096 // callers beyond these wait in Go's scheduler
+	waitingCommands = 4096 // queue capacity; additional callers block until there is room
 )
 
-// maxLateRetries is how often a late command is rebuilt concurrently with other commands. After that,
-// it is rebuilt with the queue locked.
+// maxLateRetries limits how many times a command is rebuilt without locking the queue, after
+// commands with later timestamps have overtaken it. The next rebuild locks the queue, so that the
+// command cannot be overtaken again.
 const maxLateRetries = 2
 
 // proposal is a command that is queued or in flight.
@@ -51,8 +53,8 @@ type Options struct {
 	// Append submits entries to Raft in call order. wait blocks until the entry is applied and
 	// returns the state machine's response.
 	Append func(entry []byte) (wait func() (any, error))
-	// Level returns the cluster's level. Commands of a higher level are rejected, because they would
-	// stop members that do not support them. If Level is nil, any level is allowed.
+	// Level returns the cluster level. Commands of a higher cluster level are rejected, because
+	// they would stop members that do not support them. If Level is nil, any level is allowed.
 	Level func() uint32
 	// Charge reserves disk space for a command on the voters, or fails if there is not enough.
 	Charge func(c *mutation.Command, size int) (cost uint64, err error)
@@ -84,8 +86,8 @@ func New(o Options) *Proposer {
 func (p *Proposer) Suspend() { p.refuse(p.hold(), errNotLeading) }
 
 // SetBack commits a command that sets the cluster time back. Other commands are rejected meanwhile,
-// because a later timestamp would undo the change. Timestamps then continue from newest, which
-// returns the time of the state.
+// because their later timestamps would undo the change. Afterward, timestamps continue from the
+// time returned by newest, which is the time of the latest state.
 func (p *Proposer) SetBack(ctx context.Context, c *mutation.Command, newest func() store.Time) Outcome {
 	waited, hold, idle, err := p.drain()
 	if err != nil {

@@ -59,7 +59,8 @@ func (q *queue) resume(t store.Time) {
 	q.left = t
 }
 
-// resumeAfter is Resume, unless the queue was held again since the given hold.
+// resumeAfter calls Resume unless the queue has been suspended again in the meantime. hold is the
+// suspension count that drain returned.
 func (q *queue) resumeAfter(hold int, t store.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -110,9 +111,9 @@ func (q *queue) holdBack() []*proposal {
 	return waited
 }
 
-// put enqueues a command, for which the caller holds a token from q.room. It reports late instead
-// if the timestamp is too old or was issued before the cluster time was set back. admit may reject
-// the command, and is called in enqueue order.
+// put enqueues a command. The caller must hold a token from q.room. If the command's timestamp is
+// too old, or was issued before the cluster time was set back, put returns late as true and does
+// not enqueue it. admit is called in enqueue order and may reject the command.
 func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -157,7 +158,7 @@ func (q *queue) wake() {
 
 // take dequeues the oldest commands that fit into one entry, or a single oversized command. It
 // returns nil if the queue is empty or too many commands are in flight. In the latter case,
-// answered signals when to try again.
+// [queue.answered] wakes the caller when it can try again.
 func (q *queue) take() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()

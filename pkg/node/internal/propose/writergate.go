@@ -9,7 +9,7 @@ import (
 // All waits can be canceled with a context. The zero value is open.
 type WriterGate struct {
 	mu     sync.Mutex    // guards the fields below
-	inside int           // writers
+	inside int           // number of writers that have entered and not yet left
 	shut   chan struct{} // nil while the gate is open; closed when the gate reopens
 	empty  chan struct{} // closed when the last writer leaves; nil if there is no waiter
 
@@ -48,12 +48,13 @@ func (g *WriterGate) Leave() {
 	}
 }
 
-// Pass calls propose inside the gate, while no other call of Pass holds one of the keys. This lets
-// propose validate its command against a state in which all conflicting commands have been applied.
+// Pass enters the gate, reserves the given keys and calls propose. Calls that share a key run one
+// at a time, so propose can validate its command against a state in which all conflicting commands
+// have been applied.
 //
-// With keys, the context passed to propose is never canceled: if the keys were released when the
-// caller gives up, the command could still be in flight. Raft resolves every proposal, at the latest
-// when this node loses leadership.
+// If keys is not empty, the context passed to propose is never canceled. Otherwise the keys could
+// be released while the command is still in flight. The wait is bounded, because Raft resolves
+// every proposal, at the latest when this node loses leadership.
 func (g *WriterGate) Pass(ctx context.Context, keys []string, propose func(context.Context) Outcome) Outcome {
 	if err := g.Enter(ctx); err != nil {
 		return Outcome{Err: err}
@@ -80,7 +81,8 @@ func (g *WriterGate) Pass(ctx context.Context, keys []string, propose func(conte
 	return propose(context.WithoutCancel(ctx))
 }
 
-// reserve takes all keys and returns nil, or takes none and returns the channel of one that is held.
+// reserve reserves all keys and returns nil. If any key is already reserved, it reserves none and
+// returns a channel that is closed when that key is released.
 func (g *WriterGate) reserve(keys []string) (released <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

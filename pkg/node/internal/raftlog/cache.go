@@ -12,10 +12,10 @@ const (
 	entryOverhead = 128     // approximate size in bytes of a raft.Log and its slot
 )
 
-// Cache keeps the newest entries of a log in memory for followers. Reading and decoding
-// each of them again would take a quarter of a leader's time. Unlike raft.LogCache it
-// also limits the number of bytes, because entries with many commands are a hundred
-// times as large as those with one.
+// Cache keeps the newest log entries in memory for replication to followers. Without it, a leader
+// would spend a quarter of its time rereading and decoding entries. Unlike raft.LogCache, it also
+// limits the total size in bytes, because an entry with many commands can be a hundred times as
+// large as an entry with a single command.
 type Cache struct {
 	raft.LogStore
 	mu     sync.RWMutex

@@ -80,7 +80,7 @@ func (s *Store) Check() (faults []error, err error) {
 	return faults, nil
 }
 
-// The keys under which raft stores its term and its vote.
+// The keys under which Raft stores its term and its vote.
 var (
 	KeyTerm     = []byte("CurrentTerm")
 	KeyVoteTerm = []byte("LastVoteTerm")
@@ -105,7 +105,7 @@ func (s *Store) readValue(key []byte) (value []byte, err error) {
 	return value, nil
 }
 
-// Entry reads an entry without raft's cache. Unlike GetLog it does not stop the process
+// Entry reads an entry without Raft's cache. Unlike GetLog it does not stop the process
 // if the entry is damaged.
 func (s *Store) Entry(index uint64) (*raft.Log, error) {
 	e, _, _, err := s.read(index)

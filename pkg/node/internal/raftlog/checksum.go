@@ -13,9 +13,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // sumSize is the size of the checksums in the extensions of an entry, in bytes.
 const sumSize = 8
 
-// withChecksum returns a copy of e whose extensions are prefixed with two checksums: its own and
-// the previous entry's (0 at the start of the log). Chaining the checksums detects an outdated
-// entry with the same index. The copy shares Data with e.
+// withChecksum returns a copy of e whose Extensions field is prefixed with two checksums: that of e
+// and that of the previous entry (0 at the start of the log). Chaining the checksums detects an
+// outdated entry with the same index. The copy shares Data with e.
 func withChecksum(e *raft.Log, before uint32) (c *raft.Log, sum uint32) {
 	sum = entryChecksum(e, before)
 	c = new(raft.Log)
@@ -40,9 +40,9 @@ func takeChecksum(e *raft.Log) (sum, before uint32, ok bool) {
 	return sum, before, sum == entryChecksum(e, before)
 }
 
-// entryChecksum returns the checksum of everything that raft replicates (index, term,
-// type, data and other extensions) and of the previous entry's checksum. The length of
-// the data separates it from the extensions.
+// entryChecksum returns a checksum over everything that Raft replicates (index, term, type, data
+// and other extensions) and the previous entry's checksum. The length of the data is included, so
+// that the boundary between data and extensions is unambiguous.
 func entryChecksum(e *raft.Log, before uint32) uint32 {
 	var head [29]byte
 	binary.BigEndian.PutUint64(head[0:], e.Index)
@@ -75,7 +75,8 @@ func openValue(key, sealed []byte) ([]byte, error) {
 	return value, nil
 }
 
-// valueChecksum includes the key, so that a value cannot be read for another key.
+// valueChecksum returns the CRC-32C of a stable store key and its value. Including the key means
+// that the check fails if corruption moves an intact value to a different key.
 func valueChecksum(key, value []byte) uint32 {
 	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
 }

@@ -11,8 +11,9 @@ type Membership struct {
 // Membership returns the newest configuration in the log or, if there is none, in the snapshot
 // that precedes the log.
 //
-// A membership change can be conditional on the index of the current configuration. In raft
-// v1.7.3, GetConfiguration always reports that index as 0, which matches any configuration.
+// This method is needed because a membership change can be made conditional on the index of the
+// current configuration, but GetConfiguration in raft v1.7.3 always reports that index as 0, which
+// matches any configuration.
 func (s *Store) Membership() (Membership, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -52,7 +53,7 @@ func (s *Store) membershipLocked() (Membership, error) {
 	}
 
 	found := Membership{list[0].ConfigurationIndex, list[0].Configuration}
-	if last > 0 { // an empty log is not notified of installed snapshots, so it cannot cache
+	if last > 0 { // do not cache for an empty log, which is not notified when a snapshot is installed
 		s.members = &found
 	}
 	return found, nil

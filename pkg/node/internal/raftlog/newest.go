@@ -112,7 +112,8 @@ func (s *Store) switchHalfLocked() error {
 	return nil
 }
 
-// move writes entries to raft.db. The first journaled entries came from the journal.
+// move writes entries to raft.db. journaled is the number of entries, at the start of the slice,
+// that came from the journal.
 func (s *Store) move(entries []*raft.Log, journaled int) error {
 	if len(entries) == 0 {
 		return nil
@@ -147,9 +148,10 @@ func (s *Store) flushJournalLocked(more ...*raft.Log) error {
 	return s.move(slices.Concat(s.newest.entries, more), len(s.newest.entries))
 }
 
-// prepareDeleteLocked prepares the deletion of entries up to index max. Those entries must be in
-// raft.db, and the journal must not restore a deleted end of the log. While the journal has
-// entries, raft.db keeps at least one, which lets startup recognize obsolete journal entries.
+// prepareDeleteLocked prepares for the deletion of entries up to index max. It ensures that those
+// entries are in raft.db, and that a restart cannot restore deleted entries from the journal. As
+// long as the journal has entries, raft.db keeps at least one entry, so that the next start can
+// recognize obsolete journal entries.
 func (s *Store) prepareDeleteLocked(max uint64) error {
 	_, last, err := s.Bounds()
 	if err != nil {

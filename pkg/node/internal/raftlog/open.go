@@ -25,7 +25,7 @@ const lockTimeout = 2 * time.Second
 // [*store.Error] with CodeIntegrity if the file structure is corrupt.
 //
 // stop must terminate the process. It is called at most once, by the goroutine that encounters a
-// failed write or corruption. Corruption is again reported with CodeIntegrity.
+// failed write or corruption. For corruption, the error passed to stop has CodeIntegrity.
 func Open(fs disk.FS, path string, stop func(error)) (*Store, error) {
 	return openWithin(fs, path, stop, lockTimeout)
 }

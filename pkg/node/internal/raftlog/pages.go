@@ -11,7 +11,7 @@ import (
 	"slices"
 )
 
-// pageFile checks the structure of raft.db, a file of bbolt (format 2).
+// pageFile validates the structure of raft.db, which is a bbolt file in format version 2.
 //
 // bbolt itself checks only the two meta pages. It trusts all other pages, which it
 // reads through mapped memory. If the newer meta page is damaged, it uses the older
@@ -76,9 +76,9 @@ func readPages(f *os.File) (*pageFile, error) {
 	return p, p.freeList()
 }
 
-// meta reads both meta pages and returns the root page of the newer one. Each fits into
-// one sector, which a disk writes completely or not at all, so a power failure damages
-// neither.
+// meta reads both meta pages and returns the root page that the newer one points to. A power
+// failure cannot damage a meta page, because each fits in one sector, which a disk writes
+// atomically.
 func (p *pageFile) meta() (root uint64, err error) {
 	var newest uint64
 	for i := range uint64(2) {
@@ -207,9 +207,8 @@ func (p *pageFile) readTree(id uint64, low, high []byte, depth int, each func(ke
 	return nil
 }
 
-// freeList checks the list of free pages. It exists only if another program has opened
-// the file for writing. bbolt writes new entries into the pages of the list, so none of
-// them may be in use.
+// freeList validates bbolt's list of free pages. The list exists only if another program has opened
+// the file for writing. No page on the list may be in use, because bbolt would overwrite it.
 func (p *pageFile) freeList() error {
 	if p.free == boltNoList {
 		return nil
@@ -295,8 +294,8 @@ func checkPacked(b []byte) (used int64, err error) {
 	return used + boltHead, err
 }
 
-// elements calls each for every element of a page with its data: the key in a branch,
-// key and value in a leaf.
+// elements calls the function each for every element of a page, passing the element's data. The
+// data is the key in a branch page, and the key and value in a leaf page.
 func elements(b []byte, each func(element, data []byte) error) error {
 	if len(b) < boltHead {
 		return errors.New("page is too short")
@@ -340,7 +339,7 @@ func elements(b []byte, each func(element, data []byte) error) error {
 	return nil
 }
 
-// leaf calls each for every key of a leaf page.
+// leaf calls the function each for every key in a leaf page.
 func leaf(b []byte, each func(flags uint32, key, value []byte) error) error {
 	return elements(b, func(e, data []byte) error {
 		ksize := order.Uint32(e[8:])
@@ -348,7 +347,7 @@ func leaf(b []byte, each func(flags uint32, key, value []byte) error) error {
 	})
 }
 
-// withoutFlags adapts a function for leaves without buckets.
+// withoutFlags adapts a callback for use with [leaf] on pages that must not contain buckets.
 func withoutFlags(each func(key, value []byte) error) func(uint32, []byte, []byte) error {
 	return func(flags uint32, key, value []byte) error {
 		if flags != 0 {

@@ -20,8 +20,8 @@ func recoverPanic(err *error, path string) func() {
 	}
 }
 
-// panicError is damage that made bbolt panic. bbolt may still hold its locks, so the
-// database is not closed.
+// panicError reports corruption that made bbolt panic. After such a panic the database is not
+// closed, because bbolt may still hold its locks.
 type panicError struct{ cause *store.Error }
 
 func (b *panicError) Error() string { return b.cause.Error() }

@@ -57,8 +57,9 @@ func (l *entrySizes) at(index uint64) int {
 	return int(min(index-l.first, uint64(len(l.each))))
 }
 
-// within selects the newest entries that fit into bytes, but at least MinEntries entries. It
-// returns the index of the first selected entry and the total size of all older entries.
+// within selects the newest entries whose total size does not exceed bytes, but at least MinEntries
+// entries. It returns the index of the first selected entry and the total size of all older
+// entries.
 func (l *entrySizes) within(bytes int64) (from uint64, before int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,15 +93,15 @@ func (s *Store) deleteLocked(min, max uint64) error {
 	return s.forgetMembershipLocked()
 }
 
-// BytesBefore returns how many bytes [Store.Trim] would delete when keeping kept bytes, assuming
-// that a snapshot covers all entries.
+// BytesBefore returns how many bytes [Store.Trim] would delete if it were called with the size
+// limit kept and a snapshot that covers all entries.
 func (s *Store) BytesBefore(kept int64) int64 {
 	_, before := s.sizes.within(kept)
 	return before
 }
 
-// Trim deletes the oldest entries until the log is no larger than bytes. It never deletes entries
-// after the index snapshot, and it keeps at least [MinEntries].
+// Trim deletes the oldest entries until the log's size does not exceed bytes. It never deletes
+// entries after the given snapshot index, and it keeps at least [MinEntries] entries.
 //
 // Raft trims by entry count (TrailingLogs), which does not bound the size: a restore writes
 // entries of 240 KiB. The two kinds of trimming may run concurrently.

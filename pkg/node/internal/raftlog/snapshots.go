@@ -55,9 +55,9 @@ func (s *Store) NewestSnapshot() (SnapshotMark, error) {
 // BeginBehindSnapshot deletes the log if it ends before the newest snapshot. It must be called
 // before each start of Raft.
 //
-// A crash or shutdown between installing a snapshot and deleting the log leaves such a log. Raft
-// would append after the snapshot and leave a gap. The deleted entries are either in the snapshot
-// or were never committed.
+// Such a log is left behind if the node stops after installing a snapshot and before deleting the
+// log. Raft would append new entries after the snapshot, which would leave a gap in the log. The
+// deletion is safe, because the entries are either in the snapshot or were never committed.
 func (s *Store) BeginBehindSnapshot() error {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -90,7 +90,7 @@ func (s *Store) SnapshotRewritten() error {
 	return err
 }
 
-// IsMonotonic tells raft that the log has no gaps.
+// IsMonotonic tells Raft that the log has no gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
 // DeleteRange deletes the entries from min to max, inclusive. It does nothing if Raft is deleting
@@ -165,9 +165,9 @@ func (s *Store) shortenLocked(min, max uint64) error {
 	return nil
 }
 
-// classifyDeletionLocked examines a deletion of the whole log. keep means that the deletion must
-// be skipped, and stale that it invalidates Raft's cached last entry. Both are false for partial
-// deletions.
+// classifyDeletionLocked examines a request to delete the whole log. keep is true if the deletion
+// must be skipped. stale is true if the deletion invalidates Raft's cached last entry. Both are
+// false for partial deletions.
 //
 // Raft deletes the whole log after installing a snapshot, in RecoverCluster (which first writes a
 // snapshot of it), and when a new leader's entries conflict with the very first entry.
@@ -201,7 +201,7 @@ func (s *Store) classifyDeletionLocked(min, max uint64) (keep, stale bool, err e
 	var at raft.Log
 	err = s.GetLog(mark.Index, &at)
 	if errors.Is(err, raft.ErrLogNotFound) || (err == nil && at.Term != mark.Term) {
-		return false, true, nil // a deposed leader's entries, or a gap made by an older store
+		return false, true, nil // the log has a deposed leader's entries, or a gap left by an earlier version
 	}
 	if err != nil {
 		return false, false, err

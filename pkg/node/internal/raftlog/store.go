@@ -173,8 +173,9 @@ func (s *Store) read(index uint64) (entry *raft.Log, sum, before uint32, err err
 // StoreLog appends one entry.
 func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs appends entries, which must continue the log. It returns once they are on the disk:
-// raft then counts this node among those that have them.
+// StoreLogs appends entries, which must directly follow the last entry in the log. It returns only
+// after they are on disk, because Raft then counts this node toward the majority that has stored
+// them.
 func (s *Store) StoreLogs(entries []*raft.Log) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -194,7 +195,7 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 		return s.fail(err)
 	}
 
-	// The checksums go into copies, because Cache shares the entries.
+	// Add the checksums to copies of the entries, because Cache shares the originals.
 	tail := s.tail
 	copies := make([]*raft.Log, len(entries))
 	for i, e := range entries {
@@ -298,7 +299,7 @@ func (s *Store) noteWrite() {
 // called before the log is passed to Raft.
 func (s *Store) OnWrite(f func()) { s.wrote = f }
 
-// Path is the path of the file.
+// Path returns the path of raft.db.
 func (s *Store) Path() string { return s.path }
 
 // PageSize returns the page size of raft.db in bytes.

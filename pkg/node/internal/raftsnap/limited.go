@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limited is a snapshot store that keeps a part of the disk free for the log. A
-// snapshot can be taken again later, but an entry of the log cannot. If a snapshot
-// fails, raft logs that and tries again after its interval.
+// Limited is a snapshot store that keeps part of the disk free for the log. A failed snapshot can
+// be retried, whereas a failed log write stops the node. Raft logs a failed snapshot and tries
+// again after its snapshot interval.
 type Limited struct {
 	raft.SnapshotStore
 	HasRoom func() bool  // reports whether snapshots may use more of the disk

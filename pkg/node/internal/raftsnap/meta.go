@@ -16,8 +16,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// metadata is the content of meta.json. The archive in state.bin has its own checksums,
-// but raft's metadata is only here.
+// metadata is the content of meta.json. It needs its own checksum, because the checksums in
+// state.bin cover only the archive and not Raft's metadata.
 type metadata struct {
 	Meta  raft.SnapshotMeta `json:"meta"`
 	State string            `json:"state_sha256"` // hex SHA-256 of state.bin

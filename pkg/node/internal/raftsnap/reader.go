@@ -11,9 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// stateReader reads a state.bin and checks it at the same time. It returns the last
-// bytes only if the checksum of the whole file is right. So raft never sends a complete
-// damaged snapshot to a follower.
+// stateReader verifies state.bin while reading it. It withholds the last bytes unless the checksum
+// of the whole file matches, so Raft can never finish sending a damaged snapshot to a follower.
 type stateReader struct {
 	file *os.File
 	left int64

@@ -152,8 +152,8 @@ func (k *snapshotSink) Close() error {
 	return nil
 }
 
-// finish syncs everything and checks it, then gives the snapshot its final name, and syncs
-// that too.
+// finish syncs and verifies the snapshot's files, renames the snapshot to its final name, and syncs
+// the rename.
 func (k *snapshotSink) finish() error {
 	if err := k.buffer.Flush(); err != nil {
 		return err

@@ -91,18 +91,18 @@ func (s *Store) Scan() (good []*raft.SnapshotMeta, bad []Damaged, err error) {
 
 	slices.SortFunc(good, func(a, b *raft.SnapshotMeta) int {
 		return cmp.Or(cmp.Compare(b.Index, a.Index), cmp.Compare(b.Term, a.Term),
-			cmp.Compare(len(b.ID), len(a.ID)), cmp.Compare(b.ID, a.ID)) // the later one first if the index is the same
+			cmp.Compare(len(b.ID), len(a.ID)), cmp.Compare(b.ID, a.ID)) // for equal indexes, the snapshot written last comes first
 	})
 	return good, bad, nil
 }
 
-// List returns raft's metadata of each snapshot, the newest first.
+// List returns Raft's metadata of each snapshot, the newest first.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	good, bad, err := s.Scan()
 	if err != nil {
 		return nil, fmt.Errorf("list snapshots: %w", err)
 	}
-	for _, b := range bad { // the next start moves it out of the store
+	for _, b := range bad { // the next start moves damaged snapshots out of the store
 		s.log.Warn("a snapshot cannot be read", "snapshot", b.ID, "error", b.Err)
 	}
 	return good[:min(len(good), maxSnapshots)], nil
@@ -141,7 +141,7 @@ func (s *Store) PutAside(id string, why error) error {
 	return disk.Move(s.disk, filepath.Join(s.path, id), to)
 }
 
-// listAside returns the ids of the snapshots that were put aside, the newest first.
+// listAside returns the IDs of the snapshots that were put aside, the newest first.
 func (s *Store) listAside() (ids []string, err error) {
 	entries, err := os.ReadDir(filepath.Dir(s.path))
 	if err != nil {
@@ -212,10 +212,10 @@ func (s *Store) removeOld() error {
 	return errors.Join(errs...)
 }
 
-// remove deletes a snapshot in two steps, so that after a power failure it is either
-// complete or not there at all. First it renames the snapshot and syncs that, and then
-// it deletes the files. If the file system cannot rename the directory, it creates an
-// empty one with the other name, which marks the snapshot as deleted.
+// remove deletes a snapshot in two steps, so that a power failure cannot leave a partial snapshot.
+// It first renames the directory with deletingSuffix and syncs the rename, and then deletes the
+// files. If the file system cannot rename the directory, it creates an empty directory with the new
+// name instead, which marks the snapshot as deleted.
 func (s *Store) remove(dir int, id string) error {
 	err := s.disk.Rename(dir, id, dir, id+deletingSuffix)
 	if disk.CannotMove(err) {
@@ -275,7 +275,7 @@ func finishDeleting(fs disk.FS, path, id string) error {
 	return disk.Remove(fs, filepath.Join(path, id+deletingSuffix))
 }
 
-// listDeleting returns the ids of the snapshots that are being deleted.
+// listDeleting returns the IDs of the snapshots that are being deleted.
 func listDeleting(path string) (ids []string, err error) {
 	entries, err := os.ReadDir(path)
 	for _, e := range entries {

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Bindings are the valid certificates and tokens that are bound to some tenants.
+// Bindings holds the valid certificates and tokens that are bound to a set of tenants.
 type Bindings struct {
 	certificates []mutation.Certificate // one per renewal chain
 	tokens       []mutation.TokenRecord
@@ -53,10 +53,12 @@ func (b Bindings) Fields() []store.Field {
 	return fields
 }
 
-// MaxRevocations is the number of bindings whose mutations fit into a command next to a restore.
+// MaxRevocations is the maximum number of certificates and tokens that a restore can revoke within
+// its own command.
 const MaxRevocations = 400
 
-// Level returns the level that a restore needs to revoke the bindings, and the reason.
+// Level returns the cluster level that a restore needs in order to revoke these certificates and
+// tokens, and the reason.
 func (b Bindings) Level() (level uint32, because string) {
 	if count := len(b.certificates) + len(b.tokens); count > MaxRevocations {
 		return revocation.Level, fmt.Sprintf("revoking %d certificates and tokens in one restore", count)
@@ -64,14 +66,15 @@ func (b Bindings) Level() (level uint32, because string) {
 	return mutation.FoundingLevel, ""
 }
 
-// Revoke adds mutations that revoke the bindings to the command of a restore. From level 4 on it
-// adds none: the applier revokes them itself, including any that are created in the meantime.
+// Revoke adds mutations to a restore's command that revoke these certificates and tokens. At
+// cluster level 4 and above it adds none, because the applier revokes them itself, including any
+// that are created in the meantime.
 func (b Bindings) Revoke(command *mutation.Command) error {
 	if command.Level >= revocation.Level {
 		return nil
 	}
 
-	if level, because := b.Level(); level > command.Level { // they were created during the restore
+	if level, because := b.Level(); level > command.Level { // more certificates or tokens were created during the restore
 		return store.Errorf(store.CodeRefused, "%s requires cluster level %d; nothing was changed", because, level).WithHint("try again")
 	}
 	changes, err := b.Revocations(command.Actor)
@@ -79,7 +82,8 @@ func (b Bindings) Revoke(command *mutation.Command) error {
 	return err
 }
 
-// Revocations returns mutations that revoke the bindings at any level.
+// Revocations returns mutations that revoke these certificates and tokens. They work at every
+// cluster level.
 func (b Bindings) Revocations(actor string) ([]mutation.Mutation, error) {
 	var changes []mutation.Mutation
 	for _, c := range b.certificates {

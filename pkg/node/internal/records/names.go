@@ -2,7 +2,7 @@ package records
 
 import "github.com/cpctl/cpctl/pkg/store"
 
-// maxName is the limit of X.520 for a common name.
+// maxName is the maximum length of a common name according to X.520.
 const maxName = 64
 
 // CheckNodeName validates the name of a node.

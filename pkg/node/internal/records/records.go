@@ -21,7 +21,7 @@ func Certificate(img *store.Image, serial string) (c mutation.Certificate) {
 	return c
 }
 
-// Nodes returns the record of each node's newest certificate, by the id of the node.
+// Nodes returns the record of each node's newest certificate, by the ID of the node.
 func Nodes(img *store.Image) map[string]mutation.Certificate {
 	nodes := map[string]mutation.Certificate{}
 	for doc := range img.Scan(applier.CertsPrefix) {

@@ -74,9 +74,10 @@ func (o *Outlook) Ask(ctx context.Context, s *Survivor, dial func(ctx context.Co
 // errIdentified aborts a handshake once the peer has presented its certificate.
 var errIdentified = errors.New("peer identified")
 
-// identifyPeer returns the peer's identity if it is a node of this cluster, in this or a later
-// generation. It accepts unverifiable certificates, because the CA may have been replaced since
-// this directory was written. A forged certificate can only prevent a recovery.
+// identifyPeer returns the peer's identity if it is a node of this cluster, even if the cluster has
+// since gone through a disaster recovery. It accepts unverifiable certificates, because the CA may
+// have been replaced since this directory was written. This is safe, because a forged certificate
+// can do no more than prevent a recovery.
 func (s *Survivor) identifyPeer(ctx context.Context, conn net.Conn) (id pki.Identity, ok bool) {
 	config := &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{port.ProtocolRPC}, InsecureSkipVerify: true}
 	verify := func(tls.ConnectionState) error { return errIdentified }
@@ -102,8 +103,9 @@ func (s *Survivor) identifyPeer(ctx context.Context, conn net.Conn) (id pki.Iden
 	return id, ok
 }
 
-// Later returns a running node of a later generation, or nil. Such a node means that the cluster
-// was already recovered without these directories.
+// Later returns a running node whose generation is higher than that of these directories, or nil.
+// The generation increases with each disaster recovery, so such a node means that the cluster was
+// already recovered without them.
 func (o *Outlook) Later() *Answer {
 	for i, a := range o.Answers {
 		if a.Generation > o.Best.Generation {
@@ -113,9 +115,10 @@ func (o *Outlook) Later() *Answer {
 	return nil
 }
 
-// Lives reports whether the running nodes and the startable directories together form a majority
-// of voters. A running node that is not in the configuration is proof enough, because a majority
-// must have admitted it later.
+// Lives reports whether the cluster still has a quorum: the running nodes and the nodes that could
+// be restarted from their directories together form a majority of the voters. It also returns true
+// if a running node is missing from the last known configuration, because a majority must have
+// admitted that node later.
 func (o *Outlook) Lives() bool {
 	able := map[string]bool{}
 	for _, s := range o.All {

@@ -10,7 +10,7 @@ type Loss struct {
 	Of           *Survivor
 	From, To     uint64 // log indexes
 	Acknowledged bool   // these changes were acknowledged
-	Never        bool   // these changes were never committed; if both are false, it is unknown
+	Never        bool   // these changes were never committed; if Acknowledged is also false, their status is unknown
 }
 
 // Choose selects s instead of the best directory and recomputes the losses.
@@ -24,7 +24,7 @@ func (o *Outlook) Choose(s *Survivor) {
 	o.findLosses()
 }
 
-// From returns the directory to continue from.
+// From returns the directory from which the cluster will be recovered.
 func (o *Outlook) From() *Survivor { return cmp.Or(o.Chosen, o.Best) }
 
 // Costs reports whether a recovery would lose acknowledged changes.
@@ -72,8 +72,8 @@ func (o *Outlook) compare(s *Survivor) {
 	from.committed = max(from.committed, min(s.Snapshot, from.LastIndex))
 	o.Unsure = from.unsure(from.committed)
 
-	// 2. Later entries may have been committed. A more up-to-date log has all earlier committed
-	// entries, so if such a log lacks them, they were never committed.
+	// 2. Later entries may have been committed. However, a more up-to-date log contains every
+	// committed entry of this log, so entries that it lacks were never committed.
 	if !isMissing {
 		return
 	}
@@ -90,7 +90,7 @@ func (o *Outlook) compare(s *Survivor) {
 	o.Lost = append(o.Lost, Loss{Of: s, From: first, To: s.LastIndex, Never: never})
 }
 
-// firstMissing returns the first entry of another log that this one does not have.
+// firstMissing returns the first entry in the log of other that is missing from the log of s.
 func (s *Survivor) firstMissing(other *Survivor) (first entry, found bool) {
 	if s == other || other.Image == nil {
 		return first, false
@@ -110,7 +110,7 @@ func (s *Survivor) endsLater(than *Survivor) bool {
 	return cmp.Or(cmp.Compare(s.LastTerm, than.LastTerm), cmp.Compare(s.LastIndex, than.LastIndex)) > 0
 }
 
-// unsure counts the commands after the index committed.
+// unsure counts the commands after the given commit index, which may never have been acknowledged.
 func (s *Survivor) unsure(committed uint64) (count int) {
 	for _, e := range s.raft.entries {
 		if e.command && e.index > committed {

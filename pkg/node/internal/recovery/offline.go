@@ -289,7 +289,7 @@ func (o *Offline) keepRequestKey(found *mutation.Found) error {
 
 // initialState returns the archive's state and the command that creates the cluster.
 func (o *Offline) initialState(id *home.Identity, record *founding.Record) (*initialState, error) {
-	// The cluster starts at the level of the archive, whose documents may need it.
+	// The cluster starts at the cluster level of the archive, whose documents may need it.
 	level := max(o.Archive.Manifest.Level, mutation.FoundingLevel)
 	record.Found.Level = level
 	mutations, err := record.Mutations()
@@ -342,7 +342,7 @@ func (o *Offline) image() *store.Image {
 		Horizon:  begin,
 	}
 	if o.Archive.Manifest.Level > mutation.FoundingLevel {
-		initial.Level = o.Archive.Manifest.Level // a build that cannot read the documents refuses the snapshot
+		initial.Level = o.Archive.Manifest.Level // makes versions that cannot read these documents reject the snapshot
 	}
 	tx.SetCounters(initial)
 	img, _ := tx.Freeze(1, 1)

@@ -11,10 +11,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A recovery must change raft/, tls/ and node.json atomically. It first writes the new raft/ as
-// UnfinishedRaft, and then everything else into File. Writing File is the commit point. Before it,
-// nothing has changed, and the next start removes UnfinishedRaft. After it, the next start of the
-// node or the next run of the command completes the remaining steps.
+// A recovery must change raft/, tls/ and node.json atomically. It first writes the new raft/ under
+// the name [UnfinishedRaft], and then saves all other changes as a plan in [File]. Saving the plan
+// is the commit point. If the recovery is interrupted before that, nothing has changed, and the
+// next start removes UnfinishedRaft. If it is interrupted later, starting the node or rerunning the
+// command completes the remaining steps.
 //
 // raft.RecoverCluster is not used, because it leaves an unusable directory if it is interrupted.
 const (

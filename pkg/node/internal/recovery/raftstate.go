@@ -23,7 +23,7 @@ type raftState struct {
 	snapshot raftlog.SnapshotMark // snapshot from which the replay started
 	entries  []entry              // log entries after the snapshot
 	last     entry                // last log entry, or the snapshot's if no entry follows it
-	term     uint64               // the newest term that raft knows
+	term     uint64               // the latest term that Raft has stored
 
 	shown      publish.Committed // commit marker: the last index exposed to readers
 	shownKnown bool              // false if the commit marker is missing or damaged
@@ -40,8 +40,9 @@ type entry struct {
 
 func (r *raftState) addFault(err error) { r.faults = append(r.faults, err) }
 
-// has reports whether the log holds an entry. Every entry that the snapshot covers was
-// committed, so all logs have the same ones there.
+// has reports whether the log contains the entry with the given index and term. Entries that the
+// snapshot covers always count as present, because they were committed and so are the same in all
+// logs.
 func (r *raftState) has(index, term uint64) bool {
 	if index <= r.snapshot.Index {
 		return true
@@ -237,8 +238,8 @@ func (r *raftState) nextEntry(log *raftlog.Store, first, last uint64) (uint64, e
 		return 0, nil
 	}
 
-	// The log continues the snapshot if it has the snapshot's last entry, and if the next one is not of an earlier
-	// term.
+	// The log continues the snapshot if it contains the snapshot's last entry and the following
+	// entry does not have an earlier term.
 	if r.snapshot.Index >= first {
 		e, err := log.Entry(r.snapshot.Index)
 		if err != nil || e.Term != r.snapshot.Term {

@@ -34,9 +34,10 @@ type Recovered struct {
 	Resumed    bool     // whether an interrupted recovery was completed
 }
 
-// Recover makes this directory's node the only member of the cluster's next generation. All entries
-// in its log become committed. If Recover is interrupted, it can be run again. The directory is
-// unchanged until the commit point (see [File]).
+// Recover makes this directory's node the only member of the cluster and increments the cluster's
+// generation, which counts disaster recoveries. All entries in the node's log become committed. If
+// Recover is interrupted, it can be run again. The directory is unchanged until the commit point
+// (see [File]).
 func (s *Survivor) Recover(now time.Time) (*Recovered, error) {
 	return RecoverOn(disk.Real{}, s, now)
 }
@@ -149,7 +150,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 	}, certificate, nil
 }
 
-// nextState returns the initial Raft state of the next generation: the state at the end of the
+// nextState returns the initial Raft state of the recovered cluster: the state at the end of the
 // log, followed by a command that records the recovery.
 func (s *Survivor) nextState(p *plan, certificate mutation.Certificate, now time.Time) (*initialState, error) {
 	change, err := records.Change(mutation.SysRecover, mutation.Recover{

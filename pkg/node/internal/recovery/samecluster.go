@@ -20,8 +20,9 @@ func checkBegunOnce(all []*Survivor) error {
 	return nil
 }
 
-// checkOneCluster returns an error unless all directories belong to the same generation of the same
-// cluster. It skips directories whose node.json is unreadable.
+// checkOneCluster returns an error unless all directories belong to the same cluster and have been
+// through the same disaster recoveries (the same generation). It skips directories whose node.json
+// is unreadable.
 func checkOneCluster(all []*Survivor) error {
 	var first *Survivor
 	for _, s := range all {

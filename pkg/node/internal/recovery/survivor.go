@@ -24,7 +24,7 @@ type Survivor struct {
 	NodeID     string
 	ClusterID  string
 	Generation uint64
-	Recovery   string // ID of the recovery that created this generation
+	Recovery   string // ID of the last disaster recovery that this node went through
 	Listen     string // the address that the node listened on
 	Address    string // the node's advertised address
 
@@ -41,7 +41,7 @@ type Survivor struct {
 	Nobody string         // problem with the node's credentials that prevents it from starting
 	Drift  *cluster.Drift // set if the state was found to differ from the majority
 	Gone   string         // why the node is no longer a member, if it knows
-	Begun  uint64         // generation of an interrupted recovery in this directory
+	Begun  uint64         // if a recovery was interrupted here, the generation that it was creating
 
 	self      *home.Identity
 	dir       *home.Dir

@@ -5,10 +5,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/staging"
 )
 
-// DropAbandoned aborts a stage that was left open by an upload that has ended. The leader calls it
-// periodically.
+// DropAbandoned clears the staging area if an upload ended without committing or aborting it. The
+// leader calls it periodically.
 func (r *Restorer) DropAbandoned() {
-	// Read the state before checking the turn, so that a newly opened stage is never aborted.
+	// Read the state before checking whether an upload is running, so that a newly opened stage is
+	// never aborted.
 	open := r.Node.Image().OpenStage()
 	if open == nil || !r.Turn.Idle() {
 		return

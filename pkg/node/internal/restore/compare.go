@@ -21,8 +21,8 @@ type difference struct {
 	*goal
 }
 
-// goal is the state that a restore leads to. It is the archive, without the credentials that were
-// revoked since, and optionally with the cluster's current keys.
+// goal is the state that a restore produces. It is the archived state without the credentials that
+// were revoked after the archive was saved, and optionally with the cluster's current signing keys.
 type goal struct {
 	archived *store.Image
 	kept     *keptKeys // nil if the keys of the archive are restored
@@ -124,8 +124,8 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 	return d, nil
 }
 
-// dropsRevocation returns the path of a document that lists a revocation now and not after the
-// restore, or "".
+// dropsRevocation returns the path of a document that currently lists a revoked credential and
+// would no longer list it after the restore, or "" if there is none.
 func (d *difference) dropsRevocation(live *store.Image) string {
 	for _, change := range d.result.Changes {
 		ended, _ := revocation.Ended(live.Get(change.Path), d.target.Get(change.Path), revocation.Change{Time: d.revoked.now, Restore: true})
@@ -177,8 +177,8 @@ func (d *difference) level() (level uint32, because string) {
 	return level, because
 }
 
-// addMissingKeysets counts the keysets that have to be generated. The digest of the state
-// is unknown until then.
+// addMissingKeysets adds the keysets that must be generated to the restore's counts. The digest of
+// the restored state is unknown until they have been generated.
 func (d *difference) addMissingKeysets() {
 	missing := len(d.kept.missing)
 	if missing == 0 {

@@ -13,8 +13,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// keptDeletions is generous in count, because a script deletes tenants one request at a time,
-// and limited in size, because each archive has the whole state.
+// keptDeletions limits the archives that are kept from before tenant deletions. The count is high
+// because a script deletes tenants one request at a time. The total size is limited because each
+// archive holds the whole state.
 var keptDeletions = retention{count: 100, bytes: 512 << 20}
 
 // Deletions keeps an archive for each request that deletes tenants. A nil *Deletions keeps none.
@@ -22,7 +23,7 @@ var keptDeletions = retention{count: 100, bytes: 512 << 20}
 // The archives have the whole state, not just the deleted tenants. Otherwise a restore without
 // -t would remove all other tenants.
 type Deletions struct {
-	Keeper *Keeper // not the one for restores, so that each has its own retention
+	Keeper *Keeper // separate from the Keeper for restores, so that each has its own retention limits
 	Node   func() string
 	Log    *slog.Logger
 
@@ -38,8 +39,8 @@ type keptDeletion struct {
 	label     string
 }
 
-// isOnlyChange reports whether the request has deleted one tenant, and nothing else has changed
-// since. Its archive then has all remaining tenants exactly as they are in img.
+// isOnlyChange reports whether the request deleted exactly one tenant and nothing else has changed
+// since. If so, the request's archive still holds all remaining tenants exactly as they are in img.
 func (k keptDeletion) isOnlyChange(img *store.Image) bool {
 	record := img.Request(k.requestID)
 	deleted := record != nil && record.Op == string(mutation.OpTenantDelete) && record.Refusal == nil && len(record.Names) > 0
@@ -77,7 +78,7 @@ func (d *Deletions) keep(img *store.Image, requestID, label string) (path string
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	sameState := img.Revision() == d.last.before // as for concurrent requests
+	sameState := img.Revision() == d.last.before // happens with concurrent requests
 	if sameState || d.last.isOnlyChange(img) {
 		if path, err := d.Keeper.link(d.last.archived, d.last.label, label); err == nil {
 			d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: d.last.archived, label: label}
@@ -115,7 +116,8 @@ func (d *Deletions) Find(requestID string) *cluster.Saved {
 	return &cluster.Saved{Node: archives[0].Node, Path: archives[0].Path}
 }
 
-// requestTag identifies a request in a file name. Callers choose request ids, so it is a hash.
+// requestTag returns a hash of a request ID for use in a file name. The ID itself is not used,
+// because the caller chooses it.
 func requestTag(requestID string) string {
 	sum := sha256.Sum256([]byte(requestID))
 	return fmt.Sprintf("-%x", sum[:6])

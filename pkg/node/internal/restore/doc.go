@@ -1,12 +1,13 @@
 // Package restore replaces the state of a running cluster with the contents of an archive.
 //
 // Tenants, clients, scopes and keys are replaced atomically, at one revision on all nodes. The
-// documents that differ are uploaded through the log into a stage while other writes continue. Then
-// writes pause briefly, and a single command commits the stage. Start reading at
-// [Restorer.Restore]; upload.go has the staging and the commit.
+// documents that differ are uploaded through the log into a staging area (the stage) while other
+// writes continue. Then writes pause briefly, and a single command commits the staged documents.
+// Start reading at [Restorer.Restore]; upload.go implements the staging and the commit.
 //
-// Keys, secrets and registration tokens that were revoked since the archive was saved stay revoked:
-// revokedFilter edits the archived documents, and keeps doing so for revocations during the upload.
+// Keys, secrets and registration access tokens that were revoked after the archive was saved stay
+// revoked. revokedFilter edits the archived documents accordingly, including for revocations that
+// happen during the upload.
 //
 // raft.Restore is never used: it changes the leader's state first, so a leader that is partitioned
 // at that moment can diverge from its followers.

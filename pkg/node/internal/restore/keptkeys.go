@@ -31,7 +31,7 @@ type keptKeys struct {
 	lost     []string // secrets in settings that this cluster does not have
 }
 
-// keepKeys replaces the keysets in the state of an archive by those of the live state.
+// keepKeys replaces the keysets in an archived state with the cluster's current keysets.
 func (r *Restorer) keepKeys(archive, live *store.Image, actor string) (*keptKeys, error) {
 	k := &keptKeys{restorer: r, actor: actor, target: archive.Begin()}
 

@@ -44,8 +44,8 @@ type Options struct {
 	Log       *slog.Logger
 }
 
-// turnTimeout is how long a restore waits for another to finish. It is long enough for a restore to
-// abort after its caller disconnects.
+// turnTimeout is how long a restore waits for another restore to finish. It is long enough for the
+// other restore to abort if its caller has disconnected.
 const turnTimeout = 2 * time.Second
 
 // Restorer carries out restores, one at a time.
@@ -100,7 +100,8 @@ func (r *Restorer) Restore(ctx context.Context, archive io.Reader, req Request, 
 	return r.restore(ctx, contents, req, by.String())
 }
 
-// restore replaces the state with the contents of an archive. The caller holds the turn.
+// restore replaces the state with the contents of an archive. The caller must hold the
+// [staging.Turn].
 func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req Request, actor string) (*cluster.Restored, error) {
 	// 1. Find out what would change.
 	live := r.Node.Image()
@@ -130,8 +131,9 @@ func (r *Restorer) restore(ctx context.Context, contents *snapshot.Contents, req
 		result.SideEffects = cluster.SideEffects{RevocationsChecked: true}
 		return result, nil
 	}
-	// Another attempt cannot complete during this upload without destroying the stage. It is
-	// therefore safe for the upload to outlast the retention of request records.
+	// Another attempt at this request cannot complete during this upload without destroying the
+	// staged documents, which would make this attempt fail. The upload may therefore safely take
+	// longer than request records are kept.
 	command.Asked = 0
 
 	// 3. Fail early if the commit would be rejected.
@@ -218,9 +220,9 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 	return command, nil
 }
 
-// reachLevel raises the cluster to the level that the documents of an archive need. If the restore
-// drops a document that lists a revocation, or lowers a jwks_max_age, it also tries to reach the
-// level that records that. A dry run only finds out whether that is possible.
+// reachLevel raises the cluster to the feature level that the archived documents need. If the
+// restore would drop a revocation or lower a jwks_max_age, it also tries to reach the level at
+// which the cluster can record those facts separately. A dry run only checks that this is possible.
 func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *difference, dryRun bool) error {
 	current := complete.Level(live)
 	level, because := d.bindings(live, r.Node.Now()).Level()
@@ -253,7 +255,8 @@ func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *differe
 // now returns the time used to decide whether secrets have expired.
 func (r *Restorer) now() store.Time { return complete.Real(r.Node.Now(), store.TimeOf(r.Clock())) }
 
-// checkExpected compares the revision that the caller expects with that of the state.
+// checkExpected returns an error if the caller expects a revision other than the state's current
+// one.
 func checkExpected(live *store.Image, req Request) error {
 	if req.Expect == nil {
 		return nil

@@ -41,7 +41,7 @@ func newRevokedFilter(wanted, live *store.Image, now store.Time, exact bool) (*r
 	return f, nil
 }
 
-// refresh examines the documents again that others changed during the restore.
+// refresh reexamines the documents that other writers changed during the restore.
 func (f *revokedFilter) refresh(changed []string, wanted, live *store.Image) error {
 	// A key that is revoked in one tenant is revoked in all.
 	if slices.ContainsFunc(changed, func(path string) bool { return strings.HasPrefix(path, "keys/") }) {
@@ -142,8 +142,8 @@ func (f *revokedFilter) apply(wanted *store.Image) (*store.Image, error) {
 	return img, nil
 }
 
-// report returns the revoked credentials of the archive, sorted by document. They are in
-// reinstated for an exact restore, and in stillRevoked otherwise.
+// report returns the archived credentials that have since been revoked, sorted by document. It
+// returns them as reinstated if the filter is disabled (f.exact), and as stillRevoked otherwise.
 func (f *revokedFilter) report() (stillRevoked, reinstated []store.Field) {
 	for _, path := range slices.Sorted(maps.Keys(f.edits)) {
 		for _, w := range f.edits[path].withheld {

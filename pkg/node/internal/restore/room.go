@@ -12,7 +12,8 @@ type room struct {
 	files   int64 // growth of data/ on disk
 }
 
-// count accounts for one changed document. A nil argument means that it is created or deleted.
+// count adds the space needed for one changed document. was is nil for a created document, and is
+// is nil for a deleted one.
 func (r *room) count(was, is *store.Doc) {
 	if is != nil {
 		r.staged += int64(len(is.Bytes))

@@ -39,7 +39,7 @@ type Keeper struct {
 	Dir     string
 	FS      disk.FS
 	Write   func(io.Writer, *store.Image) error // encodes an archive
-	HasRoom func() bool                         // whether the disk has room for more than the log
+	HasRoom func() bool                         // reports whether the disk has free space beyond the log's reserve
 
 	saving sync.Mutex // held while an archive is written and old ones are removed
 }
@@ -50,8 +50,8 @@ type retention struct {
 	bytes int64 // of all archives together; 0 means no limit
 }
 
-// Save writes an archive of the state before a restore and returns its path. The three newest
-// ones stay. After an error the restore must not begin.
+// Save writes an archive of the state before a restore and returns its path. It keeps only the
+// three newest archives. If Save fails, the restore must not begin.
 func (k *Keeper) Save(img *store.Image) (path string, err error) {
 	path, err = k.save(img, "", retention{count: keptRestores})
 	if err != nil {
@@ -202,8 +202,9 @@ func (k *Keeper) files() ([]keptFile, error) {
 	return files, nil
 }
 
-// prune removes the archives beyond the retention, and those that earlier attempts at the same
-// request wrote under the same label. It never removes the archive named newest.
+// prune removes the archives that exceed the retention limits, and those that earlier attempts at
+// the same request wrote with the same label. It never removes the archive whose file name is
+// passed as newest.
 func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 	files, err := k.files()
 	if err != nil {

@@ -41,7 +41,7 @@ type upload struct {
 	whole int64         // total bytes of documents to stage
 	held  time.Duration // how long writers were blocked
 
-	revokedAccess records.Bindings // as of the commit
+	revokedAccess records.Bindings // certificates and tokens that the commit revokes
 }
 
 // run stages the documents that differ from the live state while other writes continue. It then
@@ -144,7 +144,7 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 
 // commit proposes the commit of the stage, which succeeds only if the state still equals live.
 func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
-	level := complete.Level(live) // a revocation may have raised it during the upload
+	level := complete.Level(live) // a revocation may have raised the cluster level during the upload
 	change, err := records.Change(mutation.SysStageCommit, mutation.StageCommit{
 		Stage:     u.stage.ID,
 		Base:      live.Revision(),
@@ -170,7 +170,7 @@ func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome
 	}), nil
 }
 
-// stageAll puts every document into the stage that differs from the live state.
+// stageAll stages every document that differs from the live state.
 func (u *upload) stageAll(ctx context.Context, live *store.Image) error {
 	for change := range snapshot.Diff(live, u.target) {
 		if err := u.put(ctx, change.Path); err != nil {
@@ -180,8 +180,9 @@ func (u *upload) stageAll(ctx context.Context, live *store.Image) error {
 	return u.stage.Flush(ctx)
 }
 
-// stageChanges updates the stage, which is complete for the state was, for the changes that others
-// made between was and live. It returns how many documents they changed.
+// stageChanges brings the staged documents up to date with concurrent writes. They were computed
+// against the earlier state was, and live is the current state. It returns the number of documents
+// that changed in between.
 func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (changes int, err error) {
 	// 1. Stage what now differs from the target.
 	var changed []string
@@ -204,7 +205,8 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 		return 0, nil
 	}
 
-	// 2. The target itself changes with the keys that it keeps and with new revocations.
+	// 2. Update the target state, which changes when a kept keyset changes or a credential is
+	// revoked.
 	before := u.target
 	if err := u.revoked.refresh(changed, u.unfiltered(), live); err != nil {
 		return 0, err
@@ -231,7 +233,7 @@ func same(a, b *store.Doc) bool {
 	return a == b || bytes.Equal(a.Bytes, b.Bytes)
 }
 
-// put puts a document of the target into the stage.
+// put stages the target state's version of the document at path.
 func (u *upload) put(ctx context.Context, path string) error {
 	doc := mutation.StageDoc{Path: path}
 	if wanted := u.target.Get(path); wanted != nil {

@@ -17,18 +17,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// putsInFlight lets the next put be prepared while the previous one commits. It is below the limit
-// on in-flight entries, which leaves room for other writers.
+// putsInFlight is the maximum number of pending upload commands (puts). Allowing two lets the next
+// put be prepared while the previous one commits, and still leaves in-flight log entries for other
+// writers.
 const putsInFlight = 2
 
-// packedSize is the uncompressed size limit of a packed put. Other writers wait while a put is
-// applied.
+// packedSize limits the uncompressed size of the documents in one compressed upload command. Other
+// writers wait while the command is applied.
 const packedSize = 512 << 10
 
 // abortTimeout bounds the command that drops a stage.
 const abortTimeout = 10 * time.Second
 
-// Stage is the open stage. One goroutine puts documents into it.
+// Stage is an open staging area, into which documents are uploaded before they are committed. Only
+// one goroutine may add documents to it.
 type Stage struct {
 	ID string
 
@@ -37,7 +39,7 @@ type Stage struct {
 
 	node  core.Node
 	actor string
-	packs bool // every node can read packed documents
+	packs bool // every node can read compressed documents
 
 	// The batch for the next put.
 	docs []mutation.StageDoc
@@ -98,7 +100,8 @@ func (s *Stage) Abort() {
 	Abort(s.node, s.actor, s.ID)
 }
 
-// Abort drops a stage by its id. The first entry of the next leader would do the same.
+// Abort discards the staged documents of the stage with the given ID. If it fails, the next
+// leader's first entry discards them.
 func Abort(node core.Node, actor, id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), abortTimeout)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Caller is the holder of the turn.
+// Caller identifies the request that is using the staging area.
 type Caller struct {
 	What    string // the operation: "restore" or "apply"
 	Request string // request ID
@@ -17,16 +17,17 @@ type Caller struct {
 	Since   store.Time
 }
 
-// Turn lets one caller at a time use the stage.
+// Turn is a lock that lets one request at a time use the staging area.
 type Turn struct {
 	mu   sync.Mutex // guards the fields below
 	by   Caller
 	done chan struct{} // closed when the turn ends; nil if the turn is free
 }
 
-// Take waits for the turn and returns a function that releases it. A retry with the holder's request
-// ID waits until the holder finishes, and can then find its result. Any other request waits at most
-// patience, in case the holder is aborting, and then fails with CodeConflict.
+// Take acquires the lock and returns a function that releases it. A retry with the same request ID
+// as the holder waits until the holder finishes, so that it can find the holder's result. Any other
+// request waits only for the duration patience, in case the holder is aborting, and then fails with
+// CodeConflict.
 func (t *Turn) Take(ctx context.Context, by Caller, patience time.Duration) (end func(), err error) {
 	timer := time.NewTimer(patience)
 	defer timer.Stop()

@@ -49,8 +49,9 @@ func (c *callSizes) limit(id raft.ServerID, request *raft.AppendEntriesRequest) 
 	}
 }
 
-// adjust updates the follower's size limit from the duration of a request. Connection errors say
-// nothing about the link and are ignored. A follower that is low on disk space may accept less.
+// adjust updates the follower's size limit based on how long a request took. Connection errors are
+// ignored, because they say nothing about the speed of the link. If the follower is low on disk
+// space, the limit is lowered, because a smaller request may still fit.
 func (c *callSizes) adjust(id raft.ServerID, request *raft.AppendEntriesRequest, took time.Duration, err error) {
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && !isNoRoom(err) {
 		return

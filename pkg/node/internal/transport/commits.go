@@ -26,7 +26,7 @@ type commitNotices struct {
 // follower is the notification state of one follower.
 type follower struct {
 	address raft.ServerAddress
-	notice  raft.AppendEntriesRequest // latest notice that the follower has or is being sent
+	notice  raft.AppendEntriesRequest // latest commit notice that was sent, or is being sent, to the follower
 	sending bool
 }
 
@@ -71,7 +71,7 @@ func (c *commitNotices) next(id raft.ServerID, r leader) (notice raft.AppendEntr
 
 	confirmed := f.notice.PrevLogEntry
 	committed := min(r.CommitIndex(), confirmed)
-	if committed <= f.notice.LeaderCommitIndex || r.LastIndex() > confirmed { // raft is about to send more
+	if committed <= f.notice.LeaderCommitIndex || r.LastIndex() > confirmed { // Raft is about to send more
 		return notice, "", false
 	}
 

@@ -20,12 +20,12 @@ func IsHeartbeat(a *raft.AppendEntriesRequest) bool {
 	return a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && len(a.Entries) == 0 && a.LeaderCommitIndex == 0
 }
 
-// SetHeartbeatHandler is called by raft with its own handler, which is not used.
+// SetHeartbeatHandler is called by Raft with its own handler, which is not used.
 func (t *Transport) SetHeartbeatHandler(raftHandler func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(t.handleHeartbeat)
 }
 
-// Consumer returns the calls for raft's main loop.
+// Consumer returns the channel from which Raft's main loop receives RPCs.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.mainLoop }
 
 // forwardCalls forwards all RPCs except heartbeats to the main loop until the transport closes.

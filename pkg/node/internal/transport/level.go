@@ -67,7 +67,7 @@ var routineLines = map[string]bool{
 	"snapshot network transfer progress":   true,
 }
 
-// levelOf returns the level for a line of raft: debug for routine lines.
+// levelOf returns the log level for a Raft log message. Routine messages are demoted to debug.
 func levelOf(level hclog.Level, msg string, args []any) hclog.Level {
 	if level > hclog.Debug && (routineLines[msg] || isRoutineError(msg, args)) {
 		return hclog.Debug

@@ -23,8 +23,8 @@ const (
 // NotAppended is the message that Raft logs when an AppendEntries request fails.
 const NotAppended = "failed to appendEntries to"
 
-// unreachedLines are the messages that raft logs for every failed attempt to reach a
-// peer, with the key of the value that names the peer.
+// unreachedLines lists the messages that Raft logs for every failed attempt to reach a peer. It
+// maps each message to the key of the log attribute that identifies the peer.
 var unreachedLines = map[string]string{
 	"failed to make requestVote RPC":          "target",
 	"failed to heartbeat to":                  "peer",
@@ -88,7 +88,7 @@ func (q *rateLimiter) allow(msg string, args []any) (left int, ok bool) {
 }
 
 // peerIn returns the address of the peer in the arguments of a line. The address
-// includes the node's id.
+// includes the node's ID.
 func peerIn(args []any, key string) string {
 	for ; len(args) > 1; args = args[2:] {
 		if args[0] != key {

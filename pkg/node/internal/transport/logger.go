@@ -10,9 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// NewLogger returns a logger for raft that writes to log, with the name of raft's logger as
-// "component". The handler of log decides which levels are logged. The trace level of
-// hclog is 4 below the debug level of slog.
+// NewLogger returns a logger for Raft that writes to log. The Raft logger's name becomes the
+// "component" attribute, and log's handler decides which levels are logged. The hclog trace level
+// maps to slog.LevelDebug-4.
 func NewLogger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Name: "raft", Level: hclog.Off, Output: io.Discard})
 	quiet := newRateLimiter()
@@ -50,10 +50,10 @@ func (s slogSink) Accept(name string, level hclog.Level, msg string, args ...any
 	if left > 0 {
 		r.AddAttrs(slog.Int("left_out", left))
 	}
-	_ = s.h.Handle(ctx, r) // an error of the log cannot be logged
+	_ = s.h.Handle(ctx, r) // a failure to log cannot itself be logged
 }
 
-// slogLevel converts a level.
+// slogLevel converts an hclog level to a slog level.
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
 	case hclog.Trace:
@@ -69,8 +69,8 @@ func slogLevel(l hclog.Level) slog.Level {
 	return slog.LevelInfo
 }
 
-// logValue returns values that slog prints well unchanged, and converts the others to
-// text as hclog would.
+// logValue returns v unchanged if slog formats it well, and otherwise converts it to text as hclog
+// would.
 func logValue(v any) any {
 	switch v := v.(type) {
 	case nil, string, bool, int, int8, int16, int32, int64, uint, uint8, uint16, uint32, uint64, float32, float64,

@@ -60,8 +60,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, arg
 	return t.NetworkTransport.InstallSnapshot(id, at, args, resp, data)
 }
 
-// untilAnswered retries call until it succeeds. It returns the last error once wanted reports
-// false or a leadership transfer begins, because the transfer waits for the calling goroutine.
+// untilAnswered retries call until it succeeds. It gives up and returns the last error if wanted
+// returns false. It also gives up when a leadership transfer begins, because the transfer waits for
+// the calling goroutine.
 func (t *Transport) untilAnswered(at raft.ServerAddress, call func() error, wanted func() bool) error {
 	transfers := t.transfers.Load()
 	for pause := firstRedial; ; pause = min(2*pause, maxRedial) {
@@ -97,7 +98,7 @@ func (t *Transport) replicates(id raft.ServerID, at raft.ServerAddress, term uin
 	return slices.ContainsFunc(members.Configuration().Servers, func(s raft.Server) bool { return s.ID == id && s.Address == at })
 }
 
-// continues reports whether the log continues a snapshot that ends at an index.
+// continues reports whether the log still has the entries that follow a snapshot ending at index.
 func (t *Transport) continues(index uint64) bool {
 	first, err := t.config.FirstIndex()
 	return err == nil && first <= index+1

@@ -50,7 +50,7 @@ func (t *Transport) noteSuccessor(r *raft.Raft, heartbeat *raft.AppendEntriesReq
 	}
 }
 
-// Successor returns the newest leader if raft does not know its term yet.
+// Successor returns the newest leader if Raft does not know its term yet.
 func (t *Transport) Successor() (address raft.ServerAddress, id raft.ServerID, ok bool) {
 	next, r := t.successor.Load(), t.serves.Load()
 	if next == nil || r == nil || r.CurrentTerm() >= next.term {

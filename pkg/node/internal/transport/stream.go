@@ -26,7 +26,7 @@ type streamLayer struct {
 	net.Listener
 	config  Config
 	alive   context.Context // cancels dials in progress
-	inbound limit.Conns     // by node id
+	inbound limit.Conns     // by node ID
 }
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
@@ -40,9 +40,10 @@ func newStreamLayer(alive context.Context, config Config) *streamLayer {
 // leader's address.
 func (s *streamLayer) Addr() net.Addr { return raftAddr(s.config.Address) }
 
-// Accept returns the next connection from a node. It accepts any unrevoked node certificate of
-// this cluster and generation, so that an outdated configuration cannot lock out a new leader. The
-// port rejects all other roles.
+// Accept returns the next connection from a node. It accepts any node with an unrevoked certificate
+// for this cluster and generation (the count of disaster recoveries), even if the node is not in
+// the Raft configuration. An outdated configuration therefore cannot lock out a new leader.
+// Certificates with other roles are rejected by package port.
 func (s *streamLayer) Accept() (net.Conn, error) {
 	for {
 		conn, err := s.Listener.Accept()

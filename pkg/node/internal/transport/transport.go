@@ -150,7 +150,7 @@ func (t *Transport) BeginTransfer() { t.transfers.Add(1) }
 // election timeout.
 func (t *Transport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	answered := make(chan error, 1)
-	go func() { // the response is not read, and may come later
+	go func() { // if the response arrives after the timeout, it is ignored
 		answered <- t.NetworkTransport.TimeoutNow(id, at, args, new(raft.TimeoutNowResponse))
 	}()
 

@@ -22,7 +22,8 @@ const maxAgeMargin = store.Duration(30 * time.Second)
 // tenantFile is the suffix of the path of a tenant's document.
 const tenantFile = "/tenant.json"
 
-// errMaxAgeUnrecorded holds back a command until the max-age that it lowers is recorded.
+// errMaxAgeUnrecorded delays a command that lowers a jwks_max_age until the current value has been
+// recorded.
 var errMaxAgeUnrecorded = errors.New("the current jwks_max_age must be recorded before it can be lowered")
 
 // ProposeRecordingMaxAge proposes a command with proposer. If the command lowers the jwks_max_age of
@@ -59,7 +60,7 @@ func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.P
 	}
 }
 
-// recordMaxAges adds entries to the record and drops the expired ones.
+// recordMaxAges adds entries to the [complete.CachedKeySets] setting and drops the expired ones.
 func (w *Writer) recordMaxAges(ctx context.Context, added complete.CachedKeySets) error {
 	if err := w.settingsLock.Lock(ctx, settingsBusy); err != nil {
 		return err
@@ -79,7 +80,8 @@ func (w *Writer) recordMaxAges(ctx context.Context, added complete.CachedKeySets
 
 // unrecordedMaxAges returns the entries that must be recorded before command is proposed.
 func unrecordedMaxAges(img *store.Image, command *mutation.Command) complete.CachedKeySets {
-	// The request has tried to raise the level. If that failed, no rotation can wait either.
+	// The request has already tried to raise the cluster level. If the level is still too low,
+	// there is nothing to record, because rotations cannot be delayed at that level either.
 	if complete.Level(img) < complete.SettingsLevel {
 		return nil
 	}

@@ -12,14 +12,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reachLevel raises the cluster to the level that a completed request needs or benefits from. A
-// dry run only checks that it could. again reports that the request must be completed again,
-// either for the new level or without the defaults that needed it.
+// reachLevel raises the cluster to the feature level that a request needs or benefits from. A dry
+// run only checks that this is possible. again is true if the request's command must be rebuilt,
+// either for the new level or without the default values that needed it.
 func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingRequest, completed *complete.Completion, img *store.Image) (again bool, err error) {
 	dryRun := pending.Request.DryRun
 
-	// 1. The revocation record is optional. A self-registered client cannot ask for it, because
-	// raising the level is the operators' decision.
+	// 1. Try to reach the cluster level at which revocations are recorded, which is optional. A
+	// request from a self-registered client never triggers this, because raising the cluster level
+	// is up to the operators.
 	if !pending.Unrecorded && pending.Request.Registration == nil {
 		if object := completed.NeedsRecord(img); object != "" {
 			var effects cluster.SideEffects
@@ -31,7 +32,8 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 		}
 	}
 
-	// 2. The level of the documents is required, unless only their defaults need it.
+	// 2. Reach the cluster level that the documents need. This is required, unless only their
+	// default values need that level.
 	level := completed.Command.Level
 	if level <= complete.Level(img) {
 		return false, nil
@@ -48,7 +50,7 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 	return true, nil
 }
 
-// noteLevel adds the request's effect on the cluster's level to the response's note.
+// noteLevel adds the request's effect on the cluster level to the response's note.
 func noteLevel(answer *mutation.Answer, pending *complete.PendingRequest) {
 	effects := cluster.SideEffects{RaisedLevel: pending.RaisedLevel, RevocationUnrecorded: pending.Unrecorded}
 	notes := effects.LevelNotes(answer.DryRun)

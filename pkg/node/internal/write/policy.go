@@ -17,8 +17,9 @@ const (
 	// keyImportSetting is the name of the cluster setting that stores [cluster.Policy.KeyImport].
 	keyImportSetting = "key_import"
 
-	// policyLevel is the level that a restriction needs. Earlier versions would replicate the
-	// setting but not enforce it as leaders, and this level keeps them out of the cluster.
+	// policyLevel is the cluster level required for a restrictive policy. Versions before 0.4.0
+	// would replicate the setting but not enforce it as leaders, and this level keeps them out of
+	// the cluster.
 	policyLevel = 4
 
 	settingsBusy = "another change of the cluster's settings is in progress"
@@ -40,8 +41,8 @@ func checkPolicy(img *store.Image, req *mutation.Request, by access.Actor) error
 		WithHint("ask an admin to import the key, or generate one: cpctl key rotate -t %s", req.Tenant)
 }
 
-// Policy returns the cluster's policy, after changing it if the request has a new one. Only the
-// leader does this.
+// Policy returns the cluster's policy. If the request contains a new policy, it is stored first.
+// Policy runs only on the leader.
 func (w *Writer) Policy(ctx context.Context, req cluster.PolicyRequest, by access.Actor) (*cluster.PolicyAnswer, error) {
 	if err := w.checkPolicyRequest(ctx, req, by); err != nil {
 		return nil, err

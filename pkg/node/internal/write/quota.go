@@ -38,8 +38,9 @@ func newCallerQuota() *callerQuota {
 	return &callerQuota{buckets: limit.Buckets{Rate: rate, Most: maxBuckets}}
 }
 
-// take charges the cost of a write. Over the limit, it returns an "unavailable" error, which clients
-// retry automatically. A cost may exceed the remaining quota, which delays the next write longer.
+// take charges the cost of a write to the actor's quota. If the quota is used up, it returns an
+// "unavailable" error, which clients retry automatically. A write that costs more than the
+// remaining quota is still accepted, and the next write has to wait longer.
 func (a *callerQuota) take(by access.Actor, cost int, now time.Time) error {
 	if by.Source == access.Unix {
 		return nil

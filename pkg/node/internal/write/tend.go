@@ -22,12 +22,12 @@ const (
 	scanInterval = time.Second
 	scanShare    = 50
 
-	// tendPause is the ratio of idle time to work. It limits key generation to a third of a CPU
-	// when thousands of tenants are due.
+	// tendPause is the ratio of idle time to time spent generating keys. It limits key generation
+	// to a third of a CPU when thousands of keysets need changes at once.
 	tendPause = 2
 
-	tendTimeout = 10 * time.Second // for one keyset
-	tendBackoff = time.Minute      // after a failure, for that keyset
+	tendTimeout = 10 * time.Second // timeout for updating one keyset
+	tendBackoff = time.Minute      // delay before retrying a keyset after a failure
 )
 
 // KeyKeeper makes automatic keyset changes during one leadership term.

@@ -17,15 +17,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxCompletions limits the retries after concurrent changes to a document. Each command carries
-// the revision that it is based on. If the applier finds a different revision, the command is
-// rebuilt from the newer state, unless the caller specified the revision, which is a conflict.
+// maxCompletions limits how many times a command is rebuilt after concurrent changes to its
+// document. Each command carries the revision that it is based on. If the applier finds a different
+// revision, the command is rebuilt from the newer state. If the caller specified the revision
+// explicitly, the request fails with a conflict instead.
 const maxCompletions = 32
 
 // errNothingLeft means that a rebuilt command has nothing to change.
 var errNothingLeft = store.Errorf(store.CodeInternal, "the request no longer changes anything")
 
-// errHigherLevel means that a rebuilt command needs a higher level than the cluster has.
+// errHigherLevel means that a rebuilt command needs a higher feature level than the cluster has.
 var errHigherLevel = store.Errorf(store.CodeInternal, "the change requires a feature that the current cluster level does not support")
 
 // Options configure a [Writer].
@@ -111,7 +112,7 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 		return answer, false, err
 	}
 
-	// 3. Raise the cluster's level if necessary, and then start over.
+	// 3. Raise the cluster level if necessary, and then start over.
 	again, err := w.reachLevel(ctx, pending, completed, img)
 	if err != nil {
 		answer, err = w.recordAnswer(ctx, pending, nil, err)
@@ -196,7 +197,7 @@ func wouldRefuse(img *store.Image, command *mutation.Command) bool {
 
 // newRequest authorizes a request and runs the checks that precede building its command.
 func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.PendingRequest, error) {
-	boundUID := w.Node.Image().TenantUID(by.Tenant) // before the authorization, which then covers this tenant
+	boundUID := w.Node.Image().TenantUID(by.Tenant) // read before authorizing, so that the authorization applies to this UID
 	action, tenant := access.OfRequest(req)
 	denied := w.Node.Authorize(by, action, tenant)
 	if denied != nil && !w.mayBeUnchanged(req, by) {
@@ -223,8 +224,8 @@ func (w *Writer) mayBeUnchanged(req *mutation.Request, by access.Actor) bool {
 	return req.Op == mutation.OpTenantCreate && req.IfNotExists && w.Node.Authorize(by, access.Write, req.Name) == nil
 }
 
-// ProposeChange proposes a command that may change tenants/ or keys/. A restore
-// that is about to commit holds these back.
+// ProposeChange proposes a command that may change tenants/ or keys/. It waits while a restore
+// commits.
 func (w *Writer) ProposeChange(ctx context.Context, build func(store.Time) (*mutation.Command, error)) propose.Outcome {
 	if err := w.Gate.Enter(ctx); err != nil {
 		return propose.Outcome{Err: err}

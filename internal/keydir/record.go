@@ -56,7 +56,8 @@ func (d *Dir) assignUnmarked(record keyRecord, wanted map[string]Key, keys map[s
 	}
 
 	hasOwnKey := func(name string) bool { return d.hasKeyOf(name, keys) }
-	// If the active key is older than the file, an export from this cluster would have written it.
+	// A file that is newer than the active key would contain that key if it had been exported from
+	// this cluster.
 	newerThanActiveKey := func(name string) bool {
 		active, found := wanted[name]
 		st, err := os.Lstat(d.file(name))
@@ -133,7 +134,7 @@ func (d *Dir) setAside(name string) error {
 		err = os.Rename(d.file(name), aside)
 	}
 	if err != nil {
-		return store.Errorf(store.CodeExists, "cannot rename a file from another cluster: %s", unusable(d.file(name), err)).
+		return store.Errorf(store.CodeExists, "cannot rename a key file that was exported from another cluster: %s", unusable(d.file(name), err)).
 			WithHint("remove the file, or use another %s", d.Flag)
 	}
 

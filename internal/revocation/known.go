@@ -39,7 +39,8 @@ func In(img *store.Image, now store.Time) *Known {
 }
 
 // keepInDocuments reports whether a restored document must inherit the revocations listed in the
-// current document. Below [Level] there is no revocation record to hold them.
+// document that it replaces. That is necessary while the cluster level is below [Level], because
+// there is no separate revocation record yet.
 func (k *Known) keepInDocuments() bool { return k.img.Counters().Level < Level }
 
 // key returns the revocation of a key that applies to a tenant, or nil.
@@ -62,7 +63,7 @@ func (k *Known) CheckKey(tenant string, key *store.Key) error {
 	}
 	// The revocation may be another tenant's, so the message names neither the tenant nor the actor.
 	return store.Errorf(store.CodeRefused, "key %s was revoked at %s, and a revoked key cannot be imported again", key.KID, e.At).
-		WithHint("generate a new one: cpctl key rotate -t %s", tenant)
+		WithHint("generate a new key: cpctl key rotate -t %s", tenant)
 }
 
 // client returns the current client with the given ID, or a zero client if there is none, and all
@@ -83,10 +84,10 @@ func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
 	return current, entries, nil
 }
 
-// maxRehashed is the number of a client's newest revocations that are compared by hash even when
-// their marks (keyed digests) differ. The mark of a secret restored from another cluster was
-// computed with a different key, so only the hash identifies that secret. The number is limited
-// because each hash can take 50 ms.
+// maxRehashed limits how many of a client's newest revoked secrets are compared with a proposed
+// secret by their slow hash, which can take 50 ms each. Comparing the fast keyed digest (the mark)
+// is not always enough: for a secret restored from another cluster, that digest was computed with a
+// different key.
 const maxRehashed = 10
 
 // CheckSecret returns an error if a secret proposed for a client was revoked or has expired.

@@ -53,9 +53,10 @@ func (ch *change) rotateKey(m *mutation.Mutation) error {
 	return ch.Keys(m.Tenant).Upsert(d)
 }
 
-// checkTransition validates each key's change of state. A key moves from next to active to
-// retiring and is then removed; it can be revoked at any point. A key must never return to an
-// earlier state, or be removed while tokens that it signed may still need to be verified.
+// checkTransition validates each signing key's change of state. A key goes through the states
+// "next", "active" and "retiring" and is then removed; it can be revoked at any point. A key must
+// never return to an earlier state, or be removed while tokens that it signed may still need to be
+// verified.
 func (ch *change) checkTransition(before, after *store.Keyset) error {
 	remaining := map[string]*store.Key{}
 	for _, k := range after.All() {
@@ -69,11 +70,11 @@ func (ch *change) checkTransition(before, after *store.Keyset) error {
 		case !kept && was.State == store.KeyNext: // the key has never signed a token
 		case !kept && was.State == store.KeyRetiring && was.VerifyUntil <= ch.Time:
 		case !kept:
-			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q is %s and cannot be removed: tokens signed with it may still be in use", was.KID, after.Tenant, was.State)
 		case was.State == store.KeyRetiring && is.State == store.KeyRetiring && is.VerifyUntil < was.VerifyUntil:
-			return store.Errorf(store.CodeRefused, "key %s of %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q must stay published until %s: tokens signed with it may still be in use", was.KID, after.Tenant, was.VerifyUntil)
 		case stateRank(is.State) < stateRank(was.State):
-			return store.Errorf(store.CodeRefused, "key %s of %q is %s and cannot become %s again", was.KID, after.Tenant, was.State, is.State)
+			return store.Errorf(store.CodeRefused, "key %s of tenant %q is in state %s and cannot return to state %s", was.KID, after.Tenant, was.State, is.State)
 		}
 	}
 

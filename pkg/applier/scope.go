@@ -150,7 +150,7 @@ func scopeInUse(m *mutation.Mutation, users []string) error {
 		return err
 	}
 	return store.Errorf(store.CodeRefused, "scope %q is used by %s", m.Name, joinNames(names)).
-		WithHint("to remove the scope from them and delete it in one step: cpctl scope delete %s -t %s --mode detach", m.Name, m.Tenant)
+		WithHint("to remove the scope from the objects that use it and delete it in one step: cpctl scope delete %s -t %s --mode detach", m.Name, m.Tenant)
 }
 
 // namesOf converts document paths to names for messages, such as "client web".
@@ -214,8 +214,9 @@ func (ch *change) setUpdated(m *store.Meta) {
 	m.UpdatedBy = ch.Actor
 }
 
-// timeOfUpdate returns the update time for a document. At level 3 and above it is never earlier
-// than the creation time, which can be in the future after the cluster time has been set back.
+// timeOfUpdate returns the update time for a document. At cluster level 3 and above it is never
+// earlier than the creation time, which can be in the future after the cluster time has been set
+// back.
 func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
 	if ch.Level < 3 {
 		return ch.Time

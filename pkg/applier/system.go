@@ -109,8 +109,8 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds
 }
 
-// beginEpoch applies sys.epoch, a new leader's first entry. It drops any stage that a previous
-// leader left open, because no node can finish it.
+// beginEpoch applies sys.epoch, a new leader's first entry. It drops any documents that a previous
+// leader staged for a restore or apply, because no node can commit them.
 func (ch *change) beginEpoch(e mutation.Epoch) error {
 	if ch.OpenStage() != nil {
 		ch.DropStage()
@@ -148,9 +148,9 @@ func (ch *change) raiseLevel(r mutation.Raise) error {
 	return nil
 }
 
-// setTime applies sys.time, which sets the cluster time back. It requires that the command has no
-// other mutation and no request ID, and that no stage is open. Each of these would carry a
-// timestamp from before the correction and move the time forward again.
+// setTime applies sys.time, which sets the cluster time back. The command must have no other
+// mutation and no request ID, and no documents may be staged. Any of these would carry a timestamp
+// from before the correction and move the time forward again.
 func (ch *change) setTime(t mutation.TimeSet) error {
 	switch {
 	case ch.ID != "" || len(ch.Mutations) > 1:
@@ -158,7 +158,7 @@ func (ch *change) setTime(t mutation.TimeSet) error {
 	case ch.OpenStage() != nil:
 		return store.Errorf(store.CodeRefused, "a restore or a large change is in progress").WithHint("try again when it has finished")
 	case t.Time <= 0 || t.Time >= ch.Counters().Time:
-		return store.Errorf(store.CodeRefused, "the cluster time is %s and cannot be set to %s: it can only be set back", ch.Counters().Time, t.Time)
+		return store.Errorf(store.CodeRefused, "cannot change the cluster time from %s to %s: the new time must be earlier", ch.Counters().Time, t.Time)
 	}
 
 	ch.SetBack(t.Time)

@@ -14,14 +14,14 @@ import (
 type Report struct {
 	Files     int       `json:"files"`
 	Lines     uint64    `json:"lines"`
-	First     uint64    `json:"first"` // number of the first line
+	First     uint64    `json:"first"` // number of the first audit record
 	Last      uint64    `json:"last"`
 	From      time.Time `json:"from,omitzero"`
 	To        time.Time `json:"to,omitzero"`
-	Hash      string    `json:"hash"`      // hash of the last line, which covers all earlier lines
-	Recovered int       `json:"recovered"` // number of audit.recovered lines
-	Lost      int       `json:"lost"`      // number of audit.lost lines
-	Reopened  int       `json:"reopened"`  // number of audit.reopened lines
+	Hash      string    `json:"hash"`      // hash of the last audit record, which covers all earlier records
+	Recovered int       `json:"recovered"` // number of audit.recovered records
+	Lost      int       `json:"lost"`      // number of audit.lost records
+	Reopened  int       `json:"reopened"`  // number of audit.reopened records
 	Torn      int64     `json:"torn"`      // length of an incomplete last line, which the next start truncates
 	Fault     *Fault    `json:"fault"`     // the first problem, or null if the log is valid
 }
@@ -33,12 +33,12 @@ type Fault struct {
 	Problem string `json:"problem"`
 }
 
-// Verify checks the hash chain from the oldest remaining line to the newest. It detects lines that
-// were modified, removed, inserted or reordered.
+// Verify checks the hash chain from the oldest remaining audit record to the newest. It detects
+// records that were modified, removed, inserted or reordered.
 //
-// It cannot detect that the newest lines or the oldest files were deleted, or that an attacker with
-// write access recomputed the whole chain. To detect that, compare the hashes with a copy of the
-// log that is stored elsewhere.
+// It cannot detect that the newest audit records or the oldest files were deleted, or that an
+// attacker with write access recomputed the whole chain. To detect that, compare the hashes with a
+// copy of the log that is stored elsewhere.
 func Verify(dir string) (*Report, error) {
 	old, err := listOld(dir)
 	if err != nil {
@@ -119,7 +119,7 @@ func (r *Report) addFile(p *logFile) error {
 			r.Torn = int64(len(b))
 			return nil
 		case errors.Is(err, io.EOF):
-			return fault("the line is incomplete")
+			return fault("the audit record is incomplete")
 		case err != nil:
 			return err
 		}
@@ -129,15 +129,15 @@ func (r *Report) addFile(p *logFile) error {
 		case err != nil:
 			return fault("%v", err)
 		case n == 1 && p.firstSeq != 0 && line.Seq != p.firstSeq:
-			return fault("the file should begin with line %d but begins with line %d", p.firstSeq, line.Seq)
+			return fault("the file should begin with audit record %d but begins with record %d", p.firstSeq, line.Seq)
 		case r.Lines == 0 && line.Seq == 1 && line.Prev != "":
-			return fault("line 1 must not refer to a previous line")
+			return fault("the first audit record must not contain the hash of a previous record")
 		case r.Lines > 0 && line.Seq > r.Last+1 && line.Type == TypeReopened:
-			return fault("lines %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
+			return fault("audit records %d to %d are missing: %s", r.Last+1, line.Seq-1, line.Message)
 		case r.Lines > 0 && line.Seq != r.Last+1:
-			return fault("line %d follows line %d", line.Seq, r.Last)
+			return fault("expected sequence number %d, found %d", r.Last+1, line.Seq)
 		case r.Lines > 0 && line.Prev != r.Hash:
-			return fault("line %d does not contain the hash of line %d: one of them was replaced", line.Seq, r.Last)
+			return fault("the hash chain is broken: audit record %d does not contain the hash of record %d, so one of the two records was replaced", line.Seq, r.Last)
 		}
 
 		r.Lines++

@@ -13,15 +13,15 @@ import (
 // baselineFile stores the node's [history.Baseline] in the data directory.
 const baselineFile = "tenant-uids.json"
 
-// TenantBaseline returns the tenants that own the history and the audit lines that earlier versions
-// wrote without a tenant uid.
+// TenantBaseline returns the tenant UIDs that apply to old history and audit records, which earlier
+// versions wrote without a tenant UID.
 func (n *Node) TenantBaseline() *history.Baseline { return n.baseline }
 
 // loadBaseline reads the baseline, or creates it from the current state at the first start of this
-// version. It must run before raft starts, because new entries may replace a tenant.
+// version. It must run before Raft starts, because new entries may replace a tenant.
 //
-// A problem with the file does not stop the node. If it is damaged, the baseline is empty, so only
-// callers without a tenant binding see the old records.
+// A problem with the baseline file does not stop the node. If the file is damaged, the baseline is
+// empty, and only callers that are not bound to a tenant can see records without a tenant UID.
 func (n *Node) loadBaseline() {
 	n.baseline = new(history.Baseline)
 	found, err := n.dir.LoadRecord(baselineFile, n.baseline)
@@ -31,14 +31,14 @@ func (n *Node) loadBaseline() {
 
 	n.baseline = &history.Baseline{Time: n.cfg.Now().UTC(), Tenants: map[string]string{}}
 	if found {
-		n.cfg.Log.Warn("records of earlier versions are hidden from callers that are bound to a tenant", "error", err)
+		n.cfg.Log.Warn("cannot load the saved tenant uids; callers that are bound to a tenant will not see records written by earlier versions of cpctl", "error", err)
 		return
 	}
 	for doc, slug := range query.Tenants(n.Image(), "") {
 		n.baseline.Tenants[slug] = doc.Head.(*store.Tenant).UID
 	}
 	if err := n.dir.SaveRecord(baselineFile, n.baseline); err != nil {
-		n.cfg.Log.Warn("cannot save the tenant uids; the next start tries again", "error", err)
+		n.cfg.Log.Warn("cannot save the tenant uids; will retry when the node next starts", "error", err)
 	}
 }
 

@@ -226,7 +226,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // fewer lets a slow follower loop on snapshots
+	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects a shorter one
 	c.standstill = cmp.Or(c.standstill, standstillPatience)
@@ -235,7 +235,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// timings returns the timings of raft.
+// timings returns the timings of Raft.
 func (c Config) timings() transport.Timings {
 	return transport.Timings{Heartbeat: c.HeartbeatTimeout, Election: c.ElectionTimeout,
 		SnapshotInterval: c.SnapshotInterval, SnapshotThreshold: c.SnapshotThreshold, TrailingLogs: c.TrailingLogs}
@@ -277,13 +277,13 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	}
 	if _, err := os.Lstat(n.dir.File(members.ApplicantFile)); err == nil {
 		switch {
-		case id != nil: // left behind by a crash right after enrollment
+		case id != nil: // a crash right after enrollment may have left the file of the join attempt
 			if err := disk.Remove(n.cfg.disk, n.dir.File(members.ApplicantFile)); err != nil {
 				return nil, err
 			}
 		case n.cfg.Join == nil:
-			return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to an existing cluster").
-				WithHint("start the node with --join to finish it; to create a new cluster, use an empty directory")
+			return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining an existing cluster").
+				WithHint("start the node with --join to finish joining; to create a new cluster, use an empty directory")
 		}
 	}
 
@@ -320,7 +320,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	}
 
 	if id.Phase == home.PhaseJoining && n.cfg.Join == nil {
-		return nil, store.Errorf(store.CodeInvalid, "this data directory has an unfinished join to cluster %s; start the node with --join to finish it", id.ClusterID)
+		return nil, store.Errorf(store.CodeInvalid, "the node in this data directory has not finished joining cluster %s; start the node with --join to finish joining", id.ClusterID)
 	}
 	if id.Phase == home.PhaseFounding && birth == nil {
 		birth = new(founding.Record)

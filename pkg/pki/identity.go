@@ -30,7 +30,7 @@ type Identity struct {
 	NodeID     string // only for nodes
 	Serial     string // 32 lower-case hex digits; set by Sign and IdentityOf
 	Generation uint64 // 1 for a new cluster; increases with each recovery
-	Recovery   string // id of the recovery that began this generation; "" for the first
+	Recovery   string // ID of the latest disaster recovery; "" if there has been none
 }
 
 const uriScheme = "cpctl"
@@ -97,12 +97,12 @@ func (id Identity) check() error {
 	switch id.Role {
 	case access.Node:
 		if id.Tenant != "" {
-			return fmt.Errorf("a node cannot be limited to a tenant")
+			return fmt.Errorf("a node cannot be bound to a tenant")
 		}
 		return checkText("node ID", id.NodeID)
 	case access.Admin:
 		if id.Tenant != "" {
-			return fmt.Errorf("an admin cannot be limited to a tenant")
+			return fmt.Errorf("an admin cannot be bound to a tenant")
 		}
 	case access.Mirror:
 		if id.Tenant != "" || !TokenID(id.Name) {

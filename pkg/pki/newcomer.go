@@ -77,8 +77,8 @@ func NewcomerTLS(fingerprint [32]byte, alpn string) *tls.Config {
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             []string{alpn},
 		SessionTicketsDisabled: true,
-		// The standard verification needs the certificate of the authority and a host
-		// name. VerifyConnection, which is always called, verifies the fingerprint instead.
+		// The standard verification needs the CA certificate and a host name. VerifyConnection, which
+		// is always called, verifies the CA fingerprint instead.
 		InsecureSkipVerify: true,
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if cs.NegotiatedProtocol != alpn {
@@ -153,7 +153,7 @@ func verifyIssuer(cert, ca *x509.Certificate, intermediates []*x509.Certificate,
 		return id, err
 	}
 	if !ca.IsCA || len(ca.URIs) != 1 || ca.URIs[0].String() != uriScheme+"://"+id.ClusterID {
-		return id, denied("%s belongs to cluster %s, but the CA does not", id, id.ClusterID)
+		return id, denied("%s belongs to cluster %s, but the CA certificate is not for that cluster", id, id.ClusterID)
 	}
 	return id, nil
 }

@@ -25,7 +25,7 @@ func (rd *reader) addDoc(path string, b []byte) error {
 	return rd.docs.add(&pendingDoc{path: path, bytes: b, revision: rd.head.Revision}, len(b))
 }
 
-// loadDoc loads a document that has been checked. Errors include the member's name.
+// loadDoc loads a document that has been checked. Errors include the tar entry's name.
 func (rd *reader) loadDoc(p *pendingDoc) error {
 	if p.err == nil && p.jwksBytes != nil {
 		p.err = rd.comparePublic(p)
@@ -72,7 +72,7 @@ func (p *pendingDoc) check() {
 		p.jwksBytes = store.JWKSOf(ks)
 	}
 	if d := p.doc; d.Revision > p.revision || d.CreateRevision > d.Revision {
-		p.err = fmt.Errorf("invalid revision %d (created at revision %d) in an archive at revision %d", d.Revision, d.CreateRevision, p.revision)
+		p.err = fmt.Errorf("inconsistent revisions: the object has revision %d and create_revision %d, and the archive has revision %d", d.Revision, d.CreateRevision, p.revision)
 	}
 }
 

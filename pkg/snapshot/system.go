@@ -57,7 +57,7 @@ func (rd *reader) readStagedDoc(path string, b []byte) error {
 // the stage grows too large.
 func (rd *reader) stage(path string, doc *store.Doc) error {
 	if rd.tx.OpenStage() == nil {
-		return fmt.Errorf("no stage is open")
+		return fmt.Errorf("contains uploaded objects, but no restore or apply is in progress")
 	}
 
 	if _, err := store.ParsePath(path); err != nil {
@@ -72,15 +72,16 @@ func (rd *reader) stage(path string, doc *store.Doc) error {
 	rd.tx.Stage(store.Staged{Path: path, Doc: doc})
 	after := rd.tx.StageBytes()
 	if after != before+int64(size) {
-		return fmt.Errorf("%s is staged twice", path)
+		return fmt.Errorf("%s appears twice in an unfinished upload", path)
 	}
 	if after > store.MaxStage {
-		return fmt.Errorf("more than %d bytes are staged", store.MaxStage)
+		return fmt.Errorf("an unfinished upload is larger than %d bytes", store.MaxStage)
 	}
 	return nil
 }
 
-// readDeletions reads the paths that the open stage deletes.
+// readDeletions reads the paths of the documents that an unfinished restore or apply has staged for
+// deletion.
 func (rd *reader) readDeletions(body io.Reader) error {
 	last := ""
 	for line, err := range lines(body) {
@@ -104,9 +105,9 @@ func (rd *reader) readDeletions(body io.Reader) error {
 	return nil
 }
 
-// lines yields the lines of a member, including their newlines. Each line is valid only until the
-// next iteration. Iteration stops with an error if a read fails, a line is too long, or the last
-// line has no newline.
+// lines yields the lines of a tar entry, including their newlines. Each line is valid only until
+// the next iteration. Iteration stops with an error if a read fails, a line is too long, or the
+// last line has no newline.
 func lines(body io.Reader) func(yield func([]byte, error) bool) {
 	return func(yield func([]byte, error) bool) {
 		br := bufio.NewReaderSize(body, 16<<10)

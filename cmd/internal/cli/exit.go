@@ -15,7 +15,7 @@ const exitInterrupted = 130
 // ExitCodes has the exit code for each class of error. Scripts rely on it, and the
 // manual is generated from it.
 var ExitCodes = []struct {
-	code    store.Code // of error.code; empty: not an error of the cluster
+	code    store.Code // value of error.code; empty if the exit code has no error code
 	Exit    int
 	Meaning string
 }{
@@ -25,27 +25,27 @@ var ExitCodes = []struct {
 	{store.CodeInvalid, 2, ""},
 	{store.CodeNotFound, 3, "not found"},
 	{store.CodeExists, 4, "already exists"},
-	{store.CodeConflict, 5, "conflict: modified since the expected revision"},
+	{store.CodeConflict, 5, "conflict: the object was modified since the expected revision"},
 	{store.CodeRequestReused, 6, "the request ID was already used for a different change, or has expired"},
 	{store.CodeDenied, 7, "denied: missing or invalid credentials, or insufficient permissions"},
 	{store.CodeRefused, 8, "rejected by a safety rule; the message names the rule and how to override it"},
 	{store.CodeUnknown, 9, "outcome unknown: the request was sent but got no response; retry with the same --request-id"},
 	{store.CodeUnavailable, 10, "unavailable: no leader or no connection; retry"},
 	{store.CodeIntegrity, 11, "integrity: checksum, digest or decryption failed"},
-	{store.CodeNewer, 12, "a log entry, archive or data directory requires a newer version or level"},
+	{store.CodeNewer, 12, "a log entry, archive or data directory requires a newer version or cluster level"},
 	{"", 13, "the Raft log cannot be written (cpctl node)"},
-	{"", 20, "differences or lint findings were found"},
+	{"", 20, "there are differences or lint findings"},
 	{"", exitInterrupted, "interrupted"},
 }
 
-// exitError ends the process with an exit code that belongs to no class of error. A nil
-// err prints nothing.
+// exitError carries an exit code that is not derived from an error code. If err is nil, nothing is
+// printed.
 type exitError struct {
 	code int
 	err  error
 }
 
-// Exit returns an error that ends the process with a code. A nil err prints nothing.
+// Exit returns an error that makes the process exit with code. If err is nil, nothing is printed.
 func Exit(code int, err error) error { return &exitError{code, err} }
 
 func (e *exitError) Error() string {
@@ -78,7 +78,7 @@ func ExitCode(err error) int {
 	return 1
 }
 
-// CodeOf returns the class of an error; unknown errors are internal.
+// CodeOf returns the error code of err. Unrecognized errors have [store.CodeInternal].
 func CodeOf(err error) store.Code {
 	var typed *store.Error
 	switch {
@@ -90,7 +90,7 @@ func CodeOf(err error) store.Code {
 	return store.CodeInternal
 }
 
-// Usagef returns an error in the command line: exit code 2, and nothing was changed.
+// Usagef returns a usage error. Its exit code, 2, promises that nothing was changed.
 func Usagef(format string, args ...any) *store.Error {
 	return store.Errorf(CodeUsage, format, args...)
 }

@@ -62,7 +62,7 @@ func BeginFile(path string) (*PendingFile, error) {
 func beginReplacement(path string) (*PendingFile, error) {
 	p, err := createPending(path, 0o600)
 	if err != nil {
-		return nil, Usagef("cannot write in %s", FileReason(filepath.Dir(path), err))
+		return nil, Usagef("cannot write to %s", FileReason(filepath.Dir(path), err))
 	}
 	return p, nil
 }
@@ -77,14 +77,14 @@ func createPending(path string, perm fs.FileMode) (*PendingFile, error) {
 	return &PendingFile{File: f, Path: path}, nil
 }
 
-// BeginNewFile is BeginFile for a path that must not exist. An existing file may be an
-// unused token, of which there is no copy.
+// BeginNewFile is like [BeginFile], but fails if the path exists. The existing file could hold the
+// only copy of an unused token.
 func BeginNewFile(path string) (*PendingFile, error) {
-	if err := CheckOutput(path); err != nil { // first, or the hint would be to remove a node's file
+	if err := CheckOutput(path); err != nil { // check this first, so that the hint below never suggests removing a node's file
 		return nil, err
 	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {
-		return nil, store.Errorf(store.CodeExists, "%s exists already, and is not written over", path).WithHint("name another file, or remove it first")
+		return nil, store.Errorf(store.CodeExists, "%s already exists", path).WithHint("choose another path, or remove the file first")
 	}
 	return BeginFile(path)
 }

@@ -26,8 +26,8 @@ func tenantName(c *history.Change) string {
 // another with the same name. Otherwise it returns the UIDs that the leader must find when it
 // applies the undo.
 //
-// later has the object's changes after c. ofTenant has the changes of the tenant document from c's
-// revision on.
+// later holds the changes to the object after c. ofTenant holds the changes to the tenant's own
+// document, starting at the revision of c.
 func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.Identity, error) {
 	expect := &plan.Identity{UID: uidOf(c.After)}
 	if c.TenantUID != history.UnknownTenant {
@@ -67,6 +67,6 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 
 // errOtherUID returns the conflict error for a name that now belongs to a different object.
 func errOtherUID(name, then, now string) error {
-	return store.Errorf(store.CodeConflict, "%s was replaced by another object with the same name (uid %s, was %s); nothing was changed", name, now, then).
+	return store.Errorf(store.CodeConflict, "%s was replaced by another object with the same name (current uid %s, previous uid %s); nothing was changed", name, now, then).
 		WithHint("see: cpctl history %s", name)
 }

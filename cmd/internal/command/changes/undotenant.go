@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -15,8 +16,8 @@ import (
 // maxRestoreCommands is the maximum number of restore commands in a hint.
 const maxRestoreCommands = 10
 
-// restoreHint returns the commands that restore the tenants which the changes of one request
-// deleted, or "" if they deleted none.
+// restoreHint returns the commands that restore the tenants deleted by changes, which all belong to
+// one request. It returns "" if no tenant was deleted.
 func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) string {
 	var slugs []string
 	for i := range changes {
@@ -30,7 +31,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 
 	saved := findArchive(ctx, c, &changes[0])
 	if saved == nil {
-		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; for others, see: cpctl snapshot list", slugs[0])
+		return fmt.Sprintf("run as an admin: cpctl restore FILE -t %s --require-authentic\nno archive of this deletion was found; to list other archives, run: cpctl snapshot list", slugs[0])
 	}
 
 	var lines []string
@@ -38,7 +39,7 @@ func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) s
 		lines = append(lines, writing.RestoreTenantCommand(*saved, slug))
 	}
 	if more := len(slugs) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("the other %d are in the same archive", more))
+		lines = append(lines, fmt.Sprintf("the same archive also contains %s", output.Plural(more, "more deleted tenant")))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -54,7 +55,8 @@ func findArchive(ctx context.Context, c cli.Cluster, change *history.Change) *cl
 		return nil
 	}
 
-	// The list is newest first. A request id can be used again after it has expired.
+	// The list is sorted newest first. Compare revisions too, because an expired request ID can be
+	// reused.
 	i := slices.IndexFunc(list.Items, func(a cluster.Archive) bool { return a.Revision < change.Revision })
 	if i < 0 {
 		return nil

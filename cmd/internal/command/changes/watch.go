@@ -231,7 +231,7 @@ func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
 	}
 	if w.query.Tenant != "" {
 		if _, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Tenant: w.query.Tenant, Name: w.query.Tenant}); errors.Is(err, store.ErrNotFound) {
-			w.env.Note("%v; waiting for it", err)
+			w.env.Note("%v; waiting for the tenant to be created", err)
 		}
 	}
 	w.query.After = a.Next
@@ -371,7 +371,7 @@ func (w *watch) print(lines []byte) error {
 	return w.layout.Write(w.env.Out, rows)
 }
 
-// execute runs the command until it succeeds.
+// execute runs the --exec command, and retries until it succeeds.
 func (w *watch) execute(ctx context.Context, lines []byte) error {
 	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
 		command := cli.Shell(ctx, w.command)
@@ -385,7 +385,7 @@ func (w *watch) execute(ctx context.Context, lines []byte) error {
 			w.problem = ""
 			return nil
 		}
-		w.note(fmt.Errorf("the command failed and will be retried with the same changes: %w", err))
+		w.note(fmt.Errorf("the --exec command failed and will be retried with the same changes: %w", err))
 		sleep(ctx, pause)
 	}
 }

@@ -85,8 +85,9 @@ func (d *keyDir) read(ctx context.Context) (keys map[string][]keydir.Key, err er
 	read := cluster.ReadOptions{Stale: true}
 	err = d.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		if d.due.all {
-			// The status waits for unresponsive members, so it is not requested for single changes.
-			// If the node is replaced under --follow, all keys are due.
+			// A status request waits for unresponsive members, so skip it when only some tenants
+			// have changed. If the node is replaced while --follow runs, all keys are read again,
+			// along with the status.
 			status, err := c.Status(ctx)
 			if err != nil {
 				return err

@@ -196,7 +196,7 @@ func (f *keyFile) staleMessage() string {
 	if f.damaged() {
 		return f.to.Path + " is missing or empty"
 	}
-	return fmt.Sprintf("%s still has key %s", f.to.Path, f.written)
+	return fmt.Sprintf("%s still contains key %s", f.to.Path, f.written)
 }
 
 func (f *keyFile) damaged() bool {

@@ -85,7 +85,7 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 	}
 	reachable := true
 	for _, n := range status.Nodes {
-		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only the latter
+		if n.MakesBackups || n.LastBackup != 0 { // earlier versions report only LastBackup
 			found.backupNodes = append(found.backupNodes, n.ID)
 		}
 		if n.Name == leaving || n.ID == leaving {
@@ -96,7 +96,8 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 		return found
 	}
 
-	// The list waits for unresponsive members. Leave enough time for the removal.
+	// Listing archives waits for unresponsive members, so limit it to leave enough time for the
+	// removal.
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
@@ -137,7 +138,7 @@ func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives loca
 		e.Note("warning: node %q was the only node with scheduled backups; keep its archives, and start another node with --backup-dir", r.Removed.Name)
 	}
 	if n := archives.deletions[r.Removed.Name]; n > 0 {
-		e.Note("warning: node %q has %s of deleted tenants that no other node has; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
+		e.Note("warning: node %q has the only copy of %s saved before tenant deletions; keep deleted/ from its data directory", r.Removed.Name, output.Plural(n, "archive"))
 	}
 	return nil
 }

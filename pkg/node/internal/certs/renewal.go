@@ -16,9 +16,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Renewals are rate limited because even readers may renew, and each certificate stays in the state
-// until it expires. An identity gets at most renewalsAtOnce certificates per TTL/renewalsSpan. The
-// limit is above one to allow for lost responses and full disks.
+// Renewals are rate limited, because even users with the reader role may renew, and each
+// certificate stays in the state until it expires. An identity gets at most renewalsAtOnce
+// certificates in each period of TTL/renewalsSpan. More than one is allowed so that a caller can
+// retry after a lost response or a full disk.
 const (
 	renewalsAtOnce = 8
 	renewalsSpan   = 10
@@ -146,6 +147,6 @@ func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 	if count < renewalsAtOnce {
 		return nil
 	}
-	return store.Errorf(store.CodeDenied, "the certificate of %s/%s was renewed %d times in the last %s", old.Role, old.Name, count, store.Duration(span)).
-		WithHint("use the latest certificate, or wait; if it is lost, ask an admin to revoke it and create a token: cpctl cert list")
+	return store.Errorf(store.CodeDenied, "too many renewals: the certificate of %s/%s was renewed %d times in the last %s", old.Role, old.Name, count, store.Duration(span)).
+		WithHint("use the latest certificate, or try again later; if that certificate is lost, ask an admin to revoke it and create a new token: cpctl cert list")
 }

@@ -69,7 +69,7 @@ func (w *Watcher) AllowSnapshot() error {
 // Report records that the node's state has drifted. It first stops serving the state and then
 // writes the drift marker.
 func (w *Watcher) Report(d cluster.Drift) {
-	w.marking.Lock() // a repair cannot be requested in between
+	w.marking.Lock() // blocks repair requests until the drift is recorded
 	w.drift.Store(&d)
 	w.stores.Files.Withdraw(w.Refusal().Message)
 	w.marking.Unlock()
@@ -97,7 +97,7 @@ func (w *Watcher) saveMark() {
 		return
 	}
 	if err := w.options.Dir.SaveRecord(File, d); err != nil {
-		w.options.Log.Error("failed to write the drift marker; after a restart the drift would have to be detected again", "error", err)
+		w.options.Log.Error("failed to record on disk that this node's state differs from the majority; after a restart, the difference must be detected again", "error", err)
 		return
 	}
 	w.saved = d

@@ -29,9 +29,9 @@ import (
 //  4. The drift marker is removed and all published files are replaced at once.
 
 const (
-	repairPause    = 5 * time.Second  // after a failed repair
-	confirmTimeout = 2 * time.Second  // for the voters to confirm a state
-	applyTimeout   = 30 * time.Second // for the log to catch up with a fetched state; allows for an election
+	repairPause    = 5 * time.Second  // delay before retrying a failed repair
+	confirmTimeout = 2 * time.Second  // how long to wait for the voters to confirm a fetched state
+	applyTimeout   = 30 * time.Second // how long to wait for the log to catch up with a fetched state; allows for an election
 )
 
 // repairs lets concurrent callers of Repair wait for the same attempt.
@@ -88,7 +88,7 @@ func (w *Watcher) Repair(ctx context.Context) error {
 
 // RunRepairs performs requested repairs, one at a time, until ctx is done.
 func (w *Watcher) RunRepairs(ctx context.Context) {
-	again := time.NewTimer(0) // a repair may have been asked for before the start
+	again := time.NewTimer(0) // a repair may have been requested before the node restarted
 	defer again.Stop()
 	for {
 		select {
@@ -116,7 +116,7 @@ func (w *Watcher) RunRepairs(ctx context.Context) {
 	}
 }
 
-// repairOnce makes one attempt.
+// repairOnce makes one attempt to replace this node's state with the majority's.
 func (w *Watcher) repairOnce(ctx context.Context) error {
 	if err := w.canRepair(); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (w *Watcher) repairOnce(ctx context.Context) error {
 	applied, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
 	if err := w.stores.State.Wait(applied, img.Index); err != nil {
-		return store.Errorf(store.CodeUnavailable, "this node has not caught up with the fetched state at index %d: %v", img.Index, err)
+		return store.Errorf(store.CodeUnavailable, "this node has not caught up with the state that it fetched from another node at index %d: %v", img.Index, err)
 	}
 
 	// 3. Replace the drifted state.
@@ -199,7 +199,7 @@ func (w *Watcher) fetchState(ctx context.Context, minIndex uint64) (*store.Image
 		failures = append(failures, fmt.Errorf("node %q: %w", m.Name, err))
 	}
 
-	return nil, "", store.Errorf(store.CodeUnavailable, "no voter sent a state that a majority confirmed: %v", errors.Join(failures...))
+	return nil, "", store.Errorf(store.CodeUnavailable, "cannot fetch a copy of the state that a majority of the voters agrees with: %v", errors.Join(failures...))
 }
 
 // fetchFrom asks one voter for its state.
@@ -233,7 +233,7 @@ func (w *Watcher) receiveState(ctx context.Context, minIndex uint64, head snapsh
 	}
 
 	if 2*same <= voters {
-		return nil, store.Errorf(store.CodeUnavailable, "only %d of %d voters confirmed its state at index %d; a majority is required", same, voters, head.Index)
+		return nil, store.Errorf(store.CodeUnavailable, "only %d of %d voters confirmed the fetched state at index %d; a majority is required", same, voters, head.Index)
 	}
 
 	// 3. Read the archive.

@@ -11,9 +11,9 @@ import (
 )
 
 // waysWithoutTheKey is the hint for an archive whose signing keys this cluster cannot decrypt.
-const waysWithoutTheKey = "with a copy of that cluster.key, restore into a new cluster:\n" +
+const waysWithoutTheKey = "if you have a copy of that cluster.key, restore into a new cluster:\n" +
 	"  cpctl restore FILE --offline --data-dir EMPTY-DIR --cluster-key-file COPY\n" +
-	"without it, restore the tenants, clients and scopes here, and keep this cluster's signing keys:\n" +
+	"otherwise, restore only the tenants, clients and scopes into this cluster, and keep this cluster's signing keys:\n" +
 	"  cpctl restore FILE " + errtext.WithoutKeysFlag
 
 // CheckArchive returns an error unless a current cluster key can decrypt the signing keys and
@@ -25,7 +25,7 @@ func (k *Keys) CheckArchive(archive *store.Image) error {
 	for i, name := range records.ClusterKeys(live) {
 		_, has := ring.Key(name.ID, name.Check)
 		seals := i == 0
-		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // the next key has not encrypted anything yet
+		usable[name.ID] = has && (seals || records.Rollover(live).Phase == mutation.RollSwitched) // a newly generated key encrypts nothing until the rotation switches to it
 	}
 
 	return records.CheckSealed(archive, ring, func(keyID string) error {
@@ -58,7 +58,7 @@ func (k *Keys) explainForeign(live *store.Image, keyID string) error {
 	for _, past := range records.Rollover(live).Past {
 		if past.ID == keyID {
 			return store.Errorf(store.CodeIntegrity, "the archive is encrypted with cluster key %s, which this cluster retired at %s; the current key is %s", keyID, past.At, k.Ring().IDs()).
-				WithHint("the old cluster.key with id %s is required; nothing was changed\n%s", keyID, waysWithoutTheKey)
+				WithHint("the old cluster.key with ID %s is required; nothing was changed\n%s", keyID, waysWithoutTheKey)
 		}
 	}
 

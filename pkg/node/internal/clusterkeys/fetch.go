@@ -8,7 +8,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// fetchTimeout bounds one search for a key among the members.
+// fetchTimeout limits one attempt to fetch a cluster key from the other members.
 const fetchTimeout = time.Second
 
 // fetchLocked asks the members for a key that this node lacks. seals is true for the active key.
@@ -52,7 +52,7 @@ func (k *Keys) warnLocked(want mutation.KeyName, seals bool) {
 
 	k.warned = time.Now()
 	if !seals {
-		k.log.Warn("no member provides the second cluster key of the rotation", "wanted", want.ID)
+		k.log.Warn("this node lacks one of the two cluster keys in the current key rotation, and no member can provide it", "wanted", want.ID)
 		return
 	}
 	k.log.Error("this node lacks the active cluster key and no member provides it: the node cannot lead or be promoted until it has the key",

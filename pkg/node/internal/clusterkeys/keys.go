@@ -20,7 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// keyFile is the file with the cluster keys, below the data directory.
+// keyFile is the file in the data directory that stores the cluster keys.
 const keyFile = "cluster.key"
 
 // Options configure [Keys].
@@ -29,7 +29,7 @@ type Options struct {
 	Dir  *home.Dir
 	Log  *slog.Logger
 
-	// Fetch asks another member for a cluster key, by its id. It may be nil.
+	// Fetch asks another member for a cluster key, by its ID. It may be nil.
 	Fetch func(ctx context.Context, m cluster.Member, keyID string) ([]byte, error)
 	// Heard returns the recent status of a member, which may be this node.
 	Heard func(nodeID string) (cluster.Progress, bool)
@@ -45,7 +45,7 @@ type Options struct {
 
 	// Settled reports whether the state is at least as recent as before this node's last restart.
 	Settled func() bool
-	// Term returns the current term of raft.
+	// Term returns the current term of Raft.
 	Term func() uint64
 	// OnDisk reports whether the published files and the durable state have both reached a log
 	// index, so that a power failure cannot roll them back. It may block.
@@ -60,7 +60,7 @@ type Keys struct {
 
 	ring       atomic.Pointer[pki.Keyring]
 	requestKey atomic.Pointer[openedRequestKey]
-	rekeying   chan struct{} // holds a token unless Rekey is running
+	rekeying   chan struct{} // semaphore that allows one Rekey call at a time; empty while a call is running
 
 	mu     sync.Mutex // held while cluster.key is changed; guards the fields below
 	made   string     // check value of the key that this node generated for a rotation
@@ -140,10 +140,10 @@ func (k *Keys) Check(img *store.Image) error {
 	if len(want) == 0 || slices.ContainsFunc(k.Ring().Checks(), func(check string) bool { return knows(img, check) }) {
 		return nil
 	}
-	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its id is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
+	return store.Errorf(store.CodeIntegrity, "%s belongs to another cluster: its key ID is %s, not %s", k.options.Dir.File(keyFile), k.Ring().IDs(), want[0].ID)
 }
 
-// knows reports whether check identifies a current or former cluster key.
+// knows reports whether the key check value belongs to a current or former cluster key.
 func knows(img *store.Image, check string) bool {
 	roll := records.Rollover(img)
 	return roll.Knows(check) || slices.ContainsFunc(records.ClusterKeys(img), func(k mutation.KeyName) bool { return k.Check == check })

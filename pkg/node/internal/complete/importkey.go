@@ -9,15 +9,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// importKey adds an external key to a keyset. An active key retires the current active key. A next
-// key replaces the current next key, which has not signed anything.
+// importKey adds an externally generated key to a keyset. Importing it in state "active" retires
+// the current active key. Importing it in state "next" replaces the current key in that state,
+// which has not signed anything yet.
 func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Keyset, policy store.KeyPolicy, now store.Time) error {
 	imported := r.Request.Key
 	if imported == nil {
 		return store.Errorf(store.CodeInvalid, "the request has no key")
 	}
 	if slices.ContainsFunc(ks.All(), func(k *store.Key) bool { return k.KID == imported.KID }) {
-		return store.Errorf(store.CodeExists, "the keyset of %q has already used kid %q: a kid cannot be reused", ks.Tenant, imported.KID)
+		return store.Errorf(store.CodeExists, "the keyset of tenant %q has already used kid %q: a kid cannot be reused", ks.Tenant, imported.KID)
 	}
 	public, thumbprint, err := pki.CheckImportedKey(imported)
 	if err != nil {
@@ -26,7 +27,7 @@ func (r *PendingRequest) importKey(img *store.Image, c *Completion, ks *store.Ke
 
 	chain := chainOf(public, imported.X5C)
 	if left := len(imported.X5C) - len(chain); left > 0 {
-		c.note = fmt.Sprintf("%d of %d certificates in the file do not belong to the chain of key %s and were left out", left, len(imported.X5C), imported.KID)
+		c.note = fmt.Sprintf("%d of %d certificates in the file do not belong to the chain of key %s and were ignored", left, len(imported.X5C), imported.KID)
 	}
 
 	k := store.Key{

@@ -24,23 +24,23 @@ type PendingRequest struct {
 	// is denied once the slug belongs to another tenant.
 	BoundSlug, BoundUID string
 
-	// OmitNewDefaults leaves out defaults that the cluster's level does not know yet. It is for a
-	// cluster that cannot be raised.
+	// OmitNewDefaults omits default values that need a higher cluster level. It is set when the
+	// cluster level cannot be raised.
 	OmitNewDefaults bool
 
-	// RaisedLevel is the level to which the cluster was raised for this request, or 0.
+	// RaisedLevel is the cluster level to which the cluster was raised for this request, or 0.
 	RaisedLevel uint32
 
-	// Unrecorded is set if the request needs the revocation record and the cluster cannot be
-	// raised to its level.
+	// Unrecorded is set if the request revokes something, but the cluster cannot be raised to the
+	// feature level at which revocations are recorded.
 	Unrecorded bool
 
 	completer Completer
-	key       pki.RequestKey // for the marks of secrets
+	key       pki.RequestKey // key for the keyed digests (marks) of client secrets
 	actor     string
 	digest    store.RequestDigest
 	asked     store.Time // time of the first attempt; 0 if unknown
-	timeSet   *store.Doc // the record of the last time reset when asked was computed
+	timeSet   *store.Doc // the record of the most recent cluster time reset, as of when the asked field was computed
 	generated generated
 	automatic bool // the leader made this request to rotate keys that are due, see Tend
 
@@ -70,7 +70,7 @@ func (r *PendingRequest) Command(now store.Time, changes ...mutation.Mutation) *
 }
 
 // Complete builds the request's command for a state and a timestamp. If the command's level is
-// higher than the state's, the caller must raise the cluster's level and call Complete again.
+// higher than the state's, the caller must raise the cluster level and call Complete again.
 func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion, error) {
 	if img.Get(applier.TimePath) != r.timeSet {
 		return nil, store.Errorf(store.CodeUnavailable, "nothing was changed: the cluster time was set back in the meantime")
@@ -102,7 +102,7 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 	return c, err
 }
 
-// accept validates the command's documents and returns the level that they need.
+// accept validates the command's documents and returns the cluster level that they need.
 func (r *PendingRequest) accept(img *store.Image, command *mutation.Command) (Need, error) {
 	var docs []mutation.StageDoc
 	for _, m := range command.Mutations {
@@ -167,7 +167,7 @@ func stored[T any](c *Completion, doc *store.Doc) (*T, error) {
 	return store.Stored[T](doc)
 }
 
-// delete completes the deletion of a tenant, a client or a scope.
+// delete builds the command for the deletion of a tenant, a client or a scope.
 func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.Kind, ref store.Ref) (*Completion, error) {
 	if err := checkNames(ref); err != nil {
 		return nil, err
@@ -200,8 +200,8 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 	return c, nil
 }
 
-// update completes a change to an existing document. next is the new version, and meta points to
-// its server-managed metadata.
+// update builds the command for a change to an existing document. next is the new version, and meta
+// points to its server-managed metadata.
 func (r *PendingRequest) update(c *Completion, doc *store.Doc, next any, meta *store.Meta, m mutation.Mutation, now store.Time) (*Completion, error) {
 	expected, given, err := r.expectedRevision()
 	if err != nil {
@@ -254,7 +254,7 @@ func (r *PendingRequest) expectedRevision() (revision uint64, given bool, err er
 	return *flag, true, nil
 }
 
-// patch returns the document in the request, {} if there is none.
+// patch returns the request's JSON document, or {} if the request has none.
 func (r *PendingRequest) patch() []byte {
 	if len(bytes.TrimSpace(r.Request.Patch)) == 0 {
 		return []byte("{}")
@@ -267,8 +267,9 @@ func (r *PendingRequest) newMeta(now store.Time) store.Meta {
 	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: r.actor}
 }
 
-// keepExisting handles --if-not-exists. If the document exists, it changes nothing and reports done.
-// It uses patched to apply the patch, and adds a note if the result differs from the document.
+// keepExisting handles --if-not-exists. If the document exists, it changes nothing and returns done
+// as true. It also calls patched to try the patch, and adds a note to the response if the patch
+// would have changed the document.
 func (r *PendingRequest) keepExisting(c *Completion, doc *store.Doc, patch []byte, patched func(*store.Doc, store.Ref, []byte) (any, error)) (done bool, err error) {
 	revision, given, err := r.expectedRevision()
 	if err != nil {

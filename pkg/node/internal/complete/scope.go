@@ -5,7 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// scope completes scope.create and scope.update. An update is a create with the Replace flag.
+// scope builds the command for scope.create and scope.update. An update is a create with the
+// Replace flag.
 func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, error) {
 	c, doc, err := r.find(img, store.Ref{Kind: "scope", Tenant: r.Request.Tenant, Name: r.Request.Name})
 	if err != nil {
@@ -36,8 +37,8 @@ func (r *PendingRequest) scope(img *store.Image, now store.Time) (*Completion, e
 	return r.update(c, doc, next, &next.Meta, m, now)
 }
 
-// createScope completes scope.create. existing is the scope of that name, nil if there
-// is none.
+// createScope builds the command for scope.create. existing is the stored scope with the same name,
+// or nil.
 func (r *PendingRequest) createScope(c *Completion, existing *store.Doc, m mutation.Mutation, now store.Time) (*Completion, error) {
 	patch, err := store.Amend(nil, r.patch(), r.Request.Set, r.Request.Add, r.Request.Remove)
 	if err != nil {
@@ -61,7 +62,7 @@ func (r *PendingRequest) createScope(c *Completion, existing *store.Doc, m mutat
 	return c, nil
 }
 
-// patchedScope returns a scope as it would be with a patch.
+// patchedScope returns the result of applying a patch to a stored scope.
 func patchedScope(doc *store.Doc, ref store.Ref, patch []byte) (any, error) {
 	current, err := store.Stored[store.Scope](doc)
 	if err != nil {

@@ -24,7 +24,7 @@ type Identity struct {
 	Name          string `json:"name"`
 	ClusterID     string `json:"cluster_id"`
 	Generation    uint64 `json:"generation"`
-	Recovery      string `json:"recovery,omitempty"` // id of the recovery that began this generation; empty for the first one
+	Recovery      string `json:"recovery,omitempty"` // ID of the disaster recovery that started this generation; empty if the cluster was never recovered
 	Phase         string `json:"phase"`
 	Listen        string `json:"listen"`
 	Advertise     string `json:"advertise"`
@@ -48,12 +48,12 @@ func (d *Dir) Load() (*Identity, error) {
 		return nil, err
 	}
 	if id.FormatVersion != store.FormatVersion {
-		return nil, store.Errorf(store.CodeNewer, "%s has format version %q; this build reads %s", d.File("node.json"), id.FormatVersion, store.FormatVersion)
+		return nil, store.Errorf(store.CodeNewer, "%s has format version %q; this version of cpctl supports %s", d.File("node.json"), id.FormatVersion, store.FormatVersion)
 	}
 	return &id, nil
 }
 
-// checkNoLog returns an error if a directory without node.json has a raft log.
+// checkNoLog returns an error if a directory without node.json has a Raft log.
 func (d *Dir) checkNoLog() error {
 	for _, name := range []string{"raft.db", "committed", "tail"} {
 		if _, err := os.Lstat(d.File("raft", name)); err == nil {

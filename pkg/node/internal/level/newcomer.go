@@ -6,7 +6,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckNewcomer rejects a joining node that does not support the cluster's level, because it would
+// CheckNewcomer rejects a joining node that does not support the cluster level, because it would
 // stop at the first entry of that level. known is the highest level that the node reports, or 0 if
 // it reports none. version is the leader's version, which the hint recommends.
 func CheckNewcomer(img *store.Image, name string, known uint32, version string) error {
@@ -15,6 +15,6 @@ func CheckNewcomer(img *store.Image, name string, known uint32, version string) 
 	if known >= level {
 		return nil
 	}
-	return store.Errorf(store.CodeRefused, "node %q runs a version of cpctl that supports levels up to %d, but this cluster is at level %d", name, known, level).
+	return store.Errorf(store.CodeRefused, "node %q runs a version of cpctl that supports cluster levels up to %d, but this cluster is at level %d", name, known, level).
 		WithHint("install the leader's version (%s) or later and restart the node; its credentials for joining are still valid", version)
 }

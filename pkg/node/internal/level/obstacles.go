@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// obstacles lists the names of the members that prevent raising the level.
+// obstacles lists the names of the members that prevent raising the cluster level.
 type obstacles struct {
 	old    []string // run a version that does not support the level
 	held   []string // support the level but are limited by --max-level
@@ -44,7 +44,8 @@ func (r *Raiser) findObstacles(to uint32, since time.Time) (found obstacles, err
 // none reports whether all members are ready.
 func (o obstacles) none() bool { return len(o.old)+len(o.held)+len(o.silent) == 0 }
 
-// certain reports whether polling again would not help.
+// certain reports whether some member definitely blocks the new cluster level, so that polling
+// again would not help.
 func (o obstacles) certain() bool { return len(o.old)+len(o.held) > 0 }
 
 // refusal returns an error that names the members that are not ready and how to fix each.
@@ -60,10 +61,10 @@ func (o obstacles) refusal(to uint32, because string) *store.Error {
 	}
 	if len(o.silent) > 0 {
 		reasons = append(reasons, fmt.Sprintf("%s: not responding", names(o.silent)))
-		steps = append(steps, fmt.Sprintf("bring %s back or remove it from the cluster", names(o.silent)))
+		steps = append(steps, fmt.Sprintf("restart or remove %s", names(o.silent)))
 	}
 
-	return store.Errorf(store.CodeRefused, "%s needs level %d of the cluster, but not all nodes are ready for it (%s)", because, to, strings.Join(reasons, "; ")).
+	return store.Errorf(store.CodeRefused, "%s requires cluster level %d, but not all nodes are ready for that level (%s)", because, to, strings.Join(reasons, "; ")).
 		WithHint("%s, then try again; nothing was changed", strings.Join(steps, ", "))
 }
 

@@ -84,8 +84,8 @@ func refusalOf(img *store.Image, p *plan.Plan, command *mutation.Command) *store
 	return applier.CheckDocuments(img, command, p.Documents())
 }
 
-// withStateErrors extends the validation errors of some manifests with the applier's errors for the
-// others, so that the caller sees all problems at once.
+// withStateErrors takes the validation errors of the invalid manifests and adds the errors that the
+// applier would report for the valid ones, so that the caller sees all problems at once.
 func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
 	var invalid *store.Error
 	if p == nil || !errors.As(err, &invalid) || invalid.Code != store.CodeInvalid {
@@ -97,8 +97,8 @@ func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, 
 	return invalid
 }
 
-// accept validates a plan's documents and stores the level that they need in r.need. A restore may
-// include documents that would be rejected in any other request.
+// accept validates a plan's documents and stores the cluster level that they need in r.need. A
+// restore may include documents that would be rejected in any other request.
 func (r *request) accept(img *store.Image, p *plan.Plan) error {
 	need, err := complete.Accept(img, p.Documents())
 	if err != nil && !r.mode.restores() {

@@ -29,8 +29,9 @@ func (m *Members) Autoremove() *mutation.Autoremove {
 	return &a
 }
 
-// SetAutoremove changes the autoremove setting and returns the log index of the change. A zero delay
-// turns it off. If seen is not nil, the call fails when the setting matches neither seen nor a.
+// SetAutoremove changes the autoremove setting to a and returns the log index of the change. A zero
+// delay turns it off. seen, if not nil, is the setting that the caller last read: the call fails if
+// the current setting is neither seen nor a.
 func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return 0, err
@@ -75,9 +76,9 @@ func checkAutoremove(a mutation.Autoremove) error {
 	return nil
 }
 
-// RemoveLost removes at most one member that has been unresponsive for the configured time, as
-// observed by this leader in the term that ends when over is closed. A voter is removed only if the
-// remaining responsive voters are a majority and meet the configured minimum.
+// RemoveLost removes at most one member that has been unresponsive for the configured time. Only
+// time in the current leadership term counts; over is closed when that term ends. A voter is
+// removed only if the remaining responsive voters are a majority and meet the configured minimum.
 func (m *Members) RemoveLost(over <-chan struct{}) {
 	a := m.Autoremove()
 	if a == nil {
@@ -98,13 +99,13 @@ func (m *Members) RemoveLost(over <-chan struct{}) {
 
 		err := m.RemoveOneLost(a, all, index, member)
 		if err == nil {
-			m.Log.Warn("removed a lost member", "name", member.Name, "lost", lost.Round(time.Second))
+			m.Log.Warn("automatically removed an unreachable member", "name", member.Name, "lost", lost.Round(time.Second))
 			m.Record(audit.Event{Actor: core.System, Type: "member.remove", Target: "node/" + nameOf(member), Result: audit.OK,
 				Message: fmt.Sprintf("lost for %s", lost.Round(time.Second))})
 			return // index is stale after a configuration change
 		}
 		if m.unremoved.Changed(err) {
-			m.Log.Warn("cannot remove a lost member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
+			m.Log.Warn("cannot automatically remove an unreachable member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)
 		}
 	}
 }
@@ -127,7 +128,7 @@ func (m *Members) RemoveOneLost(a *mutation.Autoremove, all []cluster.Member, in
 		return store.Errorf(store.CodeRefused, "node %q is responding again", nameOf(member))
 	}
 	if member.Voter && (!q.holds() || len(q.answering) < a.MinVoters) {
-		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d to respond", q, a.MinVoters)
+		return store.Errorf(store.CodeRefused, "%s; --min-voters requires %d responding voters", q, a.MinVoters)
 	}
 
 	_, current, err := m.Raft.Configuration()

@@ -52,7 +52,7 @@ func (m *Members) removeFromRaftLocked(leaving mutation.Leaving) (*cluster.Remov
 
 	// 1. Check that the remaining voters have a quorum.
 	q := m.quorumWithout(all, member)
-	if member.Voter && !q.holds() { // others were lost in the meantime
+	if member.Voter && !q.holds() { // other voters became unreachable after the removal was committed
 		return nil, store.Errorf(store.CodeUnavailable, "too few voters would remain: %s", q).
 			WithHint("restart the unreachable members, or remove those that are permanently lost; see: cpctl cluster status")
 	}
@@ -101,7 +101,7 @@ func (m *Members) FinishRemovals() {
 	for _, leaving := range records.Leaving(m.Node.Image()).Nodes {
 		_, err := m.finishLocked(ctx, leaving)
 		if err != nil && !errors.Is(err, core.ErrNotLeader) && m.unfinished.Changed(err) {
-			m.Log.Warn("a committed removal is not finished yet", "name", leaving.Name, "error", err)
+			m.Log.Warn("the removal of a member was committed but is not finished yet", "name", leaving.Name, "error", err)
 		}
 	}
 }

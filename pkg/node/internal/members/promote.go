@@ -96,17 +96,17 @@ func (m *Members) NotReady(over <-chan struct{}, member cluster.Member) *Obstacl
 	}
 
 	if well := m.KeptUpFor(over, member.ID); well < m.SteadyFor {
-		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it has been caught up for only %s of the required %s", well.Round(100*time.Millisecond), m.SteadyFor)}
+		return &Obstacle{Soon: true, Reason: fmt.Sprintf("it caught up with the leader only %s ago and must keep up for %s", well.Round(100*time.Millisecond), m.SteadyFor)}
 	}
 	return nil
 }
 
-// missingKey describes a required cluster key that a member lacks, or returns "". The next key is
-// required from the start of a rotation.
+// missingKey describes a required cluster key that a member lacks, or returns "". During a key
+// rotation, the new key is required from the first step on.
 func missingKey(img *store.Image, p cluster.Progress) string {
 	keys := records.ClusterKeys(img)
 	if len(keys) == 0 {
-		return "the cluster has no key yet"
+		return "the cluster key has not been created yet"
 	}
 	if records.Rollover(img).Phase != mutation.RollBegun {
 		keys = keys[:1]
@@ -128,9 +128,9 @@ func (m *Members) KeepsUp(p cluster.Progress) bool {
 // promotePoll is the delay between Promote's readiness checks.
 const promotePoll = 100 * time.Millisecond
 
-// Promote makes a member a voter, even if it joined as a non-voter. The intent is committed first,
-// so that the next leader finishes the promotion if this one fails. No request ID is needed,
-// because a delayed call can only make the promotion that was requested.
+// Promote makes a member a voter, even if it joined as a non-voter. It first commits the intent to
+// promote, so that the next leader finishes the promotion if this leader fails. No request ID is
+// needed, because a delayed duplicate call can only cause the same promotion.
 func (m *Members) Promote(ctx context.Context, name string, by access.Actor) (*cluster.Promotion, error) {
 	over, err := m.mayChange(ctx, by)
 	if err != nil {

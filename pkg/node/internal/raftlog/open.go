@@ -25,7 +25,7 @@ const lockTimeout = 2 * time.Second
 // [*store.Error] with CodeIntegrity if the file structure is corrupt.
 //
 // stop must terminate the process. It is called at most once, by the goroutine that encounters a
-// failed write or corruption. Corruption is again reported with CodeIntegrity.
+// failed write or corruption. For corruption, the error passed to stop has CodeIntegrity.
 func Open(fs disk.FS, path string, stop func(error)) (*Store, error) {
 	return openWithin(fs, path, stop, lockTimeout)
 }
@@ -234,7 +234,7 @@ func (s *Store) tailPath() string { return filepath.Join(filepath.Dir(s.path), "
 func (s *Store) checkEnd(noted tailRecord, first, last uint64) error {
 	switch {
 	case noted.Last > last:
-		return damageError(s.path, "log ends at entry %d, but entry %d was written", last, noted.Last)
+		return damageError(s.path, "log ends at entry %d, but this node had written entries up to %d", last, noted.Last)
 	case noted.Last >= max(first, 1):
 		at, err := s.tailAt(noted.Last)
 		if err == nil && at != noted {

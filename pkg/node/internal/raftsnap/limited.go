@@ -8,16 +8,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limited is a snapshot store that keeps a part of the disk free for the log. A
-// snapshot can be taken again later, but an entry of the log cannot. If a snapshot
-// fails, raft logs that and tries again after its interval.
+// Limited is a snapshot store that keeps part of the disk free for the log. A failed snapshot can
+// be retried, whereas a failed log write stops the node. Raft logs a failed snapshot and tries
+// again after its snapshot interval.
 type Limited struct {
 	raft.SnapshotStore
 	HasRoom func() bool  // reports whether snapshots may use more of the disk
 	MayOpen func() error // returns an error if no snapshot may be read now; may be nil
 }
 
-var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the log: %w", unix.ENOSPC)
+var errNoRoom = fmt.Errorf("cannot write a snapshot: the remaining disk space is reserved for the Raft log: %w", unix.ENOSPC)
 
 // Create implements raft.SnapshotStore. It fails when there is no room.
 func (s *Limited) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, trans raft.Transport) (raft.SnapshotSink, error) {

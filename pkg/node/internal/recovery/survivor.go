@@ -24,7 +24,7 @@ type Survivor struct {
 	NodeID     string
 	ClusterID  string
 	Generation uint64
-	Recovery   string // ID of the recovery that created this generation
+	Recovery   string // ID of the last disaster recovery that this node went through
 	Listen     string // the address that the node listened on
 	Address    string // the node's advertised address
 
@@ -41,7 +41,7 @@ type Survivor struct {
 	Nobody string         // problem with the node's credentials that prevents it from starting
 	Drift  *cluster.Drift // set if the state was found to differ from the majority
 	Gone   string         // why the node is no longer a member, if it knows
-	Begun  uint64         // generation of an interrupted recovery in this directory
+	Begun  uint64         // if a recovery was interrupted here, the generation that it was creating
 
 	self      *home.Identity
 	dir       *home.Dir
@@ -201,7 +201,7 @@ func (s *Survivor) isOwnState(img *store.Image) bool {
 		return false
 	}
 	if f.Generation > s.Generation || (f.Generation == s.Generation && f.Recovery != s.Recovery) {
-		s.Faults = append(s.Faults, fmt.Sprintf("raft/ (generation %d) and node.json (generation %d) come from different generations or recoveries", f.Generation, s.Generation))
+		s.Faults = append(s.Faults, fmt.Sprintf("raft/ (generation %d) and node.json (generation %d) do not belong to the same disaster recovery of the cluster", f.Generation, s.Generation))
 		return false
 	}
 	return true
@@ -238,7 +238,7 @@ func (s *Survivor) checkCredentials() {
 		return
 	}
 	s.Nobody = s.relative(err)
-	s.Faults = append(s.Faults, s.Nobody+": restore it from a copy of this directory and start the node, or run a recovery to replace it")
+	s.Faults = append(s.Faults, s.Nobody+": restore the file from a backup of this directory and start the node, or run a recovery to replace the file")
 }
 
 func (s *Survivor) addFault(err error) { s.Faults = append(s.Faults, s.relative(err)) }

@@ -116,9 +116,9 @@ func (d *Dir) remove(name string) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("remove the file of a key that may no longer sign: %w", err)
+		return fmt.Errorf("cannot remove the file of a key that must no longer be used for signing: %w", err)
 	}
-	d.note("%s removed: its key may no longer be used for signing", d.file(name))
+	d.note("%s removed: its key must no longer be used for signing", d.file(name))
 	return nil
 }
 

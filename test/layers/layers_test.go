@@ -22,6 +22,7 @@ var layers = [][]string{
 	{"internal/auditlines"},
 	{"pkg/fsm", "pkg/cluster"},
 	{"internal/query", "internal/mirror/protocol"},
+	{"internal/mirror/feed"},
 	{"pkg/node/internal/..."},
 	{"pkg/rpc/internal/..."},
 	{"pkg/rpc", "pkg/node"},

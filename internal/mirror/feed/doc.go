@@ -1,0 +1,23 @@
+// Package feed is a node's side of the mirror protocol. It admits mirrors, streams the node's state
+// to them, and tracks what they have confirmed. Package protocol defines the messages.
+//
+// The source of a stream is the node's sequence of immutable images. The state machine hands each
+// image to an inbox and never waits for the feed. One goroutine takes the latest image from there
+// and compares it with the previous one, which is called a round (round.go). A round encodes each
+// changed document once, builds one update for each affected token, and appends a pointer to that
+// update to the queue of each of the token's sessions. Mirrors of other tenants are not woken.
+//
+// Each session has a goroutine that writes its queue to the connection (send.go). Large updates are
+// not encoded in advance: the session reads their documents from the image while it writes. The
+// memory for a slow mirror is therefore bounded by the length of its queue, and the mirror is
+// disconnected when the queue is full.
+//
+// The feed keeps a digest for each tenant and updates it in every round, so a mirror that reconnects
+// costs one comparison per tenant. While no mirror is connected, the feed does no work at all.
+//
+// Access is decided by the token's record in the image that is being sent (token.go).
+//
+// Locks are taken in the order Feed.mu, then inbox.mu or session.mu. None is held during I/O.
+//
+// Start reading at [Feed.Serve].
+package feed

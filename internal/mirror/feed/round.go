@@ -1,0 +1,183 @@
+package feed
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxEncoded is the size of the largest update that is encoded in advance.
+const maxEncoded = 256 << 10
+
+// A change is one tenant's part of an update.
+type change struct {
+	slug string
+
+	// reset removes the tenant's documents from the mirror, and all sends every document of the
+	// tenant afterward. Without reset, paths lists the documents that changed.
+	reset, all bool
+	paths      []string
+	size       int // of the paths and their documents
+
+	frames []byte // the encoded documents, once a group has needed them
+}
+
+// advance runs a round: it moves the feed to the node's latest image and queues the resulting
+// updates. It returns the number of mirrors that it has woken. f.mu must be held.
+func (f *Feed) advance() (woken int) {
+	if f.img == nil {
+		return 0
+	}
+	prev := f.img
+	img, paths, replaced := f.inbox.take(true)
+	f.img = img
+
+	var changes []*change
+	if replaced {
+		changes = f.compareDigests()
+	} else {
+		changes = f.comparePaths(prev, paths)
+	}
+
+	if goodbye := f.checkNode(); goodbye != nil {
+		f.endAll(goodbye)
+	} else if img.Index < prev.Index {
+		f.endAll(goodbyef(protocol.Behind, "node %s has replaced its state with an older one", f.Node.Name()))
+	}
+	f.refreshCluster()
+
+	affected := map[*group][]*change{}
+	for _, c := range changes {
+		for _, slug := range [...]string{c.slug, allTenants} {
+			for _, g := range f.byTenant[slug] {
+				if visible := visibleChange(c, g.token, prev, img); visible != nil {
+					affected[g] = append(affected[g], visible)
+				}
+			}
+		}
+	}
+
+	for g, changes := range affected {
+		if !g.check(img) {
+			continue
+		}
+		update := f.newUpdate(g.token, changes)
+		if g.token.SigningKeys {
+			update.addKeyChanges(changes, prev, img)
+		}
+		g.enqueue(update)
+		woken += len(g.sessions)
+	}
+	return woken
+}
+
+// comparePaths updates the digests for the changed paths, and returns the changes of the tenants
+// that have mirrors.
+func (f *Feed) comparePaths(prev *store.Image, paths []string) []*change {
+	slices.Sort(paths)
+	changes := map[string]*change{}
+	for _, path := range slices.Compact(paths) {
+		old, next := prev.Get(path), f.img.Get(path)
+		if old == next {
+			continue
+		}
+		f.digests.Replace(old, next)
+
+		slug := protocol.TenantOf(path)
+		if len(f.byTenant[slug])+len(f.byTenant[allTenants]) == 0 {
+			continue
+		}
+		c := changes[slug]
+		if c == nil {
+			c = &change{slug: slug}
+			changes[slug] = c
+		}
+		c.paths = append(c.paths, path)
+		c.size += len(path)
+		if next != nil {
+			c.size += len(next.Bytes)
+		}
+	}
+	return slices.Collect(maps.Values(changes))
+}
+
+// compareDigests recomputes the digests after the whole state was replaced, and returns a reset for
+// each tenant that differs.
+func (f *Feed) compareDigests() (changes []*change) {
+	old := f.digests
+	f.digests = protocol.DigestsOf(f.img)
+	for slug, digest := range f.digests {
+		if old[slug] != digest {
+			changes = append(changes, &change{slug: slug, reset: true, all: true})
+		}
+		delete(old, slug)
+	}
+	for slug := range old {
+		changes = append(changes, &change{slug: slug, reset: true})
+	}
+	return changes
+}
+
+// visibleChange returns a change as the mirrors of a token see it, or nil if they do not see it.
+// The slug may belong to different tenants in the two images.
+func visibleChange(c *change, token *mutation.MirrorRecord, prev, img *store.Image) *change {
+	before, after := token.Covers(prev, c.slug), token.Covers(img, c.slug)
+	switch {
+	case before && after:
+		return c
+	case before || after:
+		return &change{slug: c.slug, reset: true, all: after}
+	}
+	return nil
+}
+
+// tenantsOf returns the sorted slugs that a token covers in f.img. f.mu must be held.
+func (f *Feed) tenantsOf(token *mutation.MirrorRecord) []string {
+	if token.AllTenants {
+		return slices.Sorted(maps.Keys(f.digests))
+	}
+	return slices.DeleteFunc(slices.Clone(token.Tenants), func(slug string) bool { return !token.Covers(f.img, slug) })
+}
+
+// newUpdate returns the update that brings a token's mirrors to f.img. f.mu must be held.
+func (f *Feed) newUpdate(token *mutation.MirrorRecord, changes []*change) *item {
+	commit := protocol.Commit{Index: f.img.Index, Term: f.img.Term, Revision: f.img.Revision(), Digest: f.img.DataSum()}
+	if !token.AllTenants {
+		commit.Digest = f.digests.Sum(f.tenantsOf(token))
+	}
+	update := &item{index: commit.Index, commit: protocol.AppendCommit(nil, commit)}
+
+	size := 0
+	for _, c := range changes {
+		size += c.size
+	}
+	if size > maxEncoded || slices.ContainsFunc(changes, func(c *change) bool { return c.reset }) {
+		update.img, update.changes = f.img, changes
+		return update
+	}
+
+	for _, c := range changes {
+		if c.frames == nil {
+			for _, path := range c.paths {
+				c.frames = protocol.AppendDoc(c.frames, docAt(f.img, path))
+			}
+		}
+		if len(changes) == 1 {
+			update.frames = c.frames // shared with the other tokens of this tenant
+		} else {
+			update.frames = append(update.frames, c.frames...)
+		}
+	}
+	return update
+}
+
+// docAt returns the document at a path, or its deletion.
+func docAt(img *store.Image, path string) protocol.Doc {
+	if doc := img.Get(path); doc != nil {
+		return protocol.Doc{Path: path, Bytes: doc.Bytes}
+	}
+	return protocol.Doc{Path: path}
+}

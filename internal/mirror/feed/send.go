@@ -1,0 +1,242 @@
+package feed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// flushSize is the number of buffered bytes at which a sender writes to its connection.
+	flushSize = 32 << 10
+
+	// updateTimeout limits the time for sending one update, during which its image stays in memory.
+	updateTimeout = 10 * time.Minute
+
+	// maxAuditedKeys limits the keys that the audit line of a connection names.
+	maxAuditedKeys = 8
+)
+
+// buffers is shared by all sessions, so that an idle one holds no buffer.
+var buffers = sync.Pool{New: func() any { return new(sender) }}
+
+// errEnded stops a sender whose session has ended.
+var errEnded = errors.New("the session has ended")
+
+// send writes the session's queue to its connection until the session ends.
+func (f *Feed) send(ctx context.Context, s *session) {
+	var items []*item
+	for range s.wake {
+		items = s.dequeue(items)
+		err := f.sendItems(ctx, s, items)
+		clear(items)
+		if goodbye, ok := errors.AsType[*protocol.Goodbye](err); ok {
+			f.Log.Warn("cannot serve a mirror", "token", s.token.ID, "error", err)
+			s.end(goodbye)
+		} else if err != nil {
+			s.fail(err)
+		}
+
+		if goodbye, ended := s.outcome(); ended {
+			if goodbye != nil {
+				s.conn.Write(protocol.AppendGoodbye(nil, goodbye)) // a mirror that misses it gets it on reconnecting
+			}
+			return
+		}
+	}
+}
+
+// A sender buffers the frames for one session, and writes only whole frames. After the first error,
+// it writes nothing.
+type sender struct {
+	session  *session
+	buf      []byte
+	deadline time.Time // for the current update
+	err      error
+}
+
+func (f *Feed) sendItems(ctx context.Context, s *session, items []*item) error {
+	w := buffers.Get().(*sender)
+	defer func() {
+		*w = sender{buf: w.buf[:0]}
+		if cap(w.buf) <= 4*flushSize {
+			buffers.Put(w)
+		}
+	}()
+
+	w.session = s
+	for _, it := range items {
+		w.deadline = time.Now().Add(updateTimeout)
+		if err := f.sendItem(ctx, w, it); err != nil {
+			return err
+		}
+		if !w.flushIfFull() {
+			return w.err
+		}
+	}
+	w.flush()
+	return w.err
+}
+
+func (f *Feed) sendItem(ctx context.Context, w *sender, it *item) error {
+	if it.heartbeat {
+		now := time.Now()
+		beat := protocol.Heartbeat{Age: -1, Elapsed: now.Sub(w.session.helloAt)}
+		if !it.currentAt.IsZero() {
+			beat.Age = now.Sub(it.currentAt)
+		}
+		w.buf = protocol.AppendHeartbeat(w.buf, beat)
+		return nil
+	}
+
+	keyFrames, err := f.releaseKeys(ctx, w.session, it)
+	if err != nil {
+		return err
+	}
+	if it.welcome != nil {
+		w.buf = protocol.AppendWelcome(w.buf, it.welcome)
+	}
+	w.buf = append(w.buf, it.frames...)
+	for _, c := range it.changes {
+		w.addChange(it.img, c)
+	}
+	for _, frame := range keyFrames {
+		w.buf = append(w.buf, frame...)
+		w.flushIfFull()
+	}
+	w.buf = append(w.buf, it.commit...)
+	return nil
+}
+
+func (w *sender) addChange(img *store.Image, c *change) {
+	if c.reset {
+		w.buf = protocol.AppendReset(w.buf, c.slug)
+	}
+	for _, path := range c.paths {
+		if !w.addDoc(docAt(img, path)) {
+			return
+		}
+	}
+	if !c.all {
+		return
+	}
+	for _, prefix := range protocol.Prefixes(c.slug) {
+		for doc := range img.Scan(prefix) {
+			if !w.addDoc(protocol.Doc{Path: doc.Path, Bytes: doc.Bytes}) {
+				return
+			}
+		}
+	}
+}
+
+func (w *sender) addDoc(doc protocol.Doc) (ok bool) {
+	w.buf = protocol.AppendDoc(w.buf, doc)
+	return w.flushIfFull()
+}
+
+func (w *sender) flushIfFull() (ok bool) {
+	if len(w.buf) >= flushSize {
+		w.flush()
+	}
+	return w.err == nil
+}
+
+func (w *sender) flush() {
+	s, frames := w.session, w.buf
+	w.buf = w.buf[:0]
+	if w.err != nil || len(frames) == 0 {
+		return
+	}
+	if time.Now().After(w.deadline) {
+		s.end(goodbyef(protocol.Slow, "the mirror did not accept an update within %s", updateTimeout))
+	}
+	if _, ended := s.outcome(); ended {
+		w.err = errEnded
+		return
+	}
+	s.extend(s.conn.SetWriteDeadline)
+	_, w.err = s.conn.Write(frames)
+}
+
+// releaseKeys returns the frames with an item's private keys, after it has written the audit log. A
+// connection has one line, which covers the keys of its first update. Each later key has its own.
+func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item) (frames [][]byte, err error) {
+	var keys []store.Ref // to be logged
+	for _, c := range it.keys {
+		if !s.signingKeys {
+			break
+		}
+		if c.gone {
+			f.keys.forget(c.slug)
+			frames = append(frames, protocol.AppendKeys(nil, &protocol.Keys{Tenant: c.slug}))
+			continue
+		}
+
+		encoded, err := f.keys.get(f.Node, it.img, c.slug)
+		if err != nil {
+			return nil, goodbyef(protocol.Unavailable, "node %s cannot decrypt the signing keys of %s: %v", f.Node.Name(), c.slug, err)
+		}
+		frames = append(frames, encoded.frame)
+		kids := c.added
+		if it.welcome != nil {
+			kids = encoded.kids
+		}
+		for _, kid := range kids {
+			keys = append(keys, store.Ref{Kind: "key", Tenant: c.slug, Name: kid})
+		}
+	}
+
+	var events []audit.Event
+	if it.welcome != nil {
+		events = append(events, s.connectEvent(it, keys))
+	} else {
+		for _, key := range keys {
+			events = append(events, s.event(it, "key.export", key.String()))
+		}
+	}
+	for _, e := range events {
+		if err := f.Audit(ctx, e, len(keys) > 0); err != nil {
+			return nil, goodbyef(protocol.Unavailable, "%v", err)
+		}
+	}
+	return frames, nil
+}
+
+func (s *session) event(it *item, eventType, target string) audit.Event {
+	m := s.report()
+	return audit.Event{
+		Actor: access.Actor{Role: access.Mirror, Name: m.TokenID}.String(), Serial: s.identity.Serial, Source: m.Address,
+		Type: eventType, Target: target, Index: it.index, Result: audit.OK,
+		Message: fmt.Sprintf("mirror %q on host %q", m.TokenName, m.Host),
+	}
+}
+
+// connectEvent returns the audit event for a new connection that receives the given keys.
+func (s *session) connectEvent(it *item, keys []store.Ref) audit.Event {
+	e := s.event(it, "mirror.connect", "token/"+s.token.ID)
+	if len(keys) == 0 {
+		return e
+	}
+
+	e.Type = "key.export"
+	if tenants := it.welcome.Tenants; len(tenants) == 1 { // lets the tenant's own operators see the line
+		e.Target = store.Ref{Kind: "keyset", Tenant: tenants[0]}.String()
+	}
+	var names []string
+	for _, key := range keys[:min(len(keys), maxAuditedKeys)] {
+		names = append(names, key.String())
+	}
+	e.Message += " connected and received " + strings.Join(names, ", ")
+	if more := len(keys) - len(names); more > 0 {
+		e.Message += fmt.Sprintf(" and %d more keys", more)
+	}
+	return e
+}

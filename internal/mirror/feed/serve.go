@@ -1,0 +1,201 @@
+package feed
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"io"
+	"net"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/limit"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// goodbyeTimeout is how long a mirror has to read a goodbye before its connection is closed.
+const goodbyeTimeout = 500 * time.Millisecond
+
+// connectRate limits the streams that one token can open. Each writes a line to the audit log, so a
+// stolen token could otherwise push all other lines out of it within minutes.
+var connectRate = limit.Rate{PerSecond: 10, AtOnce: 4 * MaxMirrors}
+
+// Serve serves the stream of the mirror that has presented cert, which the caller has verified. It
+// returns when the stream has ended. The error is a [*protocol.Goodbye] if the mirror was rejected
+// before its stream began, and otherwise nil. Closing conn ends the stream.
+func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate) error {
+	open := f.open.Add(1)
+	defer f.open.Add(-1)
+	if open > MaxMirrors {
+		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors", f.Node.Name(), MaxMirrors))
+	}
+
+	s := &session{conn: conn, decoder: protocol.NewDecoder(conn), certificateEnd: cert.NotAfter, wake: make(chan struct{}, 1)}
+	hello, goodbye := f.readHello(ctx, s, cert)
+	if goodbye == nil {
+		goodbye = f.join(s, hello)
+	}
+	if goodbye != nil {
+		return reject(conn, goodbye)
+	}
+	defer f.leave(s)
+	f.Log.Debug("a mirror connected", "token", s.token.ID, "host", hello.Host, "from", conn.RemoteAddr().String())
+
+	reading := make(chan struct{})
+	go func() {
+		defer close(reading)
+		s.readAcks()
+	}()
+	f.send(ctx, s)
+	<-reading
+	return nil
+}
+
+// reject sends a goodbye and returns it.
+func reject(conn net.Conn, goodbye *protocol.Goodbye) error {
+	conn.SetDeadline(time.Now().Add(goodbyeTimeout))
+	if _, err := conn.Write(protocol.AppendGoodbye(nil, goodbye)); err == nil {
+		// Closing a socket with unread data resets the connection, which could discard the goodbye.
+		io.Copy(io.Discard, conn)
+	}
+	return goodbye
+}
+
+// readHello checks the mirror's token and reads its hello.
+func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate) (*protocol.Hello, *protocol.Goodbye) {
+	id, err := pki.IdentityOf(cert)
+	if err != nil || id.Role != access.Mirror {
+		return nil, goodbyef(protocol.Invalid, "the certificate is not a mirror's")
+	}
+	s.identity = id
+
+	// A revocation is final, so even a node that is behind reports it.
+	behind := f.CatchUp(ctx)
+	if goodbye := f.checkNode(); goodbye != nil {
+		return nil, goodbye
+	}
+	img := f.inbox.latest()
+	token, goodbye := readToken(img, id.Name)
+	revoked := goodbye != nil && goodbye.Reason == protocol.Revoked
+	switch {
+	case behind != nil && !revoked:
+		return nil, goodbyef(protocol.Behind, "%v", behind)
+	case goodbye != nil:
+		return nil, goodbye
+	}
+	if ok, _ := f.connects.Take(token.ID, 1, time.Now()); !ok {
+		return nil, goodbyef(protocol.Busy, "the mirrors of token %s reconnect too often", token.ID)
+	}
+
+	s.conn.SetReadDeadline(time.Now().Add(protocol.MirrorTimeout))
+	hello, err := s.decoder.Hello(func(slug string) bool {
+		exists := img.Get(store.KeysetPath(slug)) != nil || img.TenantUID(slug) != ""
+		return exists && token.Covers(img, slug)
+	})
+	if errors.Is(err, protocol.ErrMalformed) {
+		return nil, goodbyef(protocol.Invalid, "%v", err)
+	} else if err != nil {
+		return nil, goodbyef(protocol.Slow, "cannot read the mirror's hello: %v", err)
+	}
+	s.helloAt = time.Now()
+	return hello, nil
+}
+
+// join registers a session and queues its welcome, its first update and a heartbeat.
+func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
+	beat := f.heartbeat()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	defer f.stopIfIdle()
+
+	if f.img == nil {
+		f.img, _, _ = f.inbox.take(true)
+		f.digests = protocol.DigestsOf(f.img)
+		wake(f.inbox.wake) // starts the periodic checks
+	}
+	f.advance()
+
+	if goodbye := f.checkNode(); goodbye != nil {
+		return goodbye
+	}
+	token, goodbye := readToken(f.img, s.identity.Name)
+	if goodbye != nil {
+		return goodbye
+	}
+	if goodbye := f.checkPosition(s.identity, hello); goodbye != nil {
+		return goodbye
+	}
+
+	s.token = token
+	s.lastBeat = time.Now()
+	s.status = Mirror{
+		Instance: hello.Instance, Host: hello.Host, Version: hello.Version, Address: s.conn.RemoteAddr().String(),
+		TokenID: token.ID, TokenName: token.Name, AllTenants: token.AllTenants, Tenants: token.Tenants,
+		SigningKeys: token.SigningKeys && hello.SigningKeys, ConnectedAt: time.Now(),
+	}
+	s.signingKeys = s.status.SigningKeys
+
+	tenants := f.tenantsOf(token)
+	var differing []*change
+	for _, slug := range tenants {
+		if hello.Digests[slug] != f.digests[slug] {
+			differing = append(differing, &change{slug: slug, reset: true, all: true})
+		}
+	}
+	first := f.newUpdate(token, differing)
+	first.welcome = &protocol.Welcome{Cluster: f.cluster.Cluster, Node: f.Node.Name(), TokenName: token.Name,
+		AllTenants: token.AllTenants, Tenants: tenants, SigningKeys: s.signingKeys}
+	if s.signingKeys {
+		first.img = f.img
+		for _, slug := range tenants {
+			first.keys = append(first.keys, keyChange{slug: slug})
+		}
+	}
+
+	s.enqueue(first)
+	s.enqueue(beat)
+	f.add(s)
+	f.departed.forget(&s.status)
+	return nil
+}
+
+// checkPosition returns a goodbye if f.img must not replace the mirror's state. f.mu must be held.
+func (f *Feed) checkPosition(id pki.Identity, hello *protocol.Hello) *protocol.Goodbye {
+	c := &f.cluster
+	if hello.ClusterID != "" && hello.ClusterID != c.ClusterID {
+		return goodbyef(protocol.OtherCluster, "the mirror's data belongs to cluster %s, but node %s belongs to cluster %s", hello.ClusterID, f.Node.Name(), c.ClusterID)
+	}
+
+	// A node that has just joined replays the states of earlier generations.
+	if generation := max(hello.Generation, id.Generation); generation > c.Generation {
+		return goodbyef(protocol.Behind, "node %s is at generation %d, and the mirror is at generation %d", f.Node.Name(), c.Generation, generation)
+	}
+	if hello.Generation == c.Generation && hello.Index > f.img.Index {
+		return goodbyef(protocol.Behind, "node %s is at index %d, and the mirror is at index %d", f.Node.Name(), f.img.Index, hello.Index)
+	}
+	return nil
+}
+
+// leave unregisters a session whose connection has ended.
+func (f *Feed) leave(s *session) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.remove(s)
+	f.stopIfIdle()
+
+	status := s.report()
+	f.departed.add(status)
+	f.Log.Debug("a mirror disconnected", "token", status.TokenID, "host", status.Host, "reason", status.Reason)
+}
+
+// stopIfIdle stops following the node's changes if no mirror is connected. f.mu must be held.
+func (f *Feed) stopIfIdle() {
+	if len(f.groups) > 0 {
+		return
+	}
+	f.inbox.take(false)
+	f.img, f.digests, f.cluster = nil, nil, clusterInfo{}
+	f.keys.forgetAll()
+}

@@ -1,0 +1,215 @@
+package feed
+
+import (
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// maxBacklog limits the total cost of the items in a session's queue. Most of that memory is
+	// shared with other sessions.
+	maxBacklog = 8 << 20
+
+	itemCost  = 128       // added to the size of every item
+	imageCost = 128 << 10 // for an item that keeps an old image in memory
+)
+
+// An item is an entry in the queue of one or more sessions. It is immutable once it is queued.
+type item struct {
+	// These fields are sent in this order. Each may be empty.
+	welcome *protocol.Welcome
+	frames  []byte      // encoded in advance
+	changes []*change   // encoded from img while they are sent
+	keys    []keyChange // decrypted from img; skipped unless the session receives keys
+	commit  []byte
+
+	img   *store.Image
+	index uint64 // of the commit
+
+	heartbeat bool
+	currentAt time.Time // when the node last knew that it was current; zero if unknown
+}
+
+func (it *item) cost() int {
+	if it.img != nil {
+		return itemCost + len(it.frames) + imageCost
+	}
+	return itemCost + len(it.frames)
+}
+
+// A session is the connection of one mirror.
+type session struct {
+	// These fields do not change after Feed.join.
+	conn           net.Conn
+	decoder        *protocol.Decoder
+	identity       pki.Identity
+	certificateEnd time.Time
+	token          *mutation.MirrorRecord
+	signingKeys    bool
+	helloAt        time.Time
+	wake           chan struct{} // signals that there are items, or that the session has ended
+
+	lastBeat time.Time // guarded by Feed.mu
+
+	mu       sync.Mutex
+	queue    []*item
+	backlog  int               // cost of queue
+	goodbye  *protocol.Goodbye // to be sent, if the node has ended the session
+	status   Mirror
+	queued   uint64        // index of the last queued update
+	unacked  []queuedAt    // oldest first
+	progress chan struct{} // if not nil, closed when status changes
+}
+
+// queuedAt records when an update was queued.
+type queuedAt struct {
+	index uint64
+	time  time.Time
+}
+
+// maxUnacked limits session.unacked. Further updates are merged into the last entry.
+const maxUnacked = 16
+
+func (s *session) ended() bool { return !s.status.DisconnectedAt.IsZero() }
+
+// enqueue adds an item to the queue, or ends the session if the queue is full.
+func (s *session) enqueue(it *item) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended() {
+		return
+	}
+	if s.backlog += it.cost(); s.backlog > maxBacklog {
+		s.endLocked(goodbyef(protocol.Slow, "the mirror does not keep up with the changes"), "")
+		return
+	}
+
+	s.queue = append(s.queue, it)
+	if it.commit != nil {
+		s.queued = it.index
+		if len(s.unacked) < maxUnacked {
+			s.unacked = append(s.unacked, queuedAt{it.index, time.Now()})
+		} else {
+			s.unacked[maxUnacked-1].index = it.index
+		}
+	}
+	wake(s.wake)
+}
+
+// dequeue removes and returns all queued items. spare is reused for the next ones.
+func (s *session) dequeue(spare []*item) []*item {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items := s.queue
+	clear(spare)
+	s.queue, s.backlog = spare[:0], 0
+	return items
+}
+
+// end ends the session with a goodbye, and discards what is queued. It does not block.
+func (s *session) end(goodbye *protocol.Goodbye) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.endLocked(goodbye, "")
+}
+
+// fail ends the session because of an error on its connection.
+func (s *session) fail(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case errors.Is(err, protocol.ErrMalformed):
+		s.endLocked(goodbyef(protocol.Invalid, "%v", err), "")
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		s.endLocked(nil, ReasonTimeout)
+	default:
+		s.endLocked(nil, ReasonClosed)
+	}
+}
+
+// endLocked ends the session with either a goodbye or a reason for [Mirror.Reason].
+func (s *session) endLocked(goodbye *protocol.Goodbye, reason string) {
+	if s.ended() {
+		return
+	}
+
+	// The deadline interrupts a write that is blocked, and bounds the time for the goodbye.
+	deadline := time.Now()
+	if goodbye != nil {
+		deadline = deadline.Add(goodbyeTimeout)
+		reason = string(goodbye.Reason)
+	}
+	s.conn.SetDeadline(deadline)
+
+	s.goodbye = goodbye
+	s.queue = nil
+	s.status.DisconnectedAt = time.Now()
+	s.status.Reason = reason
+	s.notify()
+	wake(s.wake)
+}
+
+// outcome reports whether the session has ended, and the goodbye to send, if any.
+func (s *session) outcome() (goodbye *protocol.Goodbye, ended bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.goodbye, s.ended()
+}
+
+// extend renews the read or write deadline, unless the session has ended.
+func (s *session) extend(setDeadline func(time.Time) error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.ended() {
+		setDeadline(time.Now().Add(protocol.MirrorTimeout))
+	}
+}
+
+// readAcks records the mirror's acks until the connection fails or reaches its deadline.
+func (s *session) readAcks() {
+	for {
+		s.extend(s.conn.SetReadDeadline)
+		ack, err := s.decoder.Ack()
+		if err != nil {
+			s.fail(err)
+			return
+		}
+		s.acknowledge(ack)
+	}
+}
+
+func (s *session) acknowledge(ack protocol.Ack) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ack.Index > s.queued {
+		s.endLocked(goodbyef(protocol.Invalid, "the mirror confirmed index %d, which it was not sent", ack.Index), "")
+		return
+	}
+	if ack.Index <= s.status.Index {
+		return
+	}
+
+	s.status.Index, s.status.Revision = ack.Index, ack.Revision
+	done := 0
+	for done < len(s.unacked) && s.unacked[done].index <= ack.Index {
+		done++
+	}
+	s.unacked = append(s.unacked[:0], s.unacked[done:]...)
+	s.notify()
+}
+
+// notify wakes the callers of Feed.Wait. s.mu must be held.
+func (s *session) notify() {
+	if s.progress != nil {
+		close(s.progress)
+		s.progress = nil
+	}
+}

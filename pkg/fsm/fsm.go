@@ -47,6 +47,11 @@ type Config struct {
 	// until Changed returns.
 	Changed func(*history.Effect)
 
+	// Observe, if not nil, is called with each new image just before it becomes visible. changed
+	// lists the published paths that differ from the previous image, unless replaced is true. Observe
+	// must not block or keep changed.
+	Observe func(img *store.Image, changed []string, replaced bool)
+
 	// Replayed is the number of document changes that a restart may have to replay before a Raft
 	// snapshot is due. If it is zero, the threshold depends on the size of the state.
 	Replayed int64
@@ -132,7 +137,7 @@ func (f *FSM) ApplyBatch(entries []*raft.Log) []any {
 	if index > before && !f.stopped {
 		img, changed := f.freeze(index, term)
 		f.unsaved.Add(int64(len(changed)))
-		f.publish(img, func() {
+		f.publish(img, changed, false, func() {
 			if len(changed) > 0 {
 				f.cfg.Files.Publish(img, changed)
 			} else {
@@ -202,13 +207,16 @@ func (f *FSM) apply(e *raft.Log, replaying bool) (*Outcome, error) {
 // publish makes an image visible. It records the applied index, then exposes the image to readers,
 // and then updates the files. This order ensures that a node never serves an older state after a
 // restart.
-func (f *FSM) publish(img *store.Image, files func()) {
+func (f *FSM) publish(img *store.Image, changed []string, replaced bool, files func()) {
 	err := f.cfg.Commit(publish.Committed{Index: img.Index, Term: img.Term, Digest: img.StateDigest(), ClusterID: f.cfg.ClusterID()})
 	if err != nil {
 		f.stop(fmt.Errorf("%w: %w", ErrMarker, err))
 		return
 	}
 
+	if f.cfg.Observe != nil {
+		f.cfg.Observe(img, changed, replaced)
+	}
 	f.image.Store(img)
 	files()
 	f.mu.Lock()
@@ -301,5 +309,5 @@ func (f *FSM) replaceState(img *store.Image) {
 	f.unsaved.Store(0)
 	f.trustChanged = true
 	f.recent.reset(img)
-	f.publish(img, func() { f.cfg.Files.Replace(img) })
+	f.publish(img, nil, true, func() { f.cfg.Files.Replace(img) })
 }

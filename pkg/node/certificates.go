@@ -42,6 +42,7 @@ func (n *Node) loadCredentials() error {
 		SealingKey:  n.keys.SealingKey,
 		Heard:       n.recentStatus,
 		LockMembers: n.lockMembers,
+		RaiseLevel:  func(ctx context.Context, to uint32, because string) error { return n.levels.Raise(ctx, to, because) },
 		Leader:      n.Leader,
 		AskLeader:   n.cfg.Renew,
 		Record:      n.cfg.Record,

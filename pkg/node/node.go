@@ -172,6 +172,7 @@ type Node struct {
 	fresh     *freshness.Writer
 	place     *disks.Place // location of the published files
 	fsm       *fsm.FSM
+	images    imageWatch
 	port      net.Listener // the TCP listener, until it is passed to mux
 	mux       *port.Mux
 	running   atomic.Pointer[running]      // Raft and its transport; replaced by restartRaft

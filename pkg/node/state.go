@@ -97,7 +97,7 @@ func (n *Node) openState() error {
 	if why := n.Sound(); why != nil {
 		n.files.Withdraw(why.Message)
 	}
-	n.fsm = fsm.New(fsm.Config{Image: img, ClusterID: func() string { return n.self.ClusterID }, Commit: n.note, Files: n.files, Hold: n.allowSnapshot, Trust: n.holder.TrustChanged, Stop: n.fail, Replayed: n.cfg.replayed, Changed: n.recordChanges})
+	n.fsm = fsm.New(fsm.Config{Image: img, ClusterID: func() string { return n.self.ClusterID }, Commit: n.note, Files: n.files, Hold: n.allowSnapshot, Trust: n.holder.TrustChanged, Stop: n.fail, Replayed: n.cfg.replayed, Changed: n.recordChanges, Observe: n.images.notify})
 	n.drift.Attach(n.stores())
 	if err := n.bounds(img, aside); err != nil {
 		return err

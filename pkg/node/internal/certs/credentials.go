@@ -65,7 +65,7 @@ func (h *Holder) newCredentials(c pki.Credentials) (*Credentials, error) {
 
 	none := func(string) bool { return false }
 	const unnamed = "" // some HTTP clients do not use ALPN
-	next.callsTLS, err = h.tlsFor(next, none, port.ProtocolRPC, port.ProtocolStream, port.ProtocolHTTP, unnamed)
+	next.callsTLS, err = h.tlsFor(next, none, port.ProtocolRPC, port.ProtocolStream, port.ProtocolMirror, port.ProtocolHTTP, unnamed)
 	if err != nil {
 		return nil, err
 	}

@@ -211,6 +211,11 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 // valid. again reports that the token was already used for this public key, in which case t holds
 // the certificate.
 func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now store.Time) (t mutation.TokenRecord, again bool, err error) {
+	var mirror mutation.MirrorRecord
+	if img.System(applier.MirrorPath(req.Token), &mirror) && pki.TokenMatches(mirror.Hash, req.Secret) {
+		return t, false, store.Errorf(store.CodeDenied, "token %s is for mirrors, and cannot be used to join or log in", mirror.ID).
+			WithHint("to start a mirror: cpctl mirror --server HOST:PORT --token-file FILE")
+	}
 	if !pki.TokenID(req.Token) || !img.System(applier.TokenPath(req.Token), &t) || !pki.TokenMatches(t.Hash, req.Secret) {
 		return t, false, applier.UnknownToken(req.Token)
 	}

@@ -160,7 +160,7 @@ func (i *Issuer) membersLackingCA(f mutation.Found) []string {
 }
 
 // retire stops trusting the previous CA. Without force, it fails if any of that CA's certificates
-// is still in use.
+// is still in use, or if a mirror token pins it.
 func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by access.Actor) error {
 	switch {
 	case f.NextCA != "":
@@ -171,17 +171,24 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 	}
 
 	if left := i.oldCAHolders(f); len(left) > 0 && !force {
-		const most = 10
-		more := ""
-		if len(left) > most {
-			left = left[:most]
-			more = " and others"
-		}
-		return store.Errorf(store.CodeRefused, "certificates from the previous CA are still in use: %s%s", strings.Join(left, ", "), more).
+		return store.Errorf(store.CodeRefused, "certificates from the previous CA are still in use: %s", joinSome(left)).
 			WithHint("nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\nrevoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again")
+	}
+	if tokens := i.mirrorTokensOfOldCA(f); len(tokens) > 0 && !force {
+		return store.Errorf(store.CodeRefused, "mirror tokens still pin the previous CA: %s", joinSome(tokens)).
+			WithHint("give their mirrors a new token (cpctl token create --role mirror), then revoke the old one (cpctl token revoke ID);\nor pass --force, after which only mirrors that have already received the new CA can connect")
 	}
 
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
+}
+
+// joinSome lists the first few names for an error message.
+func joinSome(names []string) string {
+	const most = 10
+	if len(names) > most {
+		return strings.Join(names[:most], ", ") + " and others"
+	}
+	return strings.Join(names, ", ")
 }
 
 // oldCAHolders returns the sorted names of the nodes and users that still hold a certificate from

@@ -21,7 +21,7 @@ const maxTokenLife = 7 * 24 * time.Hour
 // maxRegistrarLife limits the lifetime of a registrar token, which is reusable.
 const maxRegistrarLife = 366 * 24 * time.Hour
 
-// CreateToken records a new join, login or registrar token.
+// CreateToken records a new join, login, registrar or mirror token.
 func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err
@@ -31,6 +31,9 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 	}
 	if err := i.CheckSigning(); err != nil {
 		return nil, err
+	}
+	if req.Mirror != nil {
+		return i.createMirrorToken(ctx, req, by)
 	}
 
 	return i.changeToken(ctx, req.ID, by, mutation.SysToken, mutation.Token{
@@ -43,7 +46,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 	})
 }
 
-// RevokeToken revokes an unused token.
+// RevokeToken revokes a mirror token, or any other token that is unused.
 func (i *Issuer) RevokeToken(ctx context.Context, id string, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err
@@ -62,6 +65,9 @@ func (i *Issuer) changeToken(ctx context.Context, id string, by access.Actor, ki
 	}
 
 	img := i.Node.Image()
+	if a := mirrorTokenAnswer(img, id, index); a != nil {
+		return a, nil
+	}
 	f := records.Found(img)
 	a := &cluster.TokenAnswer{Index: index, CA: f.CA}
 	if !img.System(applier.TokenPath(id), &a.Record) || f.ClusterID == "" {
@@ -78,6 +84,16 @@ func checkToken(req cluster.TokenRequest) error {
 		return store.Errorf(store.CodeInvalid, "a token's ID must have 16 hex digits, and its hash must have 64 hex digits")
 	}
 
+	if access.Role(req.Role) == access.Mirror {
+		if err := records.CheckName("mirror name", req.Name); err != nil {
+			return err
+		}
+		return checkMirrorScope(req)
+	}
+	if req.Mirror != nil {
+		return store.Errorf(store.CodeInvalid, "only role mirror can have a list of tenants or receive signing keys")
+	}
+
 	most := maxTokenLife
 	switch role := access.Role(req.Role); role {
 	case access.Node, access.Admin:
@@ -91,7 +107,7 @@ func checkToken(req cluster.TokenRequest) error {
 		}
 		most = maxRegistrarLife
 	default:
-		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader and registrar; see: cpctl help roles")
+		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader, registrar and mirror; see: cpctl help roles")
 	}
 
 	if err := records.CheckName(req.Role+" name", req.Name); err != nil {

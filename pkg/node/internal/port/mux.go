@@ -24,8 +24,9 @@ const (
 	ProtocolRaft   = "cpctl-raft/1"
 	ProtocolRPC    = "cpctl-rpc/1"
 	ProtocolStream = "cpctl-stream/1"
-	ProtocolHTTP   = "http/1.1"      // also the default for clients without ALPN
-	ProtocolEnrol  = "cpctl-enrol/1" // the only protocol that needs no client certificate
+	ProtocolMirror = "cpctl-mirror/1" // the only protocol for mirrors
+	ProtocolHTTP   = "http/1.1"       // also the default for clients without ALPN
+	ProtocolEnrol  = "cpctl-enrol/1"  // the only protocol that needs no client certificate
 )
 
 // Mux accepts connections on one TCP port. After the TLS handshake has authenticated the peer, it
@@ -182,7 +183,10 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	l := m.listeners[protocol]
 	m.mu.Unlock()
 
-	// 3. Allow only nodes to use the Raft protocol.
+	// 3. Allow only nodes to use the Raft protocol, and confine mirrors to their own protocol.
+	if err == nil {
+		err = checkMirror(tracked.Peer, protocol)
+	}
 	if err == nil && protocol == ProtocolRaft {
 		_, err = NodeOf(conn)
 	}
@@ -210,6 +214,16 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	if m.config.Refused != nil && err != errNotAccepted {
 		m.config.Refused(conn, err)
 	}
+}
+
+// checkMirror returns an error unless a mirror uses the mirror protocol, or another peer uses another
+// protocol. This is the only place that keeps mirrors out of calls, streams and the HTTP API, whose
+// handlers assume that a certificate has a record through which it can be revoked.
+func checkMirror(peer pki.Identity, protocol string) error {
+	if (peer.Role == access.Mirror) != (protocol == ProtocolMirror) {
+		return fmt.Errorf("%s may not use protocol %s", peer, protocol)
+	}
+	return nil
 }
 
 // answerPlainHTTP responds to a plain HTTP request with an error, as net/http does on a TLS port.

@@ -85,7 +85,18 @@ func admitEvent(a *cluster.AdmitRequest) audit.Event {
 
 func createTokenEvent(a *cluster.TokenRequest) audit.Event {
 	holder := access.Actor{Role: access.Role(a.Role), Name: a.Name, Tenant: a.Tenant}
-	return audit.Event{Type: "token.create", Target: "token/" + a.ID, Message: "for " + holder.String()}
+	e := audit.Event{Type: "token.create", Target: "token/" + a.ID, Message: "for " + holder.String()}
+	if m := a.Mirror; m != nil {
+		tenants := strings.Join(m.Tenants, ", ")
+		if m.AllTenants {
+			tenants = "all tenants"
+		}
+		if m.SigningKeys {
+			e.Message += " with the signing keys"
+		}
+		e.Message += " of " + tenants
+	}
+	return e
 }
 
 func revokeTokenEvent(a *cluster.TokenRef) audit.Event {

@@ -53,10 +53,13 @@ func (s *Server) serveNewcomer(conn net.Conn) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	var reply wire.Reply[*cluster.Enrolment]
-	reply.Value, err = EnrolNewcomer(ctx, s, req.Args, conn.RemoteAddr().String())
-	if err != nil {
-		reply.Err = wire.ErrorOf(err)
+	var reply any
+	if source := conn.RemoteAddr().String(); req.Args.Mirror {
+		reply = s.admitMirror(ctx, req.Args, source)
+	} else if e, err := EnrolNewcomer(ctx, s, req.Args, source); err != nil {
+		reply = wire.Reply[*cluster.Enrolment]{Err: wire.ErrorOf(err)}
+	} else {
+		reply = wire.Reply[*cluster.Enrolment]{Value: e}
 	}
 	if err := conn.SetDeadline(time.Now().Add(EnrolSpeak)); err != nil {
 		return

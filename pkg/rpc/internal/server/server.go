@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/network"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -38,6 +39,7 @@ type Server struct {
 	followed  followedLogs
 	removals  removalSearches
 	newcomers *newcomers
+	mirrors   *feed.Feed // nil if the node cannot serve mirrors
 
 	secrets *secretcheck.Checks
 
@@ -78,6 +80,7 @@ func New(node Node, log *slog.Logger) (*Server, error) {
 	s.record.newcomers.Rate = DeniedRate
 	s.record.denials.Rate = DeniedRate
 	s.record.denials.Most = maxDenied
+	s.mirrors = s.newFeed()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
 }
@@ -112,6 +115,7 @@ func (s *Server) Serve(path string) error {
 	s.accept(s.node.Listener(wire.ProtocolRPC), 0, func(conn net.Conn) { s.servePeer(conn, wire.ProtocolRPC) })
 	s.accept(s.node.Listener(wire.ProtocolStream), 0, func(conn net.Conn) { s.servePeer(conn, wire.ProtocolStream) })
 	s.accept(s.node.Listener(wire.ProtocolEnrol), enrolConnections, s.serveNewcomer)
+	s.serveMirrors()
 	if s.http != nil {
 		s.accept(s.node.Listener(wire.ProtocolHTTP), 0, func(conn net.Conn) { s.servePeer(conn, wire.ProtocolHTTP) })
 	}

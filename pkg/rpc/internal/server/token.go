@@ -2,8 +2,11 @@ package server
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -17,12 +20,29 @@ func tokenOf(r *mutation.TokenRecord, now store.Time) cluster.Token {
 		CreatedBy: r.CreatedBy, UsedAt: r.UsedAt, Serial: r.Serial, RevokedAt: r.RevokedAt, RevokedBy: r.RevokedBy}
 }
 
+// mirrorTokenOf returns the description of a mirror token.
+func mirrorTokenOf(r *mutation.MirrorRecord, img *store.Image, now store.Time) cluster.Token {
+	scope := &cluster.MirrorScope{AllTenants: r.AllTenants, Tenants: append([]string{}, r.Tenants...), SigningKeys: r.SigningKeys}
+	for _, slug := range r.Tenants {
+		if !r.Covers(img, slug) {
+			scope.Deleted = append(scope.Deleted, slug)
+		}
+	}
+	return cluster.Token{ID: r.ID, Role: string(access.Mirror), Name: r.Name, State: r.State(now), ExpiresAt: r.ExpiresAt,
+		CreatedAt: r.CreatedAt, CreatedBy: r.CreatedBy, RevokedAt: r.RevokedAt, RevokedBy: r.RevokedBy, Mirror: scope}
+}
+
 // changedToken converts the leader's result to the response for the client.
 func (s *Server) changedToken(r *cluster.TokenAnswer, err error) (*cluster.ChangedToken, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &cluster.ChangedToken{Token: tokenOf(&r.Record, s.now()), Index: r.Index, CA: r.CA}, nil
+	token := tokenOf(&r.Record, s.now())
+	if r.Mirror != nil {
+		token = mirrorTokenOf(r.Mirror, s.node.Image(), s.now())
+		token.Mirror.Deleted = nil // this node may not have applied the tenants' creation yet
+	}
+	return &cluster.ChangedToken{Token: token, Index: r.Index, CA: r.CA}, nil
 }
 
 // createToken registers a token.
@@ -30,7 +50,7 @@ func (s *Server) createToken(ctx context.Context, by Caller, args cluster.TokenR
 	return s.changedToken(onLeader(ctx, s, by, "Peer.CreateToken", nodeHandler(Node.CreateToken), args))
 }
 
-// revokeToken revokes an unused token.
+// revokeToken revokes a token.
 func (s *Server) revokeToken(ctx context.Context, by Caller, args cluster.TokenRef) (*cluster.ChangedToken, error) {
 	return s.changedToken(onLeader(ctx, s, by, "Peer.RevokeToken", (*Server).revokeTokenHere, args))
 }
@@ -54,6 +74,16 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args cluster.ReadOpt
 		}
 	}
 
+	// The records of revoked mirror tokens are kept forever, but listed only as long as other tokens.
+	now := s.now()
+	for d := range img.Scan(applier.MirrorsPrefix) {
+		var r mutation.MirrorRecord
+		if img.System(d.Path, &r) && (r.RevokedAt == 0 || r.RevokedAt.Add(applier.TokenMemory) > now) {
+			out.Items = append(out.Items, mirrorTokenOf(&r, img, now))
+		}
+	}
+
+	slices.SortFunc(out.Items, func(a, b cluster.Token) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
 }
 

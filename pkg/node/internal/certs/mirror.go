@@ -1,0 +1,132 @@
+package certs
+
+import (
+	"context"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// maxMirrorLife limits the lifetime of a mirror's certificate.
+	maxMirrorLife = time.Hour
+
+	// maxMirrorTenants limits the tenants that a mirror token lists, so that it fits into a command.
+	maxMirrorTenants = 1000
+)
+
+// createMirrorToken records a mirror token, and raises the cluster's level first if necessary.
+func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
+	token := mutation.MirrorToken{
+		ID: req.ID, Hash: req.Hash, Name: req.Name,
+		AllTenants:  req.Mirror.AllTenants,
+		Tenants:     slices.Compact(slices.Sorted(slices.Values(req.Mirror.Tenants))),
+		SigningKeys: req.Mirror.SigningKeys,
+	}
+
+	// The level cannot be lowered again, so do not raise it for a mistyped tenant.
+	if err := i.Node.ConfirmLeadership(ctx); err != nil {
+		return nil, err
+	}
+	for _, slug := range token.Tenants {
+		if i.Node.Image().TenantUID(slug) == "" {
+			return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: slug})
+		}
+	}
+	if err := i.RaiseLevel(ctx, mutation.MirrorLevel, "a mirror token"); err != nil {
+		return nil, err
+	}
+
+	i.rollover.Lock() // the CA that the token pins must not be retired before the token is recorded
+	defer i.rollover.Unlock()
+	token.Authority = pki.AuthorityID([]byte(records.Found(i.Node.Image()).CA))
+	if req.TTL != 0 {
+		token.ExpiresAt = i.now().Add(req.TTL)
+	}
+	return i.changeToken(ctx, req.ID, by, mutation.SysTokenMirror, token)
+}
+
+// checkMirrorScope validates the parts of a token request that are specific to the role mirror.
+func checkMirrorScope(req cluster.TokenRequest) error {
+	scope := req.Mirror
+	switch {
+	case scope == nil, req.Tenant != "", scope.AllTenants == (len(scope.Tenants) > 0):
+		return store.Errorf(store.CodeInvalid, "role mirror requires either a list of tenants or all tenants").
+			WithHint("use -t SLUG, which can be repeated, or --all-tenants")
+	case len(scope.Tenants) > maxMirrorTenants:
+		return store.Errorf(store.CodeInvalid, "a mirror token can list at most %d tenants", maxMirrorTenants).WithHint("use --all-tenants")
+	case req.TTL < 0 || req.TTL > store.Duration(maxRegistrarLife*100):
+		return store.Errorf(store.CodeInvalid, "--ttl must be between 0 and 100 years, not %s", time.Duration(req.TTL))
+	}
+
+	for _, slug := range scope.Tenants {
+		if err := store.CheckSlug(slug); err != nil {
+			return store.Errorf(store.CodeInvalid, "%v", err)
+		}
+	}
+	return nil
+}
+
+// mirrorTokenAnswer returns the response for a mirror token, or nil if id is not one.
+func mirrorTokenAnswer(img *store.Image, id string, index uint64) *cluster.TokenAnswer {
+	record := new(mutation.MirrorRecord)
+	if !img.System(applier.MirrorPath(id), record) {
+		return nil
+	}
+
+	f := records.Found(img)
+	a := &cluster.TokenAnswer{Index: index, Mirror: record, CA: f.CA}
+	if f.OldCA != "" && pki.AuthorityID([]byte(f.OldCA)) == record.Authority { // the CAs have just switched
+		a.CA = f.OldCA
+	}
+	return a
+}
+
+// SignMirror issues a certificate that names a mirror token. The certificate has no record, because
+// every use of it is checked against the token's record.
+func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, error) {
+	if _, err := pki.CSRKey(csr); err != nil {
+		return nil, err
+	}
+	img := i.Node.Image()
+	ca, err := records.Authority(img, i.ClusterKeys())
+	if err != nil {
+		return nil, store.Errorf(store.CodeUnavailable, "node %s cannot sign certificates: %v", i.Node.Name(), err)
+	}
+
+	// Vary the lifetime, so that mirrors that started together do not keep reconnecting together.
+	life := min(i.TTL, maxMirrorLife)
+	life -= rand.N(life / 4)
+
+	id := pki.Identity{Role: access.Mirror, Name: tokenID, ClusterID: i.Identity.ClusterID, Generation: i.Identity.Generation, Recovery: i.Identity.Recovery}
+	certPEM, _, err := ca.Sign(csr, id, life, i.Clock())
+	if err != nil {
+		return nil, err
+	}
+	f := records.Found(img)
+	return &cluster.Enrolment{ClusterID: id.ClusterID, Generation: id.Generation, CertPEM: certPEM, CAPEM: []byte(f.Bundle())}, nil
+}
+
+// mirrorTokensOfOldCA describes the valid mirror tokens that pin a CA other than the active one. A
+// new mirror could not authenticate the cluster with such a token once that CA is retired.
+func (i *Issuer) mirrorTokensOfOldCA(f mutation.Found) (tokens []string) {
+	img := i.Node.Image()
+	active := pki.AuthorityID([]byte(f.CA))
+	now := i.now()
+	for doc := range img.Scan(applier.MirrorsPrefix) {
+		var t mutation.MirrorRecord
+		if img.System(doc.Path, &t) && t.Authority != active && t.State(now) == mutation.TokenOpen {
+			tokens = append(tokens, t.Name+" ("+t.ID+")")
+		}
+	}
+	slices.Sort(tokens)
+	return tokens
+}

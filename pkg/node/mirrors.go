@@ -1,0 +1,50 @@
+package node
+
+import (
+	"sync"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// imageWatch passes the state machine's images to the function registered with [Node.WatchImages].
+type imageWatch struct {
+	mu      sync.Mutex
+	latest  *store.Image // may not be visible yet; nil until the state first changes
+	observe func(img *store.Image, changed []string, replaced bool)
+}
+
+func (w *imageWatch) notify(img *store.Image, changed []string, replaced bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.latest = img
+	if w.observe != nil {
+		w.observe(img, changed, replaced)
+	}
+}
+
+// WatchImages calls observe with the current image, and then with each new image before it becomes
+// visible. changed lists the published paths that differ from the previous image, unless replaced
+// is true. observe must not block or keep changed. It replaces any function registered earlier.
+func (n *Node) WatchImages(observe func(img *store.Image, changed []string, replaced bool)) {
+	w := &n.images
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.latest == nil {
+		w.latest = n.Image()
+	}
+	w.observe = observe
+	observe(w.latest, nil, true)
+}
+
+// SignMirror issues a short-lived certificate for a mirror. It works on any member and changes no
+// state. The caller must have verified the token's secret.
+func (n *Node) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, error) {
+	return n.issuer.SignMirror(tokenID, csr)
+}
+
+// PrivateJWKAt decrypts a private signing key in img. The caller must write the audit log before it
+// passes the key on, and zero the result after use.
+func (n *Node) PrivateJWKAt(img *store.Image, tenant, kid string) ([]byte, error) {
+	return n.keys.PrivateJWK(img, tenant, kid)
+}

@@ -1,0 +1,138 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/feed"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/audit"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxMirrorConnections leaves room above the feed's limit to tell further mirrors why they are rejected.
+const maxMirrorConnections = feed.MaxMirrors + 256
+
+// newFeed returns the feed for mirrors, or nil if the node cannot serve them.
+func (s *Server) newFeed() *feed.Feed {
+	node, ok := s.node.(feed.Node)
+	if !ok {
+		return nil
+	}
+	return feed.New(feed.Options{Node: node, Log: s.log, CatchUp: s.catchUpForMirror, Audit: s.auditMirror})
+}
+
+// serveMirrors starts accepting the streams of mirrors.
+func (s *Server) serveMirrors() {
+	if s.mirrors == nil {
+		return
+	}
+	s.running.Go(func() { s.mirrors.Run(s.ctx) })
+	s.accept(s.node.Listener(protocol.ALPN), maxMirrorConnections, s.serveMirror)
+}
+
+func (s *Server) serveMirror(conn net.Conn) {
+	cert := conn.(*tls.Conn).ConnectionState().PeerCertificates[0] // the port has verified it
+	goodbye, rejected := errors.AsType[*protocol.Goodbye](s.mirrors.Serve(s.ctx, conn, cert))
+	if !rejected {
+		return
+	}
+
+	s.log.Debug("rejected a mirror", "from", conn.RemoteAddr().String(), "reason", goodbye.Reason, "error", goodbye)
+	if id, err := pki.IdentityOf(cert); err == nil && deniesToken(goodbye) {
+		by := id.Actor(conn.RemoteAddr().String())
+		by.Serial = "" // repeated lines are suppressed per token, not per certificate
+		s.Refused(by, protocol.ALPN, store.Errorf(store.CodeDenied, "%v", goodbye))
+	}
+}
+
+// deniesToken reports whether a goodbye is about the token rather than the node or the connection.
+func deniesToken(g *protocol.Goodbye) bool {
+	return g.Reason == protocol.Revoked || g.Reason == protocol.Expired || g.Reason == protocol.UnknownToken
+}
+
+// admitMirror handles a mirror's enrollment request on this node. A successful admission is not
+// recorded, because the certificate is useful only for a stream, which is.
+func (s *Server) admitMirror(ctx context.Context, args cluster.EnrolRequest, source string) protocol.Admission {
+	if s.mirrors == nil {
+		return protocol.Admission{Err: store.Errorf(store.CodeRefused, "this node cannot serve mirrors")}
+	}
+	if !pki.TokenID(args.Token) { // do not log arbitrary text
+		args.Token = "-"
+	}
+
+	e, err := s.mirrors.Admit(ctx, args)
+	goodbye, rejected := errors.AsType[*protocol.Goodbye](err)
+	switch {
+	case err == nil:
+		return protocol.Admission{Enrolment: e}
+	case !rejected:
+		return protocol.Admission{Err: wire.ErrorOf(err)}
+	case deniesToken(goodbye):
+		s.recordRejectedMirror(access.Newcomer(args.Token, source), goodbye)
+	}
+	return protocol.Admission{Goodbye: goodbye}
+}
+
+// recordRejectedMirror logs a rejected admission. The mirrors of a revoked token keep retrying, so
+// repeated lines are suppressed, and the rest share the rate limit of rejected logins.
+func (s *Server) recordRejectedMirror(by access.Actor, goodbye *protocol.Goodbye) {
+	if goodbye.Reason != protocol.UnknownToken { // the caller knows the secret
+		s.Refused(by, protocol.ALPN, store.Errorf(store.CodeDenied, "%v", goodbye))
+		return
+	}
+
+	ok, dropped := s.record.newcomers.Take(1, time.Now())
+	if !ok {
+		return
+	}
+	s.log.Warn("rejected a mirror", "by", by.String(), "from", by.Source, "error", goodbye)
+	if !s.hasAuditLog() {
+		return
+	}
+	e := audit.Event{Actor: by.String(), Source: by.Source, Type: "connect", Target: protocol.ALPN, Result: string(store.CodeDenied), Message: goodbye.Message}
+	if dropped > 0 {
+		e.Message = fmt.Sprintf("%d earlier rejected join or login requests omitted; %s", dropped, e.Message)
+	}
+	s.record.Record(e)
+}
+
+// catchUpForMirror implements [feed.Options.CatchUp].
+func (s *Server) catchUpForMirror(ctx context.Context) error {
+	if _, ok := s.node.Leader(); !ok {
+		return nil
+	}
+	asking, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	index, err := s.readIndex(asking)
+	if err != nil {
+		return nil // the heartbeats tell the mirror how old this node's state may be
+	}
+
+	applying, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	return s.node.WaitApplied(applying, index)
+}
+
+// auditMirror implements [feed.Options.Audit].
+func (s *Server) auditMirror(ctx context.Context, e audit.Event, secret bool) error {
+	if !s.hasAuditLog() {
+		return nil
+	}
+	e.TenantUID = s.eventTenantUID(&e)
+	if secret {
+		if err := s.record.Ask(ctx, e); err != nil {
+			return err
+		}
+	}
+	s.record.Record(e)
+	return nil
+}

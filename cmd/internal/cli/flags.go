@@ -37,6 +37,9 @@ type GlobalFlags struct {
 	set    *pflag.FlagSet  // all global flags, after they are parsed
 	filled map[string]bool // flags whose value comes from the environment
 
+	// Tenants has every value of a repeated --tenant. Tenant has the last one.
+	Tenants []string
+
 	TenantGiven  bool // set by the flag, not by the environment
 	TimeoutGiven bool // set by the flag or the environment
 }
@@ -79,7 +82,7 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Cert, "cert", "", "PEM `FILE` with your client certificate (default: from the context)")
 	fs.StringVar(&g.Key, "key", "", "PEM `FILE` with the private key for --cert (default: from the context)")
 	fs.StringVar(&g.DataDir, "data-dir", "", "use `DIR` as the local node's data directory (default: /var/lib/cpctl for root, otherwise ~/.local/state/cpctl)")
-	fs.StringVarP(&g.Tenant, "tenant", "t", "", "tenant `SLUG` for client, scope and key commands (default: from the context)")
+	fs.VarP(tenantFlag{g}, "tenant", "t", "tenant `SLUG` for client, scope and key commands (default: from the context)")
 	fs.StringVarP(&g.Output, "output", "o", FormatTable, "output `FORMAT`: "+strings.Join(Formats, ", "))
 	fs.BoolVar(&g.NoHeaders, "no-headers", false, "print tables without the header row")
 	fs.Var(&g.Timeout, "timeout", "give up after `DURATION`, including retries; 0 means no limit")
@@ -87,6 +90,18 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.BoolVarP(&g.quiet, "quiet", "q", false, "do not print notes to stderr")
 	fs.BoolVarP(&g.verbose, "verbose", "v", false, "print debug logs to stderr")
 	fs.BoolVar(&g.NoInput, "no-input", false, "disable interactive prompts")
+}
+
+// tenantFlag is the value of --tenant.
+type tenantFlag struct{ flags *GlobalFlags }
+
+func (f tenantFlag) Type() string   { return "string" }
+func (f tenantFlag) String() string { return f.flags.Tenant }
+
+func (f tenantFlag) Set(slug string) error {
+	f.flags.Tenant = slug
+	f.flags.Tenants = append(f.flags.Tenants, slug)
+	return nil
 }
 
 // EnvironmentFlags lists the global flags that can also be set through environment variables.

@@ -32,14 +32,17 @@ the new CA when their certificate is renewed. The first step continues automatic
 the leader changes. Run the command again to see which members it is waiting for.
 
 The second step fails while anyone's newest certificate was issued by the old CA. --force
-retires the CA anyway and lists the people who must log in again with a new token.`,
+retires the CA anyway and lists the people who must log in again with a new token.
+
+A mirror token pins the CA that was active when it was created. --retire also fails while a
+valid mirror token pins the old CA: give its mirrors a new token, then revoke the old one.`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.RotateRequest
 	var wait, yes bool
 	fs := cmd.Flags()
 	fs.BoolVar(&args.Retire, "retire", false, "stop trusting the previous CA")
-	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates are still in use")
+	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates or mirror tokens are still in use")
 	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts issuing certificates")
 	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --force")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRotateCA(cmd.Context(), env, args, wait, yes) }

@@ -73,6 +73,9 @@ runs the node) is an admin. Private keys can be exported only through the socket
 The registrar role is for programs that register clients over HTTP, using a token instead of
 a certificate. It allows nothing else.
 
+The mirror role is for "cpctl mirror". It receives the files of its token's tenants, and their
+active private keys if the token was created with --signing-keys. It allows nothing else.
+
 The node role is for cluster members. When a member forwards a request, the role of the
 original caller applies.
 

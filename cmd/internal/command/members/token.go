@@ -1,9 +1,11 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,14 +24,16 @@ import (
 // NewToken returns the command "cpctl token".
 func NewToken(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{
-		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login and registrar tokens",
-		Long: "Manage join, login and registrar tokens.\n\n" +
+		Use: "token", Aliases: []string{"tokens"}, Short: "Manage join, login, registrar and mirror tokens",
+		Long: "Manage join, login, registrar and mirror tokens.\n\n" +
 			"A join token lets one node join (\"cpctl node --join HOST:PORT\"), and a login token lets one\n" +
 			"person log in (\"cpctl login\"). Each works once. The token contains the fingerprint of the\n" +
 			"cluster's CA, so its holder can verify the cluster. The cluster stores only a hash of the\n" +
 			"token's secret.\n\n" +
 			"A registrar token (--role registrar) is reusable. Programs use it to register clients over\n" +
-			"HTTP (\"cpctl node --public\").",
+			"HTTP (\"cpctl node --public\").\n\n" +
+			"A mirror token is reusable too. Any number of mirrors (\"cpctl mirror\") can use it to receive\n" +
+			"the files of its tenants.",
 	}, newTokenCreate(env), newTokenList(env), newTokenRevoke(env))
 }
 
@@ -45,20 +49,25 @@ const (
 // roles lists the roles that a token can grant.
 var roles = []string{
 	string(access.Node), string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader), string(access.Registrar),
+	string(access.Mirror),
 }
 
 func newTokenCreate(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a token for a node, person or registrar",
-		Long: "Create a token for a node, person or registrar. The token is printed to stdout, or written to\n" +
-			"the file given by --out (mode 0600).\n\n" +
+		Use: "create", Short: "Create a token for a node, person, registrar or mirror",
+		Long: "Create a token for a node, person, registrar or mirror. The token is printed to stdout, or\n" +
+			"written to the file given by --out (mode 0600).\n\n" +
 			"--name identifies the holder, and --role sets their permissions (see \"cpctl help roles\"). Use\n" +
 			"-t SLUG to bind an operator, verifier or reader to one tenant.\n\n" +
 			"A registrar is always bound to a tenant. Its token is valid for any number of registrations\n" +
-			"until it expires (after 90 days by default) or is revoked.",
+			"until it expires (after 90 days by default) or is revoked.\n\n" +
+			"A mirror token is for the tenants given by -t, which can be repeated, or for --all-tenants. With\n" +
+			"--signing-keys, its mirrors also receive the active private keys. It is valid for any number of\n" +
+			"mirrors until it is revoked, unless --ttl is given.",
 		Example: "  cpctl token create --role node --name n2 --out n2.token\n" +
 			"  cpctl token create --role operator --name ana -t acme --ttl 15m --out ana.token\n" +
-			"  cpctl token create --role registrar --name partners -t acme --out partners.token",
+			"  cpctl token create --role registrar --name partners -t acme --out partners.token\n" +
+			"  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.TokenRequest
@@ -67,10 +76,23 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(roles...))
 	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique within the role")
 	ttl := cli.Duration(defaultTokenTTL)
-	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar)")
+	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror token has no limit and no default)")
+	var scope cluster.MirrorScope
+	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror: send all current and future tenants, and the platform's own keyset")
+	fs.BoolVar(&scope.SigningKeys, "signing-keys", false, "for a mirror: also send the active private signing keys")
 	out := fs.String("out", "", "write the token to a new `FILE` with mode 0600 (default: stdout)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if args.Role == string(access.Registrar) && !fs.Changed("ttl") {
+		switch role := access.Role(args.Role); {
+		case role == access.Mirror && fs.Changed("ttl") && ttl <= 0:
+			return cli.Usagef("--ttl must be greater than 0").WithHint("omit --ttl for a mirror token that does not expire")
+		case role == access.Mirror:
+			args.Mirror = &scope
+			if !fs.Changed("ttl") {
+				ttl = 0
+			}
+		case scope.AllTenants || scope.SigningKeys:
+			return cli.Usagef("--all-tenants and --signing-keys require --role mirror")
+		case role == access.Registrar && !fs.Changed("ttl"):
 			ttl = cli.Duration(defaultRegistrarTTL)
 		}
 		return runTokenCreate(cmd.Context(), env, args, ttl, *out)
@@ -81,7 +103,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest, ttl cli.Duration, out string) error {
 	switch {
 	case args.Role == "":
-		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader or registrar")
+		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, registrar or mirror")
 	case args.Name == "":
 		return cli.Usagef("--name is required").WithHint("pass --name with the name of the node or person")
 	case out == "" && env.Flags.Output == cli.FormatName:
@@ -89,7 +111,15 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	}
 
 	args.TTL = store.Duration(ttl)
-	if env.Flags.TenantGiven { // use only an explicit -t; a default tenant would restrict the token by accident
+	given := env.Flags.TenantGiven // use only an explicit -t; a default tenant would restrict the token by accident
+	switch mirror := args.Mirror; {
+	case mirror != nil && given && mirror.AllTenants:
+		return cli.Usagef("--tenant and --all-tenants cannot be used together")
+	case mirror != nil && !given && !mirror.AllTenants:
+		return cli.Usagef("--role mirror requires --tenant or --all-tenants").WithHint("pass -t SLUG, which can be repeated, or -A for all tenants")
+	case mirror != nil && given:
+		mirror.Tenants = env.Flags.Tenants
+	case given:
 		args.Tenant = env.Flags.Tenant
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return createToken(ctx, env, c, args, out) })
@@ -164,6 +194,14 @@ func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.To
 			created.ExpiresAt.Std().Format(time.RFC3339), args.Tenant)
 		return err
 	}
+	if args.Mirror != nil {
+		until := "it is revoked"
+		if created.ExpiresAt != 0 {
+			until = created.ExpiresAt.Std().Format(time.RFC3339)
+		}
+		e.Note("any number of mirrors can use the token, until %s; next, %s", until, nextStep(ctx, c, args, out))
+		return err
+	}
 	e.Note("the token can be used once, until %s; next, %s", created.ExpiresAt.Std().Format(time.RFC3339), nextStep(ctx, c, args, out))
 	return err
 }
@@ -194,6 +232,13 @@ func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, fil
 	}
 	if args.Role == string(access.Node) {
 		return fmt.Sprintf("on the new node: cpctl node --name %s --listen HOST:PORT --join %s --token-file %s", args.Name, servers, file)
+	}
+	if args.Mirror != nil {
+		command := fmt.Sprintf("on each server: cpctl mirror --server %s --token-file %s --data-dir DIR", servers, file)
+		if args.Mirror.SigningKeys {
+			command += " --keys-dir KEYS_DIR"
+		}
+		return command
 	}
 	return fmt.Sprintf("on %s's machine: cpctl login %s --token-file %s --name CONTEXT", args.Name, servers, file)
 }
@@ -230,6 +275,10 @@ func runTokenList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.
 	for _, one := range all.Items {
 		l.Items, names = append(l.Items, writing.Document("token", one)), append(names, "token/"+one.ID)
 		row := []string{one.ID, one.Role, one.Name, one.Tenant, one.State, e.When(one.ExpiresAt)}
+		if one.Mirror != nil {
+			row[3] = describeScope(one.Mirror)
+			row[5] = cmp.Or(row[5], "never")
+		}
 		if wide {
 			row = append(row, e.When(one.CreatedAt), one.CreatedBy, e.When(one.UsedAt), one.Serial)
 		}
@@ -239,9 +288,30 @@ func runTokenList(ctx context.Context, e *cli.Env, c cli.Cluster, read *reading.
 	return e.List(l, "tokens", func() []string { return names }, func() output.Table { return t })
 }
 
+// describeScope returns the TENANT column of a mirror token, such as "acme,globex(deleted)+keys".
+func describeScope(scope *cluster.MirrorScope) string {
+	tenants := slices.Clone(scope.Tenants)
+	for i, slug := range tenants {
+		if slices.Contains(scope.Deleted, slug) {
+			tenants[i] += "(deleted)"
+		}
+	}
+	text := strings.Join(tenants, ",")
+	if scope.AllTenants {
+		text = "*"
+	}
+	if scope.SigningKeys {
+		text += "+keys"
+	}
+	return text
+}
+
 func newTokenRevoke(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "revoke ID...", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke an unused token",
+		Use: "revoke ID...", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke a token",
+		Long: "Revoke a token. A join or login token can be revoked only before it is used.\n\n" +
+			"Revoking a mirror token disconnects its mirrors. Unless their token file holds a new token by\n" +
+			"then, they delete their private keys and withdraw their files.",
 		Args: cli.SeveralArgs("ID"), ValidArgsFunction: completeTokens(env),
 	}
 	var yes bool
@@ -316,7 +386,7 @@ func completeTokens(env *cli.Env) cli.Completer {
 
 			var ids []string
 			for _, t := range all.Items {
-				if t.State == "open" {
+				if t.State == "open" || (t.Mirror != nil && t.State == "expired") {
 					ids = append(ids, t.ID)
 				}
 			}

@@ -100,6 +100,7 @@ func commandsFor(args []string) []topCommand {
 		{"undo", "objects", changes.NewUndo},
 		{"watch", "objects", changes.NewWatch},
 		{"node", "cluster", newNode},
+		{"mirror", "cluster", newMirror},
 		{"demo", "cluster", newDemo},
 		{"cluster", "cluster", members.NewCluster},
 		{"token", "cluster", members.NewToken},

@@ -13,6 +13,8 @@ import (
 
 func newNode(env *cli.Env) *cobra.Command { return daemon.NewNode(env, versionText) }
 
+func newMirror(env *cli.Env) *cobra.Command { return daemon.NewMirror(env, versionText) }
+
 func newDemo(env *cli.Env) *cobra.Command { return demo.NewDemo(env) }
 
 func newRecover(env *cli.Env) *cobra.Command { return recovery.NewRecover(env) }

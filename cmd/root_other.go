@@ -20,6 +20,10 @@ func onLinux(use, short string) *cobra.Command {
 
 func newNode(*cli.Env) *cobra.Command { return onLinux("node", "Run a member of the cluster") }
 
+func newMirror(*cli.Env) *cobra.Command {
+	return onLinux("mirror", "Publish the files of some tenants without joining the cluster")
+}
+
 func newDemo(*cli.Env) *cobra.Command {
 	return onLinux("demo", "Run a local three-node demo cluster")
 }

@@ -21,6 +21,10 @@ var nodeEntries = []string{
 // publishedEntries are created in the data directory too, or in the --files-dir.
 var publishedEntries = []string{"data", "data.changes", "data.fresh", "restore.tmp"}
 
+// mirrorEntries are the files that a mirror creates in its data directory, besides the published
+// ones. The first identifies such a directory.
+var mirrorEntries = []string{"mirror.json", "mirror.state", "lock"}
+
 // nodePrefixes are the prefixes of other reserved names, such as raft.before-2.
 var nodePrefixes = []string{"raft.before-", Unsaved}
 
@@ -90,6 +94,11 @@ func resolve(path string, links *int) (real, node string) {
 func isNodeEntry(dir, name string) bool {
 	hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 	published := slices.Contains(publishedEntries, name)
+	if published || slices.Contains(mirrorEntries, name) {
+		if _, err := os.Lstat(filepath.Join(dir, mirrorEntries[0])); err == nil {
+			return true
+		}
+	}
 	if !published && !slices.Contains(nodeEntries, name) && !slices.ContainsFunc(nodePrefixes, hasPrefix) {
 		return false
 	}

@@ -70,15 +70,10 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 
 	c.Dir = dir
 	c.Lookup = env.Lookup
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(f.LogLevel)); err != nil {
-		return c, cli.Usagef("invalid value %q for --log-level", f.LogLevel).WithHint("use debug, info, warn or error")
+	c.Log, err = newLogger(env, f.LogLevel, f.LogFormat)
+	if err != nil {
+		return c, err
 	}
-	if f.LogFormat != "text" && f.LogFormat != "json" {
-		return c, cli.Usagef("invalid value %q for --log-format", f.LogFormat).WithHint("use text or json")
-	}
-
-	c.Log = slog.New(logHandler(env.Err, f.LogFormat, &slog.HandlerOptions{Level: level}))
 	if f.FilesGroup != "" {
 		c.Group, err = cli.GroupID("--files-group", f.FilesGroup)
 		if err != nil {
@@ -116,6 +111,19 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 	}
 
 	return c, nil
+}
+
+// newLogger returns the logger for --log-level and --log-format.
+func newLogger(env *cli.Env, levelName, format string) (*slog.Logger, error) {
+	var level slog.Level
+	if err := level.UnmarshalText([]byte(levelName)); err != nil {
+		return nil, cli.Usagef("invalid value %q for --log-level", levelName).WithHint("use debug, info, warn or error")
+	}
+	if format != "text" && format != "json" {
+		return nil, cli.Usagef("invalid value %q for --log-format", format).WithHint("use text or json")
+	}
+
+	return slog.New(logHandler(env.Err, format, &slog.HandlerOptions{Level: level})), nil
 }
 
 // runNode runs a node until ctx is done or the node fails.

@@ -1,11 +1,12 @@
-// Package monitor serves a node's liveness check, readiness check and Prometheus metrics over HTTP.
-// All endpoints are read-only.
+// Package monitor serves the liveness check, readiness check and Prometheus metrics of a node or a
+// mirror over HTTP. All endpoints are read-only.
 package monitor
 
 import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
@@ -64,25 +65,37 @@ type Server struct {
 // Serve starts a monitoring server on o.Address.
 func Serve(o Options) *Server {
 	running := new(atomic.Pointer[Running])
-	return &Server{running: running, Server: web.Serve(web.Options{
-		Address: o.Address, What: "monitoring over HTTP", Handler: handler(o, running), Conns: maxConns, Log: o.Log,
-	})}
+	return &Server{running: running, Server: serve(o, handler(o, running))}
+}
+
+func serve(o Options, h http.Handler) *web.Server {
+	return web.Serve(web.Options{Address: o.Address, What: "monitoring over HTTP", Handler: h, Conns: maxConns, Log: o.Log})
 }
 
 // Show sets the node that the server reports on. Until then, /livez succeeds and /readyz fails.
 func (s *Server) Show(n Running) { s.running.Store(&n) }
 
 func handler(o Options, running *atomic.Pointer[Running]) http.Handler {
+	return routes(
+		func(w http.ResponseWriter, r *http.Request) { ready(w, r, running.Load()) },
+		func(w io.Writer, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), web.AnswerTime/2)
+			defer cancel()
+			writeMetrics(ctx, w, o, running.Load())
+		},
+	)
+}
+
+// routes returns the handler for the endpoints that nodes and mirrors have in common.
+func routes(readyz http.HandlerFunc, metrics func(io.Writer, *http.Request)) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintln(w, "ok") // ignore the cluster: a node that is waiting for others must not be restarted
 	})
-	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, r *http.Request) { ready(w, r, running.Load()) })
+	mux.HandleFunc("GET /readyz", readyz)
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), web.AnswerTime/2)
-		defer cancel()
 		var all bytes.Buffer
-		writeMetrics(ctx, &all, o, running.Load())
+		metrics(&all, r)
 		w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 		w.Write(all.Bytes()) // an error only means that the scraper has disconnected
 	})

@@ -176,6 +176,12 @@ func isSame(a, b string) bool {
 // dataDir or wanted. It writes nothing. It accepts an existing node's data directory, even if
 // node.json is missing, which is reported later.
 func CheckNewFilesDir(dataDir, wanted string) error {
+	for _, dir := range []string{dataDir, wanted} {
+		if dir != "" && exists(dir, "mirror.json") {
+			return store.Errorf(store.CodeRefused, "%s is the data directory of a mirror", dir).
+				WithHint("give the node its own directory; nothing was changed")
+		}
+	}
 	for _, name := range []string{"node.json", "raft/raft.db", "raft/committed", "raft/tail"} {
 		if exists(dataDir, name) {
 			return nil

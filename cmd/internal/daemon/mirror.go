@@ -1,0 +1,215 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/pkg/pki"
+)
+
+// mirrorMemoryInterval replaces memoryInterval in a mirror, which should rarely wake up while idle.
+const mirrorMemoryInterval = 10 * time.Second
+
+// MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
+var MirrorFlagNames = []string{"name", "token-file", "files-dir", "files-group", "keys-dir", "keys-group", "http", "log-level", "log-format"}
+
+// mirrorOptions holds the flags of "cpctl mirror".
+type mirrorOptions struct {
+	config     mirror.Config
+	tokenFile  string
+	filesGroup string
+	keysGroup  string
+	http       string
+	logLevel   string
+	logFormat  string
+}
+
+// NewMirror returns the command "cpctl mirror". The mirror reports the result of version as its
+// version.
+func NewMirror(env *cli.Env, version func() string) *cobra.Command {
+	var f mirrorOptions
+	c := &cobra.Command{
+		Use: "mirror", Short: "Publish the files of some tenants without joining the cluster", Args: cli.ExactArgs(),
+		Long: `Publish the files of some tenants without joining the cluster.
+
+Run a mirror next to each authorization server. It publishes the same files as a node does, but
+only for the tenants of its token, and it has no vote, no cluster key and no admin socket.
+Create the token with "cpctl token create --role mirror". Any number of mirrors can share it.
+
+--server names one or more members, and the mirror learns the others. It keeps a copy of the
+state in --data-dir (by default, a node's data directory with "-mirror" appended), and keeps
+serving that copy while the cluster is unreachable, also after a reboot.
+
+With --keys-dir and a token created with --signing-keys, the mirror also writes the active
+private keys, in the layout of "cpctl key export --all". They are stored nowhere else, so they
+survive a reboot only if --keys-dir does.
+
+If the token is revoked and the token file holds no replacement, the mirror deletes its keys and
+withdraws its files. It resumes when the file holds a new token.
+
+The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
+SIGTERM stops it and leaves the files and keys in place.`,
+		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
+  cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-keys`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := env.FillFlags(cmd.Flags(), MirrorFlagNames...); err != nil {
+				return err
+			}
+			f.config.Version = version()
+			ignoreHangups()
+
+			streams := bufferStreams(env, f.logFormat)
+			defer streams.close()
+			err := f.run(cmd.Context(), env, streams)
+			env.ReportError(err, false) // print it while stderr is still buffered and cannot block
+			return cli.Exit(cli.ExitCode(err), nil)
+		},
+	}
+	fs := c.Flags()
+	fs.StringVar(&f.tokenFile, "token-file", "", "read the mirror token from `FILE` (- for stdin); the file is reread on each reconnect")
+	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this mirror (default: the host name)")
+	fs.StringVar(&f.config.FilesDir, "files-dir", "", "publish the files in `DIR`/data, for example on a tmpfs (default: --data-dir)")
+	fs.StringVar(&f.filesGroup, "files-group", "", "let `GROUP` (name or ID) read the published files (default: only the mirror's user)")
+	fs.StringVar(&f.config.KeysDir, "keys-dir", "", "write the active private signing keys to `DIR` (default: no keys)")
+	fs.StringVar(&f.keysGroup, "keys-group", "", "let `GROUP` (name or ID) read the signing keys (default: only the mirror's user)")
+	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
+	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
+	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
+
+	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "name")
+	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group")
+	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
+	return c
+}
+
+// run runs a mirror until ctx is done.
+func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStreams) error {
+	config, err := f.mirrorConfig(env)
+	if err != nil {
+		return err
+	}
+
+	unix.Umask(0o077)
+	slog.SetDefault(config.Log)
+	running, stopped := context.WithCancel(ctx)
+	defer stopped()
+	manager := findServiceManager(config.Log)
+	go returnMemory(running, mirrorMemoryInterval)
+	if err := relaxTimers(); err != nil {
+		config.Log.Debug("cannot set the timer slack; the mirror will use more CPU", "error", err)
+	}
+
+	config.Ready = func(s mirror.Status) {
+		fmt.Fprintf(env.Out, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
+		manager.ready(running)
+	}
+	m, err := mirror.Open(config)
+	if err != nil {
+		return err
+	}
+	if f.http != "" {
+		defer monitor.ServeMirror(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, m.Status).Close()
+	}
+
+	done := make(chan error, 1)
+	go func() { done <- m.Run(running) }()
+	select {
+	case <-ctx.Done():
+		config.Log.Info("stopping")
+		manager.notify("STOPPING=1")
+		defer forceExitAfter(stopLimit, config.Log, streams)()
+		err = <-done
+	case err = <-done:
+	}
+	if err := errors.Join(err, m.Close()); err != nil {
+		return err
+	}
+	return errStopped
+}
+
+// mirrorConfig converts the flags to the configuration of the mirror.
+func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) {
+	c = f.config
+	c.Lookup = env.Lookup
+	if c.Log, err = newLogger(env, f.logLevel, f.logFormat); err != nil {
+		return c, err
+	}
+
+	// A context is not consulted: it belongs to an operator, not to the machine.
+	servers := env.GivenFlag("server").Value
+	if servers == "" {
+		return c, cli.Usagef("--server is required").WithHint("pass the address of a member: --server HOST:PORT[,HOST:PORT]")
+	}
+	c.Servers = cli.SplitServers(servers)
+	for _, server := range c.Servers {
+		if strings.HasPrefix(server, "unix:") || !canDial(server) {
+			return c, cli.Usagef("--server %q is not HOST:PORT", server).WithHint("a mirror connects over the network; use a member's --listen address")
+		}
+	}
+	if env.Flags.TenantGiven {
+		return c, cli.Usagef("--tenant does not apply to a mirror").WithHint("its token determines the tenants: cpctl token create --role mirror --name NAME -t TENANT")
+	}
+	if f.tokenFile == "" {
+		return c, cli.Usagef("--token-file is required").
+			WithHint("create a token on a member: cpctl token create --role mirror --name NAME -t TENANT --out FILE")
+	}
+	c.Token = func() (pki.Token, error) { return readMirrorToken(env, f.tokenFile) }
+	if f.tokenFile == "-" {
+		c.Token = sync.OnceValues(c.Token)
+	}
+
+	if c.DataDir, err = env.DataDir(); err != nil {
+		return c, err
+	}
+	if env.Flags.DataDir == "" {
+		c.DataDir += "-mirror"
+	}
+	if c.Host == "" {
+		c.Host, _ = os.Hostname() // the name is only informative
+	}
+	if f.keysGroup != "" && c.KeysDir == "" {
+		return c, cli.Usagef("--keys-group requires --keys-dir")
+	}
+	if f.filesGroup != "" {
+		if c.FilesGroup, err = cli.GroupID("--files-group", f.filesGroup); err != nil {
+			return c, err
+		}
+	}
+	if f.keysGroup != "" {
+		if c.KeysGroup, err = cli.GroupID("--keys-group", f.keysGroup); err != nil {
+			return c, err
+		}
+	}
+	return c, checkAddress("--http", f.http)
+}
+
+// readMirrorToken is like [cli.ReadToken], but also accepts a file that belongs to root and that its
+// group can read. That is how Kubernetes secrets and systemd credentials reach a service.
+func readMirrorToken(env *cli.Env, path string) (pki.Token, error) {
+	if info, err := os.Stat(path); err == nil && path != "-" {
+		sharedByRoot := info.Sys().(*syscall.Stat_t).Uid == 0 && info.Mode().Perm()&0o077 == 0o040
+		if sharedByRoot {
+			b, err := env.ReadText(path, 2*pki.MaxToken)
+			if err != nil {
+				return pki.Token{}, err
+			}
+			defer clear(b)
+			return pki.ParseToken(bytes.TrimSpace(b))
+		}
+	}
+	return cli.ReadToken(env, path)
+}

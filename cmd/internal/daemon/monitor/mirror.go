@@ -1,0 +1,73 @@
+package monitor
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"time"
+
+	"github.com/VictoriaMetrics/metrics"
+
+	"github.com/cpctl/cpctl/cmd/internal/daemon/web"
+	"github.com/cpctl/cpctl/internal/mirror"
+)
+
+// ServeMirror starts a mirror's monitoring server on o.Address.
+func ServeMirror(o Options, status func() mirror.Status) *web.Server {
+	return serve(o, routes(
+		func(w http.ResponseWriter, _ *http.Request) { mirrorReady(w, status()) },
+		func(w io.Writer, _ *http.Request) { writeMirrorMetrics(w, o, status()) },
+	))
+}
+
+// mirrorReady handles /readyz. A mirror stays ready while the cluster is unreachable, or else an
+// outage of the cluster would take every authorization server out of its load balancer.
+func mirrorReady(w http.ResponseWriter, s mirror.Status) {
+	if s.NotReady != "" {
+		http.Error(w, "not ready: "+s.NotReady, http.StatusServiceUnavailable)
+		return
+	}
+
+	fmt.Fprintf(w, "ready: mirror of %s, revision %d\n", s.Tenants(), s.Image.Revision())
+	if s.Member == "" {
+		fmt.Fprintln(w, "not connected to the cluster")
+	} else {
+		fmt.Fprintf(w, "connected to %s\n", s.Member)
+	}
+	if s.AgeKnown {
+		fmt.Fprintf(w, "last known to be current %s ago\n", s.Age.Round(100*time.Millisecond))
+	} else {
+		fmt.Fprintln(w, "the age of the files is unknown")
+	}
+}
+
+func writeMirrorMetrics(to io.Writer, o Options, s mirror.Status) {
+	g := families{to}
+	one := func(name, help string, value float64) { g.gauge(name, help)(value) }
+
+	g.gauge("build_info", "Always 1; the version is in the label.")(1, "version", o.Version)
+	metrics.WriteProcessMetrics(to)
+
+	age := math.Inf(1)
+	if s.AgeKnown {
+		age = s.Age.Seconds()
+	}
+	one("mirror_ready", "Whether the mirror's files and keys can be used, as reported by /readyz.", number(s.NotReady == ""))
+	one("mirror_connected", "Whether the mirror is connected to a member.", number(s.Member != ""))
+	one("mirror_age_seconds", "Time since the mirror's files were last known to be current; +Inf if that is unknown.", age)
+	one("mirror_revoked", "Whether the mirror has withdrawn its files because its token was revoked.", number(s.Revoked))
+	one("mirror_write_failing", "Whether the mirror cannot write its copy of the state, its files or its keys.", number(s.Failing))
+	g.sample(g.begin("mirror_connections_total", "counter", "Number of times that the mirror has connected to a member."), float64(s.Connections), nil)
+	if s.Image == nil {
+		return
+	}
+
+	one("mirror_revision", "Revision of the mirror's published files. Changes to other tenants do not advance it.", float64(s.Image.Revision()))
+	counts := s.Image.Counts()
+	objects := g.gauge("mirror_objects", "Number of objects that the mirror publishes, by kind.")
+	objects(float64(counts.Tenants), "kind", "tenant")
+	objects(float64(counts.Clients), "kind", "client")
+	objects(float64(counts.Scopes), "kind", "scope")
+	objects(float64(counts.Keys), "kind", "key")
+}

@@ -1,0 +1,289 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/hosts"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// reconnectJitter is the longest delay after a stream is lost. It spreads out the mirrors of a
+	// member that has failed.
+	reconnectJitter = time.Second
+
+	// The delay between failed rounds of connection attempts doubles from minBackoff to maxBackoff.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 5 * time.Second
+)
+
+// admission is the certificate that was issued for a token. It is valid at every member.
+type admission struct {
+	tokenID     string
+	credentials pki.Credentials
+}
+
+// outcome describes how an attempt to follow a member ended.
+type outcome struct {
+	// followed is set if the member delivered a state.
+	followed bool
+
+	// next is the address to try first, without a delay.
+	next string
+
+	// fatal is an error that retrying cannot fix.
+	fatal error
+}
+
+// connectLoop follows one member after another until ctx is done.
+func (m *Mirror) connectLoop(ctx context.Context) error {
+	defer m.withdrawIfRevoked()
+
+	backoff := minBackoff
+	var last outcome
+	for ctx.Err() == nil {
+		last = m.round(ctx, last.next)
+		switch {
+		case last.fatal != nil:
+			return last.fatal
+		case last.next != "":
+			backoff = minBackoff
+		case last.followed:
+			backoff = minBackoff
+			sleep(ctx, rand.N(reconnectJitter))
+		default:
+			m.withdrawIfRevoked()
+			sleep(ctx, jitter(backoff))
+			backoff = min(2*backoff, maxBackoff)
+		}
+	}
+	return nil
+}
+
+// jitter returns a random duration between d/2 and d.
+func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2) }
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// round tries the members in random order, starting with first if it is not empty. It returns when
+// the stream of one of them has ended, or when all have failed.
+func (m *Mirror) round(ctx context.Context, first string) outcome {
+	if err := m.rereadToken(); err != nil {
+		m.logProblem("", "cannot connect to the cluster", err)
+		return outcome{}
+	}
+
+	addresses := m.candidates(first)
+	if first != "" {
+		addresses = slices.Insert(addresses, 0, first)
+	}
+	for _, address := range addresses {
+		result, err := m.attempt(ctx, address)
+		if reasonOf(err) == protocol.Revoked {
+			m.log.Warn("the token was revoked; rereading the token file", "token", m.token.ID, "address", address)
+			m.recordRevocation()
+			return outcome{next: address}
+		}
+
+		switch {
+		case ctx.Err() != nil:
+			return outcome{}
+		case err == nil:
+			return result
+		case result.followed && reasonOf(err) == protocol.Renew:
+			m.admission = admission{}
+			return outcome{followed: true, next: address}
+		case result.followed:
+			m.log.Warn("disconnected", "address", address, "error", err)
+			return result
+		}
+		m.logProblem(address, "cannot follow a member", err)
+	}
+	return outcome{}
+}
+
+// rereadToken updates m.token. It keeps the previous token if the file cannot be read.
+func (m *Mirror) rereadToken() error {
+	token, err := m.cfg.Token()
+	switch {
+	case err == nil:
+		m.token = token
+	case m.token.ID == "":
+		return err
+	default:
+		m.logProblem("token file", "cannot reread the token; using the previous one", err)
+	}
+	if m.isRevoked(m.token.ID) {
+		return fmt.Errorf("token %s was revoked", m.token.ID)
+	}
+	return nil
+}
+
+// candidates returns the configured and learned addresses in random order, without except.
+func (m *Mirror) candidates(except string) []string {
+	m.mu.Lock()
+	members := m.dir.record.Members
+	m.mu.Unlock()
+	if members == nil {
+		members = m.learned
+	}
+
+	all := slices.Concat(members, m.cfg.Servers)
+	slices.Sort(all)
+	return shuffle(slices.DeleteFunc(slices.Compact(all), func(address string) bool { return address == except }))
+}
+
+func shuffle(s []string) []string {
+	rand.Shuffle(len(s), func(i, j int) { s[i], s[j] = s[j], s[i] })
+	return s
+}
+
+// attempt connects to a member and follows it until the stream ends.
+func (m *Mirror) attempt(ctx context.Context, address string) (outcome, error) {
+	request := m.newRequest()
+	stream, err := request.open(ctx, address)
+	m.admission = request.admission
+	if err != nil {
+		return outcome{}, err
+	}
+	defer stream.Close()
+
+	// New mirrors are often all configured with the same member, so choose again among all of them.
+	if w := stream.Welcome; request.hello.Index == 0 && m.learned == nil && len(w.Members) > 0 {
+		m.learned = addressesOf(w.Members)
+		if chosen := w.Members[rand.N(len(w.Members))]; chosen.Name != w.Node {
+			return outcome{next: chosen.Address}, nil
+		}
+	}
+	return m.follow(ctx, stream, address)
+}
+
+// A request has everything needed to open a stream, so that another goroutine can use it.
+type request struct {
+	cfg       *Config
+	token     pki.Token
+	bundle    []byte // CAs to trust instead of the one that the token pins
+	admission admission
+	hello     protocol.Hello
+}
+
+func (m *Mirror) newRequest() *request {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+
+	r := &m.dir.record
+	q := &request{cfg: &m.cfg, token: m.token, admission: m.admission, hello: protocol.Hello{
+		Instance:    r.Instance,
+		Host:        m.cfg.Host,
+		Version:     m.cfg.Version,
+		ClusterID:   r.ClusterID,
+		SigningKeys: m.keys != nil,
+	}}
+	if r.Token == m.token.ID {
+		q.bundle = []byte(r.CABundle)
+	}
+	if r.ClusterID != "" {
+		floor := m.floor()
+		q.hello.Generation, q.hello.Index = floor.Generation, floor.Index
+	}
+	if image := m.replica.Image(); image != nil {
+		q.hello.Digests = protocol.DigestsOf(image)
+	}
+	return q
+}
+
+// open opens a stream. It reuses the certificate if it can, and otherwise gets a new one.
+func (q *request) open(ctx context.Context, address string) (*protocol.Stream, error) {
+	if q.admission.tokenID == q.token.ID {
+		stream, err := protocol.Dial(ctx, q.dial, address, q.admission.credentials, q.hello)
+		if err == nil || !mayNeedAdmission(err) {
+			return stream, err
+		}
+	}
+
+	credentials, err := protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
+	if err != nil {
+		return nil, err
+	}
+	id, err := credentials.Identity()
+	if err != nil {
+		return nil, err
+	}
+	if own := q.hello.ClusterID; own != "" && id.ClusterID != own {
+		return nil, store.Errorf(store.CodeRefused, "the token belongs to cluster %s, but this mirror has the state of cluster %s", id.ClusterID, own).
+			WithHint("to mirror the other cluster, stop the mirror and empty its --data-dir and --files-dir")
+	}
+	q.admission = admission{q.token.ID, credentials}
+	return protocol.Dial(ctx, q.dial, address, credentials, q.hello)
+}
+
+// mayNeedAdmission reports whether a new certificate could fix an error from [protocol.Dial]. Expiry,
+// a CA rotation and a recovery all make the TLS handshake fail.
+func mayNeedAdmission(err error) bool {
+	if reason := reasonOf(err); reason != "" {
+		return reason == protocol.Renew
+	}
+	if failed, ok := errors.AsType[*net.OpError](err); ok && (failed.Op == "dial" || failed.Timeout()) {
+		return false
+	}
+	return !errors.Is(err, context.DeadlineExceeded)
+}
+
+// dial connects to a random address of a host, because one name may stand for all members.
+func (q *request) dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	resolved, err := hosts.Addresses(ctx, q.cfg.Lookup, address)
+	if err != nil {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+	}
+	for _, address := range shuffle(resolved) {
+		if conn, err = q.cfg.Dial(ctx, network, address); err == nil {
+			break
+		}
+	}
+	return conn, err
+}
+
+// reasonOf returns the reason if err is an authenticated member's goodbye, and "" otherwise.
+func reasonOf(err error) protocol.Reason {
+	if goodbye, ok := errors.AsType[*protocol.Goodbye](err); ok {
+		return goodbye.Reason
+	}
+	return ""
+}
+
+// logProblem logs an error, unless it was also the previous one for that address.
+func (m *Mirror) logProblem(address, message string, err error) {
+	text := err.Error()
+	if failed, ok := errors.AsType[*net.OpError](err); ok {
+		text = failed.Err.Error() // without the local port, which differs each time
+	}
+	if m.problems[address] == text {
+		return
+	}
+	m.problems[address] = text
+
+	attrs := []any{"error", err}
+	if _, _, splitErr := net.SplitHostPort(address); splitErr == nil {
+		attrs = append(attrs, "address", address)
+	}
+	if reason := reasonOf(err); reason != "" {
+		attrs = append(attrs, "reason", reason)
+	}
+	if e, ok := errors.AsType[*store.Error](err); ok && e.Hint != "" {
+		attrs = append(attrs, "hint", e.Hint)
+	}
+	m.log.Warn(message, attrs...)
+}

@@ -1,0 +1,205 @@
+package mirror
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// recordName is the file that marks a directory as a mirror's data directory.
+const recordName = "mirror.json"
+
+// recordFormat is the version of [record].
+const recordFormat = 1
+
+// record is the content of mirror.json: everything that a mirror remembers apart from the documents.
+// It changes rarely, and contains no secret.
+type record struct {
+	Format int `json:"format"`
+
+	// Instance is a random ID by which the cluster recognizes the mirror when it reconnects.
+	Instance string `json:"instance"`
+
+	// ClusterID is empty until the first state arrives, and never changes afterward.
+	ClusterID string `json:"cluster_id,omitempty"`
+
+	// Generation is the generation of the published files.
+	Generation uint64 `json:"generation,omitempty"`
+
+	// MinIndex is the index of the state that was discarded after a revocation.
+	MinIndex uint64 `json:"min_index,omitempty"`
+
+	// Token is the ID of the token with which the current state was received. The fields that
+	// follow it came with that state.
+	Token       string   `json:"token,omitempty"`
+	SigningKeys bool     `json:"signing_keys,omitempty"`
+	AllTenants  bool     `json:"all_tenants,omitempty"`
+	Members     []string `json:"members,omitempty"`
+	CABundle    string   `json:"ca_bundle,omitempty"`
+
+	// Withdrawn is set from a revocation until a state arrives with another token.
+	Withdrawn bool `json:"withdrawn,omitempty"`
+
+	// RevokedTokens are never used again, because a lagging member would still accept them.
+	RevokedTokens []string `json:"revoked_tokens,omitempty"`
+
+	// FilesDir and KeysDir let the mirror clean up after the flags have changed.
+	FilesDir string `json:"files_dir,omitempty"`
+	KeysDir  string `json:"keys_dir,omitempty"`
+}
+
+// dataDir is a mirror's locked data directory.
+type dataDir struct {
+	fs     disk.FS
+	path   string
+	lock   *os.File
+	record record
+	saved  record // content of the file
+}
+
+// openDataDir creates or opens a data directory, and locks it. If shared is set, the directory's
+// group may traverse it to reach data/.
+func openDataDir(fsys disk.FS, path string, shared bool) (_ *dataDir, err error) {
+	for _, name := range []string{"node.json", "cluster.key", "raft", "founding.json", "joining.json", "offline.json"} {
+		if exists(path, name) {
+			return nil, store.Errorf(store.CodeRefused, "%s is the data directory of a node: it contains %s", path, name).
+				WithHint("give the mirror its own --data-dir; nothing was changed")
+		}
+	}
+	if err := disk.MakeAll(fsys, path); err != nil {
+		return nil, store.Errorf(store.CodeInvalid, "--data-dir: %v", err)
+	}
+	if err := makePrivate(path, shared); err != nil {
+		return nil, err
+	}
+
+	d := &dataDir{fs: fsys, path: path}
+	if d.lock, err = lockDataDir(path); err != nil {
+		return nil, err
+	}
+	if err := d.readRecord(); err != nil {
+		d.close()
+		return nil, err
+	}
+
+	leftovers, _ := os.ReadDir(path) // they only waste space
+	for _, entry := range leftovers {
+		if strings.HasPrefix(entry.Name(), disk.Unsaved) {
+			_ = disk.Remove(fsys, filepath.Join(path, entry.Name()))
+		}
+	}
+	return d, nil
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Lstat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// makePrivate closes a data directory to other users. It accepts a directory that belongs to root,
+// such as a Kubernetes volume, because the files in it are private themselves.
+func makePrivate(path string, shared bool) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	owner, me := int(info.Sys().(*syscall.Stat_t).Uid), os.Geteuid()
+	switch {
+	case !info.IsDir():
+		return store.Errorf(store.CodeInvalid, "%s is not a directory", path).WithHint("specify a directory with --data-dir")
+	case info.Mode()&fs.ModeSticky != 0:
+		return store.Errorf(store.CodeRefused, "%s is shared with other programs", path).
+			WithHint("use a subdirectory: --data-dir %s", store.ShellWord(filepath.Join(path, "cpctl-mirror")))
+	case owner != me && owner == 0:
+		return nil
+	case owner != me:
+		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
+			WithHint("nothing was changed; run cpctl as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
+	}
+
+	want := fs.FileMode(0o700)
+	if shared {
+		want = 0o710
+	}
+	if info.Mode().Perm() == want {
+		return nil
+	}
+	return os.Chmod(path, want)
+}
+
+// lockDataDir takes the same lock as a node does, and writes the process ID to the lock file.
+func lockDataDir(path string) (*os.File, error) {
+	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		lock.Close()
+		if err != unix.EWOULDBLOCK {
+			return nil, fmt.Errorf("lock %s: %w", path, err)
+		}
+		holder, _ := os.ReadFile(lock.Name())
+		return nil, fmt.Errorf("the data directory %s is in use by process %s", path, holder)
+	}
+
+	// The lock works without the ID, so a full disk is not an error.
+	pid := fmt.Sprint(os.Getpid())
+	if _, err := lock.WriteAt([]byte(pid), 0); err == nil {
+		lock.Truncate(int64(len(pid)))
+	}
+	return lock, nil
+}
+
+// readRecord reads mirror.json, or starts a new record without saving it.
+func (d *dataDir) readRecord() error {
+	path := filepath.Join(d.path, recordName)
+	b, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		var id [16]byte
+		rand.Read(id[:])
+		d.record = record{Format: recordFormat, Instance: hex.EncodeToString(id[:])}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	// Starting over is not safe here, because the file may have recorded a revocation.
+	if err := json.Unmarshal(b, &d.record); err != nil || d.record.Format != recordFormat || d.record.Instance == "" {
+		return store.Errorf(store.CodeIntegrity, "%s is damaged, or was written by a newer version of cpctl", path).
+			WithHint("empty %s; the mirror fetches everything again", store.ShellWord(d.path))
+	}
+	d.saved = d.record
+	return nil
+}
+
+// save writes the record if it has changed. Slices in the record must be replaced, not modified.
+func (d *dataDir) save() error {
+	if reflect.DeepEqual(d.record, d.saved) {
+		return nil
+	}
+	b, err := json.MarshalIndent(d.record, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := disk.Save(d.fs, filepath.Join(d.path, recordName), append(b, '\n')); err != nil {
+		return err
+	}
+	d.saved = d.record
+	return nil
+}
+
+func (d *dataDir) close() { d.lock.Close() }

@@ -1,0 +1,20 @@
+// Package mirror runs a mirror: a process that publishes the files of some tenants, and optionally
+// their signing keys, without being a member of the cluster. Start reading at [Mirror.Run].
+//
+// connect.go chooses a member and opens a stream, and follow.go receives from it. state.go takes
+// each batch of updates through these steps, in this order:
+//
+//  1. Apply the updates to the copy in memory, and verify the digest.
+//  2. Sync the copy, so that a reboot cannot return to a state older than the files.
+//  3. Remove the key files that the new state does not allow.
+//  4. Publish the files.
+//  5. Write new key files. A signer therefore never has a key that the published key set lacks.
+//  6. Acknowledge the state to the member.
+//
+// A failed step is retried. It prevents the acknowledgment but not the other steps, because a
+// revoked secret must stop working even if the disk is full. The exception is step 5, which waits for
+// step 4.
+//
+// A mirror keeps serving through every failure to reach the cluster. It stops only when a member
+// says that its token is revoked; see revoke.go.
+package mirror

@@ -1,0 +1,179 @@
+package mirror
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/pkg/publish"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// files publishes a mirror's state.
+type files struct {
+	config publish.Config
+	lock   *os.File
+	fresh  *freshness.Writer
+
+	// foundCluster is the cluster of the files that existed at startup, if any.
+	foundCluster string
+
+	publisher *publish.Publisher // nil until the cluster is known
+	started   bool
+	withdrawn bool
+
+	// index is the highest index that the files may have. queued is the last image that the publisher
+	// was given, and changed holds the paths at which the state differs from it.
+	index   uint64
+	queued  *store.Image
+	changed []string
+}
+
+func publishConfig(cfg Config, dir string) publish.Config {
+	config := publish.Config{Dir: dir, Group: cfg.FilesGroup, Log: cfg.Log, BootID: cfg.BootID, Disk: cfg.Disk}
+	if config.Group == 0 {
+		config.Group = -1
+	}
+	return config
+}
+
+// openFiles locks the directory for the files. The publisher deletes unknown files in data/, so
+// openFiles refuses a directory that neither this mirror nor another publisher has written.
+func openFiles(cfg Config, r *record) (*files, error) {
+	dir := cfg.FilesDir
+	foreign := exists(dir, "node.json") || exists(dir, recordName)
+	if foreign && !sameDir(dir, cfg.DataDir) {
+		return nil, store.Errorf(store.CodeRefused, "--files-dir %s is the data directory of a node or of another mirror", dir).
+			WithHint("give the mirror its own --files-dir; nothing was changed")
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, store.Errorf(store.CodeInvalid, "--files-dir: %v", err)
+	}
+	lock, err := lockFilesDir(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	applied, err := publish.ReadApplied(filepath.Join(dir, "data"))
+	if err != nil && !sameDir(r.FilesDir, dir) {
+		for _, name := range []string{"data", "restore.tmp"} {
+			path := filepath.Join(dir, name)
+			if entries, _ := os.ReadDir(path); len(entries) > 0 {
+				lock.Close()
+				return nil, store.Errorf(store.CodeRefused, "%s contains %s, which this mirror did not create and would delete", path, entries[0].Name()).
+					WithHint("choose another directory, or move this one: mv %s %s", store.ShellWord(path), store.ShellWord(path+".old"))
+			}
+		}
+	}
+
+	config := publishConfig(cfg, dir)
+	fresh := freshness.NewWriter(freshness.Config{Dir: dir, Group: config.Group, BootID: cfg.BootID, Log: cfg.Log})
+	return &files{config: config, lock: lock, fresh: fresh, foundCluster: applied.ClusterID, index: applied.Index}, nil
+}
+
+// lockFilesDir takes the same lock as a node does on its --files-dir.
+func lockFilesDir(dir string) (*os.File, error) {
+	f, err := os.Open(dir)
+	if err != nil {
+		return nil, store.Errorf(store.CodeInvalid, "--files-dir: %v", err)
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		f.Close()
+		return nil, store.Errorf(store.CodeConflict, "a node or another mirror publishes its files in %s", dir).
+			WithHint("give the mirror its own --files-dir")
+	}
+	return f, nil
+}
+
+// sameDir reports whether two paths lead to the same directory.
+func sameDir(a, b string) bool {
+	first, errA := os.Stat(a)
+	second, errB := os.Stat(b)
+	return a == b || (errA == nil && errB == nil && os.SameFile(first, second))
+}
+
+// withdrawAbandoned withdraws the files in a directory that the mirror no longer publishes in, unless
+// another process has taken it over.
+func withdrawAbandoned(cfg Config, dir, clusterID string) {
+	applied, err := publish.ReadApplied(filepath.Join(dir, "data"))
+	if err != nil || applied.ClusterID != clusterID || exists(dir, "node.json") {
+		return
+	}
+	lock, err := lockFilesDir(dir)
+	if err != nil {
+		return
+	}
+
+	old := &files{config: publishConfig(cfg, dir), lock: lock}
+	defer old.close()
+	if err := old.bind(clusterID); err != nil {
+		cfg.Log.Error("cannot withdraw the files in the previous directory; remove them", "directory", dir, "error", err)
+		return
+	}
+	old.publisher.Withdraw("--files-dir has changed")
+	cfg.Log.Info("withdrew the files in the previous directory", "directory", dir)
+}
+
+// bind opens the publisher for a cluster, unless it is already open.
+func (f *files) bind(clusterID string) (err error) {
+	if f.publisher == nil {
+		f.config.ClusterID = clusterID
+		f.publisher, err = publish.Open(f.config)
+	}
+	return err
+}
+
+// publish waits until the files match image. After an error the publisher keeps trying.
+func (f *files) publish(ctx context.Context, image *store.Image) error {
+	if image != f.queued {
+		f.enqueue(image)
+	}
+	return f.publisher.Wait(ctx, image.Index)
+}
+
+func (f *files) enqueue(image *store.Image) {
+	// The publisher orders states by index. That fails after a recovery, and when a new token changes
+	// the tenants without a new index. Withdraw followed by Readmit makes it start over.
+	sameIndex := f.started && image.Index == f.index && len(f.changed) > 0
+	startOver := f.withdrawn || image.Index < f.index || sameIndex
+
+	if !f.started {
+		f.publisher.Start(image)
+	} else if !startOver {
+		f.publisher.Publish(image, f.changed)
+	}
+	if startOver {
+		f.publisher.Withdraw("the files are being replaced")
+		f.publisher.Readmit(image)
+	}
+	f.started, f.withdrawn = true, false
+	f.index, f.queued, f.changed = image.Index, image, nil
+}
+
+// withdraw makes readers stop using the files until the next call of publish.
+func (f *files) withdraw(why string) {
+	f.fresh.Clear()
+	f.withdrawn, f.queued, f.changed = true, nil, nil
+	if f.publisher == nil {
+		return
+	}
+	f.publisher.Withdraw(why)
+	if !f.started { // a running publisher retries if the marker cannot be written
+		f.publisher.Start(store.NewImage())
+		f.started = true
+	}
+}
+
+func (f *files) close() (err error) {
+	if f.publisher != nil {
+		err = f.publisher.Close()
+	}
+	f.lock.Close()
+	if f.withdrawn {
+		return nil // the publisher reports a withdrawal as an error
+	}
+	return err
+}

@@ -1,0 +1,223 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+)
+
+const (
+	// maxMemberAge is how long a member may go without knowing that it is current before the mirror
+	// looks for another one. It is longer than an election.
+	maxMemberAge = 3 * time.Second
+
+	// The delay between searches for a current member doubles up to maxSearchDelay, because during an
+	// outage every mirror is searching.
+	minSearchDelay = time.Second
+	maxSearchDelay = 8 * time.Second
+
+	// maxBatch is the number of messages that can share one sync.
+	maxBatch = 256
+)
+
+// received is a result of [protocol.Stream.Next], and the time at which it arrived.
+type received struct {
+	message protocol.Message
+	err     error
+	at      time.Time
+}
+
+// A session is the state of one stream.
+type session struct {
+	*protocol.Stream
+	outcome
+
+	// currentAt is when the member last knew that it was current. It is zero if that is unknown.
+	currentAt time.Time
+
+	// stale is set if the last heartbeat showed that the member has no leader or is behind.
+	stale bool
+
+	acked *protocol.Ack
+}
+
+// follow applies a stream's messages until the stream ends or a better member is found.
+func (m *Mirror) follow(ctx context.Context, stream *protocol.Stream, address string) (outcome, error) {
+	defer m.updateStatus(func(s *Status) { s.Member = "" })
+	streaming, cancel := context.WithCancel(ctx)
+	defer cancel()
+	messages := make(chan received, maxBatch)
+	go receive(streaming, stream, messages)
+
+	s := &session{Stream: stream}
+	var search chan string // nil unless a search is running
+	var searchAt time.Time
+	searchDelay := minSearchDelay
+	for {
+		select {
+		case <-ctx.Done():
+			return s.outcome, ctx.Err()
+
+		case first := <-messages:
+			wasFollowed := s.followed
+			err := m.handleBatch(ctx, s, first, messages)
+			if s.followed && !wasFollowed {
+				clear(m.problems)
+				m.log.Info("connected", "member", stream.Welcome.Node, "address", address, "token", stream.Welcome.TokenName)
+			}
+			if s.fatal != nil {
+				return s.outcome, nil
+			}
+			if err != nil {
+				return s.outcome, err
+			}
+
+		case better := <-search:
+			if better != "" && s.stale {
+				m.log.Info("leaving a member that has no leader or is behind", "member", stream.Welcome.Node, "next", better)
+				return outcome{followed: true, next: better}, nil
+			}
+			search, searchAt = nil, time.Now().Add(jitter(searchDelay))
+			searchDelay = min(2*searchDelay, maxSearchDelay)
+		}
+
+		if !s.stale {
+			searchDelay = minSearchDelay
+		} else if search == nil && !time.Now().Before(searchAt) {
+			search = m.startSearch(streaming, address)
+		}
+	}
+}
+
+// receive reads a stream into messages, so that updates queue up while the previous ones are synced.
+func receive(ctx context.Context, stream *protocol.Stream, messages chan<- received) {
+	for {
+		message, err := stream.Next()
+		select {
+		case messages <- received{message, err, time.Now()}:
+		case <-ctx.Done():
+			return
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// handleBatch applies first and the messages that are already queued, and writes the result once.
+func (m *Mirror) handleBatch(ctx context.Context, s *session, first received, queue <-chan received) error {
+	m.mu.Lock()
+	err := m.handle(s, first)
+	for n := len(queue); n > 0 && err == nil; n-- {
+		err = m.handle(s, <-queue)
+	}
+	if s.followed {
+		m.maintain(ctx)
+	}
+	at, written := m.replica.Position(), s.followed && !m.dirty
+	published := s.followed && m.Status().Image == m.replica.Image()
+	if published && !s.currentAt.IsZero() {
+		m.files.fresh.Confirm(s.currentAt)
+	}
+	m.mu.Unlock()
+
+	ack := protocol.Ack{Index: at.Index, Revision: at.Revision}
+	if err == nil && written && (s.acked == nil || *s.acked != ack) {
+		// If this fails, so does a later read. The member's goodbye may still be waiting before it.
+		_ = s.Ack(ack)
+		s.acked = &ack
+	}
+	return err
+}
+
+// handle applies one message to the state in memory. m.mu must be held.
+func (m *Mirror) handle(s *session, r received) error {
+	if r.err != nil {
+		return r.err
+	}
+	if _, isUpdate := r.message.(*protocol.Update); !isUpdate && !s.followed {
+		return errors.New("the stream does not start with an update")
+	}
+
+	switch message := r.message.(type) {
+	case *protocol.Update:
+		if !s.followed {
+			return m.handleFirst(s, message)
+		}
+		return m.apply(s.Welcome, message)
+	case *protocol.Cluster:
+		m.adoptCluster(message)
+	case *protocol.Heartbeat:
+		s.stale = !isCurrent(message)
+		if message.Age >= 0 {
+			s.currentAt = r.at.Add(-message.Age)
+		}
+	}
+	return nil
+}
+
+// handleFirst applies the first update of a stream. m.mu must be held.
+func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
+	w := s.Welcome
+	if own := m.dir.record.ClusterID; own != "" && own != w.ClusterID {
+		return fmt.Errorf("the member belongs to cluster %s, but this mirror has the state of cluster %s", w.ClusterID, own)
+	}
+	if s.fatal = m.files.bind(w.ClusterID); s.fatal != nil {
+		return s.fatal
+	}
+	if err := m.apply(w, u); err != nil {
+		return err
+	}
+
+	m.adopt(w)
+	s.followed = true
+	m.updateStatus(func(status *Status) {
+		status.Member = w.Node
+		status.Connections++
+	})
+	return nil
+}
+
+func isCurrent(h *protocol.Heartbeat) bool { return h.Age >= 0 && h.Age <= maxMemberAge }
+
+// startSearch looks for a member to move to, while the stream from the current one continues. The
+// channel receives the member's address, or "" if there is none.
+func (m *Mirror) startSearch(ctx context.Context, current string) chan string {
+	q, addresses := m.newRequest(), m.candidates(current)
+	q.hello.SigningKeys = false
+
+	found := make(chan string, 1)
+	go func() {
+		for _, address := range addresses {
+			if q.isBetter(ctx, address) {
+				found <- address
+				return
+			}
+		}
+		found <- ""
+	}()
+	return found
+}
+
+// isBetter reports whether a member is current, or knows that the token is revoked. A mirror must
+// not miss its revocation by staying with a member that is cut off.
+func (q *request) isBetter(ctx context.Context, address string) bool {
+	stream, err := q.open(ctx, address)
+	if err != nil {
+		return reasonOf(err) == protocol.Revoked
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Close() })()
+	for {
+		message, err := stream.Next()
+		if err != nil {
+			return reasonOf(err) == protocol.Revoked
+		}
+		if heartbeat, ok := message.(*protocol.Heartbeat); ok {
+			return isCurrent(heartbeat)
+		}
+	}
+}

@@ -1,0 +1,190 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/hosts"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/mirror/replica"
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/pki"
+)
+
+// Config configures a [Mirror].
+type Config struct {
+	// Servers are the addresses (HOST:PORT) of one or more members. The mirror learns the others.
+	Servers []string
+
+	// Token returns the mirror's token. It is called before each round of connection attempts, so
+	// that the token can be replaced without a restart.
+	Token func() (pki.Token, error)
+
+	// DataDir holds the copy of the state. FilesDir is the parent of data/, and defaults to DataDir.
+	DataDir  string
+	FilesDir string
+
+	// KeysDir receives the active private keys. If it is empty, the mirror does not ask for them.
+	KeysDir string
+
+	// FilesGroup and KeysGroup are the IDs of the groups that may read the files and the keys, or 0
+	// for none.
+	FilesGroup int
+	KeysGroup  int
+
+	// Host and Version describe the mirror to the cluster.
+	Host    string
+	Version string
+
+	// Ready is called once, when the files can first be read. It must not block.
+	Ready func(Status)
+
+	Log *slog.Logger
+
+	// The remaining fields replace parts of the system, and may be left unset.
+	Lookup hosts.Lookup
+	Dial   protocol.DialFunc
+	Disk   disk.FS
+	BootID string
+}
+
+// A Mirror keeps published files in sync with a cluster.
+type Mirror struct {
+	cfg Config
+	log *slog.Logger
+
+	// mu serializes the goroutine of Run and the maintenance timer. It is held during disk I/O, but
+	// not while waiting for the network. It guards the fields up to statusMu.
+	mu          sync.Mutex
+	dir         *dataDir
+	replica     *replica.Replica
+	files       *files
+	keys        *keys // nil without a keys directory
+	maintenance *time.Timer
+	dirty       bool // flush has work to do
+	announced   bool // Config.Ready has been called
+
+	// statusMu is taken after mu, and is never held during I/O.
+	statusMu sync.Mutex
+	status   Status
+
+	// Only the goroutine of Run uses these fields.
+	token     pki.Token
+	admission admission
+	learned   []string          // members' addresses, until the first state is stored
+	problems  map[string]string // the last error that was logged, by address
+}
+
+// Open locks the mirror's directories and loads its copy of the state. It does not use the network.
+func Open(cfg Config) (_ *Mirror, err error) {
+	cfg.Disk = disk.Or(cfg.Disk)
+	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	cfg.FilesDir = cmp.Or(cfg.FilesDir, cfg.DataDir)
+	if cfg.Dial == nil {
+		cfg.Dial = (&net.Dialer{KeepAlive: -1}).DialContext // the stream has heartbeats
+	}
+	for _, path := range []*string{&cfg.DataDir, &cfg.FilesDir, &cfg.KeysDir} {
+		if *path != "" {
+			if *path, err = filepath.Abs(*path); err != nil {
+				return nil, err
+			}
+		}
+	}
+
+	// A new mirror cannot do anything without a token. An existing one can still serve its copy.
+	m := &Mirror{cfg: cfg, log: cfg.Log, problems: map[string]string{}}
+	if !exists(cfg.DataDir, recordName) {
+		if m.token, err = cfg.Token(); err != nil {
+			return nil, err
+		}
+	}
+
+	if m.dir, err = openDataDir(cfg.Disk, cfg.DataDir, cfg.FilesGroup != 0); err != nil {
+		return nil, err
+	}
+	if err := m.openOutputs(); err != nil {
+		m.Close()
+		return nil, err
+	}
+	if err := m.loadCopy(); err != nil {
+		m.Close()
+		return nil, err
+	}
+	return m, nil
+}
+
+// openOutputs prepares the directories for files and keys, and cleans up those that were used
+// before the flags changed. Nothing would keep their contents up to date.
+func (m *Mirror) openOutputs() (err error) {
+	r := &m.dir.record
+	if m.files, err = openFiles(m.cfg, r); err != nil {
+		return err
+	}
+	if m.cfg.KeysDir != "" {
+		if m.keys, err = openKeys(m.cfg); err != nil {
+			return err
+		}
+	}
+
+	if r.FilesDir != "" && !sameDir(r.FilesDir, m.cfg.FilesDir) {
+		withdrawAbandoned(m.cfg, r.FilesDir, r.ClusterID)
+	}
+	if r.KeysDir != "" && !sameDir(r.KeysDir, m.cfg.KeysDir) {
+		if err := newKeys(m.cfg, r.KeysDir).removeAll(r.ClusterID); err != nil {
+			return err
+		}
+	}
+
+	isNew := m.dir.saved.Instance == ""
+	moved := r.FilesDir != m.cfg.FilesDir || r.KeysDir != m.cfg.KeysDir
+	r.FilesDir, r.KeysDir = m.cfg.FilesDir, m.cfg.KeysDir
+	if isNew || moved {
+		return m.dir.save()
+	}
+	return nil
+}
+
+// loadCopy loads the stored state, unless it must not be served.
+func (m *Mirror) loadCopy() (err error) {
+	r := &m.dir.record
+	if m.replica, err = replica.Open(m.cfg.Disk, m.cfg.DataDir); err != nil {
+		return err
+	}
+	if r.ClusterID == "" {
+		r.ClusterID = m.files.foundCluster // files may have outlived the data directory
+	} else if !r.Withdrawn {
+		if err := m.replica.Load(); err != nil {
+			m.log.Error("cannot use the stored copy of the state; fetching it again", "error", err)
+		}
+	}
+	if r.ClusterID == "" {
+		return nil
+	}
+	return m.files.bind(r.ClusterID)
+}
+
+// Run publishes the stored state and then follows the cluster until ctx is done. It returns an error
+// only if the files cannot be published at all. Call it once.
+func (m *Mirror) Run(ctx context.Context) error {
+	m.resume(ctx)
+	defer m.stopMaintenance()
+	return m.connectLoop(ctx)
+}
+
+// Close releases the mirror's directories. Call it after Run has returned. The files and keys stay
+// in place, and readers see them age.
+func (m *Mirror) Close() (err error) {
+	if m.files != nil {
+		err = m.files.close()
+	}
+	if m.replica != nil {
+		m.replica.Close()
+	}
+	m.dir.close()
+	return err
+}

@@ -69,19 +69,25 @@ func (n *Node) HTTP(what string) string {
 // part.
 func (n *Node) Start() {
 	n.t.Helper()
-	log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	defer log.Close()
-	args := append(append([]string{}, n.Wrap...), Self(), "node", "--data-dir", n.Dir, "--name", n.Name, "--listen", n.address)
+	args := []string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", n.address}
 	if n.advertise != "" {
 		args = append(args, "--advertise", n.advertise)
 	}
 	if !slices.Contains(n.Flags, "--heartbeat-timeout") {
 		args = append(args, "--heartbeat-timeout", steadyTimeout, "--election-timeout", steadyTimeout)
 	}
-	args = append(args, n.Flags...)
+	n.launch(args)
+}
+
+// launch starts cpctl with args, followed by n.Flags.
+func (n *Node) launch(args []string) {
+	n.t.Helper()
+	log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	defer log.Close()
+	args = slices.Concat(n.Wrap, []string{Self()}, args, n.Flags)
 	c := exec.Command(args[0], args[1:]...)
 	c.Env = Environ(filepath.Dir(n.Log), n.Env...)
 	if n.Clock != 0 {

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -57,6 +58,7 @@ func newFleet(e *testscript.Env) *fleet {
 // runNode is
 //
 //	node start NAME [flags]   run it, until it says that it is ready
+//	node mirror NAME [flags]  the same for "cpctl mirror"; its ready line is in NAME.out
 //	node stop NAME            SIGTERM; it must exit 0
 //	node kill9 NAME...        SIGKILL, to all before waiting for any
 //	node restart NAME         stop and start with the same flags
@@ -66,12 +68,14 @@ func newFleet(e *testscript.Env) *fleet {
 //	node exited NAME CODE     wait for it to end by itself, with this code
 func runNode(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
-		ts.Fatalf("usage: node start|stop|kill9|restart|again|pause|resume|exited NAME...")
+		ts.Fatalf("usage: node start|mirror|stop|kill9|restart|again|pause|resume|exited NAME...")
 	}
 	f, name := ts.Value(fleetKey{}).(*fleet), args[1]
 	switch args[0] {
 	case "start":
 		ts.Check(f.start(name, args[2:]))
+	case "mirror":
+		ts.Check(f.start(name, append([]string{"mirror"}, args[2:]...)))
 	case "again":
 		ts.Check(f.start(name, f.flags(name)))
 	case "stop":
@@ -131,6 +135,10 @@ func (f *fleet) start(name string, flags []string) error {
 	defer log.Close()
 	p := &process{flags: flags, ended: make(chan struct{})}
 	args := []string{"node", "--name", name, "--listen", f.host + ":0", "--heartbeat-timeout", "2s"} // as in package live
+	mirror := len(flags) > 0 && flags[0] == "mirror"
+	if mirror {
+		args, flags = []string{"mirror", "--name", name}, flags[1:]
+	}
 	if !slices.Contains(flags, "--data-dir") {
 		args = append(args, "--data-dir", name)
 	}
@@ -157,6 +165,9 @@ func (f *fleet) start(name string, flags []string) error {
 	}()
 	select {
 	case line := <-first:
+		if mirror && strings.HasPrefix(line, "ready: mirror of ") {
+			return os.WriteFile(filepath.Join(f.dir, name+".out"), []byte(line), 0o600)
+		}
 		if m := readyLine.FindStringSubmatch(line); m == nil || m[1] != name {
 			return fmt.Errorf("node %s said %q in place of being ready", name, line)
 		}

@@ -113,6 +113,32 @@ func TestAgeGrowsOnAFollowerThatHearsTheLeaderButLags(t *testing.T) {
 	})
 }
 
+func TestAgeIsUnknownWhileWithdrawn(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1", "n2", "n3")
+		c.must(tenantNamed("acme"))
+		c.untilAge(c.node("n3"), 0, freshnessInterval)
+		c.misled("n3", "n1")
+		if age, known := c.node("n3").Age(); known {
+			t.Errorf("a withdrawn node has the age %s", age)
+		}
+		boot, err := freshness.CurrentBoot()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.until("unknown age in the file", func() error {
+			if age, err := freshness.Read(c.dirs["n3"], boot); err == nil {
+				return fmt.Errorf("age %s", age)
+			}
+			return nil
+		})
+
+		repaired(c, "n3")
+		c.untilAge(c.node("n3"), 0, freshnessInterval)
+	})
+}
+
 func TestAgeIsPublished(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t, "n1")

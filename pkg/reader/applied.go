@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"strconv"
-	"syscall"
 )
 
 // The file data/.applied, called the marker file, describes the published state. It has two slots,
@@ -33,7 +33,8 @@ type appliedRecord struct {
 	Digest    string `json:"digest"`   // digest of all published documents
 	ClusterID string `json:"cluster_id"`
 	BootID    string `json:"boot_id"`
-	Changes   uint64 `json:"changes"` // total bytes written to data.changes; 0 if the node does not write that file
+	Changes   uint64 `json:"changes"`  // total bytes written to data.changes; 0 if the node does not write that file
+	Replaced  bool   `json:"replaced"` // this directory is no longer the node's data/
 
 	sequence uint64
 	inode    uint64 // inode of the marker file; changes when data/ is replaced
@@ -44,26 +45,16 @@ const (
 	stateWithdrawn = "withdrawn" // the node's state differs from that of the other nodes
 )
 
-// applied reads the current record from the marker file in d.
-func (d dir) applied() (appliedRecord, error) {
-	fd, err := d.open(appliedName, 0)
-	if errors.Is(err, syscall.ENOENT) {
-		return appliedRecord{}, notReady("data/%s does not exist", appliedName)
-	}
-	if err != nil {
-		return appliedRecord{}, pathError(appliedName, err)
-	}
-	defer syscall.Close(fd)
-	var st syscall.Stat_t
-	if err := syscall.Fstat(fd, &st); err != nil {
-		return appliedRecord{}, pathError(appliedName, err)
-	}
+// mountHint is added to the errors that a reader gets if data/ itself is mounted into its container.
+// Such a mount keeps referring to the old directory when the node replaces data/.
+const mountHint = "in a container, mount the parent directory of data/, not data/ itself"
 
-	r, err := stableRecord(func(b []byte) (int, error) {
-		return retryInterrupted(func() (int, error) { return syscall.Pread(fd, b, 0) })
-	})
-	r.inode = st.Ino
-	return r, err
+// markerError returns the error for a marker file that cannot be opened.
+func markerError(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return notReady("data/%s does not exist; %s", appliedName, mountHint)
+	}
+	return pathError(appliedName, err)
 }
 
 // stableRecord reads the marker file with read and returns the current record.

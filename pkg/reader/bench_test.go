@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"runtime"
 	"testing"
+	"time"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -41,6 +43,23 @@ func BenchmarkLookup(b *testing.B) {
 		look(i)
 	}
 	size := float64(heap()-before) / clients
+
+	// The same lookups with a maximum age.
+	freshness.NewWriter(freshness.Config{Dir: w.dir, Group: -1}).Confirm(time.Now())
+	limited := w.reader()
+	limited.MaxAge = time.Hour
+	b.Run("memory_with_max_age", func(b *testing.B) {
+		memory := reader.NewCache(limited)
+		for i := range clients {
+			_, _, err := memory.Usable("acme", id(i))
+			w.fatal(err)
+		}
+		for i := 0; b.Loop(); i++ {
+			if _, _, err := memory.Usable("acme", id(i)); err != nil {
+				b.Fatal(err)
+			}
+		}
+	})
 
 	b.Run("files", func(b *testing.B) {
 		for i := 0; b.Loop(); i++ {

@@ -2,18 +2,20 @@ package reader
 
 import (
 	"errors"
-	"runtime"
 	"runtime/debug"
 	"sync"
-	"syscall"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/freshness"
 )
 
 // Cache serves documents from memory without ever being older than the published files. Each
 // lookup first checks whether the node has published a change. The check takes less than a
 // microsecond, because the marker file data/.applied is memory-mapped. After a change, only the
 // changed documents are read again. With an older version of the node, each lookup opens the
-// marker file, and a change invalidates all documents.
+// marker file, and a change invalidates all documents. Each lookup also opens the marker file
+// where a mapping is unavailable or unreliable: on FUSE and network file systems, on an overlay
+// file system until the first change, and on systems other than Linux.
 //
 // A document is read and decoded on first use. All callers share the same value and must not
 // modify it. Lookups of documents that do not exist are not cached.
@@ -25,7 +27,7 @@ type Cache struct {
 	at    appliedRecord     // record of the files from which docs were read
 	mark  *mark             // memory-mapped marker file; nil if it cannot be used
 	seen  [appliedSize]byte // content of the mapped marker file when the field at was set
-	until time.Time         // when to reopen data/, in case it was moved or removed
+	until time.Time         // when to reopen data/, in case it was moved, removed or has become too old
 
 	signers map[string]*signer // by file name
 }
@@ -157,7 +159,7 @@ func (c *Cache) isCurrent() bool {
 		d.close()
 		return now == c.at
 	}
-	return c.mark.read() == c.seen && time.Now().Before(c.until)
+	return c.mark.read() == c.seen && freshness.Since(c.until) < 0
 }
 
 // catchUp evicts the entries that have changed. It returns the current record and the entry for
@@ -181,6 +183,9 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 			break
 		}
 	}
+	if errors.Is(err, ErrStale) { // the entries stay, for when the files are confirmed again
+		return appliedRecord{}, nil, err
+	}
 	if err != nil {
 		clear(c.docs)
 		c.at, c.mark = appliedRecord{}, nil
@@ -200,7 +205,8 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	case now.Changes == 0: // the node runs an older version that replaces data/ without updating the marker file first
 		m = nil
 	case m == nil || now.inode != c.at.inode:
-		m, err = d.mapApplied(now.inode)
+		written := now.inode == c.at.inode && now.sequence != c.at.sequence
+		m, err = d.mapApplied(now.inode, written)
 		if err != nil {
 			return err
 		}
@@ -227,36 +233,12 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 			delete(c.docs, Ref{Kind: kindIssuers})
 		}
 	}
-	c.at, c.mark, c.seen, c.until = now, m, seen, time.Now().Add(pathInterval)
+	c.at, c.mark, c.seen, c.until = now, m, seen, c.files.nextCheck()
 	return nil
 }
 
 // mark is a shared memory mapping of data/.applied, in which the node's writes appear immediately.
 type mark struct{ slots []byte }
-
-// mapApplied maps data/.applied into memory, provided that it still has the given inode.
-func (d dir) mapApplied(inode uint64) (*mark, error) {
-	fd, err := d.open(appliedName, 0)
-	if err != nil {
-		return nil, errSwappedOut
-	}
-	defer syscall.Close(fd)
-
-	var st syscall.Stat_t
-	if err := syscall.Fstat(fd, &st); err != nil {
-		return nil, pathError(appliedName, err)
-	}
-	if st.Ino != inode || st.Size != appliedSize {
-		return nil, errSwappedOut
-	}
-	slots, err := syscall.Mmap(fd, 0, appliedSize, syscall.PROT_READ, syscall.MAP_SHARED)
-	if err != nil {
-		return nil, pathError(appliedName, err)
-	}
-	m := &mark{slots}
-	runtime.AddCleanup(m, func(b []byte) { _ = syscall.Munmap(b) }, slots)
-	return m, nil
-}
 
 // read returns a copy of the whole file, because a slot may be only partly written. If the file
 // was truncated, accessing the mapping faults and read returns zeros.

@@ -1,9 +1,11 @@
 // Package reader gives an authorization server access to the tenants, clients, scopes and public
-// keys that a cpctl node on the same machine publishes as files. It does not use the network.
+// keys that a cpctl node or mirror on the same machine publishes as files. It does not use the
+// network.
 //
 // The package imports only the standard library and golang.org/x/crypto, and does not depend on the
-// rest of cpctl apart from a small helper for secret hashes. It never writes files or starts
-// goroutines. All methods are safe for concurrent use.
+// rest of cpctl apart from small helpers for secret hashes and the age of the files. It never
+// writes files or starts goroutines. All methods are safe for concurrent use. It also builds on macOS
+// and Windows, where a server can be tested against a copy of the files.
 //
 // The file format is described in docs/files.md, for servers written in other languages. A server
 // can rely on the following:
@@ -20,5 +22,8 @@
 //     [Reader.Changed] reports it within the polling interval.
 //
 // If a node leaves its cluster or cannot write its files, the last published state stays readable.
-// This package cannot detect that; "cpctl cluster status" shows how far behind a node is.
+// [Reader.Age] reports how old that state may be, and [Reader.MaxAge] sets a limit.
+//
+// In a container, mount the parent directory of data/. The node sometimes replaces data/ as a whole,
+// and reads through a mount of data/ itself fail with [ErrNotReady] from then on.
 package reader

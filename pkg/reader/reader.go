@@ -3,11 +3,13 @@ package reader
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"syscall"
+	"sync/atomic"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/freshness"
 )
 
 // Errors to test for with [errors.Is]. File system errors, such as fs.ErrPermission, are also
@@ -22,7 +24,7 @@ var (
 
 	// ErrWithdrawn means that the node's state has diverged from the majority of the cluster. Its
 	// files must not be used until the node is repaired, but other nodes' files are still valid.
-	// ErrWithdrawn wraps [ErrNotReady].
+	// A mirror withdraws its files when its token is revoked. ErrWithdrawn wraps [ErrNotReady].
 	ErrWithdrawn = fmt.Errorf("%w: withdrawn", ErrNotReady)
 
 	// ErrDamaged means that a file was modified or corrupted after the node wrote it. To repair
@@ -40,14 +42,30 @@ type Reader struct {
 	// the first call.
 	Interval time.Duration
 
-	data string // path of data/
-	boot string // ID of the current boot
+	// MaxAge, if positive, makes reads fail with [ErrStale] while [Reader.Age] exceeds it or is
+	// unknown. This includes reads through a [Cache] or [Load]. It limits how long a revoked secret
+	// is accepted, but also turns a longer outage of the cluster into an outage of the server. It
+	// should be at least 10 seconds, to allow for elections. Set it before the first call.
+	MaxAge time.Duration
+
+	parent string // parent directory of data/
+	data   string // path of data/
+	boot   freshness.Boot
+
+	// freshUntil is when the age must be read again. It is nil without MaxAge.
+	freshUntil atomic.Pointer[time.Time]
 }
 
 // Open returns a Reader for the node whose --data-dir is dataDir, which is the parent directory of
-// data/. The node does not need to have been started yet.
+// data/. The node does not need to have been started yet. The directory of a mirror is opened in the
+// same way.
+//
+// Files are valid only during the boot in which they were verified. In a container that has its own
+// boot ID, set the environment variable CPCTL_BOOT_ID_FILE to a file that contains the ID that the
+// node uses, such as a bind mount of the host's /proc/sys/kernel/random/boot_id. Systems other than
+// Linux have no boot ID, and there Open accepts a copy of the files from any boot.
 func Open(dataDir string) (*Reader, error) {
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	boot, err := freshness.CurrentBoot()
 	if err != nil {
 		return nil, fmt.Errorf("read boot ID: %w (under systemd, set ProcSubset=all)", err)
 	}
@@ -62,25 +80,35 @@ func Open(dataDir string) (*Reader, error) {
 	if _, err := os.Lstat(filepath.Join(dataDir, appliedName)); err == nil {
 		return nil, fmt.Errorf("%s is the directory of published files; use its parent, the node's --data-dir", dataDir)
 	}
-	return &Reader{Interval: 100 * time.Millisecond, data: filepath.Join(dataDir, "data"), boot: strings.TrimSpace(string(boot))}, nil
+	return &Reader{Interval: 100 * time.Millisecond, parent: dataDir, data: filepath.Join(dataDir, "data"), boot: boot}, nil
 }
 
-// open opens the current data/ and checks that its files may be used. It retries if the check
-// fails and data/ has been replaced in the meantime.
-func (r *Reader) open() (d dir, rec appliedRecord, err error) {
-	for range maxTries {
+// open opens the current data/ and checks that its files may be used.
+func (r *Reader) open() (dir, appliedRecord, error) {
+	// The age applies only to files that are opened after it was read, but it is the least specific
+	// of the errors.
+	ageErr := r.checkAge()
+	d, rec, err := r.openAnyAge()
+	if err == nil && ageErr != nil {
+		d.close()
+		return d.invalid(), rec, ageErr
+	}
+	return d, rec, err
+}
+
+// openAnyAge is like open, but ignores r.MaxAge. It retries if the check fails and data/ has been
+// replaced in the meantime.
+func (r *Reader) openAnyAge() (d dir, rec appliedRecord, err error) {
+	for range maxSwaps {
 		d, err = openData(r.data)
-		if errors.Is(err, syscall.ENOENT) {
-			return 0, rec, notReady("%s does not exist; has the node been started?", r.data)
+		if errors.Is(err, fs.ErrNotExist) {
+			return d.invalid(), rec, notReady("%s does not exist; has the node been started?", r.data)
 		} else if err != nil {
-			return 0, rec, pathError("", err)
+			return d.invalid(), rec, pathError("", err)
 		}
 		rec, err = d.applied()
-		if err == nil && rec.State == stateWithdrawn {
-			err = fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair", ErrWithdrawn)
-		}
-		if err == nil && rec.BootID != r.boot {
-			err = notReady("the node has not verified %s since the machine started", r.data)
+		if err == nil {
+			err = r.checkRecord(rec)
 		}
 		if err == nil {
 			return d, rec, nil
@@ -93,7 +121,20 @@ func (r *Reader) open() (d dir, rec appliedRecord, err error) {
 		}
 	}
 
-	return 0, rec, err
+	return d.invalid(), rec, err
+}
+
+// checkRecord returns an error if the files that a record describes must not be used.
+func (r *Reader) checkRecord(rec appliedRecord) error {
+	switch {
+	case rec.State == stateWithdrawn:
+		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: its token was revoked)", ErrWithdrawn)
+	case r.boot.ID != "" && rec.BootID != r.boot.ID:
+		return notReady("the node has not verified %s since the machine started; in a container with its own boot_id, set %s", r.data, freshness.BootIDEnv)
+	case rec.Replaced:
+		return notReady("%s is an old directory that the node has replaced; %s", r.data, mountHint)
+	}
+	return nil
 }
 
 // readOne reads one document. On error it retries within a view, because data/ may have been

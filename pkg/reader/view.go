@@ -95,7 +95,7 @@ func (r *Reader) viewOnce(fn func(*View) error) (m Marker, again bool, err error
 	m = before.toMarker()
 	v := &View{d}
 	err = fn(v)
-	v.dir = -1 // fn may have retained v, and the descriptor number may be reused
+	v.dir = d.invalid() // fn may have retained v
 	after, markerErr := d.applied()
 	if markerErr != nil {
 		return Marker{}, true, errSwappedOut

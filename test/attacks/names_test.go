@@ -126,7 +126,7 @@ func TestPathTricksInEveryName(t *testing.T) {
 		t.Errorf("%d scopes, %v; each has a file of its own", len(scopes), err)
 	}
 	for _, name := range names(t, c.Dir) {
-		if !slices.Contains(outside, name) && !strings.HasPrefix(name, "n1/data/tenants/acme/scopes/") && !strings.HasPrefix(name, "n1/restore.tmp") && !strings.HasPrefix(name, "n1/raft/") {
+		if !slices.Contains(outside, name) && name != "n1/data.fresh" && !strings.HasPrefix(name, "n1/data/tenants/acme/scopes/") && !strings.HasPrefix(name, "n1/restore.tmp") && !strings.HasPrefix(name, "n1/raft/") {
 			t.Errorf("%s has appeared", name)
 		}
 	}

@@ -245,8 +245,8 @@ func TestOnlyPublishedFilesAreRemovedFromTheOldPlace(t *testing.T) {
 	}
 	place.Close()
 	theirs := []string{"data/theirs", "data/photos/a.json", "data/tenants/acme/notes.txt", "data/keys/theirs.json"}
-	ours := []string{"data/.applied", "data/tenants/acme/tenant.json", "data/tenants/acme/clients", "data/tenants/beta", "data/keys/acme"}
-	for _, name := range append(theirs, "data/.applied", "data/tenants/acme/tenant.json", "data/tenants/acme/clients/web.json",
+	ours := []string{"data.fresh", "data/.applied", "data/tenants/acme/tenant.json", "data/tenants/acme/clients", "data/tenants/beta", "data/keys/acme"}
+	for _, name := range append(theirs, "data.fresh", "data/.applied", "data/tenants/acme/tenant.json", "data/tenants/acme/clients/web.json",
 		"data/tenants/beta/scopes/a%3Ab.json", "data/keys/acme/keyset.json", "data/keys/acme/jwks.json") {
 		put(t, filepath.Join(first, name))
 	}

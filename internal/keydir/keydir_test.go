@@ -1,0 +1,117 @@
+package keydir
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// cluster is a set of keys that a test keeps in a directory.
+type cluster struct {
+	t       *testing.T
+	dir     *Dir
+	state   State
+	private map[string][]byte // by key ID
+}
+
+func newCluster(t *testing.T, id, path string, tenants ...string) *cluster {
+	c := &cluster{t, &Dir{Path: path}, State{id, map[string][]Key{}, true}, map[string][]byte{}}
+	for _, tenant := range tenants {
+		kid, public, private, err := pki.GenerateKey("EdDSA")
+		c.must(err)
+		c.private[kid], err = pki.PrivateJWK(kid, "EdDSA", private)
+		c.must(err)
+		c.state.Keys[tenant] = KeysOf(&store.Keyset{Tenant: tenant, Keys: []store.Key{{KID: kid, Alg: "EdDSA", State: store.KeyActive, PublicJWK: public}}})
+	}
+	return c
+}
+
+func (c *cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) sync() Plan {
+	c.t.Helper()
+	plan, err := c.dir.Prepare(c.state)
+	c.must(err)
+	for _, file := range plan.Missing {
+		c.must(c.dir.Write(file, c.private[file.Key.KID]))
+	}
+	return plan
+}
+
+func (c *cluster) wantFiles(want string) {
+	c.t.Helper()
+	entries, err := os.ReadDir(c.dir.Path)
+	c.must(err)
+	var names []string
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	if got := strings.Join(names, " "); got != want {
+		c.t.Errorf("files %q, want %q", got, want)
+	}
+}
+
+func TestDamagedFilesAreRestored(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir()+"/keys", "acme", "globex", "initech")
+	c.sync()
+	check := func(want ...string) {
+		t.Helper()
+		if got := c.dir.Damaged(); !slices.Equal(got, want) {
+			t.Errorf("Damaged() = %q, want %q", got, want)
+		}
+		if plan := c.sync(); len(plan.Missing) != len(want) || len(c.dir.Damaged()) > 0 {
+			t.Errorf("wrote %+v, and %q are still damaged", plan.Missing, c.dir.Damaged())
+		}
+	}
+	check()
+
+	c.must(os.Remove(c.dir.file("acme.jwk")))
+	c.must(os.Truncate(c.dir.file("globex.jwk"), 0))
+	check("acme", "globex")
+	c.must(os.RemoveAll(c.dir.Path))
+	check("acme", "globex", "initech")
+}
+
+func TestPartialStateLeavesOtherTenantsAlone(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme", "globex")
+	c.sync()
+	c.state = State{ClusterID: "c1", Keys: map[string][]Key{"acme": nil}}
+	if plan := c.sync(); !plan.Modified || len(c.dir.Damaged()) > 0 {
+		t.Errorf("plan %+v, damaged %q", plan, c.dir.Damaged())
+	}
+	c.wantFiles(".cpctl-keys globex.jwk")
+}
+
+func TestRemoveAllKeepsTheFilesOfOthers(t *testing.T) {
+	path := t.TempDir()
+	newCluster(t, "c2", path, "initech").sync()
+	c := newCluster(t, "c1", path, "acme", "globex")
+	c.must(os.WriteFile(c.dir.file("globex.jwk"), []byte("somebody's"), 0o600))
+	if plan := c.sync(); len(plan.Blocked) != 1 || !errors.Is(plan.Blocked[0].Err, store.ErrExists) || plan.Foreign != 1 {
+		t.Errorf("plan %+v, want one blocked and one foreign file", plan)
+	}
+
+	c.must(os.WriteFile(c.dir.file(tempPrefix+"1"), []byte("half a key"), 0o600))
+	c.must((&Dir{Path: path}).RemoveAll("c1"))
+	c.wantFiles(".cpctl-keys globex.jwk initech.jwk")
+}
+
+func TestWriteRejectsAnotherKey(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme", "globex")
+	plan, err := c.dir.Prepare(c.state)
+	c.must(err)
+	if c.dir.Write(plan.Missing[0], c.private[plan.Missing[1].Key.KID]) == nil {
+		t.Error("the key of globex was written for acme")
+	}
+	c.wantFiles(".cpctl-keys")
+}

@@ -1,0 +1,96 @@
+package reader_test
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/freshness"
+	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// confirm records that the files were current some time ago, during a boot ("" for this one).
+func (w *world) confirm(ago time.Duration, boot string) {
+	freshness.NewWriter(freshness.Config{Dir: w.dir, Group: -1, BootID: boot}).Confirm(time.Now().Add(-ago))
+}
+
+func TestAgeIsReportedOrUnknown(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.start("")
+	unlimited, limited := w.reader(), w.reader()
+	limited.MaxAge = 1000 * time.Hour
+	wantUnknown := func(when string) {
+		t.Helper()
+		if age, err := unlimited.Age(); !errors.Is(err, reader.ErrStale) {
+			t.Errorf("%s: Age() = %v, %v", when, age, err)
+		}
+		if _, err := limited.Tenant("acme"); !errors.Is(err, reader.ErrStale) || !errors.Is(err, reader.ErrNotReady) {
+			t.Errorf("%s, with a maximum age: %v", when, err)
+		}
+		if _, err := unlimited.Tenant("acme"); err != nil {
+			t.Errorf("%s, without a maximum age: %v", when, err)
+		}
+	}
+	wantUnknown("before the first confirmation")
+	w.confirm(0, "earlier-boot")
+	wantUnknown("after a reboot")
+	w.fatal(os.WriteFile(filepath.Join(w.dir, freshness.Name), []byte("garbage"), 0o600))
+	wantUnknown("with a corrupt file")
+
+	before, err := unlimited.Marker()
+	w.fatal(err)
+	w.confirm(time.Hour, "")
+	if age, err := limited.Age(); err != nil || age < time.Hour-time.Millisecond || age > time.Hour+patience {
+		t.Errorf("Age() = %v, %v; want an hour", age, err)
+	}
+	if after, err := limited.Marker(); err != nil || after != before {
+		t.Errorf("a confirmation changed the marker from %+v to %+v, %v", before, after, err)
+	}
+}
+
+func TestMaxAgeStopsLookupsOnTimeAndKeepsTheCache(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.start("")
+	r := w.reader()
+	r.MaxAge = time.Hour
+	cache := reader.NewCache(r)
+	loads := 0
+	loaded := reader.Load(r, func(v *reader.View) ([]string, error) { loads++; return v.Tenants() })
+
+	w.confirm(0, "")
+	cachedClient, _, err := cache.Usable("acme", "web")
+	w.fatal(err)
+	_, err = loaded.Get()
+	w.fatal(err)
+
+	// Nothing confirms the files again, as if the node had stopped.
+	const left = 1200 * time.Millisecond
+	w.confirm(r.MaxAge-left, "")
+	expired := time.Now().Add(left)
+	poll.Until(t, patience, "lookups fail", func() bool {
+		late := time.Now().After(expired)
+		_, _, err := cache.Usable("acme", "web")
+		stale := errors.Is(err, reader.ErrStale)
+		if late && !stale {
+			t.Fatalf("lookup after the maximum age: %v", err)
+		}
+		return stale
+	})
+	poll.Until(t, patience, "Get fails", func() bool {
+		_, err := loaded.Get()
+		return errors.Is(err, reader.ErrStale)
+	})
+
+	w.confirm(0, "")
+	if client, _, err := cache.Usable("acme", "web"); err != nil || client != cachedClient {
+		t.Errorf("the client was not served from the cache: %v", err)
+	}
+	if _, err := loaded.Get(); err != nil || loads != 1 {
+		t.Errorf("%d loads, %v; want 1", loads, err)
+	}
+}

@@ -172,6 +172,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		transport.WatchSilence(n.closing, n.cfg.HeartbeatTimeout, func() *transport.Transport { return n.running.Load().transport }, n.cfg.Log)
 	})
 	host{n}.Go(n.watchDisk)
+	host{n}.Go(n.keepFresh)
 	host{n}.Go(n.handover.WatchTransfers)
 	host{n}.Go(leadership.Reporter{Self: n.self.NodeID, Leader: n.Leader, NameOf: n.NameOf, Term: host{n}.Term, Log: cfg.Log}.Run)
 	n.done.Go(func() { n.holder.CloseRevoked(n.alive) })

@@ -71,8 +71,6 @@ func (n *Node) SinceContact() time.Duration {
 
 // watch monitors this node, polls the other members, and restarts Raft on request.
 func (n *Node) watch() {
-	host{n}.Go(n.keepFresh) // waits for the leader and the disk, which must not delay this loop
-
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
 	full := false

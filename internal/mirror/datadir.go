@@ -56,7 +56,8 @@ type record struct {
 	// RevokedTokens are never used again, because a lagging member would still accept them.
 	RevokedTokens []string `json:"revoked_tokens,omitempty"`
 
-	// FilesDir and KeysDir let the mirror clean up after the flags have changed.
+	// FilesDir and KeysDir let the mirror clean up after the flags have changed. FilesDir is empty if
+	// it is the data directory.
 	FilesDir string `json:"files_dir,omitempty"`
 	KeysDir  string `json:"keys_dir,omitempty"`
 }

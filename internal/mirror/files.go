@@ -41,8 +41,8 @@ func publishConfig(cfg Config, dir string) publish.Config {
 }
 
 // openFiles locks the directory for the files. The publisher deletes unknown files in data/, so
-// openFiles refuses a directory that neither this mirror nor another publisher has written.
-func openFiles(cfg Config, r *record) (*files, error) {
+// openFiles refuses a data/ with contents but no marker, unless the mirror already owns it.
+func openFiles(cfg Config, owned bool) (*files, error) {
 	dir := cfg.FilesDir
 	foreign := exists(dir, "node.json") || exists(dir, recordName)
 	if foreign && !sameDir(dir, cfg.DataDir) {
@@ -58,7 +58,7 @@ func openFiles(cfg Config, r *record) (*files, error) {
 	}
 
 	applied, err := publish.ReadApplied(filepath.Join(dir, "data"))
-	if err != nil && !sameDir(r.FilesDir, dir) {
+	if err != nil && !owned {
 		for _, name := range []string{"data", "restore.tmp"} {
 			path := filepath.Join(dir, name)
 			if entries, _ := os.ReadDir(path); len(entries) > 0 {

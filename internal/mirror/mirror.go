@@ -122,7 +122,10 @@ func Open(cfg Config) (_ *Mirror, err error) {
 // before the flags changed. Nothing would keep their contents up to date.
 func (m *Mirror) openOutputs() (err error) {
 	r := &m.dir.record
-	if m.files, err = openFiles(m.cfg, r); err != nil {
+	isNew := m.dir.saved.Instance == ""
+	previous := cmp.Or(r.FilesDir, m.cfg.DataDir)
+	owned := !isNew && sameDir(previous, m.cfg.FilesDir)
+	if m.files, err = openFiles(m.cfg, owned); err != nil {
 		return err
 	}
 	if m.cfg.KeysDir != "" {
@@ -131,8 +134,8 @@ func (m *Mirror) openOutputs() (err error) {
 		}
 	}
 
-	if r.FilesDir != "" && !sameDir(r.FilesDir, m.cfg.FilesDir) {
-		withdrawAbandoned(m.cfg, r.FilesDir, r.ClusterID)
+	if !isNew && !owned {
+		withdrawAbandoned(m.cfg, previous, r.ClusterID)
 	}
 	if r.KeysDir != "" && !sameDir(r.KeysDir, m.cfg.KeysDir) {
 		if err := newKeys(m.cfg, r.KeysDir).removeAll(r.ClusterID); err != nil {
@@ -140,13 +143,11 @@ func (m *Mirror) openOutputs() (err error) {
 		}
 	}
 
-	isNew := m.dir.saved.Instance == ""
-	moved := r.FilesDir != m.cfg.FilesDir || r.KeysDir != m.cfg.KeysDir
 	r.FilesDir, r.KeysDir = m.cfg.FilesDir, m.cfg.KeysDir
-	if isNew || moved {
-		return m.dir.save()
+	if sameDir(r.FilesDir, m.cfg.DataDir) {
+		r.FilesDir = "" // the data directory may be moved
 	}
-	return nil
+	return m.dir.save()
 }
 
 // loadCopy loads the stored state, unless it must not be served.

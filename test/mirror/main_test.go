@@ -98,9 +98,9 @@ func exists(path ...string) bool {
 	return err == nil
 }
 
-// lookup reads a client as an authorization server does.
+// lookup reads a client from a data/ directory, as an authorization server does.
 func lookup(dataDir, tenant, id string) error {
-	r, err := reader.Open(dataDir)
+	r, err := reader.Open(filepath.Dir(dataDir))
 	if err == nil {
 		_, err = r.Client(tenant, id)
 	}

@@ -105,7 +105,7 @@ func TestOlderStateIsFollowedOnlyAfterARecovery(t *testing.T) {
 	check(t, lookup(m.Data(), "acme", "lost"))
 
 	n.Stop()
-	r, err := live.Run(w.Dir, nil, "recover", "run", "--dir", n.Dir, "--yes")
+	r, err := live.Run(w.Dir, nil, "recover", "run", "--dir", n.Dir, "--node", n.Name, "--yes")
 	if check(t, err); r.Exit != 0 {
 		t.Fatalf("recover: exit %d\n%s", r.Exit, r.Stderr)
 	}

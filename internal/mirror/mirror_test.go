@@ -1,0 +1,363 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/mirror/replica"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/publish"
+	"github.com/cpctl/cpctl/pkg/store"
+	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// serves reports whether readers of the mirror's files see the state at index.
+func (m running) serves(index uint64) bool {
+	data := filepath.Join(m.cfg.FilesDir, "data")
+	applied, _ := publish.ReadApplied(data)
+	client, _ := os.ReadFile(filepath.Join(data, clientPath))
+	return applied.State == publish.StateDone && applied.Index == index && bytes.Equal(client, clientAt(index))
+}
+
+func (m running) wantServes(t *testing.T, index uint64) {
+	t.Helper()
+	if !m.serves(index) {
+		t.Fatalf("the mirror does not serve index %d: %+v", index, m.Status())
+	}
+}
+
+// bootOffline starts a mirror on what a power failure left, with the cluster unreachable. It returns
+// the index that the mirror serves, or 0.
+func bootOffline(c *fakeCluster, tree *crash.Tree) uint64 {
+	t := c.t
+	t.Helper()
+	dir := t.TempDir()
+	check(t, tree.Put(dir))
+	unreachable := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("unreachable") }
+	m, err := Open(Config{DataDir: dir, BootID: "next-boot", Dial: unreachable, Token: func() (pki.Token, error) { return c.token, nil }})
+	check(t, err)
+	m.resume(t.Context())
+	m.stopMaintenance()
+	defer m.Close()
+
+	image := m.Status().Image
+	if image == nil {
+		return 0
+	}
+	running{Mirror: m}.wantServes(t, image.Index)
+	return image.Index
+}
+
+func TestPowerFailureLosesNothingThatWasPublishedOrConfirmed(t *testing.T) {
+	t.Parallel()
+	c, dir := newCluster(t), t.TempDir()
+	n := c.addMember()
+	recorder, err := crash.NewRecorder(dir)
+	check(t, err)
+	m := c.start(Config{DataDir: dir, Disk: recorder})
+
+	s := n.accept()
+	for index := uint64(1); index <= 3; index++ {
+		s.confirm(index)
+		recorder.Note(index)
+	}
+	s.goodbye(protocol.Revoked)
+	poll.Until(t, patience, "the mirror withdraws", func() bool { return m.Status().Revoked })
+	recorder.Note("withdrawn")
+	m.stop()
+	ops, err := recorder.Ops()
+	check(t, err)
+
+	state, rng := crash.NewState(), rand.New(rand.NewPCG(1, 2))
+	var confirmed uint64
+	withdrawn := false
+	for _, op := range ops {
+		state.Apply(op)
+		if index, ok := op.Note.(uint64); ok {
+			confirmed = index
+		}
+		withdrawn = withdrawn || op.Note == "withdrawn"
+
+		oldest := confirmed
+		if file := state.Kept().At("data/" + clientPath); file != nil && bytes.Equal(file.Bytes, clientAt(confirmed+1)) {
+			oldest++
+		}
+		record := state.Kept().At(recordName)
+		revoking := record != nil && bytes.Contains(record.Bytes, []byte(`"withdrawn"`))
+
+		for _, tree := range []*crash.Tree{state.Lost(), state.Part(rng)} {
+			switch index := bootOffline(c, tree); {
+			case withdrawn && index != 0:
+				t.Fatalf("after %s: a revoked mirror serves index %d", op, index)
+			case index < oldest && !(revoking && index == 0):
+				t.Fatalf("after %s: the mirror serves index %d, want at least %d", op, index, oldest)
+			}
+		}
+	}
+}
+
+func TestFullDiskPublishesButDoesNotConfirm(t *testing.T) {
+	t.Parallel()
+	c, fs := newCluster(t), new(faultdisk.Disk)
+	n := c.addMember()
+	m := c.start(Config{Disk: fs})
+	s := n.accept()
+	s.confirm(1)
+
+	fs.Set(func(call, name string) error {
+		if call == "datasync" || (call == "create" && strings.Contains(name, replica.FileName)) {
+			return unix.ENOSPC
+		}
+		return nil
+	})
+	for _, index := range []uint64{2, 3} { // an ack for 2 would be sent before 3 is handled
+		s.update(index)
+		poll.Until(t, patience, "the update is published", func() bool { return m.serves(index) })
+	}
+	if s.acked.Load() != 1 || !m.Status().Failing {
+		t.Errorf("acknowledged index %d with status %+v", s.acked.Load(), m.Status())
+	}
+
+	fs.Set(nil)
+	s.heartbeat(0)
+	s.awaitAck(3)
+}
+
+func TestKeyWaitsForThePublishedKeySet(t *testing.T) {
+	t.Parallel()
+	c, fs, keysDir := newCluster(t), new(faultdisk.Disk), t.TempDir()
+	n := c.addMember()
+	m := c.start(Config{Disk: fs, KeysDir: keysDir})
+	s := n.accept()
+	s.confirm(1)
+
+	kid, public, private, err := pki.GenerateKey("EdDSA")
+	check(t, err)
+	jwk, err := pki.PrivateJWK(kid, "EdDSA", private)
+	check(t, err)
+	keyset := protocol.Doc{Path: store.KeysetPath("acme")}
+	keyset.Bytes = []byte(`{"tenant":"acme","keys":[{"kid":"` + kid + `","alg":"EdDSA","state":"active","public_jwk":` + string(public) + `}]}`)
+	tx := m.Status().Image.Overlay()
+	check(t, tx.Load(keyset.Path, keyset.Bytes))
+
+	fs.Set(func(call, _ string) error {
+		if call == "create" {
+			return unix.EIO
+		}
+		return nil
+	})
+	b := protocol.AppendDoc(nil, keyset)
+	b = protocol.AppendKeys(b, &protocol.Keys{Tenant: "acme", Active: []protocol.Key{{KID: kid, Alg: "EdDSA", JWK: jwk}}})
+	s.conn.Write(protocol.AppendCommit(b, protocol.Commit{Index: 2, Term: 1, Revision: 2, Digest: tx.DataSum()}))
+	poll.Until(t, patience, "publishing fails", func() bool { return m.Status().Failing })
+	if exists(keysDir, "acme.jwk") {
+		t.Fatal("the key was written although its key set is not published")
+	}
+
+	fs.Set(nil)
+	poll.Until(t, patience, "the key is written", func() bool { return exists(keysDir, "acme.jwk") })
+}
+
+func TestOlderStateIsRejected(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	s := n.accept()
+	s.confirm(5)
+	s.update(4)
+	await(t, "the mirror to disconnect", s.closed)
+	m.wantServes(t, 5)
+
+	// Without its copy, the mirror still knows the index of its files.
+	n.accept()
+	m.stop()
+	check(t, os.Remove(filepath.Join(m.cfg.DataDir, replica.FileName)))
+	m = c.start(Config{DataDir: m.cfg.DataDir})
+	s = n.accept()
+	s.update(4)
+	await(t, "the mirror to disconnect", s.closed)
+	if m.wantServes(t, 5); s.hello.Index != 5 {
+		t.Errorf("the hello has index %d", s.hello.Index)
+	}
+	n.accept().confirm(6)
+	m.wantServes(t, 6)
+}
+
+func TestUpdateWithAWrongDigestIsRejected(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	s := n.accept()
+	s.confirm(1)
+	s.conn.Write(protocol.AppendCommit(protocol.AppendDoc(nil, protocol.Doc{Path: clientPath, Bytes: clientAt(2)}), protocol.Commit{Index: 2}))
+	await(t, "the mirror to disconnect", s.closed)
+	m.wantServes(t, 1)
+	n.accept().confirm(2)
+}
+
+func TestRejectionsOtherThanRevokedKeepServing(t *testing.T) {
+	t.Parallel()
+	for _, reason := range []protocol.Reason{protocol.Expired, protocol.UnknownToken, protocol.Behind, protocol.Withdrawn, protocol.Renew, "from_the_future"} {
+		t.Run(string(reason), func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t)
+			n := c.addMember()
+			m := c.start(Config{})
+			s := n.accept()
+			s.confirm(1)
+			s.goodbye(reason)
+
+			s = n.accept()
+			m.wantServes(t, 1)
+			s.confirm(2)
+			if renewed := n.admissions.Load() > 1; renewed != (reason == protocol.Renew) {
+				t.Errorf("%d admissions", n.admissions.Load())
+			}
+		})
+	}
+}
+
+func TestRevocationByAnUnauthenticatedServerIsIgnored(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	n.accept().confirm(1)
+	m.stop()
+
+	impostor := newCluster(t).addMember()
+	impostor.refusal.Store(&protocol.Goodbye{Reason: protocol.Revoked, Message: "revoked"})
+	dials := make(chan struct{}, 100)
+	m = c.start(Config{DataDir: m.cfg.DataDir, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		dials <- struct{}{}
+		return new(net.Dialer).DialContext(ctx, network, impostor.Address)
+	}})
+	await(t, "the first attempt", dials)
+	await(t, "the second attempt", dials)
+	m.wantServes(t, 1)
+}
+
+func TestRevokedTokenIsNotOfferedToALaggingMember(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	s := n.accept()
+	s.confirm(1)
+	s.goodbye(protocol.Revoked)
+	poll.Until(t, patience, "the mirror withdraws", func() bool { return m.Status().Revoked })
+	m.stop()
+
+	restarted, err := Open(m.cfg)
+	check(t, err)
+	defer restarted.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second) // the member would never send a welcome
+	defer cancel()
+	restarted.round(ctx, "")
+	if n.admissions.Load() != 1 || len(n.streams) != 0 {
+		t.Errorf("%d admissions and %d new streams after the revocation", n.admissions.Load(), len(n.streams))
+	}
+}
+
+// followFirst starts a mirror that follows the only member, and then adds a second member.
+func followFirst(c *fakeCluster) (m running, s *stream, second *member) {
+	first := c.addMember()
+	m = c.start(Config{})
+	s = first.accept()
+	s.confirm(1)
+	second = c.addMember()
+	s.conn.Write(protocol.AppendCluster(nil, &protocol.Cluster{ClusterID: clusterID, Generation: 1, Members: c.members, CA: string(c.ca.CertPEM())}))
+	return m, s, second
+}
+
+// beat sends heartbeats with the given age until the stream is closed.
+func (s *stream) beat(age time.Duration) {
+	for tick := time.Tick(50 * time.Millisecond); ; {
+		s.heartbeat(age)
+		select {
+		case <-s.closed:
+			return
+		case <-tick:
+		}
+	}
+}
+
+func TestStaleMemberIsLeftOnlyForACurrentOne(t *testing.T) {
+	t.Parallel()
+	m, s, other := followFirst(newCluster(t))
+	go s.beat(time.Minute)
+
+	probe := other.accept()
+	probe.update(1)
+	probe.heartbeat(-1)
+	await(t, "the end of the first probe", probe.closed)
+	s.confirm(2)
+	if status := m.Status(); !status.AgeKnown || status.Age < time.Minute {
+		t.Errorf("a stale member refreshed the files: %+v", status)
+	}
+
+	probe = other.accept()
+	probe.update(3)
+	probe.heartbeat(0)
+	await(t, "the mirror to leave", s.closed)
+	other.accept().confirm(3)
+	m.wantServes(t, 3)
+}
+
+func TestStaleMemberDoesNotHideARevocation(t *testing.T) {
+	t.Parallel()
+	m, s, other := followFirst(newCluster(t))
+	go s.beat(-1)
+	for range 2 { // the probe, and the connection that follows it
+		await(t, "a stream", other.streams).goodbye(protocol.Revoked)
+	}
+	poll.Until(t, patience, "the mirror withdraws", func() bool { return m.Status().Revoked })
+}
+
+func TestNewMirrorsSpreadOverAllMembers(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	for _, n := range []*member{c.addMember(), c.addMember(), c.addMember()} {
+		go func() {
+			for {
+				select {
+				case s := <-n.streams:
+					s.welcome()
+					s.update(1)
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}()
+	}
+
+	var chosen []string
+	for tries := 0; len(chosen) < 3; tries++ {
+		if tries == 100 {
+			t.Fatalf("100 mirrors with the same --server chose only %q", chosen)
+		}
+		m := c.start(Config{})
+		var member string
+		poll.Until(t, patience, "the mirror connects", func() bool { member = m.Status().Member; return member != "" })
+		m.stop()
+		if !slices.Contains(chosen, member) {
+			chosen = append(chosen, member)
+		}
+	}
+}

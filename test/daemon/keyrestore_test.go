@@ -10,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 func TestKeyExportFollowRestoresLostFiles(t *testing.T) {
@@ -34,7 +35,7 @@ func TestKeyExportFollowRestoresLostFiles(t *testing.T) {
 	awaitKeys := func() {
 		t.Helper()
 		for _, file := range []string{removed, emptied, single} {
-			live.Until(t, file+" has a key", func() bool {
+			poll.Until(t, live.Patience, file+" has a key", func() bool {
 				b, _ := os.ReadFile(file)
 				_, err := reader.ParseSigningKey(b)
 				return err == nil
@@ -75,7 +76,7 @@ func TestKeyExportAndAgeWithoutALeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	live.Until(t, "the follower's files are current", func() bool {
+	poll.Until(t, live.Patience, "the follower's files are current", func() bool {
 		age, err := files.Age()
 		return err == nil && age < time.Second
 	})

@@ -15,7 +15,8 @@
 //	audit      audit
 //	demo       demo, bench
 //
-// "cpctl node" is in cmd/internal/daemon, and its HTTP API is in cmd/internal/daemon/api.
+// "cpctl node" and "cpctl mirror" are in cmd/internal/daemon, and the HTTP API of a node is in
+// cmd/internal/daemon/api.
 //
 // The other packages in cmd/internal are shared by the commands: cli has settings,
 // credentials and exit codes, reading and writing have common flags and responses, output

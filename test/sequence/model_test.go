@@ -29,12 +29,15 @@ const (
 	idempotency       rule = "idempotency"        // every node replays a repeated request
 	publishedField    rule = "published-field"    // /v1/apply reports whether the files show the change
 	getRevision       rule = "get-revision"       // get --revision returns the object as it was
+
+	revokedMirrorToken rule = "revoked-mirror-token" // a revoked mirror token never works again
+	mirrorBinding      rule = "mirror-binding"       // a mirror token gives its tenant whenever that exists, and never a namesake
 )
 
 var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
-	getRevision,
+	getRevision, revokedMirrorToken, mirrorBinding,
 }
 
 type violation struct {
@@ -65,6 +68,7 @@ type model struct {
 	history          []write
 	users            []*user
 	registrations    []*registered
+	mirrorTokens     []*mirrorToken
 }
 
 func newModel() model {
@@ -105,6 +109,7 @@ func (w *world) check() {
 	w.checkKeys()
 	w.checkUsers()
 	w.checkRegistrations()
+	w.checkMirrorTokens()
 }
 
 // probe runs requests that look for a violation. They stay in the script only if they find one.

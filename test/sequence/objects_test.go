@@ -15,8 +15,8 @@ var objectSteps = []step{
 		}
 		return w.needTenant() && w.write("tenant update %s --state %s", w.tenant, state).ok()
 	}},
-	{"tenant delete", weights{secrets: 1, keys: 2, undo: 1, access: 2, registration: 1}, (*world).deleteTenant},
-	{"tenant delete and create", weights{secrets: 1, keys: 1, undo: 2, access: 3}, func(w *world) bool {
+	{"tenant delete", weights{secrets: 1, keys: 2, undo: 1, access: 2, registration: 1, mirrors: 1}, (*world).deleteTenant},
+	{"tenant delete and create", weights{secrets: 1, keys: 1, undo: 2, access: 3, mirrors: 2}, func(w *world) bool {
 		return w.deleteTenant() && w.createTenant()
 	}},
 

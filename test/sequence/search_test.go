@@ -64,6 +64,7 @@ func TestKeySequences(t *testing.T)          { search(t, keys) }
 func TestUndoSequences(t *testing.T)         { search(t, undo) }
 func TestAccessSequences(t *testing.T)       { search(t, access) }
 func TestRegistrationSequences(t *testing.T) { search(t, registration) }
+func TestMirrorSequences(t *testing.T)       { search(t, mirrors) }
 func TestMixedSequences(t *testing.T)        { search(t, mixed) }
 
 // A topic is a set of steps that interact.
@@ -75,6 +76,7 @@ const (
 	undo
 	access
 	registration
+	mirrors
 	mixed // all steps
 )
 
@@ -90,7 +92,7 @@ type step struct {
 
 // urn returns the steps of a topic, each as many times as its weight.
 func (tp topic) urn() (urn []*step) {
-	all := slices.Concat(objectSteps, secretSteps, keySteps, applySteps, restoreSteps, historySteps, accessSteps, registrationSteps)
+	all := slices.Concat(objectSteps, secretSteps, keySteps, applySteps, restoreSteps, historySteps, accessSteps, registrationSteps, mirrorSteps)
 	for i := range all {
 		weight := slices.Max(all[i].weights[:])
 		if tp != mixed {

@@ -13,6 +13,14 @@ const (
 	// takes a few milliseconds.
 	maxHandshakes = 256
 
+	// maxPacedHandshakes limits the handshakes of mirrors and enrollments, most of which only wait
+	// for their turn. See [pacer].
+	maxPacedHandshakes = 1024
+
+	// maxTurnWait is how long such a handshake waits. It leaves enough of HandshakeTimeout to finish,
+	// so that an overloaded node spends no time on handshakes that are about to time out.
+	maxTurnWait = 2 * time.Second
+
 	// acceptBacklog limits the connections per protocol that wait to be accepted. It exceeds the
 	// number that all members open at once after an outage.
 	acceptBacklog = 128

@@ -44,6 +44,7 @@ type Mux struct {
 	wg     sync.WaitGroup
 
 	handshakes limit.Conns // handshakes in progress; the oldest is closed at the limit
+	pacer      *pacer
 
 	mu        sync.Mutex // guards all below
 	listeners map[string]*protoListener
@@ -74,7 +75,7 @@ func NewMux(ln net.Listener, config Config) *Mux {
 	config.handshakeTimeout = cmp.Or(config.handshakeTimeout, HandshakeTimeout)
 	config.maxHandshakes = cmp.Or(config.maxHandshakes, maxHandshakes)
 
-	m := &Mux{ln: ln, config: config, listeners: map[string]*protoListener{}, handshakes: limit.Conns{Most: config.maxHandshakes}}
+	m := &Mux{ln: ln, config: config, listeners: map[string]*protoListener{}, handshakes: limit.Conns{Most: config.maxHandshakes}, pacer: newPacer()}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.wg.Go(m.accept)
 	return m
@@ -164,7 +165,7 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 			tracked.Close()
 		}
 	}()
-	conn := tls.Server(tracked, m.config.TLS)
+	conn := tls.Server(tracked, m.pacer.config(m.config.TLS, tracked, &done))
 	err := conn.HandshakeContext(ctx)
 	protocol := conn.ConnectionState().NegotiatedProtocol
 

@@ -128,7 +128,7 @@ func makePrivate(path string, shared bool) error {
 		return nil
 	case owner != me:
 		return store.Errorf(store.CodeRefused, "the data directory %s belongs to user %d, but cpctl is running as user %d", path, owner, me).
-			WithHint("nothing was changed; run cpctl as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
+			WithHint("nothing was changed; run the mirror as the owner, or change the owner: sudo chown -R %d %s", me, store.ShellWord(path))
 	}
 
 	want := fs.FileMode(0o700)

@@ -96,7 +96,10 @@ func TestKeyExportAndAgeWithoutALeader(t *testing.T) {
 		"a key that only another node has exported": {"-t", "globex", "--timeout", "1s"},
 		"a key that is not active":                  {"-t", "acme", next, "--timeout", "3s"},
 	} {
-		r := c.Cpctl(server, nil, append([]string{"key", "export", "--out", file}, flags...)...)
+		r, err := live.Run(t.TempDir(), nil, append([]string{"key", "export", "--out", file, "-s", server}, flags...)...)
+		if err != nil {
+			t.Fatal(err)
+		}
 		if got, _ := os.ReadFile(file); r.Exit == 0 || !bytes.Equal(got, want) {
 			t.Errorf("%s was exported without a leader", name)
 		}

@@ -136,7 +136,7 @@ func TestMirrorTokensAndOtherTokensDoNotMix(t *testing.T) {
 
 func TestMirrorConnectionCarriesNothingForeign(t *testing.T) {
 	t.Parallel()
-	c := found(t, 2)
+	c := found(t, 2, "--audit-required")
 	run := func(command string) { c.Must(c.Servers(0), strings.Fields(command)...) }
 	run("key rotate --global --alg EdDSA")
 	token, credentials := c.mirror(t, "-t", "acme", "--signing-keys")
@@ -207,8 +207,8 @@ func TestMirrorConnectionCarriesNothingForeign(t *testing.T) {
 			t.Errorf("node %d: %v", n+1, err)
 		}
 	}
-	if log := c.Must(c.Servers(0), "audit", "-o", "json").Stdout; bytes.Count(log, []byte(`connected and received key/acme/`)) != 1 {
-		t.Errorf("want one line about the mirror's key in the audit log:\n%s", log)
+	if log := c.Must(c.Servers(0), "audit", "-o", "json").Stdout; bytes.Count(log, []byte(`connected and received key/acme/`)) != 2 {
+		t.Errorf("want the request and the result of sending the mirror's key in the audit log:\n%s", log)
 	}
 }
 

@@ -97,7 +97,8 @@ func (s *Store) SnapshotRewritten() error {
 func (s *Store) IsMonotonic() bool { return true }
 
 // DeleteRange deletes the entries from min to max, both included. It deletes nothing if
-// that is the whole log after the install of a snapshot that the log continues.
+// that is the whole log after the install of a snapshot that the log continues, and it
+// keeps the last entry of the newest snapshot if later entries remain.
 func (s *Store) DeleteRange(min, max uint64) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -106,6 +107,22 @@ func (s *Store) DeleteRange(min, max uint64) error {
 	_, last, err := s.Bounds()
 	if err != nil {
 		return s.fail(err)
+	}
+
+	// Compaction keeps the last entry of the snapshot. If all later entries turn out to be
+	// uncommitted, the next leader asks for that entry. Without it, this node would reject
+	// every append, and the leader would send an older snapshot over and over.
+	if max < last && s.snaps != nil {
+		mark, err := s.NewestSnapshot()
+		if err != nil {
+			return s.fail(err)
+		}
+		if max == mark.Index {
+			max--
+		}
+		if max < min {
+			return nil
+		}
 	}
 
 	// The beginning of the log is deleted in steps, so that appends need not wait for all

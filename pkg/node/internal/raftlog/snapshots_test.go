@@ -116,6 +116,34 @@ func TestPartOfTheLogIsDeletedAsTold(t *testing.T) {
 	}
 }
 
+// A deposed leader compacts its log up to its own snapshot, so that only uncommitted entries
+// remain. The next leader must be able to match the snapshot's last entry and replace them.
+func TestCompactionKeepsTheLastEntryOfTheSnapshot(t *testing.T) {
+	s, _ := testLog(t, filepath.Join(t.TempDir(), "raft.db"))
+	snaps := new(fakeSnapshots)
+	if err := s.StoreLogs(entries(1, 44, 3)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.FollowSnapshots(snaps, func() { t.Error("raft is called stale") }); err != nil {
+		t.Fatal(err)
+	}
+	snaps.install("own", 40, 3)
+	for _, first := range []uint64{1, 40} {
+		if err := s.DeleteRange(first, 40); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var previous raft.Log
+	if err := s.GetLog(40, &previous); err != nil || previous.Term != 3 {
+		t.Errorf("entry 40: term %d, %v; want term 3", previous.Term, err)
+	}
+	if err := errors.Join(s.DeleteRange(41, 44), s.StoreLogs(entries(41, 42, 4))); err != nil {
+		t.Fatal(err)
+	}
+	wantEnds(t, s, 40, 42)
+}
+
 // A leader that goes on from its snapshot asks for the term at the snapshot's
 // index, which is not in a log that an install emptied.
 func TestSnapshotAnswersForItsLastEntry(t *testing.T) {
@@ -296,7 +324,7 @@ func TestTheMembersAreLookedForOnce(t *testing.T) {
 	remove(490, 510) // a deposed leader's
 	want("without it", 5, "h:1")
 	snapshot("another's", 600, 590, "h:3")
-	remove(101, 489)
+	remove(100, 489) // the whole log: compaction has kept entry 100
 	for _, index := range []uint64{590, 690} {
 		if got, err := s.Membership(); err != nil || got.Index != index {
 			t.Errorf("after an install the members are of %+v, %v, want entry %d", got, err, index)

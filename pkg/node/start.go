@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/testhook"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -34,9 +35,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// minTrailingLogs is how many entries stay in the log behind a snapshot at least.
-const minTrailingLogs = 1024
 
 // Open starts the node in cfg.Dir: a new cluster of one in an empty directory,
 // or with cfg.Join a new member of an existing one; else the member that the
@@ -227,7 +225,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // fewer lets a slow follower loop on snapshots
+	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs) // fewer lets a slow follower loop on snapshots
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // raft takes no shorter one
 	c.standstill = cmp.Or(c.standstill, standstillPatience)

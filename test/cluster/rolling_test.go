@@ -113,10 +113,10 @@ func (l *rolling) took(kind string, took time.Duration) {
 func change(name string, n int) *mutation.Request {
 	members := histories.Labels(fmt.Sprintf("change-%d", n))
 	if n > 0 {
-		return &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: name, Patch: patch(members)}
+		return &mutation.Request{Op: mutation.OpClientUpdate, Tenant: "acme", Name: name, Patch: load.Patch(members)}
 	}
 	members["token_endpoint_auth_method"], members["redirect_uris"] = "none", []string{"https://app.example/cb"}
-	return &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: name, Patch: patch(members)}
+	return &mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: name, Patch: load.Patch(members)}
 }
 
 // client writes and reads with a client of the library, which keeps a connection.

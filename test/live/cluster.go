@@ -14,7 +14,8 @@ type Cluster struct {
 	Nodes []*Node
 	Net   *Network // between the nodes, of a cluster that was founded apart
 
-	t testing.TB
+	t         testing.TB
+	simulator Simulator // nil if the nodes are processes
 }
 
 // Found makes a cluster of n voters with these flags on each node, and returns
@@ -43,6 +44,11 @@ func New(t testing.TB) *Cluster {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return newIn(t, dir)
+}
+
+// newIn is [New] in an existing directory.
+func newIn(t testing.TB, dir string) *Cluster {
 	c := &Cluster{Dir: dir, t: t}
 	t.Cleanup(func() {
 		for _, n := range c.Nodes {
@@ -62,7 +68,10 @@ func New(t testing.TB) *Cluster {
 // join it.
 func (c *Cluster) Add(flags ...string) *Node {
 	name := fmt.Sprintf("n%d", len(c.Nodes)+1)
-	n := &Node{Name: name, Dir: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Flags: flags, t: c.t, address: loopback(), thread: launches()}
+	n := &Node{Name: name, Dir: filepath.Join(c.Dir, name), Log: filepath.Join(c.Dir, name+".log"), Flags: flags, t: c.t, address: loopback(), simulator: c.simulator}
+	if !c.Simulated() {
+		n.thread = launches()
+	}
 	if c.Net != nil {
 		c.Net.join(n)
 	}
@@ -92,7 +101,7 @@ func (c *Cluster) Found() {
 }
 
 // As is the cluster for a subtest.
-func (c *Cluster) As(t testing.TB) *Cluster { return &Cluster{c.Dir, c.Nodes, c.Net, t} }
+func (c *Cluster) As(t testing.TB) *Cluster { return &Cluster{c.Dir, c.Nodes, c.Net, t, c.simulator} }
 
 // Servers are the sockets of all nodes, beginning with the nth, as --server
 // takes them.

@@ -8,13 +8,14 @@ import (
 
 // link is what becomes of all that one node sends to another.
 type link struct {
-	mu      sync.Mutex
-	cut     bool
-	delay   time.Duration
-	rate    int           // bytes in a second; 0: no limit
-	free    time.Time     // when the last byte that was let through has left the line
-	changed chan struct{} // closed when something is changed
-	over    bool          // the network is taken down
+	mu       sync.Mutex
+	cut      bool
+	delay    time.Duration
+	rate     int           // bytes in a second; 0: no limit
+	free     time.Time     // when the last byte that was let through has left the line
+	changed  chan struct{} // closed when something is changed
+	over     bool          // the network is taken down
+	onChange func()        // called with mu held; may be nil
 }
 
 func newLink() *link { return &link{changed: make(chan struct{})} }
@@ -24,6 +25,9 @@ func (l *link) set(change func(*link)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	change(l)
+	if l.onChange != nil {
+		l.onChange()
+	}
 	l.free = time.Time{}
 	close(l.changed)
 	l.changed = make(chan struct{})

@@ -47,6 +47,7 @@ type Node struct {
 	process   *process // the newest; nil before the first start
 	ours      bool     // the test has ended it, or has waited for its end
 	paused    bool
+	simulator Simulator // starts it instead of thread, if set
 }
 
 // Server is the node's socket, as --server takes it.
@@ -69,6 +70,12 @@ func (n *Node) HTTP(what string) string {
 // part.
 func (n *Node) Start() {
 	n.t.Helper()
+	n.ours, n.paused = false, false
+	if n.simulator != nil {
+		n.process = simulate(n.simulator, n)
+		return
+	}
+
 	log, err := os.OpenFile(n.Log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		n.t.Fatal(err)
@@ -88,7 +95,6 @@ func (n *Node) Start() {
 		c.Env = append(c.Env, clockOff+"="+n.Clock.String())
 	}
 	c.Stdout, c.Stderr = log, log
-	n.ours, n.paused = false, false
 	if n.process, err = n.thread.launch(c); err != nil {
 		n.t.Fatalf("start node %s: %v", n.Name, err)
 	}
@@ -108,7 +114,7 @@ func (n *Node) ExitCode() int {
 	if n.process == nil || n.process.running() {
 		return -1
 	}
-	return n.process.state.ExitCode()
+	return n.process.code
 }
 
 // Kill is kill -9 of a node that has to be running.
@@ -124,7 +130,7 @@ func (n *Node) Kill() {
 func (n *Node) Off() {
 	n.ours = true
 	if n.process != nil {
-		n.process.cmd.Process.Kill()
+		n.process.signal(os.Kill)
 		<-n.process.exited
 	}
 }
@@ -132,7 +138,7 @@ func (n *Node) Off() {
 // Stop is what a unit file does; the node ends with exit 0.
 func (n *Node) Stop() {
 	n.t.Helper()
-	if err := n.process.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := n.process.signal(syscall.SIGTERM); err != nil {
 		n.t.Fatalf("stop node %s: %v\n%s", n.Name, err, n.LogTail())
 	}
 	n.Ends(0)
@@ -190,8 +196,8 @@ func (n *Node) confess() {
 	}
 	if n.Running() {
 		n.ours = true
-		n.process.cmd.Process.Signal(syscall.SIGCONT)
-		n.process.cmd.Process.Signal(syscall.SIGQUIT)
+		n.process.signal(syscall.SIGCONT)
+		n.process.signal(syscall.SIGQUIT)
 		select {
 		case <-n.process.exited:
 		case <-time.After(Patience):

@@ -17,7 +17,7 @@ func (n *Node) Pause() {
 	n.t.Helper()
 	n.paused = true
 	n.signal(syscall.SIGSTOP)
-	poll.Until(n.t, Patience, "node "+n.Name+" stands still", func() bool { return Stopped(n.PID()) })
+	poll.Until(n.t, Patience, "node "+n.Name+" stands still", func() bool { return n.simulator != nil || Stopped(n.PID()) })
 }
 
 // Stopped reports whether every thread of a process stands still, or it is gone. One that gets SIGSTOP
@@ -52,7 +52,7 @@ func (n *Node) Paused() bool { return n.paused && n.Running() }
 
 func (n *Node) signal(s syscall.Signal) {
 	n.t.Helper()
-	if err := n.process.cmd.Process.Signal(s); err != nil {
+	if err := n.process.signal(s); err != nil {
 		n.t.Fatalf("send %s to node %s: %v\n%s", s, n.Name, err, n.LogTail())
 	}
 }

@@ -9,8 +9,10 @@ import (
 // process is a `cpctl node` that was started.
 type process struct {
 	cmd    *exec.Cmd
-	exited chan struct{} // closed when it has ended, by itself or not
-	state  *os.ProcessState
+	exited chan struct{}    // closed when it has ended, by itself or not
+	state  *os.ProcessState // nil, like cmd, for a simulated node
+	code   int              // the exit code, or -1 after a signal
+	signal func(os.Signal) error
 }
 
 // launch starts a process that dies with this one, also when a test panics. It
@@ -24,9 +26,10 @@ func (th thread) launch(c *exec.Cmd) (*process, error) {
 	if err := th.do(c.Start); err != nil {
 		return nil, err
 	}
+	p.signal = c.Process.Signal
 	go func() {
 		c.Wait() // the state says how it ended
-		p.state = c.ProcessState
+		p.state, p.code = c.ProcessState, c.ProcessState.ExitCode()
 		close(p.exited)
 	}()
 	return p, nil

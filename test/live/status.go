@@ -11,6 +11,10 @@ import (
 func (c *Cluster) Await(nodes ...*Node) {
 	c.t.Helper()
 	for _, n := range nodes {
+		if c.Simulated() {
+			c.awaitSimulated(n)
+			continue
+		}
 		r := c.Cpctl(n.Server(), nil, "cluster", "health", "--wait")
 		if r.Exit != 0 {
 			c.t.Fatalf("node %s: exit %d of cluster health --wait\n%s\n%s", n.Name, r.Exit, r.Stderr, n.LogTail())

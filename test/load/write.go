@@ -50,6 +50,15 @@ func RefOf(req *mutation.Request) store.Ref {
 	return store.Ref{Kind: kind, Tenant: req.Tenant, Name: req.Name}
 }
 
+// Patch encodes the fields of a request's patch. It panics if they cannot be encoded as JSON.
+func Patch(fields map[string]any) json.RawMessage {
+	b, err := json.Marshal(fields)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
 // valueOf is the label by which a document tells who wrote it; "" if the request sets
 // none.
 func valueOf(req *mutation.Request) string {

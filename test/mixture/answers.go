@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"context"
@@ -30,9 +30,13 @@ func (c *caller) through(ctx context.Context, client load.Client, n *live.Node, 
 	}
 }
 
-// read reads a document at a node.
+// read reads a document from a random node.
 func (c *caller) read(path string, mode histories.Mode, patience time.Duration) {
-	n := c.node()
+	c.readFrom(c.node(), path, mode, patience)
+}
+
+// readFrom reads a document from the given node.
+func (c *caller) readFrom(n *live.Node, path string, mode histories.Mode, patience time.Duration) {
 	o := c.p.m.ledger.Ask(&histories.Op{Client: c.name, Node: n.Name, Doc: path, Kind: histories.Read, Mode: mode})
 	args, err := load.GetArgs(path)
 	if err != nil {

@@ -1,8 +1,7 @@
-package cluster
+package mixture
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -69,7 +68,10 @@ func (c *caller) patience() time.Duration {
 // run does operations until the part ends.
 func (c *caller) run() {
 	defer c.close()
-	for c.pause(60 * time.Millisecond) {
+	for c.pause(c.p.m.opts.MaxPause) {
+		if int64(c.p.m.now()) < c.p.idleUntil.Load() {
+			continue
+		}
 		if len(c.doubt) > 0 && c.rng.IntN(4) == 0 {
 			a := c.doubt[0]
 			c.doubt = c.doubt[1:]
@@ -128,16 +130,8 @@ func (c *caller) ask(given uint64, req *mutation.Request) *load.Write {
 	return c.p.m.ledger.Begin(c.name, req)
 }
 
-func patch(members map[string]any) json.RawMessage {
-	b, err := json.Marshal(members)
-	if err != nil {
-		panic(err) // strings only
-	}
-	return b
-}
-
 func (c *caller) createTenant() *load.Write {
-	return c.ask(0, &mutation.Request{Op: mutation.OpTenantCreate, Tenant: c.p.tenant, Name: c.p.tenant, Patch: patch(histories.Labels(c.value()))})
+	return c.ask(0, &mutation.Request{Op: mutation.OpTenantCreate, Tenant: c.p.tenant, Name: c.p.tenant, Patch: load.Patch(histories.Labels(c.value()))})
 }
 
 func (c *caller) create(name string) *load.Write {
@@ -145,11 +139,11 @@ func (c *caller) create(name string) *load.Write {
 	members["token_endpoint_auth_method"] = "none"
 	members["grant_types"] = []string{"authorization_code"}
 	members["redirect_uris"] = []string{"https://" + name + ".example/cb"}
-	return c.ask(0, &mutation.Request{Op: mutation.OpClientCreate, Tenant: c.p.tenant, Name: name, Patch: patch(members)})
+	return c.ask(0, &mutation.Request{Op: mutation.OpClientCreate, Tenant: c.p.tenant, Name: name, Patch: load.Patch(members)})
 }
 
 func (c *caller) update(name, value string, given uint64) *load.Write {
-	return c.ask(given, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: c.p.tenant, Name: name, Patch: patch(histories.Labels(value))})
+	return c.ask(given, &mutation.Request{Op: mutation.OpClientUpdate, Tenant: c.p.tenant, Name: name, Patch: load.Patch(histories.Labels(value))})
 }
 
 func (c *caller) remove(name string, given uint64) *load.Write {
@@ -212,7 +206,7 @@ func (p *part) from(first *live.Node) (out []*live.Node) {
 }
 
 // conn knows several nodes, in this order.
-func (m *mixture) conn(nodes ...*live.Node) *rpc.Client {
+func (m *Mixture) conn(nodes ...*live.Node) *rpc.Client {
 	var servers []string
 	for _, n := range nodes {
 		servers = append(servers, n.Server())

@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"context"
@@ -34,7 +34,7 @@ var faults = []*fault{
 
 // leads is the node that says it leads and can prove it, or else one that says
 // so; nil if nobody does.
-func (m *mixture) leads() (leader *live.Node) {
+func (m *Mixture) leads() (leader *live.Node) {
 	for _, n := range m.up() {
 		conn := m.conn(n)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -52,7 +52,7 @@ func (m *mixture) leads() (leader *live.Node) {
 }
 
 // follower is any node that runs and does not lead, nil if there is none.
-func (m *mixture) follower(rng *rand.Rand) *live.Node {
+func (m *Mixture) follower(rng *rand.Rand) *live.Node {
 	leader := m.leads()
 	others := slices.DeleteFunc(m.up(), func(n *live.Node) bool { return n == leader })
 	if len(others) == 0 {
@@ -61,20 +61,20 @@ func (m *mixture) follower(rng *rand.Rand) *live.Node {
 	return others[rng.IntN(len(others))]
 }
 
-func (m *mixture) kill(n *live.Node) {
+func (m *Mixture) kill(n *live.Node) {
 	n.Off()
 	m.away[n] = true
 }
 
 // start starts a node that was killed, unless somebody else has.
-func (m *mixture) start(n *live.Node) {
+func (m *Mixture) start(n *live.Node) {
 	if m.away[n] && !m.gone[n] {
 		delete(m.away, n)
 		n.Start()
 	}
 }
 
-func (m *mixture) killed(n *live.Node) (string, func()) {
+func (m *Mixture) killed(n *live.Node) (string, func()) {
 	if n == nil {
 		return "", nil
 	}
@@ -82,15 +82,15 @@ func (m *mixture) killed(n *live.Node) (string, func()) {
 	return "-9 of " + n.Name, func() { m.start(n) }
 }
 
-func killLeader(m *mixture, _ plan) (string, func()) {
+func killLeader(m *Mixture, _ plan) (string, func()) {
 	n := m.leads()
 	what, end := m.killed(n)
 	return suffixed(what, ", the leader"), end
 }
 
-func killFollower(m *mixture, p plan) (string, func()) { return m.killed(m.follower(p.pick)) }
+func killFollower(m *Mixture, p plan) (string, func()) { return m.killed(m.follower(p.pick)) }
 
-func killAll(m *mixture, _ plan) (string, func()) {
+func killAll(m *Mixture, _ plan) (string, func()) {
 	victims := m.up()
 	for _, n := range victims {
 		m.kill(n)
@@ -105,7 +105,7 @@ func killAll(m *mixture, _ plan) (string, func()) {
 	}
 }
 
-func (m *mixture) pause(n *live.Node) (string, func()) {
+func (m *Mixture) pause(n *live.Node) (string, func()) {
 	if n == nil {
 		return "", nil
 	}
@@ -117,12 +117,12 @@ func (m *mixture) pause(n *live.Node) (string, func()) {
 	}
 }
 
-func pauseLeader(m *mixture, _ plan) (string, func()) {
+func pauseLeader(m *Mixture, _ plan) (string, func()) {
 	what, end := m.pause(m.leads())
 	return suffixed(what, ", the leader"), end
 }
 
-func pauseFollower(m *mixture, p plan) (string, func()) { return m.pause(m.follower(p.pick)) }
+func pauseFollower(m *Mixture, p plan) (string, func()) { return m.pause(m.follower(p.pick)) }
 
 func suffixed(what, more string) string {
 	if what == "" {
@@ -133,7 +133,7 @@ func suffixed(what, more string) string {
 
 // rollingRestart stops every node in turn, as an operator does, and waits until
 // it answers again.
-func rollingRestart(m *mixture, p plan) (string, func()) {
+func rollingRestart(m *Mixture, p plan) (string, func()) {
 	nodes := slices.DeleteFunc(m.up(), func(n *live.Node) bool { return m.leaving[n] }) // they may end before they are asked to
 	p.pick.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	for _, n := range nodes {
@@ -151,7 +151,7 @@ func rollingRestart(m *mixture, p plan) (string, func()) {
 // setClock has a node go on with a clock that is minutes off, or right again. No
 // two clocks differ by more than four minutes: certificates that are good from
 // five minutes before their issue on are refused by a clock that is further behind.
-func setClock(m *mixture, p plan) (string, func()) {
+func setClock(m *Mixture, p plan) (string, func()) {
 	n := m.leads()
 	if p.pick.IntN(2) == 0 {
 		n = m.follower(p.pick)

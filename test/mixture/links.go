@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"fmt"
@@ -18,7 +18,7 @@ type trouble struct {
 }
 
 // trouble makes trouble until the end.
-func (m *mixture) trouble(t *trouble) (end func()) {
+func (m *Mixture) trouble(t *trouble) (end func()) {
 	m.troubles = append(m.troubles, t)
 	m.relink()
 	return func() {
@@ -28,7 +28,7 @@ func (m *mixture) trouble(t *trouble) (end func()) {
 }
 
 // relink makes every link what the troubles make of it.
-func (m *mixture) relink() {
+func (m *Mixture) relink() {
 	for _, from := range m.Nodes {
 		for _, to := range m.Nodes {
 			if from == to {
@@ -56,16 +56,16 @@ func (m *mixture) relink() {
 }
 
 // isolateLeader cuts the leader off from all others.
-func isolateLeader(m *mixture, _ plan) (string, func()) {
+func isolateLeader(m *Mixture, _ plan) (string, func()) {
 	n := m.leads()
 	if n == nil {
 		return "", nil
 	}
-	return n.Name + ", the leader", m.trouble(&trouble{cut: func(from, to *live.Node) bool { return from == n || to == n }})
+	return n.Name + ", the leader", m.isolate(n)
 }
 
 // halves cuts the cluster in two; the leader may be with the few.
-func halves(m *mixture, p plan) (string, func()) {
+func halves(m *Mixture, p plan) (string, func()) {
 	nodes := m.members()
 	p.pick.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	few := nodes[:len(nodes)/2]
@@ -76,7 +76,7 @@ func halves(m *mixture, p plan) (string, func()) {
 
 // oneWay lets a node hear and not be heard, or the other way round: by all, or by
 // one other.
-func oneWay(m *mixture, p plan) (string, func()) {
+func oneWay(m *Mixture, p plan) (string, func()) {
 	nodes := m.members()
 	n := nodes[p.pick.IntN(len(nodes))]
 	if leader := m.leads(); leader != nil && p.pick.IntN(2) == 0 {
@@ -97,7 +97,7 @@ func oneWay(m *mixture, p plan) (string, func()) {
 }
 
 // ring leaves each node its two neighbours.
-func ring(m *mixture, p plan) (string, func()) {
+func ring(m *Mixture, p plan) (string, func()) {
 	nodes := m.members()
 	if len(nodes) < 4 {
 		return "", nil
@@ -114,7 +114,7 @@ func ring(m *mixture, p plan) (string, func()) {
 }
 
 // pair is two nodes, one of them the leader if there is one.
-func (m *mixture) pair(p plan) (a, b *live.Node) {
+func (m *Mixture) pair(p plan) (a, b *live.Node) {
 	nodes := m.members()
 	if a = m.leads(); a == nil {
 		a = nodes[p.pick.IntN(len(nodes))]
@@ -124,7 +124,7 @@ func (m *mixture) pair(p plan) (a, b *live.Node) {
 }
 
 // flapping cuts a link and mends it, again and again.
-func flapping(m *mixture, p plan) (string, func()) {
+func flapping(m *Mixture, p plan) (string, func()) {
 	a, b := m.pair(p)
 	every := 50*time.Millisecond + time.Duration(p.pick.IntN(450))*time.Millisecond
 	began := m.now()
@@ -136,7 +136,7 @@ func flapping(m *mixture, p plan) (string, func()) {
 }
 
 // slowLinks delays everything, or what goes to and from one node, and lets little through.
-func slowLinks(m *mixture, p plan) (string, func()) {
+func slowLinks(m *Mixture, p plan) (string, func()) {
 	a, _ := m.pair(p)
 	all := p.pick.IntN(3) == 0
 	delay := time.Duration(10+p.pick.IntN(290)) * time.Millisecond
@@ -158,7 +158,7 @@ func slowLinks(m *mixture, p plan) (string, func()) {
 
 // stalling lets nothing through between a node and the others for a while, and
 // then all of it, again and again.
-func stalling(m *mixture, p plan) (string, func()) {
+func stalling(m *Mixture, p plan) (string, func()) {
 	a, _ := m.pair(p)
 	every := 300*time.Millisecond + time.Duration(p.pick.IntN(1200))*time.Millisecond
 	began := m.now()
@@ -172,14 +172,14 @@ func stalling(m *mixture, p plan) (string, func()) {
 }
 
 // changing is trouble that is another one every so often.
-func (m *mixture) changing(t *trouble, every time.Duration) (end func()) {
+func (m *Mixture) changing(t *trouble, every time.Duration) (end func()) {
 	t.every = every
 	t.next = m.now() + every
 	return m.trouble(t)
 }
 
 // flap is called all the time, and lets trouble change that does.
-func (m *mixture) flap() {
+func (m *Mixture) flap() {
 	for _, t := range m.troubles {
 		if t.every > 0 && m.now() >= t.next {
 			t.next += t.every

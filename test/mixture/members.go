@@ -1,28 +1,31 @@
-package cluster
+package mixture
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
 
 // join adds a node. Whether it is a voter soon is not waited for.
-func join(m *mixture, p plan) (string, func()) {
+func join(m *Mixture, p plan) (string, func()) {
 	up := m.up()
-	if len(up) == 0 || len(m.members()) > *mixNodes+1 {
+	if len(up) == 0 || len(m.members()) > m.voters+1 {
 		return "", nil
 	}
 	through := up[p.pick.IntN(len(up))]
-	n := m.Add(append([]string{"--join", through.Server()}, mixtureFlags...)...)
+	n := m.Add(append([]string{"--join", through.Server()}, m.opts.Flags...)...)
 	n.Start()
 	return n.Name + " through " + through.Name, nil
 }
 
 // leave has a member removed.
-func leave(m *mixture, p plan) (string, func()) {
+func leave(m *Mixture, p plan) (string, func()) {
 	members, up := m.members(), m.up()
 	if len(members) < 4 || len(up) < 2 {
 		return "", nil
@@ -31,20 +34,36 @@ func leave(m *mixture, p plan) (string, func()) {
 	up = slices.DeleteFunc(up, func(o *live.Node) bool { return o == n })
 	through := up[p.pick.IntN(len(up))]
 	m.leaving[n] = true // whatever the answer is, it may be done
-	r, err := live.Run(m.Dir, nil, "cluster", "remove", n.Name, "--yes", "-s", through.Server(), "--timeout", "5s")
+	return n.Name + " through " + through.Name + ": " + m.remove(n, through), nil
+}
+
+// remove asks the cluster to remove a node, and describes the outcome.
+func (m *Mixture) remove(n, through *live.Node) string {
+	const timeout = 5 * time.Second
+	if m.Simulated() {
+		conn := m.conn(through)
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		if _, err := conn.Remove(ctx, cluster.RemoveRequest{Name: n.Name}); err != nil {
+			return err.Error()
+		}
+		return "removed"
+	}
+
+	r, err := live.Run(m.Dir, nil, "cluster", "remove", n.Name, "--yes", "-s", through.Server(), "--timeout", timeout.String())
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	said := "exit 0"
 	if r.Exit != 0 {
-		said = fmt.Sprintf("exit %d, %s", r.Exit, strings.SplitN(r.Stderr, "\n", 2)[0])
+		return fmt.Sprintf("exit %d, %s", r.Exit, strings.SplitN(r.Stderr, "\n", 2)[0])
 	}
-	return n.Name + " through " + through.Name + ": " + said, nil
+	return "exit 0"
 }
 
 // farewell finds out which of the nodes that were to leave have left. The others
 // stay.
-func (m *mixture) farewell() {
+func (m *Mixture) farewell() {
 	if len(m.leaving) == 0 {
 		return
 	}

@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/store"
@@ -17,11 +18,14 @@ import (
 // part is one part of a mixture: its documents, which nobody wrote before, and
 // what was done to them.
 type part struct {
-	m      *mixture
+	m      *Mixture
 	tenant string
 	names  []string // of clients
 	stop   chan struct{}
 	busy   sync.WaitGroup
+
+	// idleUntil is the time on the clients' clock before which they send no requests.
+	idleUntil atomic.Int64
 
 	mu        sync.Mutex
 	ops       []*histories.Op          // once its callers have ended
@@ -31,13 +35,11 @@ type part struct {
 	nodes     []*live.Node             // that clients may ask
 }
 
-const (
-	mixtureCallers = 10
-	quiet          = 3 * time.Second // how long a part lasts at least
-)
+// quiet is the minimum duration of a part.
+const quiet = 3 * time.Second
 
-// part makes one part: documents, load, faults, their end, and the judgement.
-func (m *mixture) part(plans []plan) {
+// runPart runs one part: documents, load, faults, their end, and the judgement.
+func (m *Mixture) runPart(plans []plan) {
 	m.t.Helper()
 	m.number++
 	p := &part{m: m, tenant: fmt.Sprintf("part-%d", m.number), names: []string{"app-a", "app-b", "app-c", "app-d"}, stop: make(chan struct{}),
@@ -46,10 +48,12 @@ func (m *mixture) part(plans []plan) {
 	defer p.end()
 	p.found()
 	begun := m.now()
-	for i := range mixtureCallers {
+	for i := range m.opts.Callers {
 		p.busy.Go(newCaller(p, fmt.Sprintf("w%d", i), uint64(i)).run)
 	}
-	p.busy.Go(newCaller(p, "cli", mixtureCallers).runCommands)
+	if !m.Simulated() {
+		p.busy.Go(newCaller(p, "cli", uint64(m.opts.Callers)).runCommands)
+	}
 	m.happen(plans, begun+quiet)
 	loaded := m.now()
 	p.end()
@@ -108,7 +112,7 @@ func (p *part) wrong(format string, args ...any) {
 // found makes the tenant, and what the first archive holds.
 func (p *part) found() {
 	p.m.t.Helper()
-	c := newCaller(p, "founder", mixtureCallers+1)
+	c := newCaller(p, "founder", uint64(p.m.opts.Callers)+1)
 	defer c.close()
 	c.must(c.createTenant())
 	c.must(c.create(p.names[0]))
@@ -125,7 +129,7 @@ func (p *part) found() {
 func (p *part) judge(begun, loaded time.Duration) {
 	p.m.t.Helper()
 	m := p.m
-	c := newCaller(p, "last", mixtureCallers+2)
+	c := newCaller(p, "last", uint64(p.m.opts.Callers)+2)
 	defer c.close()
 	p.nodes = m.members()
 	for _, path := range append(p.paths(), store.TenantPath(p.tenant)) {
@@ -159,7 +163,7 @@ func (p *part) explain() (found []string) {
 			if verdict == histories.Explained {
 				return
 			}
-			picture, err := histories.Keep(p.m.kept(), fmt.Sprintf("%d %s", p.m.seed, path), ops, decision)
+			picture, err := histories.Keep(p.m.kept(), fmt.Sprintf("%d %s", p.m.opts.Seed, path), ops, decision)
 			if err != nil {
 				picture = err.Error()
 			}

@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"cmp"
@@ -60,12 +60,12 @@ func (y *tally) add(ops []*histories.Op, begun, loaded time.Duration) {
 	}
 }
 
-// report sums the run up in lines that can be copied.
-func (m *mixture) report() {
+// Report sums the run up in lines that can be copied.
+func (m *Mixture) Report() {
 	m.t.Helper()
 	y := &m.tally
 	var b strings.Builder
-	fmt.Fprintf(&b, "seed %d, %s, %d faults in %d parts, %d violations", m.seed, m.now().Round(time.Second), m.counted, m.number, y.violations)
+	fmt.Fprintf(&b, "seed %d, %s, %d faults in %d parts, %d violations", m.opts.Seed, m.now().Round(time.Second), m.counted, m.number, y.violations)
 	fmt.Fprintf(&b, "\nfaults: %s", counted(y.faults))
 	for _, kind := range slices.Sorted(maps.Keys(y.operations)) {
 		fmt.Fprintf(&b, "\n%s: %s", kind, counted(y.operations[kind]))
@@ -80,13 +80,13 @@ func (m *mixture) report() {
 		}
 	}
 	fmt.Fprintf(&b, "\nlongest without an acknowledged write: %s, at %.1fs%s", y.longest.Round(time.Millisecond), y.longestAt.Seconds(), during)
-	fmt.Fprintf(&b, "\nelections: %d terms, %d times a node led, %d snapshots were installed", m.view().Status().Term-y.term, m.logged("this node leads"), m.logged("Installed remote snapshot"))
-	fmt.Fprintf(&b, "\nto repeat: %s", m.command())
+	fmt.Fprintf(&b, "\nelections: %d terms, %d times a node led, %d snapshots were installed", m.view().Status().Term-y.term, m.Logged("this node leads"), m.Logged("Installed remote snapshot"))
+	fmt.Fprintf(&b, "\nto repeat: %s", m.opts.Command(m.counted))
 	m.t.Log(b.String())
 }
 
-// logged counts words in the logs of all nodes.
-func (m *mixture) logged(words string) (n int) {
+// Logged counts words in the logs of all nodes.
+func (m *Mixture) Logged(words string) (n int) {
 	for _, node := range m.Nodes {
 		log, err := os.ReadFile(node.Log)
 		if err != nil {
@@ -111,7 +111,7 @@ func counted[K comparable](counts map[K]int) string {
 }
 
 // kept is the directory for what is kept of a failure.
-func (m *mixture) kept() string {
+func (m *Mixture) kept() string {
 	if m.tally.directory == "" {
 		if m.tally.directory = os.Getenv(live.LogsKept); m.tally.directory == "" {
 			dir, err := os.MkdirTemp("", "cpctl-kept-")
@@ -126,7 +126,7 @@ func (m *mixture) kept() string {
 
 // confess says of a run that failed what happened in it, when, and how it is
 // repeated. The history of its last part is kept.
-func (m *mixture) confess() {
+func (m *Mixture) confess() {
 	m.present.end()
 	if !m.t.Failed() {
 		return
@@ -139,10 +139,10 @@ func (m *mixture) confess() {
 	if ops == nil {
 		ops = m.ledger.Ops()
 	}
-	file := filepath.Join(m.kept(), fmt.Sprintf("history-%d-part-%d.jsonl", m.seed, m.number))
+	file := filepath.Join(m.kept(), fmt.Sprintf("history-%d-part-%d.jsonl", m.opts.Seed, m.number))
 	if err := histories.Write(file, ops); err != nil {
 		file = err.Error()
 	}
 	m.t.Logf("seed %d failed in part %d, after %s; its operations are in %s. What happened:\n%sto repeat: %s",
-		m.seed, m.number, m.now().Round(time.Millisecond), file, b.String(), m.command())
+		m.opts.Seed, m.number, m.now().Round(time.Millisecond), file, b.String(), m.opts.Command(m.counted))
 }

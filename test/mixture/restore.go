@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"context"
@@ -46,7 +46,7 @@ func (c *caller) restore(ctx context.Context) {
 
 // restoreUnderLoad saves an archive, as a rule, and goes back to it after a
 // while, beside all else.
-func restoreUnderLoad(m *mixture, p plan) (string, func()) {
+func restoreUnderLoad(m *Mixture, p plan) (string, func()) {
 	c := newCaller(m.present, fmt.Sprintf("restorer at %.1fs", p.at.Seconds()), 1<<16|p.pick.Uint64N(1<<16))
 	saves := p.pick.IntN(4) > 0
 	done := make(chan struct{})
@@ -66,12 +66,9 @@ func restoreUnderLoad(m *mixture, p plan) (string, func()) {
 	return "of an archive of now or before", func() { begin.Do(func() { close(done) }) }
 }
 
-// behindBy is more entries than the log keeps behind a snapshot.
-const behindBy = 1024 + 200
-
 // leaveBehind takes a node away until the others no longer have what it lacks:
 // it is given a snapshot.
-func leaveBehind(m *mixture, p plan) (string, func()) {
+func leaveBehind(m *Mixture, p plan) (string, func()) {
 	n := m.follower(p.pick)
 	what, back := m.killed(n)
 	if what == "" {
@@ -79,7 +76,7 @@ func leaveBehind(m *mixture, p plan) (string, func()) {
 	}
 	var flood sync.WaitGroup
 	var mu sync.Mutex
-	left := behindBy
+	left := m.opts.TrailingLogs*6/5 + 16 // more entries than the log keeps after a snapshot
 	for i := range live.FewCallers {
 		c := newCaller(m.present, fmt.Sprintf("flood%d at %.1fs", i, p.at.Seconds()), 1<<17|p.pick.Uint64N(1<<16))
 		flood.Go(func() {

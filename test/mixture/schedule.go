@@ -1,4 +1,4 @@
-package cluster
+package mixture
 
 import (
 	"cmp"
@@ -25,7 +25,7 @@ type fault struct {
 	name        string
 	weight      int
 	least, most time.Duration // how long it lasts
-	do          func(m *mixture, p plan) (what string, end func())
+	do          func(m *Mixture, p plan) (what string, end func())
 }
 
 // happening is a fault that happened.
@@ -43,15 +43,19 @@ func (h *happening) String() string {
 
 // draw makes the faults of the next part. The seed and the number of the part
 // decide them, and nothing else does.
-func (m *mixture) draw() (plans []plan) {
-	rng := rand.New(rand.NewPCG(m.seed, uint64(m.number+1)<<32|1<<31))
+func (m *Mixture) draw() (plans []plan) {
+	rng := rand.New(rand.NewPCG(m.opts.Seed, uint64(m.number+1)<<32|1<<31))
 	var kinds []*fault
-	for _, f := range faults {
+	all, count := faults, 1+rng.IntN(4)
+	if m.opts.Latency > 0 {
+		all, count = slices.Concat(faults, timedFaults), count+1
+	}
+	for _, f := range all {
 		for range f.weight {
 			kinds = append(kinds, f)
 		}
 	}
-	for range 1 + rng.IntN(4) {
+	for range count {
 		f := kinds[rng.IntN(len(kinds))]
 		plans = append(plans, plan{f, time.Duration(rng.Int64N(int64(5 * time.Second))),
 			f.least + time.Duration(rng.Int64N(int64(f.most-f.least)+1)), rand.New(rand.NewPCG(rng.Uint64(), 0))})
@@ -62,7 +66,7 @@ func (m *mixture) draw() (plans []plan) {
 
 // happen lets the faults of a part begin and end at their times, and returns
 // when all are over and it is time. What takes long holds up what is after it.
-func (m *mixture) happen(plans []plan, until time.Duration) {
+func (m *Mixture) happen(plans []plan, until time.Duration) {
 	m.t.Helper()
 	begun := m.now()
 	var ending []*happening // by their ends
@@ -97,7 +101,7 @@ func (m *mixture) happen(plans []plan, until time.Duration) {
 }
 
 // wait waits until it is time, and sees that no node ends by itself.
-func (m *mixture) wait(until time.Duration) {
+func (m *Mixture) wait(until time.Duration) {
 	m.t.Helper()
 	for {
 		m.deserters()
@@ -110,7 +114,7 @@ func (m *mixture) wait(until time.Duration) {
 	}
 }
 
-func (m *mixture) deserters() {
+func (m *Mixture) deserters() {
 	m.t.Helper()
 	for _, n := range m.members() {
 		if n.Deserted() && !m.leaving[n] {
@@ -120,7 +124,7 @@ func (m *mixture) deserters() {
 }
 
 // heal makes the cluster whole again.
-func (m *mixture) heal() {
+func (m *Mixture) heal() {
 	m.t.Helper()
 	if m.troubles = nil; m.Net != nil {
 		m.Net.Heal()
@@ -137,17 +141,17 @@ func (m *mixture) heal() {
 }
 
 // members are the nodes that belong to the cluster, as far as is known.
-func (m *mixture) members() []*live.Node {
+func (m *Mixture) members() []*live.Node {
 	return slices.DeleteFunc(slices.Clone(m.Nodes), func(n *live.Node) bool { return m.gone[n] })
 }
 
 // up are the members that run and are not paused.
-func (m *mixture) up() []*live.Node {
+func (m *Mixture) up() []*live.Node {
 	return slices.DeleteFunc(m.members(), func(n *live.Node) bool { return m.away[n] || n.Paused() || !n.Running() })
 }
 
 // view is the cluster without the nodes that have left it.
-func (m *mixture) view() *live.Cluster {
+func (m *Mixture) view() *live.Cluster {
 	c := m.As(m.t)
 	c.Nodes = m.members()
 	return c

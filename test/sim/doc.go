@@ -1,0 +1,38 @@
+// Package sim runs the fault mixture of package mixture in simulated time. It contains only
+// tests.
+//
+//	go test ./test/sim                                # a few seconds
+//	CPCTL_TEST_LONG=1 go test ./test/sim -v           # 30 seconds of CPU time
+//	go test ./test/sim -v -timeout 0 -duration 15m    # as long as you like
+//
+// # Method
+//
+// A run consists of rounds. Each round starts a new cluster in a synctest bubble (see package
+// simnet) and injects about 17 faults. Its seed determines the faults, the number of nodes,
+// the network latency, the load, the raft timeouts and the snapshot settings. Timeouts also
+// differ between the nodes, as if their clocks ran at different speeds.
+//
+// Each node is a real [node.Node] with a real [rpc.Server], and clients use [rpc.Client]. In
+// addition to the checks of package mixture, the simulation compares the state digests of
+// the nodes at every log index that they expose.
+//
+// A long run fails unless each of these rare paths ran at least once:
+//
+//   - a follower installed a snapshot,
+//   - a node restarted raft inside its process,
+//   - the stage of an interrupted restore was dropped, and
+//   - a leadership transfer got stuck until raft timed it out.
+//
+// # Failures
+//
+// A seed does not reproduce a run exactly, because goroutine scheduling and raft's timers are
+// random. A failed round therefore saves its history, prints its faults, and prints a command
+// that retries the seed. Set CPCTL_TEST_LOGS to a directory to keep the logs of the nodes too.
+//
+// # Limits
+//
+// Disk writes take no simulated time, so a node is killed only between writes, and no write
+// is ever lost. Crashes inside a write and power failures are covered by test/crash and
+// test/faults. A paused node sends and receives nothing, but its timers keep running. The
+// nodes have no audit log and no change history.
+package sim

@@ -1,0 +1,195 @@
+package sim
+
+import (
+	"flag"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"runtime/debug"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/cpctl/cpctl/internal/testhook"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/mistakes"
+	"github.com/cpctl/cpctl/test/mixture"
+	"github.com/cpctl/cpctl/test/simnet"
+)
+
+var (
+	duration  = flag.Duration("duration", 0, "keep starting new rounds for this much real time")
+	fixedSeed = flag.Uint64("seed", 0, "use this seed in every round; 0 selects random seeds")
+)
+
+const (
+	// faultsPerRound limits the size of the state, and with it the cost of the checks.
+	faultsPerRound = 16
+	// shortFaults is the number of faults in a short run.
+	shortFaults = 12
+	// longCPU is the CPU time of a long run. It is extended up to maxCPU while a rare path has
+	// not run, or while a mistake planted by test/mistakes has not been caught.
+	longCPU = 30 * time.Second
+	maxCPU  = 3 * time.Minute
+)
+
+func TestMain(m *testing.M) {
+	long.TempInMemory()
+	testhook.MinTrailingLogs = 1
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+	debug.SetGCPercent(400) // the heap is small, and nodes allocate large buffers when they start
+	os.Exit(m.Run())
+}
+
+// Under overlapping faults of every kind, the history is linearizable, every acknowledged
+// write takes effect once, and all nodes go through the same states.
+func TestSimulatedFaults(t *testing.T) {
+	total := &totals{rarePaths: map[string]int{}}
+	if *duration == 0 && !long.Run() {
+		runRound(t, shortFaults, total)
+		return
+	}
+
+	start, startCPU := time.Now(), cpuTime()
+	done := func() bool {
+		if *duration > 0 {
+			return time.Since(start) >= *duration
+		}
+		if len(total.missingPaths()) > 0 || os.Getenv(mistakes.Variable) != "" {
+			return cpuTime()-startCPU >= maxCPU
+		}
+		return cpuTime()-startCPU >= longCPU
+	}
+	for !t.Failed() && !done() {
+		runRound(t, faultsPerRound, total)
+	}
+
+	cpu := cpuTime() - startCPU
+	t.Logf("%d rounds, %d faults, %d operations, %s of simulated time", total.rounds, total.faults, total.operations, total.simulated.Round(time.Second))
+	t.Logf("%s of CPU time: %.0f faults per CPU hour", cpu.Round(time.Second), float64(total.faults)/cpu.Hours())
+	t.Logf("rare paths: %v", total.rarePaths)
+	if missing := total.missingPaths(); len(missing) > 0 && !t.Failed() {
+		t.Errorf("these paths never ran: %q", missing)
+	}
+}
+
+// settings are the parameters of one round.
+type settings struct {
+	nodes   int
+	latency time.Duration
+
+	// Each start of a node selects a heartbeat and election timeout between timeout and
+	// timeout+timeoutSpread.
+	timeout       time.Duration
+	timeoutSpread time.Duration
+
+	snapshotInterval  time.Duration
+	snapshotThreshold int
+	trailingLogs      int
+
+	callers  int
+	maxPause time.Duration
+}
+
+func drawSettings(rng *rand.Rand) settings {
+	const ms = time.Millisecond
+	threshold := pick(rng, 1, 2, 16, 64)
+	return settings{
+		nodes:             pick(rng, 3, 3, 3, 3, 3, 3, 4, 5),
+		latency:           pick(rng, ms/10, ms, 4*ms, 10*ms),
+		timeout:           pick(rng, 250*ms, 500*ms, 500*ms, 1000*ms),
+		timeoutSpread:     pick(rng, 0, 250*ms, 1000*ms),
+		snapshotInterval:  pick(rng, 1000*ms, 2000*ms),
+		snapshotThreshold: threshold,
+		trailingLogs:      pick(rng, 1, threshold),
+		callers:           pick(rng, 3, 4, 6),
+		maxPause:          pick(rng, 400*ms, 800*ms),
+	}
+}
+
+func (s settings) String() string {
+	return fmt.Sprintf("%d nodes, latency %s, timeouts %s to %s, snapshot check every %s, threshold %d, %d trailing entries, %d clients pausing up to %s",
+		s.nodes, s.latency, s.timeout, s.timeout+s.timeoutSpread, s.snapshotInterval, s.snapshotThreshold, s.trailingLogs, s.callers, s.maxPause)
+}
+
+func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
+
+// runRound runs the mixture on a new cluster, and adds the results to total.
+func runRound(t *testing.T, faults int, total *totals) {
+	seed := *fixedSeed
+	if seed == 0 {
+		seed = rand.Uint64()
+	}
+	rng := rand.New(rand.NewPCG(seed, 0))
+	s := drawSettings(rng)
+	command := func(int) string { return fmt.Sprintf("go test ./test/sim -duration 1m -seed %d", seed) }
+
+	t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		simnet.Run(t, func(t *testing.T) {
+			t.Log(s)
+			skipPastEarlierRounds()
+			start := time.Now()
+			sim := newSimulator(t, s, rng)
+			m := mixture.New(t, live.FoundSimulated(t, s.nodes, sim), mixture.Options{
+				Seed:         seed,
+				Command:      command,
+				Callers:      s.callers,
+				MaxPause:     s.maxPause,
+				TrailingLogs: s.trailingLogs,
+				Latency:      s.latency,
+			})
+			m.Run(faults, 0)
+			total.add(m, sim, time.Since(start))
+		})
+	})
+}
+
+// skipPastEarlierRounds advances the clock to the end of the previous round. Every bubble
+// starts at the same time, but the timestamps in request IDs never decrease within a process.
+func skipPastEarlierRounds() {
+	id := uuid.Must(uuid.NewV7())
+	time.Sleep(time.Until(time.Unix(id.Time().UnixTime())))
+}
+
+// totals are the sums over all rounds.
+type totals struct {
+	rounds     int
+	faults     int
+	operations int
+	simulated  time.Duration
+	rarePaths  map[string]int
+}
+
+func (t *totals) add(m *mixture.Mixture, sim *simulator, simulated time.Duration) {
+	faults, operations := m.Counts()
+	t.rounds++
+	t.faults += faults
+	t.operations += operations
+	t.simulated += simulated
+
+	t.rarePaths["snapshot installed"] += m.Logged("Installed remote snapshot")
+	t.rarePaths["raft restarted"] += m.Logged("restarting raft")
+	t.rarePaths["transfer stuck"] += m.Logged("leadership transfer timeout")
+	t.rarePaths["stage dropped"] += sim.states.dropped()
+}
+
+// missingPaths returns the rare paths that have not run.
+func (t *totals) missingPaths() []string {
+	names := slices.Sorted(maps.Keys(t.rarePaths))
+	return slices.DeleteFunc(names, func(name string) bool { return t.rarePaths[name] > 0 })
+}
+
+// cpuTime returns the user and system time that this process has used.
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		panic(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}

@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/node"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// stateChecker follows the states that the nodes expose. It checks that all nodes have the
+// same state at the same log index, and that no node ever steps back, even across a restart.
+type stateChecker struct {
+	t *testing.T
+
+	mu            sync.Mutex
+	digests       map[uint64]string // by log index
+	indexes       map[string]uint64 // the last index of each node, by name
+	droppedStages map[string]bool   // by stage ID
+}
+
+func newStateChecker(t *testing.T) *stateChecker {
+	return &stateChecker{t: t, digests: map[uint64]string{}, indexes: map[string]uint64{}, droppedStages: map[string]bool{}}
+}
+
+// watch checks the states of a node until ctx is canceled or a check fails.
+func (c *stateChecker) watch(ctx context.Context, n *node.Node) {
+	previous := n.Image()
+	for current := previous; ctx.Err() == nil && c.check(n.Name(), previous, current); previous, current = current, n.Image() {
+		err := n.WaitApplied(ctx, current.Index+1)
+		if err != nil {
+			if ctx.Err() == nil {
+				c.t.Errorf("node %s: %v", n.Name(), err)
+			}
+			return
+		}
+	}
+}
+
+func (c *stateChecker) check(name string, previous, current *store.Image) (ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if last := c.indexes[name]; current.Index < last {
+		c.t.Errorf("node %s went back from index %d to %d", name, last, current.Index)
+		return false
+	}
+	c.indexes[name] = current.Index
+
+	digest := current.StateDigest()
+	if known, seen := c.digests[current.Index]; seen && known != digest {
+		c.t.Errorf("node %s has digest %.12s at index %d, but %.12s was seen there before", name, digest, current.Index, known)
+		return false
+	}
+	c.digests[current.Index] = digest
+
+	// Committing a stage increments the revision, and dropping it does not.
+	if stage := previous.OpenStage(); stage != nil && current.OpenStage() == nil && current.Revision() == previous.Revision() {
+		c.droppedStages[stage.ID] = true
+	}
+	return true
+}
+
+// dropped returns the number of stages that were dropped.
+func (c *stateChecker) dropped() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.droppedStages)
+}

@@ -94,7 +94,8 @@ func (s *Store) SnapshotRewritten() error {
 func (s *Store) IsMonotonic() bool { return true }
 
 // DeleteRange deletes the entries from min to max, inclusive. It does nothing if Raft is deleting
-// the whole log after installing a snapshot that the log continues.
+// the whole log after installing a snapshot that the log continues. It keeps the last entry of the
+// newest snapshot if later entries remain.
 func (s *Store) DeleteRange(min, max uint64) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -103,6 +104,22 @@ func (s *Store) DeleteRange(min, max uint64) error {
 	_, last, err := s.Bounds()
 	if err != nil {
 		return s.fail(err)
+	}
+
+	// Compaction keeps the last entry of the snapshot. If all later entries turn out to be
+	// uncommitted, the next leader asks for that entry. Without it, this node would reject
+	// every append, and the leader would send an older snapshot over and over.
+	if max < last && s.snaps != nil {
+		mark, err := s.NewestSnapshot()
+		if err != nil {
+			return s.fail(err)
+		}
+		if max == mark.Index {
+			max--
+		}
+		if max < min {
+			return nil
+		}
 	}
 
 	// Delete a prefix of the log in steps, so that appends are not blocked for long.

@@ -20,6 +20,9 @@ contents:
   - {src: completions/cpctl.fish, dst: /usr/share/fish/vendor_completions.d/cpctl.fish}
   - {src: "${BUILD}/copyright", dst: /usr/share/doc/cpctl/copyright, expand: true}
   - {src: "${BUILD}/changelog.gz", dst: /usr/share/doc/cpctl/changelog.gz, expand: true}
+  - {src: README.md, dst: /usr/share/doc/cpctl/README.md}
+  - {src: docs/, dst: /usr/share/doc/cpctl/docs/, type: tree}
+  - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
 scripts:
   postinstall: packaging/scripts/installed

@@ -29,13 +29,30 @@ func TestARelease(t *testing.T) {
 		t.Errorf("two releases of one commit have the sums\n%s\n%s", sums[0], sums[1])
 	}
 
+	// The changelog has no version 1.2.3, so the release notes are the unreleased changes.
+	_, unreleased, _ := strings.Cut(read(t, "../../CHANGELOG.md"), " (unreleased)\n")
+	unreleased, _, _ = strings.Cut(unreleased, "\n## ")
+	if notes := read(t, filepath.Join(out, "CHANGES.md")); strings.TrimSpace(notes) != strings.TrimSpace(unreleased) {
+		t.Errorf("release notes:\n%s\nwant:\n%s", notes, unreleased)
+	}
+
 	deb := need(t, "dpkg-deb")
 	root := t.TempDir()
 	run(t, out, deb, "-x", "cpctl_1.2.3_amd64.deb", root)
 	if said := run(t, root, "usr/bin/cpctl", "version"); !strings.Contains(said, "v1.2.3") {
 		t.Errorf("the program says that it is %s", said)
 	}
-	for _, name := range []string{"usr/lib/systemd/system/cpctl.service", "usr/lib/systemd/system/cpctl-keys.service", "usr/share/man/man1/cpctl.1.gz", "usr/share/bash-completion/completions/cpctl", "usr/share/doc/cpctl/copyright"} {
+	for _, name := range []string{
+		"usr/lib/systemd/system/cpctl.service",
+		"usr/lib/systemd/system/cpctl-keys.service",
+		"usr/share/man/man1/cpctl.1.gz",
+		"usr/share/bash-completion/completions/cpctl",
+		"usr/share/doc/cpctl/copyright",
+		"usr/share/doc/cpctl/README.md",
+		"usr/share/doc/cpctl/docs/operations.md",
+		"usr/share/doc/cpctl/docs/openapi.json",
+		"usr/share/cpctl/prometheus/cpctl.rules.yml",
+	} {
 		if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 			t.Error(err)
 		}

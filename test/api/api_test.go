@@ -101,43 +101,43 @@ func TestWhatIsWrongWithARequestIsSaid(t *testing.T) {
 		text, method, path string
 		body               string
 	}{
-		{405, "takes GET, and not POST", "POST", "/v1/tenants", ""},
-		{405, "takes GET, and not DELETE", "DELETE", "/v1/tenants/acme/clients/web", ""},
-		{405, "takes POST, and not PUT", "PUT", "/v1/apply", client("")},
-		{404, "there is no GET /v2", "GET", "/v2", ""},
+		{405, "accepts only GET, not POST", "POST", "/v1/tenants", ""},
+		{405, "accepts only GET, not DELETE", "DELETE", "/v1/tenants/acme/clients/web", ""},
+		{405, "accepts only POST, not PUT", "PUT", "/v1/apply", client("")},
+		{404, "no route for GET /v2", "GET", "/v2", ""},
 		{404, "not_found", "GET", "/v1/tenants/acme/clients/web", ""},
-		{400, "cannot be the name of a client", "GET", "/v1/tenants/acme/clients/%00", ""},
+		{400, "invalid client name", "GET", "/v1/tenants/acme/clients/%00", ""},
 		{400, `did you mean \"limit\"?`, "GET", "/v1/tenants?limt=1", ""},
 		{400, "must be a number", "GET", "/v1/tenants?limit=-1", ""},
 		{400, `did you mean \"labels.KEY\"?`, "GET", "/v1/tenants?labels=team", ""},
 		{400, "twice", "GET", "/v1/tenants?limit=1&limit=2", ""},
-		{400, "body holds no document", "POST", "/v1/apply", ""},
+		{400, "body contains no documents", "POST", "/v1/apply", ""},
 		{400, `"line": 1`, "POST", "/v1/apply", client(`"redirect_uris":["nowhere"],"client_uri":"nowhere"`)},
-		{400, "a request cannot name a file", "POST", "/v1/apply", client(`"client_secret":{"file":"/etc/passwd"}`)},
-		{400, "a request cannot name a file", "POST", "/v1/apply", client(`"client_secret":{"env":"PATH"}`)},
-		{400, "names a file", "POST", "/v1/apply", client(`"settings":{"smtp":{"password":{"secret_file":"/etc/passwd"}}}`)},
+		{400, "a request cannot refer to a file", "POST", "/v1/apply", client(`"client_secret":{"file":"/etc/passwd"}`)},
+		{400, "a request cannot refer to a file", "POST", "/v1/apply", client(`"client_secret":{"env":"PATH"}`)},
+		{400, "cannot refer to a file in a request", "POST", "/v1/apply", client(`"settings":{"smtp":{"password":{"secret_file":"/etc/passwd"}}}`)},
 		{400, "must be the secret itself", "POST", "/v1/diff", client(`"client_secret":""`)},
-		{400, `is missing: write it into the manifest"`, "POST", "/v1/apply", client(`"redirect_uris":["https://app.example/cb"]`)},
-		{200, `is missing: write it into the manifest"`, "POST", "/v1/diff", client(`"redirect_uris":["https://app.example/cb"]`)},
-		{400, `is missing; write it into the manifest"`, "POST", "/v1/apply", `{"kind":"client","client_id":"web"}`},
+		{400, `is missing: set it in the manifest"`, "POST", "/v1/apply", client(`"redirect_uris":["https://app.example/cb"]`)},
+		{200, `is missing: set it in the manifest"`, "POST", "/v1/diff", client(`"redirect_uris":["https://app.example/cb"]`)},
+		{400, `is missing; set it in the manifest"`, "POST", "/v1/apply", `{"kind":"client","client_id":"web"}`},
 		{409, "allow them with max_deletes=1", "POST", "/v1/apply?prune=true&max_deletes=0", `{"kind":"tenant","slug":"acme"}`},
 		{400, "the body must be", "POST", "/v1/tenants/acme/clients/web/check", `{"secret":"x"}`},
-		{413, "a request has at most", "POST", "/v1/apply", strings.Repeat(" ", 1<<20+1)},
+		{413, "the request body must not exceed", "POST", "/v1/apply", strings.Repeat(" ", 1<<20+1)},
 	} {
 		if r.status == 409 { // something that an apply owns, and its manifests no longer have
 			node.want(200, "", "POST", "/v1/apply", client(`"redirect_uris":["https://app.example/cb"],"client_secret":"kAe1vHs0mC6gyrJdTz7mN2wQpXbVfLuE"`))
 		}
 		node.want(r.status, r.text, r.method, r.path, r.body)
 	}
-	node.want(400, "to take it over: take_over=true", "POST", "/v1/apply?owner=another", client(`"client_name":"Web"`))
+	node.want(400, "to change its owner, use take_over=true", "POST", "/v1/apply?owner=another", client(`"client_name":"Web"`))
 	for kind, body := range map[string]string{ // curl -d @FILE, curl -F f=@FILE
 		"application/x-www-form-urlencoded": "kind: tenantslug: acme",
 		"multipart/form-data; boundary=x":   "--x\r\nContent-Disposition: form-data\r\n\r\nkind: tenant\r\n--x--\r\n",
 	} {
 		node.want(400, "--data-binary", "POST", "/v1/apply", body, "Content-Type", kind)
 	}
-	node.want(403, "not for pages", "GET", "/v1/tenants", "", "Origin", "https://evil.example")
-	node.want(403, "not for pages", "GET", "/v1/tenants", "", "Sec-Fetch-Site", "cross-site")
+	node.want(403, "does not accept requests from web browsers", "GET", "/v1/tenants", "", "Origin", "https://evil.example")
+	node.want(403, "does not accept requests from web browsers", "GET", "/v1/tenants", "", "Sec-Fetch-Site", "cross-site")
 }
 
 func TestARepeatedApplyTakesEffectOnce(t *testing.T) {
@@ -205,7 +205,7 @@ func TestRightsOnThePort(t *testing.T) {
 			exit   int
 		}{{chosenSecret, exit}, {"another", max(exit, 3)}} {
 			r, err := live.Run(c.Dir, []byte(s.secret), "client", "verify-secret", "batch", "-t", "acme", "--context", role+"acme")
-			if err != nil || r.Exit != s.exit || s.exit == 0 && !strings.Contains(string(r.Stdout), "this is secret s1, which is active") {
+			if err != nil || r.Exit != s.exit || s.exit == 0 && !strings.Contains(string(r.Stdout), "the input matches secret s1, which is active") {
 				t.Errorf("verify-secret as %s: exit %d, want %d, %v\n%s%s", role, r.Exit, s.exit, err, r.Stdout, r.Stderr)
 			}
 		}

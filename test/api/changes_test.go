@@ -115,5 +115,5 @@ func TestChangesAreFollowed(t *testing.T) {
 	bot.want(200, "", "GET", "/v1/tenants/acme", "")
 
 	bot.want(403, "bound to tenant", "GET", "/v1/changes?tenant=globex", "")
-	bot.want(400, "is no cursor", "GET", "/v1/changes?cursor=yesterday", "")
+	bot.want(400, "invalid cursor", "GET", "/v1/changes?cursor=yesterday", "")
 }

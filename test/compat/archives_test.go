@@ -23,7 +23,7 @@ func TestArchivesInAClusterOfTwoVersions(t *testing.T) {
 			p.must(earlier, "snapshot", "save", bare)
 
 			// 1. The earlier leader keeps no archive of a tenant, and restores a new archive.
-			if r := p.must(current, "tenant", "delete", "acme", "--yes"); !strings.Contains(r.Stderr, "no archive is known") {
+			if r := p.must(current, "tenant", "delete", "acme", "--yes"); !strings.Contains(r.Stderr, "cannot tell whether an archive was saved") {
 				t.Errorf("tenant delete says %q", r.Stderr)
 			}
 			p.must(earlier, "snapshot", "verify", signed)

@@ -70,7 +70,7 @@ func (p *pair) isRefused(old version) {
 			case err == nil:
 				p.t.Errorf("led by %s: %q is carried out", p.versions[i].name, args)
 			case p.versions[i] == old:
-				if exitOf(err) != 2 || !strings.Contains(err.Error(), "node "+leader.Name+" leads and runs an older version") {
+				if exitOf(err) != 2 || !strings.Contains(err.Error(), "the leader, node "+leader.Name+", runs an older version") {
 					p.t.Errorf("led by %s: %v, want exit 2 and that the leader is old", old.name, err)
 				}
 			case exitOf(err) != 8:
@@ -323,7 +323,7 @@ func TestApplyRaisesTheLevelThatItsManifestsNeed(t *testing.T) {
 			apply := []string{"apply", "-f", callsByHTTP(c, clients)}
 			before := c.Settled()
 			r := c.Cpctl(n.Server(), nil, apply...)
-			if r.Exit != 8 || !strings.Contains(r.Stderr, "backchannel_logout_uri of client/acme/web-0 needs level 3") {
+			if r.Exit != 8 || !strings.Contains(r.Stderr, "backchannel_logout_uri of client/acme/web-0 requires cluster level 3") {
 				t.Errorf("exit %d, want 8 and what needs level 3:\n%s", r.Exit, r.Stderr)
 			}
 			if st := c.Settled(); st.CommitIndex != before.CommitIndex {
@@ -345,7 +345,7 @@ func TestApplyRaisesTheLevelThatItsManifestsNeed(t *testing.T) {
 			lower.Must(lower.Nodes[0].Server(), "tenant", "create", "acme")
 			for _, more := range []string{"--yes", "--dry-run"} { // a dry run promises what the restore does
 				r := lower.Cpctl(lower.Nodes[0].Server(), nil, "restore", archive, "client/acme/web-0", "--replace", more)
-				if r.Exit != 8 || !strings.Contains(r.Stderr, "needs level 3") {
+				if r.Exit != 8 || !strings.Contains(r.Stderr, "requires cluster level 3") {
 					t.Errorf("restore %s: exit %d, want 8 and what needs level 3:\n%s", more, r.Exit, r.Stderr)
 				}
 			}
@@ -408,7 +408,7 @@ func TestARestoreRaisesTheLevelThatTheArchiveNeeds(t *testing.T) {
 	restore := []string{"restore", archive, "--without-keys", "--yes"}
 	for _, args := range [][]string{restore, append(slices.Clone(restore), "--dry-run")} {
 		r := c.Cpctl(n.Server(), nil, args...)
-		if r.Exit != 8 || !strings.Contains(r.Stderr, "protected in tenants/acme/tenant.json of the archive needs level 2") {
+		if r.Exit != 8 || !strings.Contains(r.Stderr, "restoring tenants/acme/tenant.json, which uses protected, requires cluster level 2") {
 			t.Errorf("%q: exit %d, want 8 and what needs level 2:\n%s", args, r.Exit, r.Stderr)
 		}
 	}
@@ -446,7 +446,7 @@ func TestDiffGoesOnDuringAnUpgrade(t *testing.T) {
 		t.Errorf("with a leader of an earlier version diff says\n%s%s", r.Stdout, r.Stderr)
 	}
 	p.must(0, "apply", "--plan", plan)
-	if r := p.must(0, "apply", "--plan", plan); !strings.Contains(string(r.Stdout), "applied already") {
+	if r := p.must(0, "apply", "--plan", plan); !strings.Contains(string(r.Stdout), "already applied") {
 		t.Errorf("again: %s", r.Stdout)
 	}
 	write("kind: tenant\nslug: acme\n")
@@ -457,7 +457,7 @@ func TestDiffGoesOnDuringAnUpgrade(t *testing.T) {
 	}
 
 	p.lead(0)
-	if _, err := today.command(p.Cluster, p.Nodes[0].Server(), "diff", "-f", callsByHTTP(p.Cluster, 1)); exitOf(err) != 8 || !strings.Contains(err.Error(), "needs level 3") {
+	if _, err := today.command(p.Cluster, p.Nodes[0].Server(), "diff", "-f", callsByHTTP(p.Cluster, 1)); exitOf(err) != 8 || !strings.Contains(err.Error(), "requires cluster level 3") {
 		t.Errorf("what the other node does not know: %v, want exit 8", err)
 	}
 }

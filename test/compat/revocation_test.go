@@ -157,11 +157,11 @@ func (p *pair) revokeAfterUpgrade() {
 	}
 
 	dryRun := p.must(0, append(l.revokeSecret(), "--dry-run")...)
-	if level := p.Settled().Level; level >= 4 || !strings.Contains(dryRun.Stderr, "would raise the cluster to level 4") {
+	if level := p.Settled().Level; level >= 4 || !strings.Contains(dryRun.Stderr, "would raise the cluster level to 4") {
 		p.t.Errorf("after a dry run the level is %d, and it printed:\n%s", level, dryRun.Stderr)
 	}
 	revoked := p.must(0, l.revokeSecret()...)
-	if level := p.Settled().Level; level != 4 || !strings.Contains(revoked.Stderr, "raised the cluster to level 4") {
+	if level := p.Settled().Level; level != 4 || !strings.Contains(revoked.Stderr, "raised the cluster level to 4") {
 		p.t.Errorf("after a revocation the level is %d, and it printed:\n%s", level, revoked.Stderr)
 	}
 

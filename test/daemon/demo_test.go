@@ -109,12 +109,12 @@ func TestTheDemoRunsAndGoesAway(t *testing.T) {
 	d.arrivals(`"https://acme.example/new"`)
 
 	var typed []string
-	for _, line := range d.readTo("^Ctrl-C stops") {
+	for _, line := range d.readTo("^Press Ctrl-C to stop") {
 		if command, ok := strings.CutPrefix(line, "  "); ok {
 			typed = append(typed, command)
 		}
 	}
-	d.readTo(" leads after ")
+	d.readTo(" became the leader after ")
 	bin := t.TempDir()
 	if err := os.Symlink(live.Self(), filepath.Join(bin, "cpctl")); err != nil {
 		t.Fatal(err)
@@ -130,7 +130,7 @@ func TestTheDemoRunsAndGoesAway(t *testing.T) {
 	if err := d.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
-	d.readTo("^The nodes are stopped")
+	d.readTo("^Stopped the nodes")
 	if err := d.Wait(); err != nil {
 		t.Errorf("after Ctrl-C: %v", err)
 	}
@@ -140,7 +140,7 @@ func TestTheDemoRunsAndGoesAway(t *testing.T) {
 // Whatever ends the demo, and whenever, its processes and files go. What else has its name stays.
 func TestADemoThatIsKilledLeavesNothing(t *testing.T) {
 	t.Parallel()
-	for _, moment := range []string{"^Starting", "^They have", " ms  "} {
+	for _, moment := range []string{"^Starting", "^The cluster has", " ms  "} {
 		home := t.TempDir()
 		if err := os.Mkdir(filepath.Join(home, "cpctl-demo"), 0o700); err != nil {
 			t.Fatal(err)

@@ -72,7 +72,7 @@ func TestThreeNodesFormAClusterByTokenAlone(t *testing.T) {
 	n2.Start()
 	c.Await(n2)
 	c.Voting()
-	if log := n2.LogTail(); !strings.Contains(log, "--join and --token-file are ignored") {
+	if log := n2.LogTail(); !strings.Contains(log, "--token-file is ignored, and --join is used only to find other members") {
 		t.Errorf("the log does not say that the flags are ignored\n%s", log)
 	}
 

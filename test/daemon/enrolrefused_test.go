@@ -63,16 +63,16 @@ func TestANodeWithoutAGoodTokenEnds(t *testing.T) {
 		exit       int
 		says       []string
 	}{
-		{"a used token", "n2", []string{"--token-file", used}, 7, []string{"was used already, at", "make another: cpctl token create"}},
+		{"a used token", "n2", []string{"--token-file", used}, 7, []string{"was already used at", "create a new token: cpctl token create"}},
 		{"an expired token", "n5", []string{"--token-file", expired}, 7, []string{"expired at", "cpctl token create"}},
 		{"a revoked token", "n6", []string{"--token-file", revoked}, 7, []string{"was revoked at", "cpctl token create"}},
-		{"an altered token", "n7", []string{"--token-file", altered}, 7, []string{"is not as it was made", "copy it again"}},
+		{"an altered token", "n7", []string{"--token-file", altered}, 7, []string{"is incomplete or damaged", "copy the whole token again"}},
 		{"a token with another secret", "n7", []string{"--token-file", guessed}, 7, []string{"is not known to this cluster", "cpctl token create"}},
-		{"a token of another cluster", "n9", []string{"--token-file", foreign}, 7, []string{"is not of the cluster that the token is for", "nothing was said to the server"}},
-		{"a token of a person", "n8", []string{"--token-file", person}, 7, []string{`is for the operator "ana"`, "--role node --name n8"}},
+		{"a token of another cluster", "n9", []string{"--token-file", foreign}, 7, []string{"does not belong to the cluster that issued the token", "the token was not sent"}},
+		{"a token of a person", "n8", []string{"--token-file", person}, 7, []string{`is a login token for operator "ana"`, "--role node --name n8"}},
 		{"a token of another name", "n8", []string{"--token-file", good}, 7, []string{`is for a node named "n7", not "n8"`, "--name n7"}},
-		{"a name that is taken", "n2", []string{"--token-file", spare}, 4, []string{`a node named "n2" is in the cluster already`, "cpctl cluster remove n2"}},
-		{"no token", "n8", nil, 2, []string{"needs a token", "cpctl token create --role node"}},
+		{"a name that is taken", "n2", []string{"--token-file", spare}, 4, []string{`a node named "n2" already exists in the cluster`, "cpctl cluster remove n2"}},
+		{"no token", "n8", nil, 2, []string{"requires a token", "cpctl token create --role node"}},
 		{"a file that is not there", "n8", []string{"--token-file", filepath.Join(c.Dir, "none")}, 2, []string{"no such file"}},
 		{"a file of everybody's", "n7", []string{"--token-file", open}, 8, []string{"has mode 0644", "chmod 600"}},
 	} {
@@ -96,9 +96,9 @@ func TestANodeWithoutAGoodTokenEnds(t *testing.T) {
 	if len(after.Nodes) != 2 || after.Nodes[0].StateDigest != before.Nodes[0].StateDigest || after.CommitIndex != before.CommitIndex {
 		t.Errorf("the refused have changed the cluster: %+v, it was %+v", after, before)
 	}
-	for _, id := range []string{"was used already", "expired at", "was revoked at"} {
+	for _, id := range []string{"was already used", "expired at", "was revoked at"} {
 		b, err := os.ReadFile(n1.Log)
-		if err != nil || !strings.Contains(string(b), id) || !strings.Contains(string(b), "refused a newcomer") {
+		if err != nil || !strings.Contains(string(b), id) || !strings.Contains(string(b), "rejected a join or login request") {
 			t.Errorf("the member's log does not say that one %s, %v", id, err)
 		}
 	}

@@ -105,6 +105,6 @@ func TestWhatWorksInTheImage(t *testing.T) {
 	// 4. A backup.
 	poll.Until(t, live.Patience, "the log says what --backup-exec needs", func() bool {
 		b, err := os.ReadFile(log.Name())
-		return err == nil && strings.Contains(string(b), "--backup-exec needs a shell")
+		return err == nil && strings.Contains(string(b), "--backup-exec requires a shell")
 	})
 }

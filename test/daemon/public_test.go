@@ -278,14 +278,14 @@ func TestStrangersAreBoundByTheTenant(t *testing.T) {
 	for fact, tt := range map[string]struct{ body, code, says string }{
 		"another grant type": {`{"redirect_uris": ["https://a.example/cb"], "grant_types": ["authorization_code", "urn:ietf:params:oauth:grant-type:token-exchange"]}`,
 			"invalid_client_metadata", "grant_types[1]: "},
-		"tokens without a user":  {`{"grant_types": ["client_credentials"]}`, "invalid_client_metadata", "takes the token of a registrar"},
+		"tokens without a user":  {`{"grant_types": ["client_credentials"]}`, "invalid_client_metadata", "requires a registrar token"},
 		"the implicit grant":     {`{"redirect_uris": ["https://a.example/cb"], "grant_types": ["implicit"]}`, "invalid_client_metadata", "grant_types[0]: "},
-		"http":                   {`{"redirect_uris": ["http://sketchy.example.com"]}`, "invalid_redirect_uri", "redirect_uris[0]: must be https"},
+		"http":                   {`{"redirect_uris": ["http://sketchy.example.com"]}`, "invalid_redirect_uri", "redirect_uris[0]: must use https"},
 		"no address":             {`{}`, "invalid_redirect_uri", "redirect_uris: "},
-		"an address of a server": {`{"redirect_uris": ["https://a.example/cb"], "jwks_uri": "\u0068ttp://127.0.0.1:7780/metrics"}`, "invalid_client_metadata", "jwks_uri: must be https"},
-		"a half":                 {`{"redirect_uris": `, "invalid_client_metadata", "no JSON object"},
-		"a list":                 {`[]`, "invalid_client_metadata", "no JSON object"},
-		"nothing":                {``, "invalid_client_metadata", "no JSON object"},
+		"an address of a server": {`{"redirect_uris": ["https://a.example/cb"], "jwks_uri": "\u0068ttp://127.0.0.1:7780/metrics"}`, "invalid_client_metadata", "jwks_uri: must use https"},
+		"a half":                 {`{"redirect_uris": `, "invalid_client_metadata", "must be a JSON object"},
+		"a list":                 {`[]`, "invalid_client_metadata", "must be a JSON object"},
+		"nothing":                {``, "invalid_client_metadata", "must be a JSON object"},
 	} {
 		a := v.ask(request{method: "POST", path: "/register", body: tt.body})
 		if a.status != 400 || a.body["error"] != tt.code || !strings.Contains(fmt.Sprint(a.body["error_description"]), tt.says) || len(a.text) > 600 {
@@ -508,7 +508,7 @@ func TestRegistrationNeedsTheNextLevel(t *testing.T) {
 	c, n := start(t, "--max-level", "2")
 	c.Must(n.Server(), "tenant", "create", "acme", "--set", "protected=true")
 	for field, want := range map[string]string{
-		"registration=open": "needs level 3", "endpoints.token_endpoint=https://id.acme.example/token": "endpoints of tenant/acme needs level 3",
+		"registration=open": "requires cluster level 3", "endpoints.token_endpoint=https://id.acme.example/token": "endpoints of tenant/acme requires cluster level 3",
 	} {
 		if r := c.Cpctl(n.Server(), nil, "tenant", "update", "acme", "--set", field); r.Exit != 8 || !strings.Contains(r.Stderr, want) {
 			t.Errorf("%s: exit %d, want 8 and %q\n%s", field, r.Exit, want, r.Stderr)

@@ -22,7 +22,7 @@ func TestAClusterThatIsWellLogsNoWarning(t *testing.T) {
 	for _, n := range c.Nodes {
 		info := 0
 		for line := range strings.Lines(logOf(t, n)) {
-			if strings.Contains(line, "level=INFO") && !strings.Contains(line, "admitted a node") && !strings.Contains(line, "votes now") {
+			if strings.Contains(line, "level=INFO") && !strings.Contains(line, "admitted a node") && !strings.Contains(line, "promoted a member") {
 				info++
 			}
 		}

@@ -65,7 +65,7 @@ func TestASecretInSettingsIsSealed(t *testing.T) {
 	archive := filepath.Join(dir, "before.tgz")
 	c.Must(server, "snapshot", "save", archive)
 	write("password", "hunter2")
-	if out := string(c.Must(server, "apply", "-f", manifest).Stdout); !strings.Contains(out, "settings.smtp.password: another secret") {
+	if out := string(c.Must(server, "apply", "-f", manifest).Stdout); !strings.Contains(out, "settings.smtp.password: secret changed") {
 		t.Errorf("with another password: %s", out)
 	}
 	c.Must(server, "restore", archive, "tenant/acme", "--yes")

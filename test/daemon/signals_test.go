@@ -29,7 +29,7 @@ func TestSIGHUPOpensTheAuditLogAgainAndStopsNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	poll.Until(t, live.Patience, "the node says that it opened the audit log again", func() bool {
-		return strings.Contains(n.LogTail(), "the audit log is opened again")
+		return strings.Contains(n.LogTail(), "reopening the audit log")
 	})
 
 	c.Must(n.Server(), "tenant", "create", "acme")

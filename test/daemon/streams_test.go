@@ -66,8 +66,8 @@ func TestTheReaderOfANodeGetsWhatItMissed(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := readUntil(t, pipe, "ready: node n1")
-	if !strings.Contains(text, "founded a new cluster") {
-		text += readUntil(t, pipe, "founded a new cluster")
+	if !strings.Contains(text, "created a new cluster") {
+		text += readUntil(t, pipe, "created a new cluster")
 	}
 
 	stopped := make(chan struct{})

@@ -18,7 +18,7 @@ func TestANodeThatIsStartedAsAnotherUserChangesNothing(t *testing.T) {
 	for _, fact := range []string{"in an empty directory", "in that of a node"} {
 		before := m.tree(dir)
 		exit, said := m.run(root, "node", "--data-dir", dir, "--listen", "127.0.0.1:0")
-		wantRefusal(t, exit, said, dir+" belongs to user 12345, and this is user 0", "sudo -u '#12345' cpctl")
+		wantRefusal(t, exit, said, dir+" belongs to user 12345, but cpctl is running as user 0", "sudo -u '#12345' cpctl")
 		if after := m.tree(dir); after != before {
 			t.Errorf("%s, root has changed\n%sinto\n%s", fact, before, after)
 		}
@@ -39,7 +39,7 @@ func TestWhatRootHasLeftIsNamed(t *testing.T) {
 		}
 		m.must(os.Chown(left, root, root))
 		exit, said := m.run(ana, "node", "--data-dir", dir, "--listen", "127.0.0.1:0")
-		wantRefusal(t, exit, said, left+" belongs to user 0, and this is user 12345", "sudo chown -R 12345 "+dir)
+		wantRefusal(t, exit, said, left+" belongs to user 0 and is not accessible to user 12345", "sudo chown -R 12345 "+dir)
 		out, err := exec.Command("chown", "-R", "12345", dir).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %s", err, out)
@@ -110,7 +110,7 @@ func TestTheFileOfContextsStaysItsOwners(t *testing.T) {
 	}
 	before := m.tree(filepath.Dir(file))
 	exit, said := m.run(root, "--config", file, "context", "use", "test")
-	wantRefusal(t, exit, said, file+" belongs to user 12345, and this is user 0", "sudo -u '#12345'", "--config FILE")
+	wantRefusal(t, exit, said, file+" is owned by user 12345, but cpctl is running as user 0", "sudo -u '#12345'", "--config FILE")
 	if after := m.tree(filepath.Dir(file)); after != before {
 		t.Errorf("root has changed\n%sinto\n%s", before, after)
 	}
@@ -118,7 +118,7 @@ func TestTheFileOfContextsStaysItsOwners(t *testing.T) {
 	m.must(errors.Join(os.Chown(file, root, root), os.Chown(file+".lock", root, root)))
 	for _, args := range [][]string{{"context", "list"}, {"context", "use", "prod"}} {
 		exit, said := m.run(ana, append([]string{"--config", file}, args...)...)
-		wantRefusal(t, exit, said, file+" belongs to user 0", "sudo chown 12345 "+file+" "+file+".lock")
+		wantRefusal(t, exit, said, file+" is owned by user 0", "sudo chown 12345 "+file+" "+file+".lock")
 	}
 }
 

@@ -33,7 +33,7 @@ func TestTheClientOfWindows(t *testing.T) {
 	}
 
 	for _, step := range []struct{ command, says string }{
-		{"tenant list", "which cluster?"},
+		{"tenant list", "no cluster is configured"},
 		{"login " + c.Status().Nodes[0].Address + " --token-file ana.token --name prod", "logged in as admin/ana"},
 		{"tenant create acme", "tenant/acme created"},
 		{"client create batch -t acme --grant-type client_credentials --secret-out batch.secret", "client/acme/batch created"},
@@ -42,7 +42,7 @@ func TestTheClientOfWindows(t *testing.T) {
 		{"snapshot save backup.tgz", "backup.tgz saved"},
 		{"tenant delete acme --yes", "tenant/acme deleted"},
 		{"restore backup.tgz --yes", "tenant acme       added"},
-		{"node", "needs Linux"},
+		{"node", "requires Linux"},
 	} {
 		command := exec.Command(wine, append([]string{"cpctl.exe"}, strings.Fields(step.command)...)...)
 		command.Dir = dir

@@ -97,12 +97,12 @@ func TestDiffPromisesWhatApplyDoes(t *testing.T) {
 		{"no secret", root, acme + three + batch, nil, 2, "client_secret: is missing"},
 		{"no secret, with a deletion", root, acme + batch, []string{"--prune"}, 2, "client_secret: is missing"},
 		{"a secret that is not in its file", root, acme + batch + "client_secret: {file: none}\n", nil, 2, "no such file"},
-		{"a secret that is not in its variable", root, acme + batch + "client_secret: {env: NONE}\n", nil, 2, "NONE has no client secret"},
+		{"a secret that is not in its variable", root, acme + batch + "client_secret: {env: NONE}\n", nil, 2, "NONE is empty or not set"},
 		{"a secret of settings", root, acme + "settings: {password: {secret_file: none}}\n", nil, 2, "no such file"},
 		{"a quota", root, acme + three + strings.NewReplacer("client_id: ", "client_id: more-").Replace(three), nil, 8, "max_clients"},
 		{"a protected tenant", root, acme + three, []string{"--prune-tenants"}, 8, "protected"},
-		{"too many deletions", root, acme, []string{"--prune", "--max-deletes", "2"}, 8, "3 objects would be deleted, and at most 2 may be"},
-		{"a level", root, acme + batch + "client_secret: {file: secret}\nbackchannel_logout_uri: http://app.internal/logout\n", nil, 8, "needs level 3"},
+		{"too many deletions", root, acme, []string{"--prune", "--max-deletes", "2"}, 8, "3 objects would be deleted, but the limit is 2"},
+		{"a level", root, acme + batch + "client_secret: {file: secret}\nbackchannel_logout_uri: http://app.internal/logout\n", nil, 8, "requires cluster level 3"},
 		{"another owner", root, acme, []string{"--owner", "portal"}, 2, `"default"`},
 		{"an unknown scope", root, acme + three + "scopes: [ordres]\n", nil, 2, "ordres"},
 	} {
@@ -199,7 +199,7 @@ func TestAPlanIsAppliedOnce(t *testing.T) {
 
 	// 2. Again.
 	for _, more := range []string{"--yes", "--dry-run", "--wait"} {
-		if r := root.runs(0, "apply", "--plan", plan, more); string(r.Stdout) != "applied already: the cluster has what the plan wanted (4 objects)\n" {
+		if r := root.runs(0, "apply", "--plan", plan, more); string(r.Stdout) != "already applied: the cluster matches the plan (4 objects)\n" {
 			t.Errorf("again, with %s: %s%s", more, r.Stdout, r.Stderr)
 		}
 	}
@@ -218,7 +218,7 @@ func TestAPlanIsAppliedOnce(t *testing.T) {
 	root.runs(5, "apply", "--plan", plan, "--yes")
 }
 
-// That the cluster has what the manifests say is not said while it has more of the same owner.
+// That the cluster already matches the manifests is not said while it has more of the same owner.
 func TestWhatStaysIsNamed(t *testing.T) {
 	t.Parallel()
 	c := one(t)
@@ -227,10 +227,10 @@ func TestWhatStaysIsNamed(t *testing.T) {
 	root.runs(0, "apply", "-f", root.dir)
 
 	for _, tt := range []struct{ manifests, flag, says string }{
-		{acme + globex + three, "--wait", "unchanged: the cluster has what the manifests say (5 objects)\n"},
-		{acme + globex, "--wait", "unchanged (2 objects). The cluster still has 3 objects that the manifests do not have: client/acme/a, client/acme/b, client/acme/c; to delete: --prune\n"},
-		{acme + three, "--prune", "unchanged (4 objects). The cluster still has 1 object that the manifests do not have: tenant/globex; to delete: --prune-tenants; if another folder has the tenants, give each folder an --owner\n"},
-		{acme, "--wait", "unchanged (1 object). The cluster still has 4 objects that the manifests do not have: client/acme/a, client/acme/b, client/acme/c, tenant/globex; to delete: --prune --prune-tenants; if another folder has the tenants, give each folder an --owner\n"},
+		{acme + globex + three, "--wait", "unchanged: the cluster already matches the manifests (5 objects)\n"},
+		{acme + globex, "--wait", "unchanged (2 objects). The cluster still has 3 objects missing from the manifests: client/acme/a, client/acme/b, client/acme/c; to delete, pass --prune\n"},
+		{acme + three, "--prune", "unchanged (4 objects). The cluster still has 1 object missing from the manifests: tenant/globex; to delete, pass --prune-tenants; if these tenants are defined in another directory, apply each directory with its own --owner\n"},
+		{acme, "--wait", "unchanged (1 object). The cluster still has 4 objects missing from the manifests: client/acme/a, client/acme/b, client/acme/c, tenant/globex; to delete, pass --prune --prune-tenants; if these tenants are defined in another directory, apply each directory with its own --owner\n"},
 	} {
 		root.writes(tt.manifests)
 		if r := root.runs(0, "apply", "-f", root.dir, tt.flag); string(r.Stdout) != tt.says {
@@ -258,8 +258,8 @@ func TestManyEqualFaultsAreOneMessage(t *testing.T) {
 		fmt.Fprintf(&b, "---\nkind: client\ntenant: acme\nclient_id: c%03d\ngrant_types: [client_credentials]\n", i)
 	}
 	for fault, manifests := range map[string]string{
-		"client_secret: is missing":   b.String(),
-		"redirect_uris: must have at": strings.ReplaceAll(b.String(), "grant_types: [client_credentials]", "token_endpoint_auth_method: none"),
+		"client_secret: is missing":               b.String(),
+		"redirect_uris: at least one is required": strings.ReplaceAll(b.String(), "grant_types: [client_credentials]", "token_endpoint_auth_method: none"),
 	} {
 		root.writes(manifests)
 		r := root.runs(2, "diff", "-f", root.dir)
@@ -293,12 +293,12 @@ func TestADifferenceIsTheCommentOfAPullRequest(t *testing.T) {
 
 	root.writes(acme + batch)
 	r := root.runs(2, "diff", "-f", root.dir, "-o", "markdown")
-	if s := string(r.Stdout); !strings.HasPrefix(s, "### 1 to add") || !strings.Contains(s, "Apply is refused:\n\n```text\n") || !strings.Contains(s, "+ client/acme/batch") {
+	if s := string(r.Stdout); !strings.HasPrefix(s, "### 1 to add") || !strings.Contains(s, "Apply would be rejected:\n\n```text\n") || !strings.Contains(s, "+ client/acme/batch") {
 		t.Errorf("with a refusal the comment is\n%s", s)
 	}
 	root.writes("kind: tenant\nslug: acme\ndisplay_nam: x\n")
 	r = root.runs(2, "diff", "-f", root.dir, "-o", "markdown")
-	if s := string(r.Stdout); !strings.HasPrefix(s, "### Apply is refused\n\n```text\n") || !strings.Contains(s, `did you mean "display_name"`) {
+	if s := string(r.Stdout); !strings.HasPrefix(s, "### Apply would be rejected\n\n```text\n") || !strings.Contains(s, `did you mean "display_name"`) {
 		t.Errorf("of a fault the comment is\n%s", s)
 	}
 	root.runs(2, "client", "list", "-A", "-o", "markdown")

@@ -59,7 +59,7 @@ func printedByDemo(t *testing.T, demo *exec.Cmd) string {
 	var printed strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		printed.WriteString(lines.Text() + "\n")
-		if strings.HasPrefix(lines.Text(), "Ctrl-C stops") {
+		if strings.HasPrefix(lines.Text(), "Press Ctrl-C to stop") {
 			return printed.String()
 		}
 	}

@@ -32,10 +32,9 @@ var scrubs = []struct {
 	{regexp.MustCompile(` /\S+/deleted/revision-(\d+-[a-z]+)-[0-9a-f]+\.tgz$`), " ARCHIVE $1"},
 	{regexp.MustCompile(`^cert/[0-9a-f]{32} `), "cert/SERIAL "},
 	{regexp.MustCompile(`\bkey [0-9a-f]{16}\b`), "key ID"},
-	{regexp.MustCompile(`\b[0-9a-f]{12} (signs|is still trusted|AGE)`), "DIGEST $1"},
+	{regexp.MustCompile(`\b[0-9a-f]{12} (issues certificates|now issues certificates|is still trusted|AGE)`), "DIGEST $1"},
 	// The Raft term and indexes in the output of recover.
 	{regexp.MustCompile(`^(n\d) \d+ \d+ - \d+ (\d+ DIGEST)`), "$1 TERM INDEX - INDEX $2"},
-	{regexp.MustCompile(`\bup to \d+$`), "up to N"},
 	// Any of the three may lead, and be heard of at another time.
 	{regexp.MustCompile(`\bleader n\d\b`), "leader NAME"},
 	{regexp.MustCompile(`^node n\d is ready`), "node NAME is ready"},

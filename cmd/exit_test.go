@@ -70,14 +70,14 @@ func TestRefusalsReachTheUser(t *testing.T) {
 			Run("client", "create", "web", "-t", "acme").
 			Want(t, 2, "", "cpctl: client \"web\" is not valid\n  redirect_uris[1]: must be absolute (--redirect-uri)\n  too large\n")
 	})
-	const settle = "cpctl: no answer\n  the change may have been made; find out, and make it at most once, with:\n"
+	const settle = "cpctl: no answer\n  the change may have been applied; to retry without applying it twice, run:\n"
 	t.Run("unknown outcome names the command that settles it", func(t *testing.T) {
 		w := answers(store.Errorf(store.CodeUnknown, "no answer"))
 		w.Run("tenant", "create", "acme", "--display-name", "Acme & Söhne").
 			Want(t, 9, "", settle+"  cpctl tenant create acme --display-name 'Acme & Söhne' --request-id id-1\n")
 		w.Run("tenant", "create", "acme", "--request-id", "r1").Want(t, 9, "", settle+"  cpctl tenant create acme --request-id r1\n")
 		w.Run("tenant", "create", "--request-id=r1", "--", "acme").Want(t, 9, "", settle+"  cpctl tenant create --request-id r1 -- acme\n")
-		one := settle + "  the same command for this one alone, with --request-id id-1\n"
+		one := settle + "  the same command for this object only, with --request-id id-1\n"
 		w.Run("tenant", "delete", "a", "b", "-y").Want(t, 9, "", one+one)
 	})
 	t.Run("as JSON", func(t *testing.T) {
@@ -98,7 +98,7 @@ func TestTimeIsOver(t *testing.T) {
 	}
 	w.Env["CPCTL_DATA_DIR"] = "/d"
 	w.Run("tenant", "create", "acme", "--timeout", "1ms").Want(t, 10, "",
-		"cpctl: no answer from unix:/d/cpctl.sock after 1ms\n  see: cpctl cluster status; --timeout gives it longer\n")
+		"cpctl: no answer from unix:/d/cpctl.sock after 1ms\n  see: cpctl cluster status; or increase --timeout\n")
 }
 
 func TestInterrupted(t *testing.T) {
@@ -202,44 +202,44 @@ func TestUsageErrors(t *testing.T) {
 		{"tenant create", "missing SLUG\n  see: cpctl tenant create --help"},
 		{"tenant get", "missing SLUG\n  see: cpctl tenant get --help"},
 		{"client secret revoke web", "missing SECRET-ID\n  see: cpctl client secret revoke --help"},
-		{"client verify-secret web cps_x", "the secret is read from stdin: others can see a command line\n  see: cpctl client verify-secret --help"},
+		{"client verify-secret web cps_x", "pass the secret on stdin: other users can see command-line arguments\n  see: cpctl client verify-secret --help"},
 		{"tenant list acme", "unexpected argument \"acme\"\n  see: cpctl tenant list --help"},
-		{"key list acme", "unexpected argument \"acme\"\n  is it the tenant? -t acme; see: cpctl key list --help"},
-		{"tenant list -o xml", "\"xml\" is not a format of --output\n  the formats are table, wide, json, yaml, name"},
+		{"key list acme", "unexpected argument \"acme\"\n  to select a tenant, use -t acme; see: cpctl key list --help"},
+		{"tenant list -o xml", "\"xml\" is not a format of --output\n  valid formats: table, wide, json, yaml, name"},
 		{"tenant list --color red", "\"red\" is no value of --color\n  it is auto, always, never"},
 		{"tenant list --timeout soon", "\"soon\" is no value of --timeout: must be a duration such as 30s, 15m or 7d"},
 		{"tenant list --timeout -1s", "\"-1s\" is no value of --timeout: must be a duration such as 30s, 15m or 7d"},
-		{"tenant list --min-index x", "\"x\" is no value of --min-index: must be a whole number"},
+		{"tenant list --min-index x", "\"x\" is no value of --min-index: must be an integer"},
 		{"tenant list -l env", "-l \"env\" must be KEY=VALUE"},
 		{"tenant list --limit -1", "--limit must be zero or more"},
-		{"tenant list -s 10.0.0.1", "--server \"10.0.0.1\" is not an address\n  it is HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
-		{"tenant list -s :7700", "--server \":7700\" is not an address\n  it is HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
-		{"tenant list -s h:0", "--server \"h:0\" is not an address\n  it is HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
-		{"tenant list -s h:65536", "--server \"h:65536\" is not an address\n  it is HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
-		{"tenant list -s n1/cpctl.sock", "--server \"n1/cpctl.sock\" is not an address\n  a socket is written unix:n1/cpctl.sock"},
+		{"tenant list -s 10.0.0.1", "--server \"10.0.0.1\" is not an address\n  use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
+		{"tenant list -s :7700", "--server \":7700\" is not an address\n  use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
+		{"tenant list -s h:0", "--server \"h:0\" is not an address\n  use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
+		{"tenant list -s h:65536", "--server \"h:65536\" is not an address\n  use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},
+		{"tenant list -s n1/cpctl.sock", "--server \"n1/cpctl.sock\" is not an address\n  for a socket, use unix:n1/cpctl.sock"},
 		{"tenant list -s unix:/a,", "--server has an empty address"},
 		{"tenant list -s unix:", "--server \"unix:\" has no path"},
-		{"tenant list -s /a.sock", "--server \"/a.sock\" is not an address\n  a socket is written unix:/a.sock"},
+		{"tenant list -s /a.sock", "--server \"/a.sock\" is not an address\n  for a socket, use unix:/a.sock"},
 		{"client list", "which tenant?\n  pass -t SLUG or set CPCTL_TENANT"},
-		{"client get client/acme/web -t globex", "client/acme/web is not in tenant \"globex\"\n  leave out -t, or the tenant in the name"},
+		{"client get client/acme/web -t globex", "client/acme/web is not in tenant \"globex\"\n  omit -t, or remove the tenant from the name"},
 		{"tenant get client/acme/web", "\"client/acme/web\" does not name a tenant"},
-		{"key list", "whose keys?\n  pass -t SLUG, set CPCTL_TENANT, or --global for the platform's own"},
-		{"key list -t acme --global", "-t and --global exclude each other"},
-		{"tenant update acme", "nothing to change\n  give a field, -f FILE or --set PATH=VALUE; see: cpctl tenant update --help"},
+		{"key list", "whose keys?\n  pass -t SLUG or set CPCTL_TENANT; for the platform's own keys, pass --global"},
+		{"key list -t acme --global", "-t and --global cannot be used together"},
+		{"tenant update acme", "nothing to change\n  pass a field flag, -f FILE or --set PATH=VALUE; see: cpctl tenant update --help"},
 		{"tenant update acme issuer=x", "\"issuer=x\" is a field and not a name\n  did you mean: cpctl tenant update acme --set issuer=x"},
 		{"tenant update acme --set x", "--set \"x\" must be PATH=VALUE"},
 		{"tenant update acme --label =x", "--label \"=x\" must be KEY=VALUE, or KEY- to remove it"},
 		{"tenant update a b --issuer x --request-id r", "--request-id goes with one name, not 2"},
 		{"tenant delete a b --yes --if-revision 4", "--if-revision goes with one name, not 2"},
 		{"tenant create a --request-id a/b", "--request-id: request id \"a/b\" must be 1 to 64 of A-Z, a-z, 0-9, \".\", \"_\" and \"-\""},
-		{"tenant create a --if-revision 4", "create makes a new object, so --if-revision can only be 0"},
-		{"tenant create a b -f -", "-f - can be read for one name, not 2"},
+		{"tenant create a --if-revision 4", "--if-revision must be 0 when creating an object"},
+		{"tenant create a b -f -", "-f - can be used with only one name, not 2"},
 		{"tenant create a -f " + dir + "/none", dir + "/none: no such file or directory"},
-		{"tenant create a -f " + empty, empty + " holds no document\n  of a directory these files are read: *.yaml, *.yml, *.json, *.jsonl"},
-		{"client create a b -t acme --secret-out s", "--secret-file and --secret-out go with one name, not 2"},
+		{"tenant create a -f " + empty, empty + " contains no documents\n  in a directory, only these files are read: *.yaml, *.yml, *.json, *.jsonl"},
+		{"client create a b -t acme --secret-out s", "--secret-file and --secret-out require exactly one name, got 2"},
 		{"client create a -t acme --public --confidential", "--confidential and --public exclude each other"},
 		{"client create a -t acme --secret-file a --secret-out b", "--secret-file and --secret-out exclude each other"},
-		{"client create a -t acme --secret-out " + dir + "/none/s", "cannot write in " + dir + "/none: no such file or directory"},
+		{"client create a -t acme --secret-out " + dir + "/none/s", "cannot write to " + dir + "/none: no such file or directory"},
 		{"client create a -t acme --secret-out " + dir, dir + " is a directory"},
 		{"scope delete x -t acme --mode maybe", "\"maybe\" is no value of --mode: must be restrict or detach"},
 		{"tenant delete acme", "refusing to delete tenant \"acme\" without confirmation; pass --yes"},
@@ -247,16 +247,16 @@ func TestUsageErrors(t *testing.T) {
 		{"key revoke k1 -t acme", "refusing to revoke key \"k1\" of \"acme\" without confirmation; pass --yes"},
 		{"client secret revoke web s1 -t acme", "refusing to revoke secret \"s1\" of client \"web\" of tenant \"acme\" without confirmation; pass --yes"},
 		{"cluster remove n3", "refusing to remove node \"n3\" from the cluster without confirmation; pass --yes"},
-		{"cluster leave", "refusing to take the node at unix:/home/u/.local/state/cpctl/cpctl.sock out of the cluster without confirmation; pass --yes"},
-		{"cluster leave -y -s 10.0.0.1:7700,10.0.0.2:7700", "which node is to leave? 2 servers are named\n  name one with --server"},
+		{"cluster leave", "refusing to remove the node at unix:/home/u/.local/state/cpctl/cpctl.sock from the cluster without confirmation; pass --yes"},
+		{"cluster leave -y -s 10.0.0.1:7700,10.0.0.2:7700", "leave requires exactly one server, but 2 are configured\n  select the node with --server"},
 		{"cluster remove n3 -y --request-id /", "--request-id: request id \"/\" must be 1 to 64 of A-Z, a-z, 0-9, \".\", \"_\" and \"-\""},
-		{"cluster autoremove --min-voters 3", "--min-voters needs --after"},
-		{"cluster autoremove --after 0s", "--after 0 would remove every slow member\n  to remove none: --off"},
+		{"cluster autoremove --min-voters 3", "--min-voters requires --after"},
+		{"cluster autoremove --after 0s", "--after 0 would remove every slow member\n  to disable automatic removal, use --off"},
 		{"snapshot inspect " + dir + "/none", dir + "/none: no such file or directory"},
 		{"restore " + dir + "/none -y", dir + "/none: no such file or directory"},
 		{"completion bsh", "\"bsh\" is not a shell that completion is made for\n  did you mean \"bash\"?"},
 		{"bench --clients 1,x", "--clients \"1,x\" must be numbers from 1 to 4096 with commas between"},
-		{"bench --count 0", "--count must be from 1 to 1000000"},
+		{"bench --count 0", "--count must be between 1 and 1000000"},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
 			w := clitest.NewWorld()

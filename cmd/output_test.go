@@ -63,7 +63,7 @@ globex   app     public                 0        0   yes         -
 		{name: "the tenant of the environment is not asked for with all", args: "client list -A -o name --sort scopes", change: twoTenants,
 			env: map[string]string{"CPCTL_TENANT": "acme"}, out: "client/globex/app\nclient/acme/batch\nclient/acme/web\n"},
 		{name: "the first ones of an order", args: "client list -t acme --sort -scopes --limit 1 -o name",
-			out: "client/acme/web\n", err: "1 more; to see them, raise --limit\n"},
+			out: "client/acme/web\n", err: "1 more not shown; to see them, raise --limit\n"},
 		{name: "chosen columns", args: "client list -t acme --columns id,SCOPES,scopes,token_endpoint_auth_method", out: `
 ID      SCOPES   SCOPES      TOKEN_ENDPOINT_AUTH_METHOD
 batch        3   a,b,c       client_secret_basic
@@ -109,7 +109,7 @@ orders:read   no       yes       required        1    3h
 			out: "format_version: \"1.0\"\nkind: scope_list\nindex: 12\nitems: []\n"},
 		{name: "a flag goes before its variable", args: "scope list -t globex -o name", env: map[string]string{"CPCTL_OUTPUT": "json"}, err: "no scopes\n"},
 		{name: "a page announces the rest", args: "client list -t acme --limit 2 -o name", change: func(w *clitest.World) { w.Next = "web b" },
-			out: "client/acme/batch\nclient/acme/web\n", err: "there are more: --continue 'web b'\n"},
+			out: "client/acme/batch\nclient/acme/web\n", err: "to get the next page, pass --continue 'web b'\n"},
 		{name: "stale says how old", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = 1500 },
 			out: "client/acme/batch\nclient/acme/web\n", err: "stale: index 12; n1 last heard of a leader 1.5s ago\n"},
 		{name: "stale without any leader", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = -1 },
@@ -209,7 +209,7 @@ leader        n1 10.0.0.1:7700
 term          4
 applied       10482 of 10482
 can lose      1 voter
-backup        no node makes any; see --backup-dir in: cpctl node --help
+backup        not enabled on any node; see --backup-dir in: cpctl node --help
 certificate   operator/ci ends in 2d, 1 more soon; see: cpctl cert list
 tenants       128
 clients       1904
@@ -228,7 +228,7 @@ n1     leader   ● alive     0       0ms
 leader     none
 term       4
 applied    10482 of 10482
-can lose   0 voters; 1 of 3 is in reach, and writes need 2
+can lose   0 voters; 1 of 3 is reachable, and writes need 2
 tenants    128
 clients    1904
 scopes     700
@@ -237,7 +237,7 @@ NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     follower   ● alive     0       0ms   -
 n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 n4     follower   ✗ lost      -         -   does not answer
-`, err: "if a majority of the voters is lost for good: cpctl recover plan --help\n"},
+`, err: "if a majority of the voters is permanently lost, see: cpctl recover plan --help\n"},
 		{name: "the members", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
 NODE   ROLE       STATE     ADDRESS         ID
 n1     leader     ● alive   10.0.0.1:7700   id1
@@ -269,8 +269,8 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 		},
 			out: "node n1 is ready: leader n2, index 9\n"},
 		{name: "ready, without its files", args: "cluster health", change: func(w *clitest.World) {
-			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "files cannot be written: disk quota exceeded"}
-		}, out: "node n1 is ready: leader n2, index 9\n", err: "node n1: files cannot be written: disk quota exceeded\n"},
+			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "published files cannot be written: disk quota exceeded"}
+		}, out: "node n1 is ready: leader n2, index 9\n", err: "node n1: published files cannot be written: disk quota exceeded\n"},
 		{name: "a leader that has followed", args: "cluster transfer", change: func(w *clitest.World) {
 			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
 		}, out: "node/n2 leads now instead of node/n1, term 7\n"},
@@ -518,7 +518,7 @@ func TestStatusSaysWhyANodeIsDegraded(t *testing.T) {
 
 	alive := cluster.NodeStatus{Name: "n2", Role: "follower", State: "alive"}
 	st.CanLose, st.Nodes = 0, append(st.Nodes, alive)
-	if r := w.Run("cluster", "status"); !strings.Contains(r.Out, "can lose   0 voters; does not count on n3 (disk_full)\n") {
+	if r := w.Run("cluster", "status"); !strings.Contains(r.Out, "can lose   0 voters; not counting n3 (disk_full)\n") {
 		t.Errorf("it does not say why none may be lost:\n%s", r.Out)
 	}
 }

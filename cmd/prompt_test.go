@@ -19,10 +19,10 @@ func TestPrompts(t *testing.T) {
 		asked             int // requests
 	}{
 		{"a tenant by its slug", "tenant delete acme", "acme\n", 0, "tenant/acme deleted\n",
-			"all its clients, scopes and keys go with it: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: " +
-				"no archive is known: a node runs an earlier version\n", 1},
+			"this also deletes all its clients, scopes and keys: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: " +
+				"cannot tell whether an archive was saved, because a node runs an earlier version\n", 1},
 		{"yes is no slug", "tenant delete acme", "yes\n", 2, "",
-			"all its clients, scopes and keys go with it: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: cpctl: not confirmed; nothing was changed\n", 0},
+			"this also deletes all its clients, scopes and keys: 2 clients, 1 scope, 2 keys\non the local node (cluster of 2 nodes): delete tenant \"acme\"? type acme to confirm: cpctl: not confirmed; nothing was changed\n", 0},
 		{"a client by yes", "client delete web -t acme", "y\n", 0, "client/acme/web deleted\n", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] ", 1},
 		{"nothing is no", "client delete web -t acme", "\n", 2, "", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] cpctl: not confirmed; nothing was changed\n", 0},
 		{"the end of input is no", "client delete web -t acme", "", 2, "", "on the local node (cluster of 2 nodes): delete client \"web\" of tenant \"acme\"? [y/N] cpctl: not confirmed; nothing was changed\n", 0},
@@ -62,7 +62,7 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 		TenantsTotal: 4, Gone: []string{"tenant/globex", "key/acme/k1", "client/acme/web"}, GoneTotal: 7}}
 	w.RestoreAnswer.RevokedAccess = []store.Field{{Object: "tenant/globex", Path: "token t1", Message: "operator/bob"}}
 	w.Run("restore", path).Want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
-		"the cluster now holds 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
+		"the cluster currently has 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
 		"tenant globex     removed with all it has: 9 documents\n"+
 		"tenant acme       1 changed, 2 removed\n"+

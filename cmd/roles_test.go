@@ -38,6 +38,6 @@ func TestHelpShowsWhatEachRoleMayDo(t *testing.T) {
 			t.Errorf("the manual does not say %q", row.Words)
 		}
 	}
-	clitest.NewWorld().Run("help", "rolls").Want(t, 2, "", "cpctl: no help about \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
+	clitest.NewWorld().Run("help", "rolls").Want(t, 2, "", "cpctl: unknown help topic \"rolls\"\n  did you mean \"roles\"? see: cpctl help roles\n")
 	clitest.NewWorld().Run("__complete", "help", "ro").Want(t, 0, "roles\tWhat each role may do\n:4\n", "Completion ended with directive: ShellCompDirectiveNoFileComp\n")
 }

@@ -88,7 +88,7 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 		{"client delete acme/web --yes", 0, "client/acme/web deleted"},
 		{"scope get acme/orders:read -o name", 0, "scope/acme/orders:read"},
 		{"key get acme/vTVHaaaa1 -o name", 0, "key/acme/vTVHaaaa1"},
-		{"client get acme/web -t globex", 2, "acme/web is not in tenant \"globex\"\n  leave out -t, or the tenant in the name"},
+		{"client get acme/web -t globex", 2, "acme/web is not in tenant \"globex\"\n  omit -t, or remove the tenant from the name"},
 
 		// Files without -f.
 		{"diff tenants", 2, "unexpected argument \"tenants\"\n  did you mean: cpctl diff -f tenants"},
@@ -111,9 +111,9 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 		{"cert revoke bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked, of operator/ana"},
 		{"cert revoke operator/bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke bob@acme --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
-		{"cert revoke operator/max --yes", 3, "operator/max has no certificate and no token that could be revoked"}, // operator/max@acme stays
+		{"cert revoke operator/max --yes", 3, "operator/max has no certificate or token to revoke"}, // operator/max@acme stays
 		{"cert revoke max --yes", 2, "\"max\" is the name of 2 holders"},
-		{"cert revoke eve --yes", 2, "\"eve\" is the name of 2 holders\n  name those that you mean: cpctl cert revoke admin/eve reader/eve"},
+		{"cert revoke eve --yes", 2, "\"eve\" is the name of 2 holders\n  pass the full name of each identity that you want to revoke: cpctl cert revoke admin/eve reader/eve"},
 
 		// Values.
 		{"audit --since 2_days", 2, "\"2 days\" is no value of --since: write 2d"},
@@ -180,7 +180,7 @@ func TestTextIsTakenAsTextWhateverItLooksLike(t *testing.T) {
 func TestAPersonIsRevokedAfterAYes(t *testing.T) {
 	w := wordsWorld()
 	w.Terminal, w.Stdin = true, "n\n"
-	w.Run("cert", "revoke", "bob").Want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder is disconnected at once\n"+
+	w.Run("cert", "revoke", "bob").Want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder will be disconnected immediately\n"+
 		"on the local node (cluster of 2 nodes): revoke 1 certificate and 1 token of operator/bob@acme? [y/N] cpctl: not confirmed; nothing was changed\n")
 	if w.CertRevoked != "" || len(w.Revoked) != 0 {
 		t.Error("revoked all the same")

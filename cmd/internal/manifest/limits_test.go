@@ -169,7 +169,7 @@ func TestLocatingErrorsIsLinear(t *testing.T) {
 					if !errors.As(LocateAll(refusals), &list) {
 						t.Fatal("no list of errors")
 					}
-					if last := list.Faults[n-1]; last.Line < n || last.Hint != "to fill ${A}: --values FILE" {
+					if last := list.Faults[n-1]; last.Line < n || last.Hint != "to fill in ${A}, pass --values FILE" {
 						t.Errorf("the last error is %+v", last)
 					}
 				}

@@ -214,7 +214,7 @@ func TestAllFaultsOfAllFilesAreReportedAtOnce(t *testing.T) {
 	})
 	_, err := Read(&cli.Env{}, []string{dir}, Limits{})
 	want := `cpctl: 5 faults in 3 files
-a.yaml:3:8: the list in brackets lacks a comma or its end
+a.yaml:3:8: the list is missing a comma or a closing bracket
 >  3 | name: [b
               ^
 a.yaml:6:1: mapping key "name" already defined at [5:1]
@@ -239,8 +239,8 @@ func TestTooMuchIsRefused(t *testing.T) {
 		limits Limits
 		want   string
 	}{
-		{Limits{Documents: 2}, "cpctl: the files of -f have more than 2 documents\n  give fewer files at a time\n"},
-		{Limits{Bytes: 25}, "cpctl: the files of -f have more than 25 B together\n  give fewer files at a time\n"},
+		{Limits{Documents: 2}, "cpctl: the files of -f have more than 2 documents\n  pass fewer files at a time\n"},
+		{Limits{Bytes: 25}, "cpctl: the files of -f have more than 25 B together\n  pass fewer files at a time\n"},
 		{Limits{Bytes: 10}, "cpctl: " + dir + "/a.yaml is larger than 10 B\n"},
 		{Limits{Documents: 3, Bytes: 28}, ""},
 	} {
@@ -279,7 +279,7 @@ func TestTheServersFaultsHavePlacesInAllFiles(t *testing.T) {
 
 	invalid := func(fields ...store.Field) error { return store.Invalid("it", fields) }
 	err = LocateAll([]Refusal{
-		{"client/acme/a", docs[0], invalid(store.Field{Path: `labels["team.io/x"]`, Message: "is odd"}, store.Field{Path: "redirect_uris[1]", Message: "must be https"})},
+		{"client/acme/a", docs[0], invalid(store.Field{Path: `labels["team.io/x"]`, Message: "is odd"}, store.Field{Path: "redirect_uris[1]", Message: "must use https"})},
 		{"client/acme/b", docs[1], invalid(store.Field{Path: "redirect_uris", Message: "must have at least one"})},
 		{"client/acme/c", docs[2], invalid(store.Field{Path: "labels.y", Message: "must be a string"})},
 		{"client/acme/d", nil, store.Errorf(store.CodeRefused, "is in use").WithHint("detach it")},
@@ -288,7 +288,7 @@ func TestTheServersFaultsHavePlacesInAllFiles(t *testing.T) {
 a.yaml:3:14: client/acme/a: labels["team.io/x"]: is odd
 >  3 |   team.io/x: ops
                     ^
-a.yaml:4:28: client/acme/a: redirect_uris[1]: must be https
+a.yaml:4:28: client/acme/a: redirect_uris[1]: must use https
 >  4 | redirect_uris: [https://a, http://b]
                                   ^
 a.yaml:6:1: client/acme/b: redirect_uris: must have at least one

@@ -35,7 +35,7 @@ func TestASecretIsKeptOutsideOfItsManifest(t *testing.T) {
 		secret Secret
 		want   string
 	}{
-		{Secret{File: dir + "/secrets/hash"}, "file " + dir + "/secrets/hash: the hash of the secret is of an unknown form, {SSHA}"},
+		{Secret{File: dir + "/secrets/hash"}, "file " + dir + "/secrets/hash: the secret hash has an unknown format: {SSHA}"},
 		{Secret{File: dir + "/secrets/lines"}, "file " + dir + "/secrets/lines: the secret has more than one line"},
 		{Secret{File: dir + "/none"}, dir + "/none: no such file or directory"},
 		{Secret{Env: "NONE"}, "the environment variable NONE has no client secret"},
@@ -102,7 +102,7 @@ func TestAPlainSecretIsRefusedAndNeverShown(t *testing.T) {
 	}
 
 	_, err := Read(&cli.Env{In: strings.NewReader("client_id: a\nclient_secret: hunter2\n")}, []string{"-"}, Limits{})
-	want := `cpctl: stdin:2:16: client_secret: must not be in a manifest; put it into a file or an environment variable, and write {file: PATH} or {env: NAME}
+	want := `cpctl: stdin:2:16: client_secret: must not appear in a manifest; put it in a file or an environment variable, and write {file: PATH} or {env: NAME}
 >  2 | client_secret: [hidden]
                       ^
 `

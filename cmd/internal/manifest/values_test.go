@@ -70,15 +70,15 @@ func TestPlaceholdersAreFilled(t *testing.T) {
 
 func TestPlaceholdersWithoutValuesHaveTheirPlaces(t *testing.T) {
 	for _, c := range []struct{ manifest, values, want string }{
-		{"a: 1\nscopes:\n  - x\n  - ${HOTS}:read", "HOST: a", "web.yaml:4:5: scopes[1]: ${HOTS} has no value in "},
+		{"a: 1\nscopes:\n  - x\n  - ${HOTS}:read", "HOST: a", "web.yaml:4:5: scopes[1]: ${HOTS} is not defined in "},
 		{"a: 1\nscopes:\n  - x\n  - ${HOTS}:read", "HOST: a", "did you mean ${HOST}?"},
 		{"a: 1\nlabels: {a.b: '${X}'}", "HOST: a", `web.yaml:2:15: labels["a.b"]: ${X} has no value`},
 		{"a: ${X:-1}", "X: 1", "web.yaml:1:4: a: a placeholder is a name in braces"},
 		{"a: x ${", "X: 1", "web.yaml:1:4: a: a placeholder is a name in braces"},
 		{"a: 1", "X: 1\nY:", "values.yaml:2:1: has no value"},
-		{"a: 1", "X=1", "values.yaml:1:1: a file of values has lines such as HOST: app.example"},
+		{"a: 1", "X=1", "values.yaml:1:1: a values file must consist of lines such as HOST: app.example"},
 		{"a: 1", "X: [1]", "values.yaml:1:1: a value is text"},
-		{"a: 1", "X: 1\nX: 2", "values.yaml:2:1: X is given twice"},
+		{"a: 1", "X: 1\nX: 2", "values.yaml:2:1: X is defined twice"},
 		{"a: 1", "app.host: 2", `values.yaml:1:1: "app.host" cannot be the name`},
 		{"a: 1", "DB_PASSWORD: hunter2", "DB_PASSWORD looks like a secret"},
 		{"a: 1", "X: [", "values.yaml:1:"},

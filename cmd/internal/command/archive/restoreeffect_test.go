@@ -26,7 +26,7 @@ func TestWhatARestoreChangesIsSaidByTenant(t *testing.T) {
 		"platform keys     2 changed",
 		"and               6 more tenants",
 		"gone afterwards   tenant/globex, client/acme/web and 1 more",
-		"not known         which signing keys are lost, and what 200 of the 1200 changes are: a node on the way is of an older release",
+		"not known         which signing keys the restore removes, and what 200 of the 1200 changes are (a node that handled the request runs an earlier version, which does not report this)",
 	}, "\n") + "\n"
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
@@ -43,7 +43,7 @@ func TestASavedArchiveSaysThatItNeedsTheClusterKey(t *testing.T) {
 		args string
 		err  string
 	}{
-		{"with signing keys", 2, "", "its signing keys open only with cluster.key, which is not in it; keep a copy: it is in the data directory of every node\n"},
+		{"with signing keys", 2, "", "the archive's signing keys are encrypted with cluster.key, which is not in the archive; keep a separate copy of cluster.key in any node's data directory\n"},
 		{"with none", 0, "", ""},
 		{"-q", 2, "-q", ""},
 	} {

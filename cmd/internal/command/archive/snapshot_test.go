@@ -131,14 +131,14 @@ func TestRestore(t *testing.T) {
 	}
 	w.Run("snapshot", "restore", path, "--dry-run").Want(t, 0,
 		"+ client/acme/web\n- scope/acme/admin\n"+path+" would be restored: 1 added, 0 changed, 1 removed (dry run)\n"+counts,
-		"compared with revision 4711; to restore over that one only: --expect-revision 4711\n"+label)
+		"the archive was compared with revision 4711; to restore only if the state has not changed since, pass --expect-revision 4711\n"+label)
 	if !w.LastRestore.DryRun || w.LastRestore.RequestID == "" || w.LastRestore.ExpectRevision != nil {
 		t.Errorf("%+v", w.LastRestore)
 	}
 	w.RestoreAnswer = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true, SideEffects: clitest.Checked}
-	w.Run("restore", path, "-y").Want(t, 0, path+" unchanged: the state is that of the archive already\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
+	w.Run("restore", path, "-y").Want(t, 0, path+" unchanged: the state already matches the archive\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
 	w.RestoreAnswer = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true, SideEffects: clitest.Checked}
-	w.Run("restore", path, "-y").Want(t, 0, path+" restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
+	w.Run("restore", path, "-y").Want(t, 0, path+" was already restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
 	if r := w.Run("restore", path, "-y", "-o", "json"); strings.Contains(r.Out, "before") || strings.Contains(r.Out, "added") || !strings.Contains(r.Out, `"changed_total": 7`) {
 		t.Errorf("what an earlier attempt did: %s", r.Out)
 	}
@@ -152,7 +152,7 @@ func TestRestore(t *testing.T) {
 	w = clitest.NewWorld()
 	w.Fail = store.Errorf(store.CodeUnknown, "no answer")
 	w.Run("restore", path, "-y", "--request-id", "r2").Want(t, 9, "",
-		"cpctl: no answer\n  the change may have been made; find out, and make it at most once, with:\n  cpctl restore "+path+" -y --request-id r2\n")
+		"cpctl: no answer\n  the change may have been applied; to retry without applying it twice, run:\n  cpctl restore "+path+" -y --request-id r2\n")
 	w = clitest.NewWorld()
 	w.Stdin = "a text file"
 	if r := w.Run("restore", "-", "-y"); r.Code != 11 || w.Restored != nil {

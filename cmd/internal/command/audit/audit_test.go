@@ -129,13 +129,13 @@ func TestTheLogsOfAllMembersAreMergedByTime(t *testing.T) {
 	if r := w.Run("audit", "list", "-t", "acme"); !strings.Contains(r.Err, "to see all: cpctl audit -t acme\n") {
 		t.Errorf("with a tenant: %+v", r)
 	}
-	w.Run("audit", "--since", "1s").Want(t, 0, "", "nothing is on record since 2026-02-10T23:59:59Z; to see everything: --since 0\n")
+	w.Run("audit", "--since", "1s").Want(t, 0, "", "no audit records since 2026-02-10T23:59:59Z; to see everything: --since 0\n")
 	for since, lines := range map[string]int{"0": 9, "0s": 9, "1d": 9, "59m55s": 5} {
 		if r := w.Run("audit", "--since", since, "-o", "name"); strings.Count(r.Out, "\n") != lines {
 			t.Errorf("--since %s: got %q, want %d lines", since, r.Out, lines)
 		}
 	}
-	w.Run("audit", "--since", "soon").Want(t, 2, "", "cpctl: \"soon\" is no value of --since\n  it is a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z\n")
+	w.Run("audit", "--since", "soon").Want(t, 2, "", "cpctl: \"soon\" is no value of --since\n  use a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z\n")
 	w.Run("audit", "--since", "1h", "--verify").Want(t, 2, "", "cpctl: --since and --verify exclude each other\n")
 	w.OnAudit = func(cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 		return nil, store.Errorf(store.CodeDenied, "operator/ana may not read the audit log")
@@ -193,9 +193,9 @@ func TestWhatAnApplyHasChangedIsFoundByName(t *testing.T) {
 		}
 	}
 
-	w.Run("audit", "c07").Want(t, 2, "", "cpctl: \"c07\" is of which tenant?\n  pass -t SLUG, or the whole name, such as client/acme/c07 or tenant/c07\n")
-	w.Run("audit", "client/initech/c07", "-t", "acme").Want(t, 2, "", "cpctl: client/initech/c07 is not in tenant \"acme\"\n  leave out -t, or the tenant in the name\n")
-	w.Run("audit", "client/initech/c07", "--verify").Want(t, 2, "", "cpctl: --verify checks whole files, and no objects\n")
+	w.Run("audit", "c07").Want(t, 2, "", "cpctl: \"c07\" needs a tenant\n  pass -t SLUG, or the whole name, such as client/acme/c07 or tenant/c07\n")
+	w.Run("audit", "client/initech/c07", "-t", "acme").Want(t, 2, "", "cpctl: client/initech/c07 is not in tenant \"acme\"\n  omit -t, or remove the tenant from the name\n")
+	w.Run("audit", "client/initech/c07", "--verify").Want(t, 2, "", "cpctl: --verify checks whole files and takes no object names\n")
 }
 
 // A time without a zone is that of the machine, and a date is a whole day.
@@ -339,13 +339,13 @@ func TestVerifyTellsWhoseChainIsBroken(t *testing.T) {
 	whole := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 2, Lines: 40, First: 3, Last: 42, Hash: hash, Recovered: 1}}
 	broken := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 1, Lines: 4, First: 1, Last: 4, Fault: &audit.Fault{File: "audit.jsonl", Line: 5, Problem: "it was changed"}}}
 	silent := &cluster.AuditCheckAnswer{Silent: "connection refused"}
-	good := "node/n1 whole: lines 3 to 42 in 2 files, last hash " + hash + "; cut off after a crash 1 time\n"
+	good := "node/n1 intact: records 3 to 42 in 2 files, last hash " + hash + "; cut off after a crash 1 time\n"
 	w.Chains = map[string]*cluster.AuditCheckAnswer{"id-1": whole, "id-2": silent, "id-3": whole}
 	w.Run("audit", "--verify").Want(t, 10, good+"node/n2 not verified: connection refused\n"+strings.Replace(good, "n1", "n3", 1),
 		"cpctl: the audit log of node \"n2\" was not verified\n  see: cpctl cluster status\n")
 	w.Chains["id-3"] = broken // counts for more
 	w.Run("audit", "--verify").Want(t, 11, good+"node/n2 not verified: connection refused\nnode/n3 broken at audit.jsonl line 5: it was changed\n",
-		"cpctl: the audit log of n3 is broken: audit.jsonl line 5: it was changed\n  compare it with lines that were sent elsewhere; what stands before that line is whole\n")
+		"cpctl: the audit log of n3 is broken: audit.jsonl line 5: it was changed\n  compare the log with a copy stored elsewhere; the records before the reported line are intact\n")
 	r := w.Run("audit", "--verify", "-o", "json")
 	var doc struct {
 		Kind string
@@ -363,7 +363,7 @@ func TestFilesAreVerifiedWithNoNode(t *testing.T) {
 	w := clitest.NewWorld()
 	dir := recordOf(t, "n1", 1, 2, 3)
 	for _, at := range []string{dir, filepath.Dir(dir)} { // a copy, a data directory
-		if r := w.Run("audit", "--verify", "--dir", at); r.Code != 0 || !strings.HasPrefix(r.Out, dir+" whole: lines 1 to 3 in 1 file, last hash ") {
+		if r := w.Run("audit", "--verify", "--dir", at); r.Code != 0 || !strings.HasPrefix(r.Out, dir+" intact: records 1 to 3 in 1 file, last hash ") {
 			t.Errorf("%s: exit %d, %s%s", at, r.Code, r.Out, r.Err)
 		}
 	}
@@ -378,10 +378,10 @@ func TestFilesAreVerifiedWithNoNode(t *testing.T) {
 	if r := w.Run("audit", "--verify", "--dir", dir); r.Code != 11 || !strings.Contains(r.Err, "audit.jsonl line 1: it was changed") {
 		t.Errorf("exit %d, %s", r.Code, r.Err)
 	}
-	empty, hint := t.TempDir(), "\n  --dir is a data directory, or a directory of audit*.jsonl\n"
-	w.Run("audit", "--verify", "--dir", empty).Want(t, 2, "", "cpctl: "+empty+" holds no audit log: neither audit/ nor audit*.jsonl"+hint)
+	empty, hint := t.TempDir(), "\n  --dir must be a data directory or a directory of audit*.jsonl files\n"
+	w.Run("audit", "--verify", "--dir", empty).Want(t, 2, "", "cpctl: "+empty+" contains no audit log: found neither audit/ nor audit*.jsonl"+hint)
 	w.Run("audit", "--verify", "--dir", empty+"/none").Want(t, 2, "", "cpctl: "+empty+"/none: no such file or directory"+hint)
-	w.Run("audit", "--dir", dir).Want(t, 2, "", "cpctl: --dir goes with --verify\n  the files are lines of JSON: cat, grep and jq show them\n")
+	w.Run("audit", "--dir", dir).Want(t, 2, "", "cpctl: --dir requires --verify\n  the files are JSON Lines: read them with cat, grep or jq\n")
 	if len(w.Dialed) > 0 {
 		t.Errorf("a node was asked: %v", w.Dialed)
 	}

@@ -30,8 +30,8 @@ func TestWhatBecameOfARequest(t *testing.T) {
 	// A script that looks at the exit code alone must not take this for done.
 	w.RequestState = &cluster.RequestState{FormatVersion: "1", Kind: "request", ID: "r3", State: cluster.RequestNotSeen, Changed: []string{}, Seen: seen}
 	w.Run("request", "get", "r3").Want(t, 3, "",
-		"cpctl: request r3: not seen yet, until index 40; that proves nothing\n"+
-			"  it may be on its way; to settle it, send the same command again with --request-id r3\n"+
-			"  (an id of your own, older than ten minutes, may be forgotten: look at the object first)\n")
+		"cpctl: request r3: not seen yet as of index 40; the outcome is still unknown\n"+
+			"  it may still be in flight; to be sure, repeat the command with --request-id r3\n"+
+			"  (if you chose the ID and it is over ten minutes old, its record may have expired: check the object first)\n")
 	w.Run("request", "get", "a/b").Want(t, 2, "", "cpctl: request id \"a/b\" must be 1 to 64 of A-Z, a-z, 0-9, \".\", \"_\" and \"-\"\n")
 }

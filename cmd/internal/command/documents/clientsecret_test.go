@@ -43,7 +43,7 @@ func TestARotationSaysUntilWhenTheOldSecretIsGood(t *testing.T) {
 func TestGeneratedSecret(t *testing.T) {
 	create := []string{"client", "create", "web", "-t", "acme"}
 	t.Run("on a table", func(t *testing.T) {
-		withSecret().Run(create...).Want(t, 0, "client/acme/web created\nclient_secret   cps_SECRET\n", "the secret is shown this once\n")
+		withSecret().Run(create...).Want(t, 0, "client/acme/web created\nclient_secret   cps_SECRET\n", "save the secret now; it will not be shown again\n")
 	})
 	t.Run("in JSON", func(t *testing.T) {
 		r := withSecret().Run(append(create, "-o", "json")...)
@@ -53,7 +53,7 @@ func TestGeneratedSecret(t *testing.T) {
 	})
 	t.Run("not as a name", func(t *testing.T) {
 		withSecret().Run(append(create, "-o", "name")...).Want(t, 0, "client/acme/web\n",
-			"client/acme/web: the secret was not shown; another is made by: cpctl client secret rotate client/acme/web\n")
+			"client/acme/web: the secret was not shown; to generate another: cpctl client secret rotate client/acme/web\n")
 	})
 	t.Run("alone on stdout", func(t *testing.T) {
 		withSecret().Run(append(create, "--secret-out", "-")...).Want(t, 0, "cps_SECRET\n", "client/acme/web created\n")
@@ -85,8 +85,8 @@ func TestImportedSecret(t *testing.T) {
 		{"so is a byte-order mark", "\xEF\xBB\xBFs3cret\r\n", "s3cret", ""},
 		{"UTF-16 is read", "\xFF\xFEs\x003\x00c\x00r\x00e\x00t\x00\r\x00\n\x00", "s3cret", ""},
 		{"a dollar is no hash", "$3cret$", "$3cret$", ""},
-		{"two lines are refused", "s3cret\nother\n", "", "cpctl: the secret has more than one line\n  put the secret alone into the file\n"},
-		{"a hash is refused", "$pbkdf2-sha512$310000$c2FsdA$aGFzaA\n", "", "cpctl: this is the hash of a secret\n  a client comes with its hash by apply (client_secret: {file: PATH});\n  to have a new secret generated, leave out --secret-file\n"},
+		{"two lines are refused", "s3cret\nother\n", "", "cpctl: the secret has more than one line\n  the file must contain only the secret\n"},
+		{"a hash is refused", "$pbkdf2-sha512$310000$c2FsdA$aGFzaA\n", "", "cpctl: expected a secret, but got a hash\n  to import a client with its hash, use apply (client_secret: {file: PATH});\n  to generate a new secret, omit --secret-file\n"},
 		{"nothing is refused", "\n", "", "cpctl: the secret is empty\n"},
 		{"a whole file is refused", strings.Repeat("x", 5000), "", "cpctl: - is larger than 4.1 kB\n"},
 	} {

@@ -86,9 +86,9 @@ func TestAFaultInOneDocumentLeavesAllUnsent(t *testing.T) {
 		{"a name that comes twice", "client_id: a\n---\nclient_id: a\n",
 			"FILE, document 2: \"a\" is in FILE, document 1 already\n"},
 		{"two URIs in one", "client_id: a\n---\nclient_id: b\nredirect_uris:\n- https://b/1,https://b/2\n",
-			"FILE:5:3: document 2: holds several URIs; make each an item of the list\n>  5 | - https://b/1,https://b/2\n         ^\n"},
+			"FILE:5:3: document 2: contains several URIs; use a separate list item for each\n>  5 | - https://b/1,https://b/2\n         ^\n"},
 		{"the output of a list of other things", `{"format_version":"1.0","kind":"node_list","index":7,"items":[{"name":"n1"}]}`,
-			"FILE: the document is a node_list, which has no manifests\n"},
+			"FILE: the document is a node_list, which cannot be used as a manifest\n"},
 		{"no object", `[{"client_id":"a"}, 5]`, "FILE, document 2: the document is not an object\n"},
 		{"a comment as a name", "client_id: a\n---\nsettings:\n  // minutes: 5\n",
 			"FILE:4:3: a comment in YAML begins with #, not //\n>  4 |   // minutes: 5\n         ^\n"},
@@ -96,10 +96,10 @@ func TestAFaultInOneDocumentLeavesAllUnsent(t *testing.T) {
 			"FILE:1:3: a comment in YAML begins with #, not //\n>  1 | { // minutes\n         ^\n"},
 		{"a name that reads as another number", "settings:\n  1.10: a\n",
 			"FILE:2:3: the name 1.10 reads as the number 1.1; write it in quotes\n>  2 |   1.10: [hidden]\n         ^\n"},
-		{"a tab", "labels:\n\tteam: ops\n", "FILE:2:1: a tab cannot indent YAML; use spaces\n>  2 |  team: ops\n       ^\n"},
-		{"a space from a web page", "client_id:\u00a0a\nlabels: {}\n", "FILE:1:1: a no-break space (U+00A0) stands behind the colon; use a space\n>  1 | client_id:\u00a0a\n       ^\n"},
+		{"a tab", "labels:\n\tteam: ops\n", "FILE:2:1: YAML cannot be indented with tabs; use spaces\n>  2 |  team: ops\n       ^\n"},
+		{"a space from a web page", "client_id:\u00a0a\nlabels: {}\n", "FILE:1:1: found a no-break space (U+00A0) after the colon; use a regular space\n>  1 | client_id:\u00a0a\n       ^\n"},
 		{"scope and scopes", "client_id: a\nscope: openid\nscopes: [openid]\n",
-			"FILE:2:8: cannot be given together with scopes\n>  2 | scope: openid\n              ^\n"},
+			"FILE:2:8: cannot be used together with scopes\n>  2 | scope: openid\n              ^\n"},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
 			w, file := clitest.NewWorld(), clitest.SaveFile(t, "f", tt.text)

@@ -22,12 +22,12 @@ func TestAClientIsEdited(t *testing.T) {
 	}{
 		{"a field is changed, another one deleted", `sed -i -e /client_name/d -e "s,https://a/2,https://a/3,"`, "y\n", 0,
 			`{"redirect_uris":["https://a/1","https://a/3"],"client_name":null}`, ": change client \"web\" of tenant \"acme\"? [y/N] ", false},
-		{"no is no", `sed -i s/Web/Shop/`, "n\n", 2, "", "your text is in ", true},
+		{"no is no", `sed -i s/Web/Shop/`, "n\n", 2, "", "your edits are saved in ", true},
 		{"bad YAML, and no second try", `sed -i "s/client_name: /client_name: [/"`, "n\n", 2, "", "open the editor again? [y/N] ", true},
 		{"bad YAML, mended", `sh -c 'grep -q "name: \[" "$0" && sed -i "s/name: \[Web/name: Shop/" "$0" || sed -i "s/name: Web/name: [Web/" "$0"'`, "y\ny\n", 0,
 			`{"client_name":"Shop"}`, "open the editor again? [y/N] ", false},
 		{"the name stays", `sed -i s/client_id:.*/client_id:\ x/`, "n\n", 2, "", "its kind and name cannot change", true},
-		{"the editor fails", `false`, "", 2, "", "the editor \"false\" has failed: exit status 1; nothing was changed", false},
+		{"the editor fails", `false`, "", 2, "", "editor \"false\" failed: exit status 1; nothing was changed", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -67,7 +67,7 @@ func TestAClientIsEdited(t *testing.T) {
 }
 
 func TestAnEditorNeedsATerminal(t *testing.T) {
-	clitest.NewWorld().Run("client", "edit", "web", "-t", "acme").Want(t, 2, "", "cpctl: an editor needs a terminal\n"+
+	clitest.NewWorld().Run("client", "edit", "web", "-t", "acme").Want(t, 2, "", "cpctl: edit requires a terminal\n"+
 		"  without one: cpctl client get client/acme/web -o yaml > FILE, and cpctl client update -f FILE\n")
 }
 

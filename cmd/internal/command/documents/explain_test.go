@@ -85,9 +85,9 @@ func TestErrorsAboutFieldsNameTheirFlags(t *testing.T) {
 		{"an item of it", "client create web -t acme", "scopes[1]", "does not exist", "scopes[1]: does not exist (--scope)\n"},
 		{"the flag that takes any value", "client create web -t acme", "token_endpoint_auth_method", "is bad", "is bad (--token-endpoint-auth-method)\n"},
 		{"a label", "tenant update acme --label env=x", "labels.env", "is long", "labels.env: is long (--label)\n"},
-		{"a field without a flag", "client create web -t acme", "tos_uri", "must be https", "tos_uri: must be https\n"},
+		{"a field without a flag", "client create web -t acme", "tos_uri", "must use https", "tos_uri: must use https\n"},
 		{"a message that names one", "client create web -t acme", "scopes", "see --mode", "scopes: see --mode\n"},
-		{"an update", "tenant update acme --issuer http://a.example", "issuer", "must be https", "issuer: must be https (--issuer)\n"},
+		{"an update", "tenant update acme --issuer http://a.example", "issuer", "must use https", "issuer: must use https (--issuer)\n"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			w := clitest.NewWorld()
@@ -109,5 +109,5 @@ func TestSchemaIsPrintedForEachKindThatPeopleWrite(t *testing.T) {
 			t.Errorf("%s: exit %d, %v, %q", n.kind, r.Code, err, schema.Title)
 		}
 	}
-	clitest.NewWorld().Run("schema", "cleint").Want(t, 2, "", "cpctl: there is no schema of \"cleint\"\n  did you mean \"client\"?\n")
+	clitest.NewWorld().Run("schema", "cleint").Want(t, 2, "", "cpctl: no schema for kind \"cleint\"\n  did you mean \"client\"?\n")
 }

@@ -9,14 +9,14 @@ import (
 
 func TestAListThatCannotBeArrangedIsNotRead(t *testing.T) {
 	for _, tt := range []struct{ args, err string }{
-		{"client list -A -t acme", "-t and --all-tenants exclude each other"},
-		{"key list -A --global", "--global and --all-tenants exclude each other"},
+		{"client list -A -t acme", "-t and --all-tenants cannot be used together"},
+		{"key list -A --global", "--global and --all-tenants cannot be used together"},
 		{"client list -t acme --sort client_nam", "--sort: \"client_nam\" is neither a column nor a field\n  did you mean \"client_name\"?"},
 		{"tenant list --columns slug,,state", "--columns: \"\" is neither a column nor a field"},
-		{"tenant list --columns slug -o name", "--columns is for tables; -o name has no columns"},
-		{"client list -A --continue x", "--continue follows the order of the names in one tenant, without --sort and --all-tenants"},
-		{"client list -t acme --sort id --continue x", "--continue follows the order of the names in one tenant, without --sort and --all-tenants"},
-		{"cert list --expiring 0s", "--expiring must be longer than zero"},
+		{"tenant list --columns slug -o name", "--columns applies only to tables and cannot be used with -o name"},
+		{"client list -A --continue x", "--continue cannot be used with --sort or --all-tenants"},
+		{"client list -t acme --sort id --continue x", "--continue cannot be used with --sort or --all-tenants"},
+		{"cert list --expiring 0s", "--expiring must be greater than zero"},
 		{"client secret list -A web", "unexpected argument \"web\""},
 		{"client secret list -t acme", "missing ID"},
 	} {

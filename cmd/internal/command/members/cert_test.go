@@ -95,7 +95,7 @@ func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
 	switched := cluster.Authorities{Phase: "switched", Signs: next, Other: old, Waiting: []string{}}
 	w := clitest.NewWorld()
 	w.Authorities = []cluster.Authorities{announced}
-	w.Run("cluster", "rotate-ca").Want(t, 0, "authority bbbbbbbbbbbb announced, aaaaaaaaaaaa signs: waiting for n2 to trust both\n", "")
+	w.Run("cluster", "rotate-ca").Want(t, 0, "authority bbbbbbbbbbbb announced, aaaaaaaaaaaa signs: waiting for n2 to trust both CAs\n", "")
 	w.Authorities = []cluster.Authorities{announced, announced, switched}
 	w.Rotated = nil
 	w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n", "")
@@ -104,7 +104,7 @@ func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
 	}
 	w.Authorities = []cluster.Authorities{announced}
 	w.Run("cluster", "rotate-ca", "--wait", "--timeout", "300ms").Want(t, 10, "",
-		"cpctl: the new authority does not sign yet: waiting for n2 to trust both\n  it continues automatically; see: cpctl cluster rotate-ca\n")
+		"cpctl: the new CA is not issuing certificates yet: waiting for n2 to trust both CAs\n  the rotation continues automatically; check it with: cpctl cluster rotate-ca\n")
 	w.Authorities = []cluster.Authorities{{Phase: "one", Signs: next, Waiting: []string{}}}
 	w.Run("cluster", "rotate-ca", "--retire", "-o", "json").Want(t, 0, `{
   "format_version": "1.0",
@@ -115,7 +115,7 @@ func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
   "waiting": []
 }
 `, "")
-	w.Run("cluster", "rotate-ca", "--force").Want(t, 2, "", "cpctl: --force is for --retire\n")
+	w.Run("cluster", "rotate-ca", "--force").Want(t, 2, "", "cpctl: --force requires --retire\n")
 }
 
 func TestWhoIsShutOutByARetirementIsSaidBefore(t *testing.T) {
@@ -138,7 +138,7 @@ func TestWhoIsShutOutByARetirementIsSaidBefore(t *testing.T) {
 		w.Rotated = nil
 	}
 	look, force := cluster.RotateRequest{Look: true}, cluster.RotateRequest{Retire: true, Force: true}
-	out := "shut out until they log in again with a new token: admin/ana, operator/ten@acme\n"
+	out := "these users will lose access until they log in again with a new token: admin/ana, operator/ten@acme\n"
 	w.Authorities = []cluster.Authorities{switched}
 	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", "cpctl: refusing to forget the authority before without confirmation; pass --yes\n")
 	sent(look)
@@ -146,11 +146,11 @@ func TestWhoIsShutOutByARetirementIsSaidBefore(t *testing.T) {
 	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", out+"on the local node (cluster of 2 nodes): forget the authority before? [y/N] cpctl: not confirmed; nothing was changed\n")
 	sent(look)
 	w.Authorities = []cluster.Authorities{switched, one}
-	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "authority bbbbbbbbbbbb signs, and no other is trusted\n", out)
+	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "CA bbbbbbbbbbbb issues certificates and is the only trusted CA\n", out)
 	sent(look, force)
 	w.Authorities = []cluster.Authorities{one}
-	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 0, "authority bbbbbbbbbbbb signs, and no other is trusted\n",
-		"there is no authority before the one that signs: nothing to retire\n")
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 0, "CA bbbbbbbbbbbb issues certificates and is the only trusted CA\n",
+		"there is no previous CA to retire\n")
 	sent(look, force)
 }
 
@@ -159,5 +159,5 @@ func TestTheCallerIsToldThatARetirementShutsThemOut(t *testing.T) {
 	w.CertInfos = []cluster.CertInfo{{Serial: cli.ContextHolder(&c).Serial, Role: "operator", Name: "ana", State: cluster.CertGood, Authority: "aaaaaaaaaaaaaaaa"}}
 	w.Authorities = []cluster.Authorities{{Phase: "switched", Signs: "bbbbbbbbbbbbbbbb", Other: "aaaaaaaaaaaaaaaa", Waiting: []string{}}}
 	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n",
-		"shut out until they log in again with a new token: operator/ana (you)\n")
+		"these users will lose access until they log in again with a new token: operator/ana (you)\n")
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func TestWhatIsSaidOfMembersThatChange(t *testing.T) {
-	const noneToLose = "the cluster can lose no voter now: of 2 voters 2 must answer\n"
+	const noneToLose = "the cluster can no longer tolerate a failure: it has 2 and needs voters 2 for a quorum\n"
 	for _, tt := range []struct {
 		args    string
 		canLose int
@@ -96,11 +96,11 @@ func TestTheStatusTellsWhoIsToBeRemoved(t *testing.T) {
 		says  string
 		nodes []cluster.NodeStatus // the first one is to be removed
 	}{
-		{"is being done", []cluster.NodeStatus{node("n1", "follower", "lost"), node("n2", "leader", "alive"), node("n3", "follower", "degraded")}},
-		{"is being done", []cluster.NodeStatus{node("n1", "non-voter", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
-		{"waits for others, 1 of 2 in reach, and 2 needed", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
-		{"waits for a leader", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "follower", "alive")}},
-		{"waits for another one to lead", []cluster.NodeStatus{node("n1", "leader", "degraded"), node("n2", "follower", "alive")}},
+		{"in progress", []cluster.NodeStatus{node("n1", "follower", "lost"), node("n2", "leader", "alive"), node("n3", "follower", "degraded")}},
+		{"in progress", []cluster.NodeStatus{node("n1", "non-voter", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
+		{"waiting for other voters (1 of 2 reachable, 2 needed)", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
+		{"waiting for a leader", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "follower", "alive")}},
+		{"waiting for a leadership transfer", []cluster.NodeStatus{node("n1", "leader", "degraded"), node("n2", "follower", "alive")}},
 	} {
 		w := clitest.NewWorld()
 		st := *clitest.ThreeNodes

@@ -38,7 +38,7 @@ func TestCheckTellsPeopleAndScripts(t *testing.T) {
 			"node/n1 intact, index 57\nnode/n2 intact, index 57\n", ""},
 		{"a fault", nil, []cluster.NodeCheck{checkOf("n1"), checkOf("n2", changed)}, 11,
 			"node/n1 intact, index 57\nNODE   PATH                       PROBLEM\nn2     data/keys/acme/jwks.json   changed\n",
-			"cpctl: 1 fault on 1 of 2 nodes\n  put them right with: cpctl cluster check --repair\n"},
+			"cpctl: 1 fault on 1 of 2 nodes\n  repair with: cpctl cluster check --repair\n"},
 		{"a fault that was repaired", []string{"--repair"}, []cluster.NodeCheck{checkOf("n1"), checkOf("n2", mended)}, 0,
 			"node/n1 intact, index 57\nNODE   PATH                       PROBLEM\nn2     data/keys/acme/jwks.json   changed, repaired\n", ""},
 		{"one that cannot be", nil, []cluster.NodeCheck{checkOf("n1"), lost}, 11,
@@ -46,7 +46,7 @@ func TestCheckTellsPeopleAndScripts(t *testing.T) {
 			"cpctl: 2 faults on 1 of 2 nodes\n  node n2: rejoin it\n"},
 		{"a member that does not answer", nil, []cluster.NodeCheck{checkOf("n1"), silent("n2")}, 10,
 			"node/n1 intact, index 57\nNODE   PATH   PROBLEM\nn2     -      not checked: connection refused\n",
-			"cpctl: node \"n2\" was not checked\n  see: cpctl cluster status\n  if a majority of the voters is lost for good: cpctl recover plan --help\n"},
+			"cpctl: node \"n2\" was not checked\n  see: cpctl cluster status\n  if a majority of the voters is permanently lost, see: cpctl recover plan --help\n"},
 		{"one of three that does not answer", nil, []cluster.NodeCheck{checkOf("n1"), silent("n2"), checkOf("n3")}, 10,
 			"node/n1 intact, index 57\nnode/n3 intact, index 57\nNODE   PATH   PROBLEM\nn2     -      not checked: connection refused\n",
 			"cpctl: node \"n2\" was not checked\n  see: cpctl cluster status\n"},
@@ -55,12 +55,12 @@ func TestCheckTellsPeopleAndScripts(t *testing.T) {
 			"cpctl: node \"n2\" was not checked\n  see: cpctl cluster status\n"},
 		{"damage counts for more than silence", nil, []cluster.NodeCheck{silent("n1"), checkOf("n2", changed)}, 11,
 			"NODE   PATH                       PROBLEM\nn1     -                          not checked: connection refused\nn2     data/keys/acme/jwks.json   changed\n",
-			"cpctl: 1 fault on 1 of 2 nodes\n  put them right with: cpctl cluster check --repair\n"},
+			"cpctl: 1 fault on 1 of 2 nodes\n  repair with: cpctl cluster check --repair\n"},
 		{"a state that nobody can judge", []string{"--repair"}, []cluster.NodeCheck{torn}, 11,
 			"NODE   PATH      PROBLEM\nn1     (state)   other states\n",
 			"cpctl: 1 fault on 1 of 1 node\n  node n1: bring the others back\n"},
 		{"names", []string{"-o", "name"}, []cluster.NodeCheck{checkOf("n1"), checkOf("n2", changed), silent("n3")}, 11,
-			"node/n2\nnode/n3\n", "cpctl: 1 fault on 1 of 3 nodes\n  put them right with: cpctl cluster check --repair\n"},
+			"node/n2\nnode/n3\n", "cpctl: 1 fault on 1 of 3 nodes\n  repair with: cpctl cluster check --repair\n"},
 	} {
 		w := clitest.NewWorld()
 		w.CheckReport = &cluster.CheckReport{FormatVersion: "1.0", Kind: "check_report", ClusterID: "c1", Nodes: c.nodes, Repair: len(c.args) == 1}
@@ -113,7 +113,7 @@ func TestCheckAsJSON(t *testing.T) {
   "error": {
     "code": "integrity",
     "message": "1 fault on 1 of 1 node",
-    "hint": "put them right with: cpctl cluster check --repair",
+    "hint": "repair with: cpctl cluster check --repair",
     "retryable": false
   }
 }

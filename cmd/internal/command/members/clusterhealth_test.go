@@ -55,11 +55,11 @@ func TestHealthOfTheProcess(t *testing.T) {
 		w.WriteHeader(status)
 	}))
 	w := clitest.NewWorld()
-	w.Run("cluster", "health", "--live").Want(t, 2, "", "cpctl: --live needs to know where the node answers\n  set CPCTL_HTTP=HOST:PORT, for the node as well\n")
+	w.Run("cluster", "health", "--live").Want(t, 2, "", "cpctl: --live requires the node's monitoring address\n  set CPCTL_HTTP=HOST:PORT for both the node and this command\n")
 
 	address := node.Listener.Addr().String()
 	w.Env["CPCTL_HTTP"] = address
-	w.Run("cluster", "health", "--live").Want(t, 0, "the node lives\n", "")
+	w.Run("cluster", "health", "--live").Want(t, 0, "the node is running\n", "")
 	status = http.StatusNotFound
 	w.Run("cluster", "health", "--live").Want(t, 10, "", "cpctl: what answers at "+address+" is no node that works: 404 Not Found\n")
 	node.Close()

@@ -19,10 +19,10 @@ func TestRekeyTellsPeopleAndScripts(t *testing.T) {
 		code     int
 		out, err string
 	}{
-		{"done", nil, way, 0, "cluster rekeyed: key 4ew, 12 values encrypted with it, old key 0ld retired\n", note},
-		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: key 4ew, 12 values encrypted with it, old key 0ld retired\n", ""},
+		{"done", nil, way, 0, "cluster rekeyed: key 4ew, 12 values re-encrypted, old key 0ld retired\n", note},
+		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: key 4ew, 12 values re-encrypted, old key 0ld retired\n", ""},
 		{"a node keeps the old key", nil, []cluster.Rekeyed{{KeyID: "4ew", OldKeyID: "0ld", Values: 1, Done: true, Waiting: []string{"n3 still has the old key"}}}, 0,
-			"cluster rekeyed: key 4ew, 1 value encrypted with it, old key 0ld retired\n", "n3 still has the old key; it forgets it when it can\n" + note},
+			"cluster rekeyed: key 4ew, 1 value re-encrypted, old key 0ld retired\n", "n3 still has the old key; the node will delete the old key as soon as it can\n" + note},
 		{"names", []string{"-o", "name", "-q"}, way, 0, "cluster-key/4ew\n", ""},
 		{"JSON", []string{"-o", "json", "-q"}, way, 0, `{
   "format_version": "1.0",

@@ -49,7 +49,7 @@ func TestATokenGoesAloneToStdout(t *testing.T) {
 	if len(w.Tokens) != 1 || w.Tokens[0] != want {
 		t.Errorf("asked for %+v, want %+v", w.Tokens, want)
 	}
-	if !strings.Contains(r.Err, "good once, until 2026-02-11T01:00:00Z; next, on the new node: cpctl node --name n2 --listen HOST:PORT --join 10.0.0.1:7700,10.0.0.3:7700 --token-file FILE") || strings.Contains(r.Err, r.Out[30:60]) {
+	if !strings.Contains(r.Err, "the token can be used once, until 2026-02-11T01:00:00Z; next, on the new node: cpctl node --name n2 --listen HOST:PORT --join 10.0.0.1:7700,10.0.0.3:7700 --token-file FILE") || strings.Contains(r.Err, r.Out[30:60]) {
 		t.Errorf("says %q", r.Err)
 	}
 	r = w.Run("token", "create", "--role", "reader", "--name", "ci", "-t", "acme", "--ttl", "15m", "-o", "json")
@@ -106,7 +106,7 @@ func TestATokenIsWrittenOverNothing(t *testing.T) {
 	}
 	for _, at := range []string{file, link} {
 		w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at).Want(t, 4, "",
-			"cpctl: "+at+" exists already, and is not written over\n  name another file, or remove it first\n")
+			"cpctl: "+at+" already exists\n  choose another path, or remove the file first\n")
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "before" || len(w.Tokens) > 0 {
 		t.Errorf("%q, %v; asked for %v", b, err, w.Tokens)
@@ -117,7 +117,7 @@ func TestATokenIsMadeForSomebody(t *testing.T) {
 	for args, says := range map[string]string{
 		"--name n2":                        "cpctl: which role?\n",
 		"--role node":                      "cpctl: for whom?\n",
-		"--role node --name n2 -o name":    "cpctl: -o name shows no token\n",
+		"--role node --name n2 -o name":    "cpctl: -o name does not print the token\n",
 		"--role node --name n2 --ttl soon": `cpctl: "soon" is no value of --ttl`,
 		"--role node --name n2 --out /":    "cpctl: / is a directory\n",
 		"n2":                               "cpctl: ",
@@ -160,7 +160,7 @@ func TestATokenAloneFoundsNoCluster(t *testing.T) {
 	defer stop()
 	w.Ctx = ctx
 	r := w.Run("node", "--data-dir", dir, "--listen", "127.0.0.1:0", "--token-file", "n2.token")
-	r.Want(t, 2, "", "cpctl: --token-file needs --join\n  name members of the cluster: --join HOST:PORT[,HOST:PORT]; to found a new cluster, leave out --token-file\n")
+	r.Want(t, 2, "", "cpctl: --token-file requires --join\n  pass the addresses of members with --join HOST:PORT[,HOST:PORT]; to create a new cluster, omit --token-file\n")
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the directory was made: %v", err)
 	}

@@ -39,7 +39,7 @@ func TestValuesComeFromTheFirstPlaceThatHasThem(t *testing.T) {
 		{"servers of the environment", "client list", map[string]string{"CPCTL_SERVER": "h:1,unix:/s"}, "h:1,unix:/s", "acme", &prod, ""},
 		{"servers by a flag", "client list -s [::1]:2", map[string]string{"CPCTL_SERVER": "h:1"}, "[::1]:2", "acme", &prod, ""},
 		{"a context by a flag, servers of the environment", "client list --context prod", map[string]string{"CPCTL_SERVER": "h:1"}, "h:1", "acme", &prod,
-			"CPCTL_SERVER goes before the servers of context \"prod\"\n"},
+			"CPCTL_SERVER overrides the servers of context \"prod\"\n"},
 		{"a socket, where nobody shows a certificate", "client list -s unix:/s", nil, "unix:/s", "acme", nil, ""},
 		{"the node of a directory", "client list -t acme --data-dir /var/local/n1", nil, local, "acme", nil, ""},
 		{"the directory of the environment, which is only a default", "client list", map[string]string{"CPCTL_DATA_DIR": "/var/local/n1"}, "10.0.0.1:7700,10.0.0.2:7700", "acme", &prod, ""},
@@ -169,13 +169,13 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 	w.Run("context", "delete", "old", "--yes", "--ignore-not-found").Want(t, 0, "context/old unchanged\n", "")
 	serial := cli.ContextHolder(&prod).Serial
 	w.Run("context", "delete", "prod", "local", "-y").Want(t, 0, "context/prod deleted\ncontext/local deleted\n",
-		"it was the current context: commands now ask the node on this machine; choose another context: cpctl context use NAME\n"+
+		"this was the current context, so commands now use the local node; switch with: cpctl context use NAME\n"+
 			"the certificate that was in it is good until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
 	w.Run("context", "list").Want(t, 0, "", "no contexts\n")
 
 	w.At(t, prod)
 	w.Run("context", "delete", "prod", "-y").Want(t, 0, "context/prod deleted\n",
-		"it was the current context: commands now ask the node on this machine\n"+
+		"this was the current context, so commands now use the local node\n"+
 			"the certificate that was in it is good until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
 	if r := w.Run("tenant", "list"); r.Code != 0 || w.As != nil {
 		t.Errorf("afterwards the local node is not asked: %s", r.Err)
@@ -217,7 +217,7 @@ func TestContextShowSaysWhereEachValueComesFrom(t *testing.T) {
 	check(settings(), cli.Setting{Name: "context", Value: "prod", Source: "current"}, cli.Setting{Name: "config", Value: w.Config(), Source: "default"},
 		cli.Setting{Name: "server", Value: "10.0.0.1:7700,10.0.0.2:7700", Source: "context", From: "prod"}, cli.Setting{Name: "tenant", Value: "acme", Source: "context", From: "prod"},
 		cli.Setting{Name: "cert", Value: "operator/ana of cluster c-1, until 2026-05-12T00:00:00Z, 90d left", Source: "context", From: "prod"},
-		cli.Setting{Name: "ca", Value: "cpctl cluster c-1, until 2036-02-08T00:00:00Z", Source: "context", From: "prod"}, cli.Setting{Name: "key", Value: "kept, not shown", Source: "context", From: "prod"},
+		cli.Setting{Name: "ca", Value: "cpctl cluster c-1, until 2036-02-08T00:00:00Z", Source: "context", From: "prod"}, cli.Setting{Name: "key", Value: "stored (not shown)", Source: "context", From: "prod"},
 		cli.Setting{Name: "output", Value: "json", Source: "flag", From: "--output"}, cli.Setting{Name: "timeout", Value: "30s", Source: "default"}, cli.Setting{Name: "no-input", Value: "false", Source: "default"})
 	w.Env["CPCTL_TENANT"], w.Env["CPCTL_TIMEOUT"], w.Env["CPCTL_CONTEXT"] = "globex", "5s", "stage"
 	check(settings("-s", "x:1"), cli.Setting{Name: "context", Value: "stage", Source: "environment", From: "CPCTL_CONTEXT"}, cli.Setting{Name: "server", Value: "x:1", Source: "flag", From: "--server"},
@@ -229,7 +229,7 @@ func TestContextShowSaysWhereEachValueComesFrom(t *testing.T) {
 		cli.Setting{Name: "cert", Value: w.Env["CPCTL_CERT"] + " (operator/ana of cluster c-1, until 2026-05-12T00:00:00Z, 90d left)", Source: "environment", From: "CPCTL_CERT"})
 
 	w = clitest.NewWorld().At(t)
-	w.Run("context", "show", "--config", "none.yaml").Want(t, 2, "", "cpctl: none.yaml: no such file or directory\n  cpctl login makes it\n")
+	w.Run("context", "show", "--config", "none.yaml").Want(t, 2, "", "cpctl: none.yaml: no such file or directory\n  to create it, run: cpctl login\n")
 	r := w.Run("context", "show", "--no-headers", "--data-dir", "/d")
 	if r.Code != 0 || !strings.HasPrefix(r.Out, "context    -                  default\n") || !strings.Contains(r.Out, "\nserver     unix:/d/cpctl.sock   flag --data-dir\n") {
 		t.Logf("%q", r.Out)
@@ -246,7 +246,7 @@ func TestCertificateAndKeyComeFromOnePlace(t *testing.T) {
 	prod, own := ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter), ca.Issue("own", clitest.Ana(), clitest.Noon.Add(-clitest.Quarter*3/4), clitest.Quarter)
 	w := clitest.NewWorld().At(t, prod)
 	crt, key, caFile := w.File(t, "a.crt", own.Certificate), w.File(t, "a.key", string(own.Key)), w.File(t, "ca.crt", own.CA)
-	w.Run("tenant", "list", "--cert", crt).Want(t, 2, "", "cpctl: --cert and --key belong together\n  pass both, or set CPCTL_CERT and CPCTL_KEY\n")
+	w.Run("tenant", "list", "--cert", crt).Want(t, 2, "", "cpctl: --cert and --key must be used together\n  pass both, or set CPCTL_CERT and CPCTL_KEY\n")
 	w.Run("tenant", "list", "--cert", crt, "--key", "none").Want(t, 2, "", "cpctl: none: no such file or directory\n")
 	w.Env["CPCTL_KEY"] = key
 	r := w.Run("tenant", "list", "--cert", crt)
@@ -259,12 +259,12 @@ func TestCertificateAndKeyComeFromOnePlace(t *testing.T) {
 	if err := os.Chmod(key, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if r := w.Run("tenant", "list", "--cert", crt, "-o", "name"); !strings.HasPrefix(r.Err, key+" has mode 0644: others could read the key; make it yours alone: chmod 600 "+key+"\n") {
+	if r := w.Run("tenant", "list", "--cert", crt, "-o", "name"); !strings.HasPrefix(r.Err, key+" has mode 0644, so other users can read the key; to fix this, run: chmod 600 "+key+"\n") {
 		t.Errorf("it says %q", r.Err)
 	}
 	w.Run("tenant", "list", "--cert", crt, "-q", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
 	w.Run("tenant", "list", "-s", "h:1", "--cert", crt, "--data-dir", "/d").Want(t, 2, "",
-		"cpctl: a certificate needs the authority of the cluster, too\n  pass --ca FILE, the ca.crt in tls/ of a node's data directory, or set CPCTL_CA\n")
+		"cpctl: a client certificate also requires the cluster's CA certificate\n  pass --ca FILE or set CPCTL_CA; the file is tls/ca.crt in a node's data directory\n")
 	if r := w.Run("tenant", "list", "-s", "h:1", "--cert", crt, "--ca", caFile, "-q", "-o", "name"); r.Code != 0 || string(w.As.CAPEM) != own.CA {
 		t.Errorf("with all three: exit %d, %s", r.Code, r.Err)
 	}
@@ -300,7 +300,7 @@ func TestContextsComplete(t *testing.T) {
 
 func TestAContextThatWasBrokenByHandIsNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"format_version: \"1.0\"\ncurrent_context: gone\ncontexts: []\n":                                 "the current context \"gone\" is not in it\n  choose one: cpctl context use NAME\n",
+		"format_version: \"1.0\"\ncurrent_context: gone\ncontexts: []\n":                                 "the current context \"gone\" is not in it\n  select a context: cpctl context use NAME\n",
 		"format_version: \"1.0\"\ncurrent_context: a\ncontexts:\n- name: a\n  servers: [\"10.0.0.1\"]\n": "context \"a\", server \"10.0.0.1\" is not an address\n",
 		"format_version: \"1.0\"\ncontexts:\n- nam: a\n":                                                 "line 3, column 3: unknown field \"nam\"",
 	} {

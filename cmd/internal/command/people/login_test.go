@@ -101,7 +101,7 @@ func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l := newLodge(t, config.Context{Name: "other"})
 	l.as.Tenant = "acme"
 	l.login().Want(t, 0, "logged in as operator/ana@acme, cluster c-1, until 2026-05-12T00:00:00Z\n",
-		"context \"prod\" is the current one, in "+l.Config()+"\nbefore it was \"other\"; to go back: cpctl context use other\n")
+		"context \"prod\" is the current one, in "+l.Config()+"\nthe previous context was \"other\"; to switch back: cpctl context use other\n")
 	f := l.Kept(t)
 	c := f.Find("prod")
 	if f.Current != "prod" || c == nil || f.Find("other") == nil || strings.Join(c.Servers, ",") != "h:1,h:2" || c.Tenant != "acme" {
@@ -149,7 +149,7 @@ func TestLoginTouchesNoContextThatIsThere(t *testing.T) {
 	old := l.ca.Issue("prod", clitest.Ana(), clitest.Noon, clitest.Quarter)
 	l.World.At(t, old)
 	l.file = l.World.File(t, "ana.token", string(l.token.Encode()))
-	l.login().Want(t, 4, "", "cpctl: context \"prod\" already exists\n  choose another --name, or pass --replace to log in again in its place\n")
+	l.login().Want(t, 4, "", "cpctl: context \"prod\" already exists\n  choose another --name, or pass --replace to overwrite the context\n")
 	if len(l.asked) > 0 || len(l.leftovers()) > 0 {
 		t.Errorf("the token was used up for nothing; left behind: %v", l.leftovers())
 	}
@@ -165,7 +165,7 @@ func TestALostAnswerDoesNotCostTheToken(t *testing.T) {
 	l := newLodge(t)
 	l.lose = true
 	r := l.login()
-	if r.Code != 10 || !strings.Contains(r.Err, "the token is not lost: repeat the command to continue") {
+	if r.Code != 10 || !strings.Contains(r.Err, "the token is still usable: run the command again to continue") {
 		t.Fatalf("exit %d, %s", r.Code, r.Err)
 	}
 	if left := l.leftovers(); len(left) != 1 || left[0] != "config.yaml.login-"+l.token.ID {
@@ -234,7 +234,7 @@ func TestLoginIsToldWhatItNeeds(t *testing.T) {
 	l := newLodge(t)
 	for args, want := range map[string]string{
 		"login":                                  "missing HOST:PORT",
-		"login h:1 --name x":                     "with which token?",
+		"login h:1 --name x":                     "--token-file is required",
 		"login h:1 --token-file " + l.file:       "under which name",
 		"login unix:/s --token-file x --name x":  "is a socket, which needs no login",
 		"login h --token-file x --name x":        `server "h" is not an address`,

@@ -79,10 +79,10 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 		fail      error
 		want      string
 	}{
-		{"CPCTL_SERVER=h:1", "tenant list", lost, "the address is from CPCTL_SERVER; unset it to use the context production"},
-		{"CPCTL_SERVER=h:1", "tenant get nosuch", nil, "the address is from CPCTL_SERVER; unset it to use the context production"},
-		{"CPCTL_CONTEXT=test", "tenant get nosuch", nil, "the context test is from CPCTL_CONTEXT; unset it to use the context production"},
-		{"CPCTL_TENANT=nosuch", "client get web", nil, "the tenant is from CPCTL_TENANT; -t SLUG names another one"},
+		{"CPCTL_SERVER=h:1", "tenant list", lost, "the address is set by CPCTL_SERVER; unset the variable to use the context production"},
+		{"CPCTL_SERVER=h:1", "tenant get nosuch", nil, "the address is set by CPCTL_SERVER; unset the variable to use the context production"},
+		{"CPCTL_CONTEXT=test", "tenant get nosuch", nil, "the context test is set by CPCTL_CONTEXT; unset the variable to use the context production"},
+		{"CPCTL_TENANT=nosuch", "client get web", nil, "the tenant is set by CPCTL_TENANT; use -t SLUG to override it"},
 		{"CPCTL_CONTEXT=production", "tenant get nosuch", nil, ""},
 		{"CPCTL_SERVER=h:1", "tenant list -s h:2", lost, ""},
 		{"CPCTL_TENANT=globex", "client get nosuch -t acme", nil, ""},
@@ -129,7 +129,7 @@ func TestWhoami(t *testing.T) {
 
 	w = clitest.NewWorld()
 	w.Run("whoami", "-t", "acme").Want(t, 0, "who       unix/"+strconv.Itoa(os.Getuid())+
-		"\ncluster   the local node (cluster of 2 nodes)\nrole      admin, as everybody who may open the socket of a node\ntenant    acme\n", "")
+		"\ncluster   the local node (cluster of 2 nodes)\nrole      admin, like anyone who can open the node's socket\ntenant    acme\n", "")
 	if r := w.Run("whoami", "-s", "h:1"); r.Code != 0 || !strings.HasPrefix(r.Out, "who       no identity: there is no certificate\ncluster   h:1") {
 		t.Errorf("without a certificate: exit %d, %s%s", r.Code, r.Out, r.Err)
 	}
@@ -142,7 +142,7 @@ func TestLogout(t *testing.T) {
 	if r := w.Run("logout", "--yes"); r.Code != 0 || r.Out != "context/production deleted\n" || !strings.Contains(r.Err, "cpctl cert revoke ") || w.Kept(t).Find("production") != nil {
 		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
 	}
-	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: log out of which cluster? there is no current context\n  see: cpctl context list\n")
+	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: there is no current context to log out of\n  see: cpctl context list\n")
 	if r := w.Run("logout", "test", "--yes"); r.Code != 0 || len(w.Kept(t).Contexts) != 0 {
 		t.Errorf("by name: exit %d, %s", r.Code, r.Err)
 	}

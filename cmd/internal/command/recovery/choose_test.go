@@ -32,14 +32,14 @@ func TestWhichDirectoryARecoveryTakes(t *testing.T) {
 		{"the best", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "", n3, 0, ""},
 		{"the one that is named", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "n2", n2, 0, ""},
 		{"none while a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "", nil, 8, "a majority of the 3 voters is here"},
-		{"none while the only voter is here", node.Outlook{All: []*node.Survivor{n3}, Best: n3, Voters: 1, Majority: true}, "", nil, 8, "the only voter is here"},
+		{"none while the only voter's directory is available", node.Outlook{All: []*node.Survivor{n3}, Best: n3, Voters: 1, Majority: true}, "", nil, 8, "the only voter's directory is available"},
 		{"the one that is named, with a majority", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "n3", n3, 0, ""},
 		{"none if it costs what was acknowledged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "", nil, 8, "would be lost"},
 		{"the one that is named, whatever it costs", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "n3", n3, 0, ""},
 		{"none that is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5}, "n1", nil, 11, "it is damaged"},
 		{"none if all are", node.Outlook{All: []*node.Survivor{broken}}, "", nil, 11, "all of these directories are damaged"},
 		{"none that lacks its key", node.Outlook{All: []*node.Survivor{sealed}}, "", nil, 11, "does not open the directory of node \"n1\": there is no cluster.key"},
-		{"none that is not there", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3}, "n9", nil, 2, `none of the directories is of node "n9"`},
+		{"none that is not there", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3}, "n9", nil, 2, `none of the directories belongs to node "n9"`},
 		{"neither of two copies", node.Outlook{All: []*node.Survivor{n3, twin}, Best: n3}, "n3", nil, 2, "two of the directories are of node"},
 		{"none that was removed", node.Outlook{All: []*node.Survivor{gone, n3}, Best: n3, Voters: 5}, "n1", nil, 8, "it was removed from the cluster: by ana"},
 		{"none if all were", node.Outlook{All: []*node.Survivor{gone}}, "", nil, 8, "it was removed from the cluster: by ana"},
@@ -64,7 +64,7 @@ func TestWhatIsLostIsSaidBeforeItIsAsked(t *testing.T) {
 	if err := recoverFrom(t.Context(), e, o, n2, false); cli.ExitCode(err) != 2 {
 		t.Errorf("exit %d: %v", cli.ExitCode(err), err)
 	}
-	want := `every other member is shut out: stop them first, and never start them again
+	want := `all other members will be locked out: stop them first, and never restart them with their old data
 lost: entries 1041 to 1042 of n3, and it is not known whether they were acknowledged
 lost: what makes n3 the best: it is at revision 1003, and n2 at 1001
 make n2 (/srv/n2) the only member of its cluster? type n2 to confirm: `

@@ -63,22 +63,22 @@ best      n3 (/srv/n3): its last entry is the latest
 cluster   c1, generation 1
 voters    2 of 5 here, missing n1, n4, n5
 lost      entry 1041 of n2, which never was committed: no caller was told that it was done
-          what only the 3 missing voters had: that cannot be known
-kept      all that it holds; of 2 changes at its end it is not known whether they were acknowledged
+          any changes that only the 3 missing voters had (cannot be determined)
+kept      the entire log; of 2 changes at its end it is not known whether they were acknowledged
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3
 `},
-		{"the one that has shown more is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Why: "it is the only one that is whole; n1 cannot be used", Voters: 3, Missing: members("n2"),
+		{"the one that has shown more is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Why: "it is the only intact directory; n1 cannot be used", Voters: 3, Missing: members("n2"),
 			Lost: []node.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE       DIR
 n1        -       -          -    1060          -   -              -     ✗ damaged   /srv/n1
 n3        4    1042        512    1040       1003   000000000000   2h    ● whole     /srv/n3
 n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 
-best      n3 (/srv/n3): it is the only one that is whole; n1 cannot be used
+best      n3 (/srv/n3): it is the only intact directory; n1 cannot be used
 cluster   c1, generation 1
 voters    2 of 3 here, missing n2
 lost      entries 1043 to 1060, which n1 has shown: they were acknowledged
-          what only the missing voter had: that cannot be known
+          any changes that only the missing voter had (cannot be determined)
 next      cpctl recover run --dir /srv/n1 --dir /srv/n3 --node n3
 `},
 		{"a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 3, Missing: members("n1"), Majority: true}, 0, `
@@ -88,7 +88,7 @@ n3        4    1042        512    1040       1003   000000000000   2h    ● who
 
 best      n3 (/srv/n3): its last entry is the latest
 cluster   c1, generation 1
-voters    2 of 3 here, missing n1: that is a majority. Start these nodes; nothing has to be recovered
+voters    2 of 3 here, missing n1: this is a majority, so start these nodes; no recovery is needed
 next      cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
           cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
 `},
@@ -99,13 +99,13 @@ n2        4    1040          -    1038       1001   000000000000   3h    ● who
 n3        4    1042        512    1040       1003   000000000000   2h    ● whole   /srv/n3
 
 best      n3 (/srv/n3): its last entry is the latest
-taken     n2 (/srv/n2), since --node names it
+taken     n2 (/srv/n2), selected by --node
 cluster   c1, generation 1
 voters    2 of 5 here, missing n1, n4, n5
 lost      entry 1041, which n3 has shown: it was acknowledged
           entry 1042 of n3, and it is not known whether it was acknowledged
           what makes n3 the best: it is at revision 1003, and n2 at 1001
-          what only the 3 missing voters had: that cannot be known
+          any changes that only the 3 missing voters had (cannot be determined)
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3 --node n2
 `},
 		{"others answer, and two differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Why: "because", Voters: 5, Missing: members("n1", "n4", "n5"),
@@ -117,10 +117,10 @@ n2        4    1042          -    1040       1004   000000000000   1h    ● who
 best      n3 (/srv/n3): because
 cluster   c1, generation 1
 voters    2 of 5 here, missing n1, n4, n5
-answers   n1 at 10.0.0.1:7700 answers: the cluster is not lost
+answers   n1 at 10.0.0.1:7700 answers: the cluster is still available
 differ    ` + differText([2]*node.Survivor{n3, other}) + `
-lost      nothing that these directories hold
-          what only the 3 missing voters had: that cannot be known
+lost      nothing from these directories
+          any changes that only the 3 missing voters had (cannot be determined)
 next      cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
           cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
 `},

@@ -23,8 +23,8 @@ func TestRecoveriesOnTheCommandLine(t *testing.T) {
 		exit int
 		says string
 	}{
-		"recover plan":                                                     {2, "missing --dir DIR"},
-		"recover run --yes":                                                {2, "missing --dir DIR"},
+		"recover plan":                                                     {2, "--dir is required"},
+		"recover run --yes":                                                {2, "--dir is required"},
 		"recover plan --dir " + dir:                                        {2, "is not the data directory of a node"},
 		"recover plan --dir " + dir + "/none":                              {2, "no such directory"},
 		"recover run --dir " + link + " --dir " + dir:                      {2, "is given twice"},
@@ -38,7 +38,7 @@ func TestRecoveriesOnTheCommandLine(t *testing.T) {
 		"restore " + whole + " --offline --data-dir /etc/passwd/n1":        {2, "/etc/passwd is not a directory"},
 		"restore " + whole + " --offline --dry-run --data-dir /etc/passwd": {2, "/etc/passwd is not a directory"},
 		"restore x.tgz --cluster-key-file k":                               {2, "k: no such file"},
-		"restore x.tgz --name n1":                                          {2, "--name goes with --offline only"},
+		"restore x.tgz --name n1":                                          {2, "--name requires --offline"},
 		"restore x.tgz --offline --cluster-key-file /no":                   {2, "/no: no such file"},
 	} {
 		if r := clitest.NewWorld().Run(strings.Fields(args)...); r.Code != want.exit || !strings.Contains(r.Err, want.says) {

@@ -179,7 +179,7 @@ func TestClients(t *testing.T) {
 		realm + `,"publicClient":true,"standardFlowEnabled":false,"attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                                                               {"has no grant type"},
 		realm + `,"standardFlowEnabled":false,"serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"2592000"}}]}`:                                                                                    {`"access_token_ttl":"10h"`},
 		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"before you go on a: m: the authorization server has to make the same subjects"},
-		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "before you go on tenant: issuer: must be https"},
+		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "before you go on tenant: issuer: must use https"},
 		realm + `,"clientAuthenticatorType":"client-jwt","attributes":{"jwt.credential.public.key":"MCowBQYDK2VuAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZmI="}}]}`:                                              {"no public key that can be read"},
 		realm + `,"enabled":false,"redirectUris":["https://a.example/*"]}]}`:                                                                                                                                        {`"enabled":false`, "!take out"},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"before you go on a: Expiration: the secret was to end on 2031-01-01"},
@@ -354,7 +354,7 @@ func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
 		t.Errorf("after a logout: %s", uris)
 	}
 	report := strings.Join(r.Report(), "\n")
-	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must be`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt needs jwks or jwks_uri (RFC 7591 section 2); jwks "} {
+	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must be`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks "} {
 		if !strings.Contains(report, line) {
 			t.Errorf("%q is not in\n%s", line, report)
 		}

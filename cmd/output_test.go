@@ -111,9 +111,9 @@ orders:read   no       yes       required        1    3h
 		{name: "a page announces the rest", args: "client list -t acme --limit 2 -o name", change: func(w *clitest.World) { w.Next = "web b" },
 			out: "client/acme/batch\nclient/acme/web\n", err: "to get the next page, pass --continue 'web b'\n"},
 		{name: "stale says how old", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = 1500 },
-			out: "client/acme/batch\nclient/acme/web\n", err: "stale: index 12; n1 last heard of a leader 1.5s ago\n"},
+			out: "client/acme/batch\nclient/acme/web\n", err: "stale read at index 12; n1 last heard from a leader 1.5s ago\n"},
 		{name: "stale without any leader", args: "client list -t acme --stale -o name", change: func(w *clitest.World) { w.AgeMS = -1 },
-			out: "client/acme/batch\nclient/acme/web\n", err: "stale: index 12; n1 has not heard of a leader since it started\n"},
+			out: "client/acme/batch\nclient/acme/web\n", err: "stale read at index 12; n1 has not heard from a leader since it started\n"},
 		{name: "one tenant", args: "tenant get acme", out: `
 slug                            acme
 display_name                    Acme
@@ -273,7 +273,7 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 		}, out: "node n1 is ready: leader n2, index 9\n", err: "node n1: published files cannot be written: disk quota exceeded\n"},
 		{name: "a leader that has followed", args: "cluster transfer", change: func(w *clitest.World) {
 			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
-		}, out: "node/n2 leads now instead of node/n1, term 7\n"},
+		}, out: "transferred leadership from node/n1 to node/n2 (term 7)\n"},
 		{name: "a leader that leads already", args: "cluster transfer n2", change: func(w *clitest.World) {
 			w.Transferred = &cluster.Transferred{From: "n2", Leader: "n2", Term: 7, Index: 90}
 		}, out: "node/n2 unchanged\n"},

@@ -64,14 +64,14 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 	w.Run("restore", path).Want(t, 2, "", path+" is unauthenticated: it has no HMAC\n"+
 		"the cluster currently has 128 tenants, 1904 clients, 700 scopes, 256 keys\n"+
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
-		"tenant globex     removed with all it has: 9 documents\n"+
+		"tenant globex     removed entirely (9 objects)\n"+
 		"tenant acme       1 changed, 2 removed\n"+
 		"tenant hooli      added: 31 documents\n"+
 		"and               1 more tenant\n"+
-		"gone afterwards   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
+		"will be deleted   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
 		"loses access: operator/bob, because tenant/globex is removed or replaced (token t1)\n"+
 		"a node runs an earlier version, which may restore keys and secrets that were revoked since the archive was saved\n"+
-		"on the local node (cluster of 2 nodes): restore "+path+" over the whole state? type n1, the name of the leader, to confirm: cpctl: not confirmed; nothing was changed\n")
+		"on the local node (cluster of 2 nodes): replace the whole state with "+path+"? type n1, the name of the leader, to confirm: cpctl: not confirmed; nothing was changed\n")
 	if w.Restored != nil {
 		t.Error("restored all the same")
 	}
@@ -132,7 +132,7 @@ func TestQuestionsNameTheCluster(t *testing.T) {
 		path := w.File(t, "b.tgz", string(clitest.EmptyArchive(t)))
 		w.StatusAnswer, w.Stdin = clitest.ThreeNodes, "n1\n"
 		r := w.Run("restore", path)
-		if r.Code != 2 || !strings.Contains(r.Err, "over the whole state? type production, the name of the context, to confirm: ") || w.Restored != nil {
+		if r.Code != 2 || !strings.Contains(r.Err, "replace the whole state with "+path+"? type production, the name of the context, to confirm: ") || w.Restored != nil {
 			t.Errorf("exit %d, %q", r.Code, r.Err)
 		}
 		w.Stdin = "production\n"

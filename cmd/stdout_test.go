@@ -26,12 +26,12 @@ func TestABrokenPipeIsAnErrorWhereAllOfTheOutputIsNeeded(t *testing.T) {
 		args, err string
 		write     func(context.Context, *mutation.Request) (*mutation.Answer, error)
 	}{
-		{"snapshot save -", "the archive was not taken whole", nil},
-		{"tenant create initech", "tenant/initech: the command is done, but its answer was not printed", nil},
+		{"snapshot save -", "the archive was not written completely", nil},
+		{"tenant create initech", "tenant/initech: the command succeeded, but its result could not be printed", nil},
 		{"tenant get acme -o json", "broken pipe", nil},
 		{"cluster status -o yaml", "broken pipe", nil},
-		{"client create s1 -t acme", "client/acme/s1 created, but its secret is lost", withSecret},
-		{"client create s1 -t acme --secret-out -", "client/acme/s1 created, but its secret is lost", withSecret},
+		{"client create s1 -t acme", "client/acme/s1 created, but its secret could not be written and is lost", withSecret},
+		{"client create s1 -t acme --secret-out -", "client/acme/s1 created, but its secret could not be written and is lost", withSecret},
 	} {
 		t.Run(tt.args, func(t *testing.T) {
 			w := clitest.NewWorld()
@@ -74,7 +74,7 @@ func TestWhatADryRunSaysMayBeCutShort(t *testing.T) {
 		return &mutation.Answer{Outcome: mutation.Created, Name: "tenant/" + req.Name, DryRun: req.DryRun}, nil
 	}
 	w.Run("tenant", "create", "initech", "--dry-run").Want(t, 0, "", "")
-	if r := w.Run("tenant", "create", "initech", "--dry-run", "-o", "json"); r.Code != 1 || strings.Contains(r.Err, "done") {
+	if r := w.Run("tenant", "create", "initech", "--dry-run", "-o", "json"); r.Code != 1 || strings.Contains(r.Err, "succeeded") {
 		t.Errorf("exit %d, stderr %q; want exit 1 for JSON, and nothing about what was done", r.Code, r.Err)
 	}
 }

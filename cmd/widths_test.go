@@ -151,7 +151,7 @@ func TestACommandInAnErrorStaysOnOneLine(t *testing.T) {
 	}
 	r := w.Run("tenant", "update", "acme", "--display-name", "A  B", "--request-id", "0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59")
 	const want = "cpctl: it is not known whether the change was made, because\n  no answer came from the cluster\n" +
-		"  the change may have been made; find out, and make it at\n    most once, with:\n" +
+		"  the change may have been applied; to retry without\n    applying it twice, run:\n" +
 		"  cpctl tenant update acme --display-name 'A  B' --request-id 0192f2c8-7b1e-7c55-b8a7-3f1d1c2b4a59\n"
 	if r.Err != want {
 		t.Errorf("got\n%s\nwant\n%s", r.Err, want)
@@ -165,7 +165,7 @@ func TestAnUpdateSaysWhatAReplacedListLoses(t *testing.T) {
 		want       string
 	}{
 		{"a flag replaces the list", "--redirect-uri https://new", []json.RawMessage{[]byte(`"https://old"`)},
-			"redirect_uris is replaced and loses https://old; to add to the list: --add redirect_uris=https://new\n"},
+			"replacing redirect_uris removes https://old; to append instead: --add redirect_uris=https://new\n"},
 		{"nothing is lost", "--redirect-uri https://new", nil, ""},
 		{"an element is removed on purpose", "--remove redirect_uris=https://old", []json.RawMessage{[]byte(`"https://old"`)}, ""},
 	} {

@@ -97,13 +97,13 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 		{"lint tenants", 2, "did you mean: cpctl lint -f tenants"},
 		{"create tenants/x.yaml -t acme", 2, "did you mean: cpctl apply -f tenants/x.yaml -t acme"},
 		{"create -f x.yaml", 2, "did you mean: cpctl apply -f x.yaml"},
-		{"client create tenants/x.yaml -t acme", 2, "\"tenants/x.yaml\" is a file and not a name\n  did you mean: cpctl client create -f tenants/x.yaml -t acme"},
+		{"client create tenants/x.yaml -t acme", 2, "\"tenants/x.yaml\" is a file, not a name\n  did you mean: cpctl client create -f tenants/x.yaml -t acme"},
 		{"tenant update acme.yaml", 2, "did you mean: cpctl tenant update -f acme.yaml"},
 
 		// The beginning of an id.
 		{"key revoke vTVH -t acme --yes", 0, "key/acme/vTVHaaaa1 revoked"},
 		{"key get vTVH -t acme -o name", 0, "key/acme/vTVHaaaa1"},
-		{"key revoke vT -t acme --yes", 2, "\"vT\" is too short for an id\n  give its first 4 characters or more"},
+		{"key revoke vT -t acme --yes", 2, "ID prefix \"vT\" is too short\n  use at least 4 characters"},
 		{"token revoke 0011 --yes", 0, "token/0011223344556677 revoked"},
 		{"cert revoke bb33 --yes", 0, "cert/bb33000000000003 revoked"},
 
@@ -112,12 +112,12 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 		{"cert revoke operator/bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke bob@acme --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke operator/max --yes", 3, "operator/max has no certificate or token to revoke"}, // operator/max@acme stays
-		{"cert revoke max --yes", 2, "\"max\" is the name of 2 holders"},
-		{"cert revoke eve --yes", 2, "\"eve\" is the name of 2 holders\n  pass the full name of each identity that you want to revoke: cpctl cert revoke admin/eve reader/eve"},
+		{"cert revoke max --yes", 2, "\"max\" is ambiguous: it matches 2 identities"},
+		{"cert revoke eve --yes", 2, "\"eve\" is ambiguous: it matches 2 identities\n  pass the full name of each identity that you want to revoke: cpctl cert revoke admin/eve reader/eve"},
 
 		// Values.
-		{"audit --since 2_days", 2, "\"2 days\" is no value of --since: write 2d"},
-		{"client list -A --timeout 2_minutes", 2, "\"2 minutes\" is no value of --timeout: write 2m"},
+		{"audit --since 2_days", 2, "invalid value \"2 days\" for --since: write 2d"},
+		{"client list -A --timeout 2_minutes", 2, "invalid value \"2 minutes\" for --timeout: write 2m"},
 
 		// Wrappers set defaults in front of the words of their caller.
 		{"-t acme client get shop -t globex -o name", 0, "client/globex/shop"},

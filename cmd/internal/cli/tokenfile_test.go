@@ -37,13 +37,13 @@ func TestATokenFileIsNobodyElses(t *testing.T) {
 		code       store.Code
 		says, hint string
 	}{
-		{write("group", 0o640, token.Encode()), store.CodeRefused, "has mode 0640: others can read the token", "chmod 600 " + dir},
+		{write("group", 0o640, token.Encode()), store.CodeRefused, "has mode 0640, so other users can read and use the token", "chmod 600 " + dir},
 		{write("others", 0o604, token.Encode()), store.CodeRefused, "has mode 0604", "cpctl token revoke"},
-		{write("altered", 0o600, altered), store.CodeDenied, "altered: the token is not as it was made", "copy it again"},
-		{write("empty", 0o600, nil), store.CodeInvalid, "empty: not a token", "cpctl token create"},
+		{write("altered", 0o600, altered), store.CodeDenied, "altered: the token is incomplete or damaged", "copy the whole token again"},
+		{write("empty", 0o600, nil), store.CodeInvalid, "empty: invalid token", "cpctl token create"},
 		{write("large", 0o600, make([]byte, 300)), CodeUsage, "is larger than 256", ""},
 		{filepath.Join(dir, "none"), CodeUsage, "no such file", ""},
-		{"-", store.CodeInvalid, "stdin: not a token", ""}, // it was read already
+		{"-", store.CodeInvalid, "stdin: invalid token", ""}, // it was read already
 	} {
 		_, err := ReadToken(env, c.file)
 		var refusal *store.Error

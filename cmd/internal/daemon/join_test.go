@@ -24,7 +24,7 @@ func TestWhomANodeJoins(t *testing.T) {
 		"10.0.0.1:0":                        "is neither",
 		"10.0.0.1:7700,":                    "is neither",
 		"/srv/n1/cpctl.sock":                "is neither",
-		"unix:/srv/cpctl.sock,10.0.0.1:770": "names sockets and addresses",
+		"unix:/srv/cpctl.sock,10.0.0.1:770": "mixes sockets and network addresses",
 	} {
 		f := Options{Join: join}
 		_, err := f.joiner(&cli.Env{}, nil)
@@ -37,7 +37,7 @@ func TestWhomANodeJoins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := j.Enrol(t.Context(), cluster.EnrolRequest{}); cli.ExitCode(err) != 2 || !strings.Contains(err.Error(), "needs a token") {
+	if _, err := j.Enrol(t.Context(), cluster.EnrolRequest{}); cli.ExitCode(err) != 2 || !strings.Contains(err.Error(), "requires a token") {
 		t.Errorf("without a token: %v", err)
 	}
 }

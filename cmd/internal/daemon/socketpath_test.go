@@ -18,7 +18,7 @@ func TestWhereNoNodeCanBe(t *testing.T) {
 	for at, says := range map[string]string{
 		file:                      file + " is not a directory",
 		filepath.Join(file, "n1"): file + " is not a directory",
-		filepath.Join(dir, strings.Repeat("d", 100)): "is too long: the path of a socket has at most 107 bytes",
+		filepath.Join(dir, strings.Repeat("d", 100)): "is too long: a socket path can have at most 107 bytes",
 	} {
 		if r := clitest.NewWorld().Run("node", "--name", "n1", "--listen", "127.0.0.1:0", "--data-dir", at); r.Code != 2 || !strings.Contains(r.Err, says) {
 			t.Errorf("%s: exit %d, %s; want 2, %q", at, r.Code, r.Err, says)

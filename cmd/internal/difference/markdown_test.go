@@ -23,7 +23,7 @@ func TestAComment(t *testing.T) {
 			t.Errorf("it has %d bytes", len(text))
 		}
 		shown := strings.Count(text, "+ client/acme/")
-		if want := fmt.Sprintf("no room here for %d objects of 5000", a.Created-shown); !strings.Contains(text, want) {
+		if want := fmt.Sprintf("Not shown: %d objects of 5000", a.Created-shown); !strings.Contains(text, want) {
 			t.Errorf("it shows %d objects, and does not say %q:\n%s", shown, want, text[len(text)-300:])
 		}
 		if fences := strings.Count(text, "\n```"); fences%2 != 0 {

@@ -102,7 +102,7 @@ func TestSecretFilesThatExpandAreRejected(t *testing.T) {
 	for references, rejected := range map[int]bool{8: false, 9: true} {
 		settings := "{" + numbered(references, `"k%d":{"secret_file":"`+path+`"},`) + `"a":1}`
 		_, err := ReadSettingSecret(&cli.Env{}, json.RawMessage(settings))
-		if (err != nil) != rejected || rejected && !strings.Contains(err.Error(), "larger than 64 KiB") {
+		if (err != nil) != rejected || rejected && !strings.Contains(err.Error(), "exceed 64 KiB") {
 			t.Errorf("%d references: %v", references, err)
 		}
 	}

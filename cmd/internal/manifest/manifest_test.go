@@ -165,7 +165,7 @@ func TestManifestsThatArePassedOverAreNamed(t *testing.T) {
 
 	var notes strings.Builder
 	docs, err := Read(&cli.Env{Err: &notes}, []string{dir}, Limits{})
-	want := "not read: .d.yaml, .off, a.yaml.txt, b.yaml.bak, c.json5 and 1 more (of a directory, files that are not hidden and end in .yaml, .yml, .json, .jsonl are read)\n"
+	want := "skipped .d.yaml, .off, a.yaml.txt, b.yaml.bak, c.json5 and 1 more (in a directory, only non-hidden files ending in .yaml, .yml, .json, .jsonl are read)\n"
 	if got := strings.ReplaceAll(notes.String(), dir+"/", ""); len(docs) != 1 || err != nil || got != want {
 		t.Errorf("%d documents, %v\n%s", len(docs), err, got)
 	}
@@ -239,8 +239,8 @@ func TestTooMuchIsRefused(t *testing.T) {
 		limits Limits
 		want   string
 	}{
-		{Limits{Documents: 2}, "cpctl: the files of -f have more than 2 documents\n  pass fewer files at a time\n"},
-		{Limits{Bytes: 25}, "cpctl: the files of -f have more than 25 B together\n  pass fewer files at a time\n"},
+		{Limits{Documents: 2}, "cpctl: the files passed to -f contain more than 2 documents\n  pass fewer files at a time\n"},
+		{Limits{Bytes: 25}, "cpctl: the files passed to -f exceed 25 B in total\n  pass fewer files at a time\n"},
 		{Limits{Bytes: 10}, "cpctl: " + dir + "/a.yaml is larger than 10 B\n"},
 		{Limits{Documents: 3, Bytes: 28}, ""},
 	} {
@@ -261,7 +261,7 @@ func TestAliasesThatStandForTooMuchAreRefused(t *testing.T) {
 	}
 	for _, text := range []string{bomb, merges} {
 		_, err := Read(&cli.Env{In: strings.NewReader(text)}, []string{"-"}, Limits{})
-		if err == nil || !strings.Contains(err.Error(), "the aliases stand for more than") {
+		if err == nil || !strings.Contains(err.Error(), "the aliases expand to more than") {
 			t.Errorf("%v", err)
 		}
 	}

@@ -38,7 +38,7 @@ func TestASecretIsKeptOutsideOfItsManifest(t *testing.T) {
 		{Secret{File: dir + "/secrets/hash"}, "file " + dir + "/secrets/hash: the secret hash has an unknown format: {SSHA}"},
 		{Secret{File: dir + "/secrets/lines"}, "file " + dir + "/secrets/lines: the secret has more than one line"},
 		{Secret{File: dir + "/none"}, dir + "/none: no such file or directory"},
-		{Secret{Env: "NONE"}, "the environment variable NONE has no client secret"},
+		{Secret{Env: "NONE"}, "environment variable NONE is empty or not set; it must contain the client secret"},
 	} {
 		if got, err := c.secret.Read(env); err == nil || err.Error() != c.want || got != "" {
 			t.Errorf("%v: %q, %v", &c.secret, got, err)

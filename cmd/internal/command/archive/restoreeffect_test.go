@@ -21,12 +21,12 @@ func TestWhatARestoreChangesIsSaidByTenant(t *testing.T) {
 		TenantsTotal: 9, Gone: []string{"tenant/globex", "client/acme/web"}, GoneTotal: 3, Partial: true}}
 	got := output.Aligned(effectLines(r, 3), 0)
 	want := strings.Join([]string{
-		"tenant globex     removed with all it has: 9 documents",
+		"tenant globex     removed entirely (9 objects)",
 		"tenant acme       3 added, 1 changed, 2 removed",
 		"platform keys     2 changed",
 		"and               6 more tenants",
-		"gone afterwards   tenant/globex, client/acme/web and 1 more",
-		"not known         which signing keys the restore removes, and what 200 of the 1200 changes are (a node that handled the request runs an earlier version, which does not report this)",
+		"will be deleted   tenant/globex, client/acme/web and 1 more",
+		"not known         which signing keys the restore removes, and the details of 200 of the 1200 changes (a node that handled the request runs an earlier version, which does not report this)",
 	}, "\n") + "\n"
 	if got != want {
 		t.Errorf("got\n%swant\n%s", got, want)

@@ -54,7 +54,7 @@ func TestSnapshotSave(t *testing.T) {
 		}
 		w := clitest.NewWorld()
 		w.Fake.Archive = good[:len(good)-1]
-		if r := w.Run("snapshot", "save", path); r.Code != 11 || r.Out != "" || !strings.Contains(r.Err, "did not arrive whole") {
+		if r := w.Run("snapshot", "save", path); r.Code != 11 || r.Out != "" || !strings.Contains(r.Err, "is incomplete or damaged") {
 			t.Errorf("%+v", r)
 		}
 		clitest.WantFile(t, path, "old")

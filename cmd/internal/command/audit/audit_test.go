@@ -105,7 +105,7 @@ func TestTheLogsOfAllMembersAreMergedByTime(t *testing.T) {
 	if r.Code != 0 || r.Out != strings.Join(want, "\n")+"\n" {
 		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
 	}
-	if r.Err != "the audit log of node \"n3\" is missing here: connection refused\n" {
+	if r.Err != "cannot read the audit log of node \"n3\": connection refused\n" {
 		t.Errorf("stderr: %q", r.Err)
 	}
 	w.Run("audit", "-q").Want(t, 0, `TIME                   NODE   ACTOR          TYPE            TARGET           RESULT
@@ -126,17 +126,17 @@ func TestTheLogsOfAllMembersAreMergedByTime(t *testing.T) {
 	if all, listed := w.Run("audit", "-q"), w.Run("audit", "list", "-q"); listed != all {
 		t.Errorf("audit list says %+v, audit %+v", listed, all)
 	}
-	if r := w.Run("audit", "list", "-t", "acme"); !strings.Contains(r.Err, "to see all: cpctl audit -t acme\n") {
+	if r := w.Run("audit", "list", "-t", "acme"); !strings.Contains(r.Err, "to see all of the tenant's audit records: cpctl audit -t acme\n") {
 		t.Errorf("with a tenant: %+v", r)
 	}
-	w.Run("audit", "--since", "1s").Want(t, 0, "", "no audit records since 2026-02-10T23:59:59Z; to see everything: --since 0\n")
+	w.Run("audit", "--since", "1s").Want(t, 0, "", "no audit records since 2026-02-10T23:59:59Z; to see older records, pass --since 0\n")
 	for since, lines := range map[string]int{"0": 9, "0s": 9, "1d": 9, "59m55s": 5} {
 		if r := w.Run("audit", "--since", since, "-o", "name"); strings.Count(r.Out, "\n") != lines {
 			t.Errorf("--since %s: got %q, want %d lines", since, r.Out, lines)
 		}
 	}
-	w.Run("audit", "--since", "soon").Want(t, 2, "", "cpctl: \"soon\" is no value of --since\n  use a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z\n")
-	w.Run("audit", "--since", "1h", "--verify").Want(t, 2, "", "cpctl: --since and --verify exclude each other\n")
+	w.Run("audit", "--since", "soon").Want(t, 2, "", "cpctl: invalid value \"soon\" for --since\n  use a duration such as 15m or 7d, a day such as 2026-01-05 or yesterday, or a time such as 2026-01-05T10:00:00Z\n")
+	w.Run("audit", "--since", "1h", "--verify").Want(t, 2, "", "cpctl: --since and --verify cannot be used together\n")
 	w.OnAudit = func(cluster.AuditRequest) (*cluster.AuditAnswer, error) {
 		return nil, store.Errorf(store.CodeDenied, "operator/ana may not read the audit log")
 	}
@@ -193,7 +193,7 @@ func TestWhatAnApplyHasChangedIsFoundByName(t *testing.T) {
 		}
 	}
 
-	w.Run("audit", "c07").Want(t, 2, "", "cpctl: \"c07\" needs a tenant\n  pass -t SLUG, or the whole name, such as client/acme/c07 or tenant/c07\n")
+	w.Run("audit", "c07").Want(t, 2, "", "cpctl: \"c07\" needs a tenant\n  pass -t SLUG, or the full name, such as client/acme/c07 or tenant/c07\n")
 	w.Run("audit", "client/initech/c07", "-t", "acme").Want(t, 2, "", "cpctl: client/initech/c07 is not in tenant \"acme\"\n  omit -t, or remove the tenant from the name\n")
 	w.Run("audit", "client/initech/c07", "--verify").Want(t, 2, "", "cpctl: --verify checks whole files and takes no object names\n")
 }
@@ -233,7 +233,7 @@ func TestNothingOfAnAuditIsSplitOrBlank(t *testing.T) {
 		}
 		return &cluster.AuditAnswer{Page: audit.Page{Lines: lines, Next: audit.Cursor{Seq: 2}}}, nil
 	}
-	w.Run("audit", "-o", "name").Want(t, 0, "client/acme/n1\n", "the audit log of node \"n2\" is missing here: the connection broke; read tcp: reset\n")
+	w.Run("audit", "-o", "name").Want(t, 0, "client/acme/n1\n", "cannot read the audit log of node \"n2\": the connection broke; read tcp: reset\n")
 }
 
 // --follow begins where the logs end, says once who does not answer, and goes on
@@ -279,7 +279,7 @@ func TestFollowGoesOnUntilItIsInterrupted(t *testing.T) {
 	if got := strings.Split(strings.TrimSpace(r.Out), "\n"); r.Code != 130 || len(got) != 2 || !slices.Contains(got, one[2]) || !slices.Contains(got, two[1]) {
 		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
 	}
-	if strings.Count(r.Err, `node "n2" is missing here`) != 1 {
+	if strings.Count(r.Err, `cannot read the audit log of node "n2"`) != 1 {
 		t.Errorf("stderr: %q", r.Err)
 	}
 }
@@ -316,7 +316,7 @@ func TestFollowGoesOnWhenMembersComeAndGo(t *testing.T) {
 	if got := strings.Split(strings.TrimSpace(r.Out), "\n"); r.Code != 130 || !slices.Equal(got, joined) {
 		t.Errorf("exit %d, got\n%s", r.Code, r.Out)
 	}
-	if strings.Count(r.Err, `node "n2" is no member any more`) != 1 {
+	if strings.Count(r.Err, `node "n2" is no longer a member`) != 1 {
 		t.Errorf("stderr: %q", r.Err)
 	}
 }
@@ -339,7 +339,7 @@ func TestVerifyTellsWhoseChainIsBroken(t *testing.T) {
 	whole := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 2, Lines: 40, First: 3, Last: 42, Hash: hash, Recovered: 1}}
 	broken := &cluster.AuditCheckAnswer{Report: audit.Report{Files: 1, Lines: 4, First: 1, Last: 4, Fault: &audit.Fault{File: "audit.jsonl", Line: 5, Problem: "it was changed"}}}
 	silent := &cluster.AuditCheckAnswer{Silent: "connection refused"}
-	good := "node/n1 intact: records 3 to 42 in 2 files, last hash " + hash + "; cut off after a crash 1 time\n"
+	good := "node/n1 intact: records 3 to 42 in 2 files, last hash " + hash + "; the log was truncated 1 time after a crash\n"
 	w.Chains = map[string]*cluster.AuditCheckAnswer{"id-1": whole, "id-2": silent, "id-3": whole}
 	w.Run("audit", "--verify").Want(t, 10, good+"node/n2 not verified: connection refused\n"+strings.Replace(good, "n1", "n3", 1),
 		"cpctl: the audit log of node \"n2\" was not verified\n  see: cpctl cluster status\n")
@@ -375,7 +375,7 @@ func TestFilesAreVerifiedWithNoNode(t *testing.T) {
 	if err := os.WriteFile(file, bytes.Replace(b, []byte("ana"), []byte("eve"), 2), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := w.Run("audit", "--verify", "--dir", dir); r.Code != 11 || !strings.Contains(r.Err, "audit.jsonl line 1: it was changed") {
+	if r := w.Run("audit", "--verify", "--dir", dir); r.Code != 11 || !strings.Contains(r.Err, "audit.jsonl line 1: the audit record was modified") {
 		t.Errorf("exit %d, %s", r.Code, r.Err)
 	}
 	empty, hint := t.TempDir(), "\n  --dir must be a data directory or a directory of audit*.jsonl files\n"

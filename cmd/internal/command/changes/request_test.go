@@ -33,5 +33,5 @@ func TestWhatBecameOfARequest(t *testing.T) {
 		"cpctl: request r3: not seen yet as of index 40; the outcome is still unknown\n"+
 			"  it may still be in flight; to be sure, repeat the command with --request-id r3\n"+
 			"  (if you chose the ID and it is over ten minutes old, its record may have expired: check the object first)\n")
-	w.Run("request", "get", "a/b").Want(t, 2, "", "cpctl: request id \"a/b\" must be 1 to 64 of A-Z, a-z, 0-9, \".\", \"_\" and \"-\"\n")
+	w.Run("request", "get", "a/b").Want(t, 2, "", "cpctl: request ID \"a/b\" must be 1 to 64 letters, digits, \".\", \"_\" or \"-\"\n")
 }

@@ -22,7 +22,7 @@ func TestAnUndoOverwritesNoChangeInBetween(t *testing.T) {
 		w.Applied.Updated = 1
 		w.Applied.Objects = []plan.Object{{Action: plan.Update, Name: "client/acme/web", Revision: c.revision}}
 		r := w.Run("undo", "7", "--yes")
-		if r.Code != c.exit || c.exit != 0 && !strings.Contains(r.Err, "client/acme/web has just been changed, at revision 8") {
+		if r.Code != c.exit || c.exit != 0 && !strings.Contains(r.Err, "client/acme/web was modified concurrently, at revision 8") {
 			t.Errorf("at revision %d: exit %d, want %d: %s", c.revision, r.Code, c.exit, r.Err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestAnUndoBringsNoRegisteredClientBack(t *testing.T) {
 	w := clitest.NewWorld()
 	w.Changes = []history.Change{{Point: history.Point{Revision: 7}, Actor: "operator/ana", Operation: "client.delete", Object: "client/acme/reg-a",
 		Before: json.RawMessage(`{"client_name":"Agent","registered":true}`)}}
-	if r := w.Run("undo", "7", "--yes"); r.Code != 8 || !strings.Contains(r.Err, "client/acme/reg-a had registered itself: it comes back when it registers again") {
+	if r := w.Run("undo", "7", "--yes"); r.Code != 8 || !strings.Contains(r.Err, "client/acme/reg-a was self-registered and is not restored; it can register again") {
 		t.Errorf("exit %d: %s", r.Code, r.Err)
 	}
 }

@@ -30,7 +30,7 @@ func TestARotationSaysUntilWhenTheOldSecretIsGood(t *testing.T) {
 	}
 	rotate := []string{"client", "secret", "rotate", "batch", "-t", "acme"}
 	w.Run(rotate...).Want(t, 0, "client/acme/batch updated\n",
-		"the old secret s1 is good until 2026-02-12T00:00:00Z; to end it now: cpctl client secret revoke batch s1 -t acme\n")
+		"the old secret s1 is valid until 2026-02-12T00:00:00Z; to revoke it now: cpctl client secret revoke batch s1 -t acme\n")
 	if r := w.Run(append(rotate, "-o", "json")...); r.Err != "" || !strings.Contains(r.Out, `"expires_at": "2026-02-12T00:00:00Z"`) {
 		t.Errorf("in JSON: %+v", r)
 	}

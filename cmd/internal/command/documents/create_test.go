@@ -95,7 +95,7 @@ func TestAFaultInOneDocumentLeavesAllUnsent(t *testing.T) {
 		{"a comment in what is nearly JSON", "{ // minutes\n  session: 5}\n",
 			"FILE:1:3: a comment in YAML begins with #, not //\n>  1 | { // minutes\n         ^\n"},
 		{"a name that reads as another number", "settings:\n  1.10: a\n",
-			"FILE:2:3: the name 1.10 reads as the number 1.1; write it in quotes\n>  2 |   1.10: [hidden]\n         ^\n"},
+			"FILE:2:3: key 1.10 would be parsed as the number 1.1; put it in quotes\n>  2 |   1.10: [hidden]\n         ^\n"},
 		{"a tab", "labels:\n\tteam: ops\n", "FILE:2:1: YAML cannot be indented with tabs; use spaces\n>  2 |  team: ops\n       ^\n"},
 		{"a space from a web page", "client_id:\u00a0a\nlabels: {}\n", "FILE:1:1: found a no-break space (U+00A0) after the colon; use a regular space\n>  1 | client_id:\u00a0a\n       ^\n"},
 		{"scope and scopes", "client_id: a\nscope: openid\nscopes: [openid]\n",

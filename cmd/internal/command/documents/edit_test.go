@@ -26,7 +26,7 @@ func TestAClientIsEdited(t *testing.T) {
 		{"bad YAML, and no second try", `sed -i "s/client_name: /client_name: [/"`, "n\n", 2, "", "open the editor again? [y/N] ", true},
 		{"bad YAML, mended", `sh -c 'grep -q "name: \[" "$0" && sed -i "s/name: \[Web/name: Shop/" "$0" || sed -i "s/name: Web/name: [Web/" "$0"'`, "y\ny\n", 0,
 			`{"client_name":"Shop"}`, "open the editor again? [y/N] ", false},
-		{"the name stays", `sed -i s/client_id:.*/client_id:\ x/`, "n\n", 2, "", "its kind and name cannot change", true},
+		{"the name stays", `sed -i s/client_id:.*/client_id:\ x/`, "n\n", 2, "", "the kind and name cannot be changed", true},
 		{"the editor fails", `false`, "", 2, "", "editor \"false\" failed: exit status 1; nothing was changed", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestAClientIsEdited(t *testing.T) {
 
 func TestAnEditorNeedsATerminal(t *testing.T) {
 	clitest.NewWorld().Run("client", "edit", "web", "-t", "acme").Want(t, 2, "", "cpctl: edit requires a terminal\n"+
-		"  without one: cpctl client get client/acme/web -o yaml > FILE, and cpctl client update -f FILE\n")
+		"  in a script, use: cpctl client get client/acme/web -o yaml > FILE, then cpctl client update -f FILE\n")
 }
 
 func TestAnUnchangedTextChangesNothing(t *testing.T) {

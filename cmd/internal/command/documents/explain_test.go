@@ -14,7 +14,7 @@ import (
 func TestExplain(t *testing.T) {
 	for _, c := range []struct{ fact, args, want string }{
 		{"the kinds", "explain", "client   an application"},
-		{"a kind", "explain client", "redirect_uris                addresses that"},
+		{"a kind", "explain client", "redirect_uris                URIs that"},
 		{"a kind in the plural", "explain tenants", "token_policy"},
 		{"a field with its flag", "explain client.redirect_uris", "--redirect-uri\n"},
 		{"what a field takes", "explain tenant.state", "active, suspended"},

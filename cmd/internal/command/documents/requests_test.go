@@ -152,7 +152,7 @@ func TestDocumentErrors(t *testing.T) {
 		{"broken JSON", "{\"client_id\": \"web\",\n \"x\": }\n", "stdin:2:7: invalid character '}' looking for beginning of value\n>  2 |  \"x\": }\n             ^\n"},
 		{"a name that comes twice", `{"a":1,"a":2}`, "stdin: the document has \"a\" twice\n"},
 		{"a list", "- a\n", "stdin: the document is not an object\n"},
-		{"two documents", "client_id: web\n---\nclient_id: b\n", "stdin: holds more than one document\n  omit web: each document has its own name\n"},
+		{"two documents", "client_id: web\n---\nclient_id: b\n", "stdin: contains more than one document\n  omit web: each document has its own name\n"},
 		{"nothing", " \n", "stdin is empty\n"},
 		{"no text", "client_name: caf\xe9\n", "stdin is not valid UTF-8\n  save it as UTF-8\n"},
 	} {

@@ -125,23 +125,23 @@ func TestAKeyIsNotExportedWhereOthersSeeIt(t *testing.T) {
 	}{
 		{"nowhere", nil, 2, "where to?"},
 		{"two places", []string{"--out", "x", "--fd", "3"}, 2, ""},
-		{"all keys nowhere", []string{"--all"}, 2, "need each other"},
-		{"one key in a directory", []string{"--out-dir", dir}, 2, "need each other"},
-		{"all keys of one tenant", []string{"--all", "--out-dir", dir}, 2, "it does not go with -t"},
-		{"a group that is not there", []string{"--out", dir + "/x", "--group", "no such group"}, 2, "this machine has no group"},
-		{"stdout as a file", []string{"--out", "-"}, 8, "is not written to stdout"},
-		{"a link, even to nothing", []string{"--out", link}, 8, "is a link"},
-		{"stdout by its name", []string{"--out", "/dev/stdout"}, 8, "is a link"},
+		{"all keys nowhere", []string{"--all"}, 2, "must be used together"},
+		{"one key in a directory", []string{"--out-dir", dir}, 2, "must be used together"},
+		{"all keys of one tenant", []string{"--all", "--out-dir", dir}, 2, "cannot be used with -t"},
+		{"a group that is not there", []string{"--out", dir + "/x", "--group", "no such group"}, 2, "not found on this machine"},
+		{"stdout as a file", []string{"--out", "-"}, 8, "refusing to write a private key to stdout"},
+		{"a link, even to nothing", []string{"--out", link}, 8, "is a symbolic link"},
+		{"stdout by its name", []string{"--out", "/dev/stdout"}, 8, "is a symbolic link"},
 		{"a pipe by its name", []string{"--out", pipe}, 8, "is not a regular file"},
 		{"a device", []string{"--out", "/dev/null"}, 8, "is not a regular file"},
 		{"a directory", []string{"--out", dir}, 2, "is a directory"},
-		{"a directory that is not there", []string{"--out", dir + "/no/file"}, 2, "cannot write in"},
+		{"a directory that is not there", []string{"--out", dir + "/no/file"}, 2, "cannot write to"},
 		{"a file below a file", []string{"--out", "/dev/null/x"}, 2, ""},
-		{"stdin", []string{"--fd", "0"}, 8, "is not written to stdin"},
-		{"stdout", []string{"--fd", "1"}, 8, "is not written to stdin, stdout or stderr"},
-		{"stderr", []string{"--fd", "2"}, 8, "is not written to stdin, stdout or stderr"},
-		{"no number", []string{"--fd", "three"}, 2, "is no descriptor"},
-		{"a negative number", []string{"--fd=-1"}, 2, "is no descriptor"},
+		{"stdin", []string{"--fd", "0"}, 8, "refusing to write a private key to stdin"},
+		{"stdout", []string{"--fd", "1"}, 8, "refusing to write a private key to stdin, stdout or stderr"},
+		{"stderr", []string{"--fd", "2"}, 8, "refusing to write a private key to stdin, stdout or stderr"},
+		{"no number", []string{"--fd", "three"}, 2, "is not a valid file descriptor"},
+		{"a negative number", []string{"--fd=-1"}, 2, "is not a valid file descriptor"},
 		{"a closed one", []string{"--fd", "987"}, 2, "is not open"},
 		{"one of the program's own", []string{"--fd", strconv.Itoa(int(own.Fd()))}, 2, "is not open\n"},
 		{"one to read from", []string{"--fd", open("r", os.O_RDONLY, 0o600)}, 2, "not open for writing"},
@@ -168,7 +168,7 @@ func TestAnExportThatCannotBeWrittenIsStillOnRecord(t *testing.T) {
 	defer full.Close()
 	fd := inherit(t, full)
 	clitest.NewWorld().Run("key", "export", "-t", "acme", "--fd", fd).Want(t, 1, "",
-		"cpctl: key/acme/k1 is on record as exported (index 12), but was not: write descriptor "+fd+": no space left on device\n")
+		"cpctl: the export of key/acme/k1 was recorded (index 12), but the key could not be written: write descriptor "+fd+": no space left on device\n")
 }
 
 // Without the files of the node, its keys are asked for again and again.

@@ -20,8 +20,8 @@ func TestHealthWithVotersToSpare(t *testing.T) {
 		out, err   string
 	}{
 		{"all alive", "1", inStates("alive", "alive", "alive"), 1, "n1", 0, "node n1 is ready: leader n1, index 9, can lose 1 voter\n", ""},
-		{"more than there are to spare", "2", inStates("alive", "alive", "alive"), 1, "n1", 10, "", "cpctl: the cluster can lose 1 voter now, not 2" + see},
-		{"one is dead and none to spare", "1", inStates("alive", "alive", "lost"), 0, "n1", 10, "", "cpctl: node n3 is lost; the cluster can lose 0 voters now, not 1" + see},
+		{"more than there are to spare", "2", inStates("alive", "alive", "alive"), 1, "n1", 10, "", "cpctl: the cluster can lose 1 voter, but --can-lose requires 2" + see},
+		{"one is dead and none to spare", "1", inStates("alive", "alive", "lost"), 0, "n1", 10, "", "cpctl: node n3 is lost; the cluster can lose 0 voters, but --can-lose requires 1" + see},
 		{"one of five is dead", "1", inStates("alive", "alive", "alive", "alive", "lost"), 1, "n1", 10, "", "cpctl: node n5 is lost" + see},
 		{"one is degraded", "1", inStates("alive", "degraded", "alive"), 1, "n1", 10, "", "cpctl: node n2 is degraded (disk_full)" + see},
 		{"no leader by then", "0", inStates("alive"), 0, "", 10, "", "cpctl: there is no leader" + see},
@@ -61,7 +61,7 @@ func TestHealthOfTheProcess(t *testing.T) {
 	w.Env["CPCTL_HTTP"] = address
 	w.Run("cluster", "health", "--live").Want(t, 0, "the node is running\n", "")
 	status = http.StatusNotFound
-	w.Run("cluster", "health", "--live").Want(t, 10, "", "cpctl: what answers at "+address+" is no node that works: 404 Not Found\n")
+	w.Run("cluster", "health", "--live").Want(t, 10, "", "cpctl: the server at "+address+" is not a live node: 404 Not Found\n")
 	node.Close()
 	if r := w.Run("cluster", "health", "--live"); r.Code != 10 {
 		t.Errorf("nobody answers, and it is exit %d: %s", r.Code, r.Err)

@@ -11,7 +11,7 @@ import (
 func TestRekeyTellsPeopleAndScripts(t *testing.T) {
 	way := []cluster.Rekeyed{{Roll: "r1", Phase: "begun", KeyID: "4ew", OldKeyID: "0ld", Waiting: []string{"n2 does not have the new key yet"}},
 		{Roll: "r1", Phase: "retired", KeyID: "4ew", OldKeyID: "0ld", Values: 12, Index: 57, Done: true}}
-	const note = "take a new copy of cluster.key and a new archive; keep the copy of the old key 0ld offline as long as archives from before may be needed\n"
+	const note = "back up the new cluster.key and save a new archive; keep the old key 0ld offline for as long as you may need older archives\n"
 	for _, c := range []struct {
 		fact     string
 		args     []string
@@ -19,10 +19,10 @@ func TestRekeyTellsPeopleAndScripts(t *testing.T) {
 		code     int
 		out, err string
 	}{
-		{"done", nil, way, 0, "cluster rekeyed: key 4ew, 12 values re-encrypted, old key 0ld retired\n", note},
-		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: key 4ew, 12 values re-encrypted, old key 0ld retired\n", ""},
+		{"done", nil, way, 0, "cluster rekeyed: re-encrypted 12 values with the new key 4ew and retired the old key 0ld\n", note},
+		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: re-encrypted 12 values with the new key 4ew and retired the old key 0ld\n", ""},
 		{"a node keeps the old key", nil, []cluster.Rekeyed{{KeyID: "4ew", OldKeyID: "0ld", Values: 1, Done: true, Waiting: []string{"n3 still has the old key"}}}, 0,
-			"cluster rekeyed: key 4ew, 1 value re-encrypted, old key 0ld retired\n", "n3 still has the old key; the node will delete the old key as soon as it can\n" + note},
+			"cluster rekeyed: re-encrypted 1 value with the new key 4ew and retired the old key 0ld\n", "n3 still has the old key; the node will delete the old key as soon as it can\n" + note},
 		{"names", []string{"-o", "name", "-q"}, way, 0, "cluster-key/4ew\n", ""},
 		{"JSON", []string{"-o", "json", "-q"}, way, 0, `{
   "format_version": "1.0",
@@ -54,7 +54,7 @@ func TestRekeyTellsPeopleAndScripts(t *testing.T) {
 // TestTheHelpOfRekeySaysWhatBecomesOfArchives: it is where an operator looks.
 func TestTheHelpOfRekeySaysWhatBecomesOfArchives(t *testing.T) {
 	r := clitest.NewWorld().Run("cluster", "rekey", "--help")
-	for _, want := range []string{"Old archives", "Keep the old copy, offline", "removed", "repeat the command", "copy of cluster.key"} {
+	for _, want := range []string{"Existing archives", "Keep the old key offline", "remove permanently lost voters", "run the command again", "copy the new cluster.key"} {
 		if !strings.Contains(strings.Join(strings.Fields(r.Out), " "), want) {
 			t.Errorf("the help does not say %q", want)
 		}

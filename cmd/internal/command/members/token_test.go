@@ -60,7 +60,7 @@ func TestATokenGoesAloneToStdout(t *testing.T) {
 	if token, err = pki.ParseToken([]byte(doc.Token)); err != nil || w.Tokens[1].Tenant != "acme" || w.Tokens[1].TTL != store.Duration(15*time.Minute) || w.Tokens[1].Hash != token.Hash() {
 		t.Errorf("asked for %+v, %v", w.Tokens[1], err)
 	}
-	if !strings.Contains(r.Err, "where ci works: cpctl login ") {
+	if !strings.Contains(r.Err, "on ci's machine: cpctl login ") {
 		t.Errorf("says %q", r.Err)
 	}
 }
@@ -115,10 +115,10 @@ func TestATokenIsWrittenOverNothing(t *testing.T) {
 
 func TestATokenIsMadeForSomebody(t *testing.T) {
 	for args, says := range map[string]string{
-		"--name n2":                        "cpctl: which role?\n",
-		"--role node":                      "cpctl: for whom?\n",
+		"--name n2":                        "cpctl: --role is required\n",
+		"--role node":                      "cpctl: --name is required\n",
 		"--role node --name n2 -o name":    "cpctl: -o name does not print the token\n",
-		"--role node --name n2 --ttl soon": `cpctl: "soon" is no value of --ttl`,
+		"--role node --name n2 --ttl soon": `cpctl: invalid value "soon" for --ttl`,
 		"--role node --name n2 --out /":    "cpctl: / is a directory\n",
 		"n2":                               "cpctl: ",
 	} {

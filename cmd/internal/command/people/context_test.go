@@ -155,7 +155,7 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 		t.Errorf("kept: %v, current %s", f.Names(), f.Current)
 	}
 	w.Env["CPCTL_CONTEXT"] = "old"
-	w.Run("context", "use", "prod").Want(t, 0, "context/prod is current\n", "CPCTL_CONTEXT=old goes before it; to use the context: unset CPCTL_CONTEXT\n")
+	w.Run("context", "use", "prod").Want(t, 0, "context/prod is current\n", "CPCTL_CONTEXT=old overrides it; to use the context's setting, run: unset CPCTL_CONTEXT\n")
 	delete(w.Env, "CPCTL_CONTEXT")
 	for _, args := range []string{"context use prodd", "context show prodd", "context delete prodd --yes", "tenant list --context prodd"} {
 		w.Run(strings.Fields(args)...).Want(t, 3, "", "cpctl: context \"prodd\" not found\n  did you mean \"prod\"? see: cpctl context list\n")
@@ -170,13 +170,13 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 	serial := cli.ContextHolder(&prod).Serial
 	w.Run("context", "delete", "prod", "local", "-y").Want(t, 0, "context/prod deleted\ncontext/local deleted\n",
 		"this was the current context, so commands now use the local node; switch with: cpctl context use NAME\n"+
-			"the certificate that was in it is good until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
+			"the context's old certificate is valid until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
 	w.Run("context", "list").Want(t, 0, "", "no contexts\n")
 
 	w.At(t, prod)
 	w.Run("context", "delete", "prod", "-y").Want(t, 0, "context/prod deleted\n",
 		"this was the current context, so commands now use the local node\n"+
-			"the certificate that was in it is good until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
+			"the context's old certificate is valid until 2026-05-12T00:00:00Z; an admin can revoke it: cpctl cert revoke "+serial+"\n")
 	if r := w.Run("tenant", "list"); r.Code != 0 || w.As != nil {
 		t.Errorf("afterwards the local node is not asked: %s", r.Err)
 	}
@@ -253,7 +253,7 @@ func TestCertificateAndKeyComeFromOnePlace(t *testing.T) {
 	if r.Code != 0 || string(w.As.CertPEM) != own.Certificate || string(w.As.KeyPEM) != string(own.Key) || string(w.As.CAPEM) != prod.CA {
 		t.Errorf("exit %d, as %v", r.Code, w.As)
 	}
-	if want := "the certificate in " + crt + " ends in 22d, and files are not renewed automatically; a context is: cpctl login\n"; r.Err != want {
+	if want := "the certificate in " + crt + " expires in 22d; only certificates in a context are renewed automatically; to create a context, run: cpctl login\n"; r.Err != want {
 		t.Errorf("it says %q, want %q", r.Err, want)
 	}
 	if err := os.Chmod(key, 0o644); err != nil {
@@ -300,8 +300,8 @@ func TestContextsComplete(t *testing.T) {
 
 func TestAContextThatWasBrokenByHandIsNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"format_version: \"1.0\"\ncurrent_context: gone\ncontexts: []\n":                                 "the current context \"gone\" is not in it\n  select a context: cpctl context use NAME\n",
-		"format_version: \"1.0\"\ncurrent_context: a\ncontexts:\n- name: a\n  servers: [\"10.0.0.1\"]\n": "context \"a\", server \"10.0.0.1\" is not an address\n",
+		"format_version: \"1.0\"\ncurrent_context: gone\ncontexts: []\n":                                 "current context \"gone\" not found\n  select a context: cpctl context use NAME\n",
+		"format_version: \"1.0\"\ncurrent_context: a\ncontexts:\n- name: a\n  servers: [\"10.0.0.1\"]\n": "context \"a\", server \"10.0.0.1\" is not a valid address\n",
 		"format_version: \"1.0\"\ncontexts:\n- nam: a\n":                                                 "line 3, column 3: unknown field \"nam\"",
 	} {
 		w := clitest.NewWorld().At(t, config.Context{Name: "x"})

@@ -101,7 +101,7 @@ func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l := newLodge(t, config.Context{Name: "other"})
 	l.as.Tenant = "acme"
 	l.login().Want(t, 0, "logged in as operator/ana@acme, cluster c-1, until 2026-05-12T00:00:00Z\n",
-		"context \"prod\" is the current one, in "+l.Config()+"\nthe previous context was \"other\"; to switch back: cpctl context use other\n")
+		"the current context is now \"prod\", saved in "+l.Config()+"\nthe previous context was \"other\"; to switch back: cpctl context use other\n")
 	f := l.Kept(t)
 	c := f.Find("prod")
 	if f.Current != "prod" || c == nil || f.Find("other") == nil || strings.Join(c.Servers, ",") != "h:1,h:2" || c.Tenant != "acme" {
@@ -136,7 +136,7 @@ func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l.Env["CPCTL_SERVER"], l.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
 	fresh := newLodge(t)
 	fresh.Env["CPCTL_SERVER"], fresh.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
-	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s goes before its servers; to use the context: unset CPCTL_SERVER\nCPCTL_CONTEXT=other goes before it; to use the context: unset CPCTL_CONTEXT\n") {
+	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s overrides its servers; to use the context's setting, run: unset CPCTL_SERVER\nCPCTL_CONTEXT=other overrides it; to use the context's setting, run: unset CPCTL_CONTEXT\n") {
 		t.Errorf("what goes before the new context: exit %d, %s", r.Code, r.Err)
 	}
 	if r := l.login("--replace"); r.Code != 7 { // the token was used with a key that is gone
@@ -235,11 +235,11 @@ func TestLoginIsToldWhatItNeeds(t *testing.T) {
 	for args, want := range map[string]string{
 		"login":                                  "missing HOST:PORT",
 		"login h:1 --name x":                     "--token-file is required",
-		"login h:1 --token-file " + l.file:       "under which name",
-		"login unix:/s --token-file x --name x":  "is a socket, which needs no login",
-		"login h --token-file x --name x":        `server "h" is not an address`,
+		"login h:1 --token-file " + l.file:       "--name is required",
+		"login unix:/s --token-file x --name x":  "is a socket and needs no login",
+		"login h --token-file x --name x":        `server "h" is not a valid address`,
 		"login h:1,,h:2 --token-file x --name x": "server has an empty address",
-		"login h:1 --token-file x --name a/b":    `"a/b" is no name of a context`,
+		"login h:1 --token-file x --name a/b":    `invalid context name "a/b"`,
 		"login h:1 --token-file none --name x":   "--token-file none: no such file",
 	} {
 		if r := l.Run(strings.Fields(args)...); r.Code != 2 || !strings.Contains(r.Err, want) {

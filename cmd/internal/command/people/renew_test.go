@@ -95,7 +95,7 @@ func TestARenewalThatFailsHarmsNoCommand(t *testing.T) {
 			w, old := clitest.DueWorld(t, clitest.Quarter-time.Hour)
 			w.OnRenew = func(csr []byte) (*cluster.Enrolment, error) { return renew(other, csr) }
 			w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
-			if r := w.Run("tenant", "list", "-o", "name", "-v"); r.Code != 0 || !strings.Contains(r.Err, "the certificate of context \"prod\" is not renewed yet: ") || strings.Contains(r.Err, "KEY") {
+			if r := w.Run("tenant", "list", "-o", "name", "-v"); r.Code != 0 || !strings.Contains(r.Err, "could not renew the certificate of context \"prod\": ") || strings.Contains(r.Err, "KEY") {
 				t.Errorf("-v: exit %d, %s", r.Code, r.Err)
 			}
 			if w.Renewals != 2 || w.Kept(t).Find("prod").Certificate != old.Certificate {

@@ -35,7 +35,7 @@ func TestACommandSaysThatItDidNotAskTheLocalNode(t *testing.T) {
 	w := clitest.NewWorld().At(t, clitest.NewIssuer(t).Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), config.Context{Name: "here", Servers: []string{"unix:" + dir + "/cpctl.sock"}})
 	w.Env["CPCTL_DATA_DIR"] = dir
 	manifest := w.File(t, "acme.yaml", "kind: tenant\nslug: acme\n")
-	note := "production was asked, not the node on this machine; to ask that one: --data-dir " + dir + "\n"
+	note := "this command used production, not the node on this machine; to use the local node, pass --data-dir " + dir + "\n"
 	said := func(args, want string) {
 		t.Helper()
 		if r := w.Run(strings.Fields(args)...); r.Err != want {
@@ -91,7 +91,7 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 		name, value, _ := strings.Cut(tt.env, "=")
 		w.Env[name], w.Fail = value, tt.fail
 		r := w.Run(strings.Fields(tt.args)...)
-		if got := strings.Contains(r.Err, " is from CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
+		if got := strings.Contains(r.Err, " is set by CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
 			t.Errorf("%s cpctl %s: exit %d, %q, want %q", tt.env, tt.args, r.Code, r.Err, tt.want)
 		}
 		delete(w.Env, name)
@@ -99,7 +99,7 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 
 	w = clitest.NewWorld()
 	w.Env["CPCTL_SERVER"], w.Fail = "h:1", lost
-	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset it to use the local node") {
+	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset the variable to use the local node") {
 		t.Errorf("without a context: %q", r.Err)
 	}
 }

@@ -31,22 +31,22 @@ func TestWhichDirectoryARecoveryTakes(t *testing.T) {
 	}{
 		{"the best", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "", n3, 0, ""},
 		{"the one that is named", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 5}, "n2", n2, 0, ""},
-		{"none while a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "", nil, 8, "a majority of the 3 voters is here"},
+		{"none while a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "", nil, 8, "a majority of the 3 voters are available"},
 		{"none while the only voter's directory is available", node.Outlook{All: []*node.Survivor{n3}, Best: n3, Voters: 1, Majority: true}, "", nil, 8, "the only voter's directory is available"},
 		{"the one that is named, with a majority", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Voters: 3, Majority: true}, "n3", n3, 0, ""},
 		{"none if it costs what was acknowledged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "", nil, 8, "would be lost"},
 		{"the one that is named, whatever it costs", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5, Lost: costs}, "n3", n3, 0, ""},
 		{"none that is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Voters: 5}, "n1", nil, 11, "it is damaged"},
 		{"none if all are", node.Outlook{All: []*node.Survivor{broken}}, "", nil, 11, "all of these directories are damaged"},
-		{"none that lacks its key", node.Outlook{All: []*node.Survivor{sealed}}, "", nil, 11, "does not open the directory of node \"n1\": there is no cluster.key"},
+		{"none that lacks its key", node.Outlook{All: []*node.Survivor{sealed}}, "", nil, 11, "cannot decrypt the data of node \"n1\": there is no cluster.key"},
 		{"none that is not there", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3}, "n9", nil, 2, `none of the directories belongs to node "n9"`},
-		{"neither of two copies", node.Outlook{All: []*node.Survivor{n3, twin}, Best: n3}, "n3", nil, 2, "two of the directories are of node"},
+		{"neither of two copies", node.Outlook{All: []*node.Survivor{n3, twin}, Best: n3}, "n3", nil, 2, "two directories belong to node"},
 		{"none that was removed", node.Outlook{All: []*node.Survivor{gone, n3}, Best: n3, Voters: 5}, "n1", nil, 8, "it was removed from the cluster: by ana"},
 		{"none if all were", node.Outlook{All: []*node.Survivor{gone}}, "", nil, 8, "it was removed from the cluster: by ana"},
-		{"none of two that differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "", nil, 8, "and their states differ"},
+		{"none of two that differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "", nil, 8, "but have different state digests"},
 		{"the one that is named of two that differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Voters: 5, Differ: differ}, "n2", other, 0, ""},
 		{"what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "", begun, 0, ""},
-		{"no other than what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "n2", nil, 8, "finish that one"},
+		{"no other than what was begun", node.Outlook{All: []*node.Survivor{n2, begun}, Best: begun}, "n2", nil, 8, "finish it first"},
 	} {
 		got, err := choose(&tt.outlook, tt.name)
 		if got != tt.want || cli.ExitCode(err) != tt.exit || err != nil && !strings.Contains(err.Error(), tt.says) {

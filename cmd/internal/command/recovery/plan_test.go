@@ -190,7 +190,7 @@ func TestAMissingClusterKeyIsPutBack(t *testing.T) {
 		if err := showPlan(e, &o); err != nil {
 			said = err.(*store.Error).Hint
 		}
-		if said += notes.String(); !strings.Contains(said, "put your copy of cluster.key back into it first") || strings.Contains(said, "found a new cluster") {
+		if said += notes.String(); !strings.Contains(said, "restore cluster.key from your copy") || strings.Contains(said, "create a new cluster") {
 			t.Errorf("with %d directories it says %q", len(o.All), said)
 		}
 	}

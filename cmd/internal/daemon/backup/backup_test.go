@@ -210,9 +210,9 @@ func TestABackupIsNotReplacedByAWorseOne(t *testing.T) {
 	}
 
 	n.age = 2 * time.Minute
-	fails("a node that is cut off", "has not heard of a leader")
+	fails("a node that is cut off", "has had no contact with a leader")
 	n.age, n.full = 0, true
-	fails("a disk on which only the log has room", "no room")
+	fails("a disk on which only the log has room", "not enough disk space")
 	n.full = false
 	k.Dir = filepath.Join(dir, "none")
 	fails("a directory that does not exist", "does not exist")

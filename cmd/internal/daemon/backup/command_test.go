@@ -22,7 +22,7 @@ func TestOnlyTheEndOfAnOutputIsKept(t *testing.T) {
 func TestACommandNeedsAShell(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	k := New(Options{Exec: "true"})
-	if err := k.run(t.Context(), "x"); err == nil || !strings.Contains(err.Error(), "needs a shell") {
+	if err := k.run(t.Context(), "x"); err == nil || !strings.Contains(err.Error(), "requires a shell") {
 		t.Errorf("without sh: %v", err)
 	}
 }

@@ -220,7 +220,7 @@ func TestUsageErrors(t *testing.T) {
 		{"tenant list -s unix:/a,", "--server has an empty address"},
 		{"tenant list -s unix:", "--server \"unix:\" has no path"},
 		{"tenant list -s /a.sock", "--server \"/a.sock\" is not a valid address\n  for a socket, use unix:/a.sock"},
-		{"client list", "which tenant?\n  pass -t SLUG or set CPCTL_TENANT"},
+		{"client list", "no tenant specified\n  pass -t SLUG or set CPCTL_TENANT"},
 		{"client get client/acme/web -t globex", "client/acme/web is not in tenant \"globex\"\n  omit -t, or remove the tenant from the name"},
 		{"tenant get client/acme/web", "\"client/acme/web\" is not a valid tenant name"},
 		{"key list", "a tenant is required\n  pass -t SLUG or set CPCTL_TENANT; for the platform's own keys, pass --global"},
@@ -272,7 +272,7 @@ func TestUsageErrors(t *testing.T) {
 	t.Run("a variable of the environment", func(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Env["CPCTL_TIMEOUT"] = "x"
-		w.Run("tenant", "list").Want(t, 2, "", "cpctl: CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
+		w.Run("tenant", "list").Want(t, 2, "", "cpctl: invalid CPCTL_TIMEOUT=\"x\": must be a duration such as 30s, 15m or 7d\n")
 	})
 	t.Run("as JSON, before the flags could be read", func(t *testing.T) {
 		clitest.NewWorld().Run("tenant", "list", "--nope", "-o", "json").Want(t, 2, "",

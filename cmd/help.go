@@ -45,7 +45,7 @@ func helpText(cmd *cobra.Command, width int) string {
 
 	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")
 	if cmd.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "For help with a command: %s [command] --help\n", cmd.CommandPath())
+		fmt.Fprintf(&b, "For command help: %s [command] --help\n", cmd.CommandPath())
 	}
 	return b.String()
 }

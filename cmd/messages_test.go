@@ -48,6 +48,8 @@ func TestAMisnamedFlagOrCommandIsFound(t *testing.T) {
 	for text, want := range map[string]string{
 		"see: cpctl tenant lst":                          "there is no command cpctl tenant lst",
 		"see: cpctl tenent list":                         "there is no command cpctl tenent",
+		"see: cpctl archive":                             "there is no command cpctl archive",
+		"not a cpctl archive":                            "",
 		"not that of --httpd":                            "no command has --httpd",
 		"raise it: cpctl tenant update %s --quota N":     "cpctl tenant update has no --quota",
 		"see: cpctl tenant list; --timeout is longer":    "",
@@ -61,10 +63,17 @@ func TestAMisnamedFlagOrCommandIsFound(t *testing.T) {
 }
 
 // prose are the words that follow the program's name in a sentence.
-var prose = []string{"runs", "is", "was", "and", "of", "has", "or", "the", "needs", "does", "can", "works", "on", "in", "to", "at", "that", "writes"}
+var prose = []string{
+	"runs", "is", "was", "and", "of", "has", "or", "the", "needs", "does", "can", "works", "on", "in", "to", "at", "that", "writes",
+	"as", "if", "reads", "supports", "generates", "prints", "encrypts", "renews",
+}
+
+// proseNoun matches the program's name where it modifies a noun, as in "not a cpctl archive".
+var proseNoun = regexp.MustCompile(`\b(?:a|another|the) cpctl (?:archive|certificate|command|process)\b`)
 
 // misnamed lists what a text names that the command tree does not have.
 func misnamed(root *cobra.Command, text string) (faults []string) {
+	text = proseNoun.ReplaceAllString(text, "")
 	starts := namedCommand.FindAllStringSubmatchIndex(text, -1)
 	commandAt := func(offset int) (at *cobra.Command) {
 		for _, m := range starts {

@@ -179,7 +179,7 @@ scopes     700
 keys       256
 NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
-n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
+n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 `},
 		{name: "the status of a roll-over that is not at its end", args: "cluster status", change: func(w *clitest.World) {
 			st := *clitest.ThreeNodes
@@ -190,7 +190,7 @@ leader        n1 10.0.0.1:7700
 term          4
 applied       10482 of 10482
 can lose      1 voter
-cluster key   roll-over switched; continue with: cpctl cluster rekey
+cluster key   rotation switched; continue with: cpctl cluster rekey
 tenants       128
 clients       1904
 scopes        700
@@ -210,7 +210,7 @@ term          4
 applied       10482 of 10482
 can lose      1 voter
 backup        not enabled on any node; see --backup-dir in: cpctl node --help
-certificate   operator/ci ends in 2d, 1 more soon; see: cpctl cert list
+certificate   operator/ci expires in 2d, and 1 more will expire soon; see: cpctl cert list
 tenants       128
 clients       1904
 scopes        700
@@ -235,8 +235,8 @@ scopes     700
 keys       256
 NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     follower   ● alive     0       0ms   -
-n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
-n4     follower   ✗ lost      -         -   does not answer
+n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
+n4     follower   ✗ lost      -         -   does not respond
 `, err: "if a majority of the voters is permanently lost, see: cpctl recover plan --help\n"},
 		{name: "the members", args: "cluster members", change: func(w *clitest.World) { w.StatusAnswer = clitest.ThreeNodes }, out: `
 NODE   ROLE       STATE     ADDRESS         ID
@@ -254,7 +254,7 @@ leader     n1 10.0.0.1:7700
 term       4
 applied    10482 of 10482
 can lose   1 voter
-level      1; not ready for 2: n2
+level      1; nodes that do not support cluster level 2 yet: n2
 tenants    128
 clients    1904
 scopes     700
@@ -262,7 +262,7 @@ keys       256
 NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
 n2     follower   ● alive     0       0ms   -
-n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
+n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 `},
 		{name: "ready", args: "cluster health", change: func(w *clitest.World) {
 			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true}
@@ -270,7 +270,7 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
 			out: "node n1 is ready: leader n2, index 9\n"},
 		{name: "ready, without its files", args: "cluster health", change: func(w *clitest.World) {
 			w.HealthAnswer = &cluster.HealthAnswer{Node: "n1", Leader: "n2", Index: 9, Ready: true, Files: "published files cannot be written: disk quota exceeded"}
-		}, out: "node n1 is ready: leader n2, index 9\n", err: "node n1: published files cannot be written: disk quota exceeded\n"},
+		}, out: "node n1 is ready: leader n2, index 9\n", err: "the published files of node n1 are out of date: published files cannot be written: disk quota exceeded\n"},
 		{name: "a leader that has followed", args: "cluster transfer", change: func(w *clitest.World) {
 			w.Transferred = &cluster.Transferred{From: "n1", Leader: "n2", Term: 7, Index: 90, Changed: true}
 		}, out: "transferred leadership from node/n1 to node/n2 (term 7)\n"},
@@ -437,7 +437,7 @@ func TestBoxesOnATerminalOnly(t *testing.T) {
 ╰─────────────────────────────╯ ╰─────────────────────────────╯
 NODE   ROLE       STATE     LAG   CONTACT   REASON
 n1     leader     ● alive     0       0ms   -
-n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not answer
+n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 `, "\n"), "")
 }
 

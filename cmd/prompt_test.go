@@ -66,7 +66,7 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 		"compared with revision 4711: 31 added, 1 changed, 11 removed\n"+
 		"tenant globex     removed entirely (9 objects)\n"+
 		"tenant acme       1 changed, 2 removed\n"+
-		"tenant hooli      added: 31 documents\n"+
+		"tenant hooli      added (31 objects)\n"+
 		"and               1 more tenant\n"+
 		"will be deleted   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
 		"loses access: operator/bob, because tenant/globex is removed or replaced (token t1)\n"+

@@ -108,7 +108,7 @@ func TestTheWordsThatPeopleType(t *testing.T) {
 		{"cert revoke bb33 --yes", 0, "cert/bb33000000000003 revoked"},
 
 		// People by name.
-		{"cert revoke bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked, of operator/ana"},
+		{"cert revoke bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked (issued to operator/ana)"},
 		{"cert revoke operator/bob --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke bob@acme --yes", 0, "token/0011223344556677 revoked\ncert/aa22000000000002 revoked"},
 		{"cert revoke operator/max --yes", 3, "operator/max has no certificate or token to revoke"}, // operator/max@acme stays

@@ -315,7 +315,7 @@ func TestTheFirstTwentyFaultsArePrinted(t *testing.T) {
 	}
 	_, err := Read(&cli.Env{In: strings.NewReader(text.String())}, []string{"-"}, Limits{})
 	got := report(err)
-	if strings.Count(got, "already defined") != 20 || !strings.HasSuffix(got, "\nand 5 more faults\n") {
+	if strings.Count(got, "already defined") != 20 || !strings.HasSuffix(got, "\nand 5 more errors\n") {
 		t.Error(got)
 	}
 	var list *cli.FaultList

@@ -138,7 +138,7 @@ func TestRestore(t *testing.T) {
 	w.RestoreAnswer = &cluster.RestoreAnswer{Difference: &cluster.Difference{Before: store.Counts{Tenants: 1, Clients: 3}, After: store.Counts{Tenants: 1, Clients: 3}}, Revision: 4711, Published: true, SideEffects: clitest.Checked}
 	w.Run("restore", path, "-y").Want(t, 0, path+" unchanged: the state already matches the archive\n"+strings.NewReplacer("12", " 1", "1904", "   3").Replace(counts), label)
 	w.RestoreAnswer = &cluster.RestoreAnswer{Replayed: true, ChangedTotal: 7, Revision: 4711, Published: true, SideEffects: clitest.Checked}
-	w.Run("restore", path, "-y").Want(t, 0, path+" was already restored by an earlier attempt, at revision 4711: 7 documents changed\n", label)
+	w.Run("restore", path, "-y").Want(t, 0, path+" was already restored by an earlier attempt, at revision 4711: 7 objects changed\n", label)
 	if r := w.Run("restore", path, "-y", "-o", "json"); strings.Contains(r.Out, "before") || strings.Contains(r.Out, "added") || !strings.Contains(r.Out, `"changed_total": 7`) {
 		t.Errorf("what an earlier attempt did: %s", r.Out)
 	}

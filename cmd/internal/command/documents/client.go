@@ -15,7 +15,7 @@ var authMethods = []string{"none", "client_secret_basic", "client_secret_post", 
 
 var clients = &noun{
 	kind: "client", plural: "clients", arg: "ID", member: "client_id", optional: true,
-	example: `  # A browser app: no secret, and its origin is allowed by CORS
+	example: `  # A browser app: no secret, and CORS allows its origin
   cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb --add allowed_cors_origins=https://app.acme.example
 
   # A web app with a backend: the generated secret is printed once

@@ -74,7 +74,7 @@ func TestARevocationIsConfirmed(t *testing.T) {
 	if w.CertRevoked != "" {
 		t.Error("it was sent")
 	}
-	w.Run("cert", "revoke", "0b", "--yes").Want(t, 0, "cert/0b revoked, of operator/ana\n", "")
+	w.Run("cert", "revoke", "0b", "--yes").Want(t, 0, "cert/0b revoked (issued to operator/ana)\n", "")
 	if w.CertRevoked != "0b" {
 		t.Errorf("revoked %q", w.CertRevoked)
 	}

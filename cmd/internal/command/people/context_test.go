@@ -155,7 +155,7 @@ func TestContextsAreListedUsedAndDeleted(t *testing.T) {
 		t.Errorf("kept: %v, current %s", f.Names(), f.Current)
 	}
 	w.Env["CPCTL_CONTEXT"] = "old"
-	w.Run("context", "use", "prod").Want(t, 0, "context/prod is current\n", "CPCTL_CONTEXT=old overrides it; to use the context's setting, run: unset CPCTL_CONTEXT\n")
+	w.Run("context", "use", "prod").Want(t, 0, "context/prod is current\n", "CPCTL_CONTEXT=old overrides the current context; to use the context's setting, run: unset CPCTL_CONTEXT\n")
 	delete(w.Env, "CPCTL_CONTEXT")
 	for _, args := range []string{"context use prodd", "context show prodd", "context delete prodd --yes", "tenant list --context prodd"} {
 		w.Run(strings.Fields(args)...).Want(t, 3, "", "cpctl: context \"prodd\" not found\n  did you mean \"prod\"? see: cpctl context list\n")

@@ -100,7 +100,7 @@ func TestATokenIsReadAsPeopleSaveIt(t *testing.T) {
 func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l := newLodge(t, config.Context{Name: "other"})
 	l.as.Tenant = "acme"
-	l.login().Want(t, 0, "logged in as operator/ana@acme, cluster c-1, until 2026-05-12T00:00:00Z\n",
+	l.login().Want(t, 0, "logged in as operator/ana@acme to cluster c-1; the certificate is valid until 2026-05-12T00:00:00Z\n",
 		"the current context is now \"prod\", saved in "+l.Config()+"\nthe previous context was \"other\"; to switch back: cpctl context use other\n")
 	f := l.Kept(t)
 	c := f.Find("prod")
@@ -136,7 +136,7 @@ func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l.Env["CPCTL_SERVER"], l.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
 	fresh := newLodge(t)
 	fresh.Env["CPCTL_SERVER"], fresh.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
-	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s overrides its servers; to use the context's setting, run: unset CPCTL_SERVER\nCPCTL_CONTEXT=other overrides it; to use the context's setting, run: unset CPCTL_CONTEXT\n") {
+	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s overrides its servers; to use the context's setting, run: unset CPCTL_SERVER\nCPCTL_CONTEXT=other overrides the current context; to use the context's setting, run: unset CPCTL_CONTEXT\n") {
 		t.Errorf("what goes before the new context: exit %d, %s", r.Code, r.Err)
 	}
 	if r := l.login("--replace"); r.Code != 7 { // the token was used with a key that is gone

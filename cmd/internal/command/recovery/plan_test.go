@@ -55,78 +55,78 @@ func TestWhatAPlanSays(t *testing.T) {
 	}{
 		{"of five, two are left", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"), Unsure: 2,
 			Lost: []node.Loss{{Of: n2, From: 1041, To: 1041, Never: true}}}, 0, `
-NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE     DIR
-n2        4    1040          -    1038       1001   000000000000   3h    ● whole   /srv/n2
-n3        4    1042        512    1040       1003   000000000000   2h    ● whole   /srv/n3
+NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
+n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
+n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
 
 best      n3 (/srv/n3): its last entry is the latest
 cluster   c1, generation 1
-voters    2 of 5 here, missing n1, n4, n5
-lost      entry 1041 of n2, which never was committed: no caller was told that it was done
+voters    2 of 5 available, missing n1, n4, n5
+lost      entry 1041 on n2: it was never committed or acknowledged
           any changes that only the 3 missing voters had (cannot be determined)
-kept      the entire log; of 2 changes at its end it is not known whether they were acknowledged
+kept      the entire log; the last 2 changes may not have been acknowledged
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3
 `},
 		{"the one that has shown more is damaged", node.Outlook{All: []*node.Survivor{broken, n3}, Best: n3, Why: "it is the only intact directory; n1 cannot be used", Voters: 3, Missing: members("n2"),
 			Lost: []node.Loss{{Of: broken, From: 1043, To: 1060, Acknowledged: true}}}, 0, `
 NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE       DIR
 n1        -       -          -    1060          -   -              -     ✗ damaged   /srv/n1
-n3        4    1042        512    1040       1003   000000000000   2h    ● whole     /srv/n3
+n3        4    1042        512    1040       1003   000000000000   2h    ● intact    /srv/n3
 n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 
 best      n3 (/srv/n3): it is the only intact directory; n1 cannot be used
 cluster   c1, generation 1
-voters    2 of 3 here, missing n2
-lost      entries 1043 to 1060, which n1 has shown: they were acknowledged
+voters    2 of 3 available, missing n2
+lost      entries 1043 to 1060, which n1 had served to readers: they were acknowledged
           any changes that only the missing voter had (cannot be determined)
 next      cpctl recover run --dir /srv/n1 --dir /srv/n3 --node n3
 `},
 		{"a majority is here", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Why: "its last entry is the latest", Voters: 3, Missing: members("n1"), Majority: true}, 0, `
-NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE     DIR
-n2        4    1040          -    1038       1001   000000000000   3h    ● whole   /srv/n2
-n3        4    1042        512    1040       1003   000000000000   2h    ● whole   /srv/n3
+NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
+n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
+n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
 
 best      n3 (/srv/n3): its last entry is the latest
 cluster   c1, generation 1
-voters    2 of 3 here, missing n1: this is a majority, so start these nodes; no recovery is needed
+voters    2 of 3 available, missing n1: this is a majority, so start these nodes; no recovery is needed
 next      cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
           cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
 `},
 		{"another than the best is named", node.Outlook{All: []*node.Survivor{n2, n3}, Best: n3, Chosen: n2, Why: "its last entry is the latest", Voters: 5, Missing: members("n1", "n4", "n5"),
 			Lost: []node.Loss{{Of: n3, From: 1041, To: 1041, Acknowledged: true}, {Of: n3, From: 1042, To: 1042}}}, 0, `
-NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE     DIR
-n2        4    1040          -    1038       1001   000000000000   3h    ● whole   /srv/n2
-n3        4    1042        512    1040       1003   000000000000   2h    ● whole   /srv/n3
+NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
+n2        4    1040          -    1038       1001   000000000000   3h    ● intact   /srv/n2
+n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
 
 best      n3 (/srv/n3): its last entry is the latest
-taken     n2 (/srv/n2), selected by --node
+chosen    n2 (/srv/n2), selected by --node
 cluster   c1, generation 1
-voters    2 of 5 here, missing n1, n4, n5
-lost      entry 1041, which n3 has shown: it was acknowledged
-          entry 1042 of n3, and it is not known whether it was acknowledged
-          what makes n3 the best: it is at revision 1003, and n2 at 1001
+voters    2 of 5 available, missing n1, n4, n5
+lost      entry 1041, which n3 had served to readers: it was acknowledged
+          entry 1042 on n3: it is not known whether it was acknowledged
+          changes that only n3 has: it is at revision 1003, and n2 is at 1001
           any changes that only the 3 missing voters had (cannot be determined)
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3 --node n2
 `},
 		{"others answer, and two differ", node.Outlook{All: []*node.Survivor{n3, other}, Best: n3, Why: "because", Voters: 5, Missing: members("n1", "n4", "n5"),
 			Answers: []node.Answer{{Name: "n1", NodeID: "id-n1", Address: "10.0.0.1:7700", Generation: 1}}, Differ: [][2]*node.Survivor{{n3, other}}}, 0, `
-NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE     DIR
-n3        4    1042        512    1040       1003   000000000000   2h    ● whole   /srv/n3
-n2        4    1042          -    1040       1004   000000000000   1h    ● whole   /srv/n2
+NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE      DIR
+n3        4    1042        512    1040       1003   000000000000   2h    ● intact   /srv/n3
+n2        4    1042          -    1040       1004   000000000000   1h    ● intact   /srv/n2
 
-best      n3 (/srv/n3): because
-cluster   c1, generation 1
-voters    2 of 5 here, missing n1, n4, n5
-answers   n1 at 10.0.0.1:7700 answers: the cluster is still available
-differ    ` + differText([2]*node.Survivor{n3, other}) + `
-lost      nothing from these directories
-          any changes that only the 3 missing voters had (cannot be determined)
-next      cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
-          cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
+best       n3 (/srv/n3): because
+cluster    c1, generation 1
+voters     2 of 5 available, missing n1, n4, n5
+running    n1 at 10.0.0.1:7700 answers: the cluster is still available
+mismatch   ` + differText([2]*node.Survivor{n3, other}) + `
+lost       nothing from these directories
+           any changes that only the 3 missing voters had (cannot be determined)
+next       cpctl node --data-dir /srv/n3 --listen 10.0.0.3:7700
+           cpctl node --data-dir /srv/n2 --listen 10.0.0.2:7700
 `},
 		{"a member that was removed", node.Outlook{All: []*node.Survivor{gone}}, 11, `
-NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE    DIR
-n1        4    1042          -    1040       1003   000000000000   2h    ✗ gone   /srv/n1
+NODE   TERM   INDEX   SNAPSHOT   SHOWN   REVISION   DIGEST         AGE   STATE       DIR
+n1        4    1042          -    1040       1003   000000000000   2h    ✗ removed   /srv/n1
 n1: it was removed from the cluster: by ana
 `},
 		{"a recovery was cut short", node.Outlook{All: []*node.Survivor{begun}, Best: begun, Why: "its recovery as generation 2 was begun and has to be finished"}, 0, `

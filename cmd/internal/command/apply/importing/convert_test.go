@@ -354,7 +354,7 @@ func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
 		t.Errorf("after a logout: %s", uris)
 	}
 	report := strings.Join(r.Report(), "\n")
-	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must be`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks "} {
+	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must contain only`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks "} {
 		if !strings.Contains(report, line) {
 			t.Errorf("%q is not in\n%s", line, report)
 		}

@@ -344,8 +344,8 @@ func TestVerifyTellsWhoseChainIsBroken(t *testing.T) {
 	w.Run("audit", "--verify").Want(t, 10, good+"node/n2 not verified: connection refused\n"+strings.Replace(good, "n1", "n3", 1),
 		"cpctl: the audit log of node \"n2\" was not verified\n  see: cpctl cluster status\n")
 	w.Chains["id-3"] = broken // counts for more
-	w.Run("audit", "--verify").Want(t, 11, good+"node/n2 not verified: connection refused\nnode/n3 broken at audit.jsonl line 5: it was changed\n",
-		"cpctl: the audit log of n3 is broken: audit.jsonl line 5: it was changed\n  compare the log with a copy stored elsewhere; the records before the reported line are intact\n")
+	w.Run("audit", "--verify").Want(t, 11, good+"node/n2 not verified: connection refused\nnode/n3 damaged at audit.jsonl line 5: it was changed\n",
+		"cpctl: the audit log of n3 is damaged: audit.jsonl line 5: it was changed\n  compare the log with a copy stored elsewhere; the records before the reported line are intact\n")
 	r := w.Run("audit", "--verify", "-o", "json")
 	var doc struct {
 		Kind string

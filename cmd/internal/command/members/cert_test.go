@@ -98,7 +98,7 @@ func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
 	w.Run("cluster", "rotate-ca").Want(t, 0, "authority bbbbbbbbbbbb announced, aaaaaaaaaaaa signs: waiting for n2 to trust both CAs\n", "")
 	w.Authorities = []cluster.Authorities{announced, announced, switched}
 	w.Rotated = nil
-	w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n", "")
+	w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "CA bbbbbbbbbbbb now issues certificates; the previous CA aaaaaaaaaaaa is still trusted\n", "")
 	if len(w.Rotated) != 3 || w.Rotated[0].Look || !w.Rotated[1].Look {
 		t.Errorf("asked %+v: only the first time may begin something", w.Rotated)
 	}
@@ -158,6 +158,6 @@ func TestTheCallerIsToldThatARetirementShutsThemOut(t *testing.T) {
 	w, c := clitest.DueWorld(t, 0)
 	w.CertInfos = []cluster.CertInfo{{Serial: cli.ContextHolder(&c).Serial, Role: "operator", Name: "ana", State: cluster.CertGood, Authority: "aaaaaaaaaaaaaaaa"}}
 	w.Authorities = []cluster.Authorities{{Phase: "switched", Signs: "bbbbbbbbbbbbbbbb", Other: "aaaaaaaaaaaaaaaa", Waiting: []string{}}}
-	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "authority bbbbbbbbbbbb signs, aaaaaaaaaaaa is still trusted\n",
+	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "CA bbbbbbbbbbbb now issues certificates; the previous CA aaaaaaaaaaaa is still trusted\n",
 		"these users will lose access until they log in again with a new token: operator/ana (you)\n")
 }

@@ -136,7 +136,7 @@ func TestLoginMakesTheCurrentContext(t *testing.T) {
 	l.Env["CPCTL_SERVER"], l.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
 	fresh := newLodge(t)
 	fresh.Env["CPCTL_SERVER"], fresh.Env["CPCTL_CONTEXT"] = "unix:/s", "other"
-	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s overrides its servers; to use the context's setting, run: unset CPCTL_SERVER\nCPCTL_CONTEXT=other overrides the current context; to use the context's setting, run: unset CPCTL_CONTEXT\n") {
+	if r := fresh.login(); r.Code != 0 || !strings.HasSuffix(r.Err, "\nCPCTL_SERVER=unix:/s overrides the context's servers; to use the context's setting, run: unset CPCTL_SERVER\nCPCTL_CONTEXT=other overrides the current context; to use the context's setting, run: unset CPCTL_CONTEXT\n") {
 		t.Errorf("what goes before the new context: exit %d, %s", r.Code, r.Err)
 	}
 	if r := l.login("--replace"); r.Code != 7 { // the token was used with a key that is gone

@@ -74,7 +74,7 @@ func TestBenchCountsErrors(t *testing.T) {
 		return nil
 	})
 	r := w.Run("bench", "--clients", "2", "--count", "8")
-	if r.Code != 8 || !strings.HasPrefix(r.Err, "cpctl: 4 calls failed; first error: quota\n") { // two writes, and their reads
+	if r.Code != 8 || !strings.HasPrefix(r.Err, "cpctl: 4 requests failed; first error: quota\n") { // two writes, and their reads
 		t.Errorf("%+v", r)
 	}
 	if !strings.Contains(r.Out, "write             2       8        2") || there() {

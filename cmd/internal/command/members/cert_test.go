@@ -95,7 +95,7 @@ func TestARollOverOfTheAuthorityIsToldAndAwaited(t *testing.T) {
 	switched := cluster.Authorities{Phase: "switched", Signs: next, Other: old, Waiting: []string{}}
 	w := clitest.NewWorld()
 	w.Authorities = []cluster.Authorities{announced}
-	w.Run("cluster", "rotate-ca").Want(t, 0, "authority bbbbbbbbbbbb announced, aaaaaaaaaaaa signs: waiting for n2 to trust both CAs\n", "")
+	w.Run("cluster", "rotate-ca").Want(t, 0, "added the new CA bbbbbbbbbbbb; CA aaaaaaaaaaaa still issues certificates; waiting for n2 to trust both CAs\n", "")
 	w.Authorities = []cluster.Authorities{announced, announced, switched}
 	w.Rotated = nil
 	w.Run("cluster", "rotate-ca", "--wait").Want(t, 0, "CA bbbbbbbbbbbb now issues certificates; the previous CA aaaaaaaaaaaa is still trusted\n", "")

@@ -117,7 +117,7 @@ n2        4    1042          -    1040       1004   000000000000   1h    ● int
 best       n3 (/srv/n3): because
 cluster    c1, generation 1
 voters     2 of 5 available, missing n1, n4, n5
-running    n1 at 10.0.0.1:7700 answers: the cluster is still available
+running    n1 at 10.0.0.1:7700 is running: the cluster is still available
 mismatch   ` + differText([2]*node.Survivor{n3, other}) + `
 lost       nothing from these directories
            any changes that only the 3 missing voters had (cannot be determined)

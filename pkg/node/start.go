@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/testhook"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -34,9 +35,6 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/store"
 )
-
-// minTrailingLogs is the minimum number of log entries that are kept after compaction.
-const minTrailingLogs = 1024
 
 // Open starts the node in cfg.Dir. In an empty directory, it creates a single-node cluster, or joins
 // an existing one if cfg.Join is set. Otherwise it restarts the member that owns the directory. It
@@ -227,7 +225,7 @@ func (c Config) withDefaults() Config {
 		}
 	}
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
-	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), minTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
+	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
 	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects a shorter one
 	c.standstill = cmp.Or(c.standstill, standstillPatience)

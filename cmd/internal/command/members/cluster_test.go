@@ -12,7 +12,7 @@ import (
 )
 
 func TestWhatIsSaidOfMembersThatChange(t *testing.T) {
-	const noneToLose = "the cluster can lose no voter now: of 2 voters 2 must answer\n"
+	const noneToLose = "the cluster can no longer tolerate a failure: it has 2 and needs voters 2 for a quorum\n"
 	for _, tt := range []struct {
 		args    string
 		canLose int
@@ -28,7 +28,7 @@ func TestWhatIsSaidOfMembersThatChange(t *testing.T) {
 		{"cluster leave -y", 1, "node/n1 has left, 3 voters left\n", ""},
 		{"cluster leave -y", -1, "node/n1 has left\n", ""},
 		{"cluster autoremove", 1, "autoremove off\n", ""},
-		{"cluster autoremove --after 10m", 1, "autoremove after 10m, while 3 voters answer\n", ""},
+		{"cluster autoremove --after 10m", 1, "autoremove after 10m, if at least 3 voters respond\n", ""},
 		{"cluster autoremove --off", 1, "autoremove off\n", ""},
 		{"cluster autoremove --after 10m --min-voters 1 -o json", 1, `{
   "format_version": "1.0",
@@ -74,7 +74,7 @@ func TestTheStatusTellsWhoIsRemovedByItself(t *testing.T) {
 	st := *clitest.ThreeNodes
 	st.Autoremove = &cluster.Autoremove{After: store.Duration(10 * time.Minute), MinVoters: 3}
 	w.StatusAnswer = &st
-	if r := w.Run("cluster", "status", "-o", "wide"); !strings.Contains(r.Out, "autoremove   after 10m, while 3 voters answer\n") {
+	if r := w.Run("cluster", "status", "-o", "wide"); !strings.Contains(r.Out, "autoremove   after 10m, if at least 3 voters respond\n") {
 		t.Errorf("wide:\n%s", r.Out)
 	}
 	if r := w.Run("cluster", "status", "-o", "json"); !strings.Contains(r.Out, "\"autoremove\": {\n    \"after\": \"10m\",\n    \"min_voters\": 3\n  }") {
@@ -96,11 +96,11 @@ func TestTheStatusTellsWhoIsToBeRemoved(t *testing.T) {
 		says  string
 		nodes []cluster.NodeStatus // the first one is to be removed
 	}{
-		{"is being done", []cluster.NodeStatus{node("n1", "follower", "lost"), node("n2", "leader", "alive"), node("n3", "follower", "degraded")}},
-		{"is being done", []cluster.NodeStatus{node("n1", "non-voter", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
-		{"waits for others, 1 of 2 in reach, and 2 needed", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
-		{"waits for a leader", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "follower", "alive")}},
-		{"waits for another one to lead", []cluster.NodeStatus{node("n1", "leader", "degraded"), node("n2", "follower", "alive")}},
+		{"in progress", []cluster.NodeStatus{node("n1", "follower", "lost"), node("n2", "leader", "alive"), node("n3", "follower", "degraded")}},
+		{"in progress", []cluster.NodeStatus{node("n1", "non-voter", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
+		{"waiting for other voters (1 of 2 reachable, 2 needed)", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "leader", "alive"), node("n3", "follower", "lost")}},
+		{"waiting for a leader", []cluster.NodeStatus{node("n1", "follower", "alive"), node("n2", "follower", "alive")}},
+		{"waiting for a leadership transfer", []cluster.NodeStatus{node("n1", "leader", "degraded"), node("n2", "follower", "alive")}},
 	} {
 		w := clitest.NewWorld()
 		st := *clitest.ThreeNodes

@@ -49,7 +49,7 @@ func TestATokenGoesAloneToStdout(t *testing.T) {
 	if len(w.Tokens) != 1 || w.Tokens[0] != want {
 		t.Errorf("asked for %+v, want %+v", w.Tokens, want)
 	}
-	if !strings.Contains(r.Err, "good once, until 2026-02-11T01:00:00Z; next, on the new node: cpctl node --name n2 --listen HOST:PORT --join 10.0.0.1:7700,10.0.0.3:7700 --token-file FILE") || strings.Contains(r.Err, r.Out[30:60]) {
+	if !strings.Contains(r.Err, "the token can be used once, until 2026-02-11T01:00:00Z; next, on the new node: cpctl node --name n2 --listen HOST:PORT --join 10.0.0.1:7700,10.0.0.3:7700 --token-file FILE") || strings.Contains(r.Err, r.Out[30:60]) {
 		t.Errorf("says %q", r.Err)
 	}
 	r = w.Run("token", "create", "--role", "reader", "--name", "ci", "-t", "acme", "--ttl", "15m", "-o", "json")
@@ -60,7 +60,7 @@ func TestATokenGoesAloneToStdout(t *testing.T) {
 	if token, err = pki.ParseToken([]byte(doc.Token)); err != nil || w.Tokens[1].Tenant != "acme" || w.Tokens[1].TTL != store.Duration(15*time.Minute) || w.Tokens[1].Hash != token.Hash() {
 		t.Errorf("asked for %+v, %v", w.Tokens[1], err)
 	}
-	if !strings.Contains(r.Err, "where ci works: cpctl login ") {
+	if !strings.Contains(r.Err, "on ci's machine: cpctl login ") {
 		t.Errorf("says %q", r.Err)
 	}
 }
@@ -106,7 +106,7 @@ func TestATokenIsWrittenOverNothing(t *testing.T) {
 	}
 	for _, at := range []string{file, link} {
 		w.Run("token", "create", "--role", "node", "--name", "n2", "--out", at).Want(t, 4, "",
-			"cpctl: "+at+" exists already, and is not written over\n  name another file, or remove it first\n")
+			"cpctl: "+at+" already exists\n  choose another path, or remove the file first\n")
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "before" || len(w.Tokens) > 0 {
 		t.Errorf("%q, %v; asked for %v", b, err, w.Tokens)
@@ -115,10 +115,10 @@ func TestATokenIsWrittenOverNothing(t *testing.T) {
 
 func TestATokenIsMadeForSomebody(t *testing.T) {
 	for args, says := range map[string]string{
-		"--name n2":                        "cpctl: which role?\n",
-		"--role node":                      "cpctl: for whom?\n",
-		"--role node --name n2 -o name":    "cpctl: -o name shows no token\n",
-		"--role node --name n2 --ttl soon": `cpctl: "soon" is no value of --ttl`,
+		"--name n2":                        "cpctl: --role is required\n",
+		"--role node":                      "cpctl: --name is required\n",
+		"--role node --name n2 -o name":    "cpctl: -o name does not print the token\n",
+		"--role node --name n2 --ttl soon": `cpctl: invalid value "soon" for --ttl`,
 		"--role node --name n2 --out /":    "cpctl: / is a directory\n",
 		"n2":                               "cpctl: ",
 	} {
@@ -160,7 +160,7 @@ func TestATokenAloneFoundsNoCluster(t *testing.T) {
 	defer stop()
 	w.Ctx = ctx
 	r := w.Run("node", "--data-dir", dir, "--listen", "127.0.0.1:0", "--token-file", "n2.token")
-	r.Want(t, 2, "", "cpctl: --token-file needs --join\n  name members of the cluster: --join HOST:PORT[,HOST:PORT]; to found a new cluster, leave out --token-file\n")
+	r.Want(t, 2, "", "cpctl: --token-file requires --join\n  pass the addresses of members with --join HOST:PORT[,HOST:PORT]; to create a new cluster, omit --token-file\n")
 	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the directory was made: %v", err)
 	}

@@ -35,7 +35,7 @@ func TestACommandSaysThatItDidNotAskTheLocalNode(t *testing.T) {
 	w := clitest.NewWorld().At(t, clitest.NewIssuer(t).Issue("production", clitest.Ana(), clitest.Noon, clitest.Quarter), config.Context{Name: "here", Servers: []string{"unix:" + dir + "/cpctl.sock"}})
 	w.Env["CPCTL_DATA_DIR"] = dir
 	manifest := w.File(t, "acme.yaml", "kind: tenant\nslug: acme\n")
-	note := "production was asked, not the node on this machine; to ask that one: --data-dir " + dir + "\n"
+	note := "this command used production, not the node on this machine; to use the local node, pass --data-dir " + dir + "\n"
 	said := func(args, want string) {
 		t.Helper()
 		if r := w.Run(strings.Fields(args)...); r.Err != want {
@@ -79,10 +79,10 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 		fail      error
 		want      string
 	}{
-		{"CPCTL_SERVER=h:1", "tenant list", lost, "the address is from CPCTL_SERVER; unset it to use the context production"},
-		{"CPCTL_SERVER=h:1", "tenant get nosuch", nil, "the address is from CPCTL_SERVER; unset it to use the context production"},
-		{"CPCTL_CONTEXT=test", "tenant get nosuch", nil, "the context test is from CPCTL_CONTEXT; unset it to use the context production"},
-		{"CPCTL_TENANT=nosuch", "client get web", nil, "the tenant is from CPCTL_TENANT; -t SLUG names another one"},
+		{"CPCTL_SERVER=h:1", "tenant list", lost, "the address is set by CPCTL_SERVER; unset the variable to use the context production"},
+		{"CPCTL_SERVER=h:1", "tenant get nosuch", nil, "the address is set by CPCTL_SERVER; unset the variable to use the context production"},
+		{"CPCTL_CONTEXT=test", "tenant get nosuch", nil, "the context test is set by CPCTL_CONTEXT; unset the variable to use the context production"},
+		{"CPCTL_TENANT=nosuch", "client get web", nil, "the tenant is set by CPCTL_TENANT; use -t SLUG to override it"},
 		{"CPCTL_CONTEXT=production", "tenant get nosuch", nil, ""},
 		{"CPCTL_SERVER=h:1", "tenant list -s h:2", lost, ""},
 		{"CPCTL_TENANT=globex", "client get nosuch -t acme", nil, ""},
@@ -91,7 +91,7 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 		name, value, _ := strings.Cut(tt.env, "=")
 		w.Env[name], w.Fail = value, tt.fail
 		r := w.Run(strings.Fields(tt.args)...)
-		if got := strings.Contains(r.Err, " is from CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
+		if got := strings.Contains(r.Err, " is set by CPCTL_"); r.Code == 0 || got != (tt.want != "") || !strings.Contains(r.Err, tt.want) {
 			t.Errorf("%s cpctl %s: exit %d, %q, want %q", tt.env, tt.args, r.Code, r.Err, tt.want)
 		}
 		delete(w.Env, name)
@@ -99,7 +99,7 @@ func TestErrorsNameTheVariableThatDecides(t *testing.T) {
 
 	w = clitest.NewWorld()
 	w.Env["CPCTL_SERVER"], w.Fail = "h:1", lost
-	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset it to use the local node") {
+	if r := w.Run("tenant", "list"); !strings.Contains(r.Err, "unset the variable to use the local node") {
 		t.Errorf("without a context: %q", r.Err)
 	}
 }
@@ -129,7 +129,7 @@ func TestWhoami(t *testing.T) {
 
 	w = clitest.NewWorld()
 	w.Run("whoami", "-t", "acme").Want(t, 0, "who       unix/"+strconv.Itoa(os.Getuid())+
-		"\ncluster   the local node (cluster of 2 nodes)\nrole      admin, as everybody who may open the socket of a node\ntenant    acme\n", "")
+		"\ncluster   the local node (cluster of 2 nodes)\nrole      admin, like anyone who can open the node's socket\ntenant    acme\n", "")
 	if r := w.Run("whoami", "-s", "h:1"); r.Code != 0 || !strings.HasPrefix(r.Out, "who       no identity: there is no certificate\ncluster   h:1") {
 		t.Errorf("without a certificate: exit %d, %s%s", r.Code, r.Out, r.Err)
 	}
@@ -142,7 +142,7 @@ func TestLogout(t *testing.T) {
 	if r := w.Run("logout", "--yes"); r.Code != 0 || r.Out != "context/production deleted\n" || !strings.Contains(r.Err, "cpctl cert revoke ") || w.Kept(t).Find("production") != nil {
 		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
 	}
-	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: log out of which cluster? there is no current context\n  see: cpctl context list\n")
+	w.Run("logout", "--yes").Want(t, 2, "", "cpctl: there is no current context to log out of\n  see: cpctl context list\n")
 	if r := w.Run("logout", "test", "--yes"); r.Code != 0 || len(w.Kept(t).Contexts) != 0 {
 		t.Errorf("by name: exit %d, %s", r.Code, r.Err)
 	}

@@ -52,10 +52,16 @@ func (c *caller) conn(n *live.Node) *rpc.Client {
 
 // pause waits between two operations. It returns false when the part ends.
 func (c *caller) pause(most time.Duration) bool {
+	pause := time.Duration(c.rng.Int64N(int64(most)))
+	if c.p.m.Simulated() { // the load is light, so requests would rarely race without a common beat
+		beat := most / 2
+		pause += beat - (c.p.m.now()+pause)%beat
+	}
+
 	select {
 	case <-c.p.stop:
 		return false
-	case <-time.After(time.Duration(c.rng.Int64N(int64(most)))):
+	case <-time.After(pause):
 		return true
 	}
 }

@@ -57,7 +57,11 @@ func (m *Mixture) draw() (plans []plan) {
 	}
 	for range count {
 		f := kinds[rng.IntN(len(kinds))]
-		plans = append(plans, plan{f, time.Duration(rng.Int64N(int64(5 * time.Second))),
+		window := 5 * time.Second
+		if slices.Contains(earlyFaults, f) {
+			window = time.Second
+		}
+		plans = append(plans, plan{f, time.Duration(rng.Int64N(int64(window))),
 			f.least + time.Duration(rng.Int64N(int64(f.most-f.least)+1)), rand.New(rand.NewPCG(rng.Uint64(), 0))})
 	}
 	slices.SortStableFunc(plans, func(a, b plan) int { return cmp.Compare(a.at, b.at) })

@@ -12,9 +12,13 @@ import (
 
 // timedFaults interrupt an operation that takes only a few round trips. They need the
 // precise timing of a simulated network.
-var timedFaults = []*fault{
+var timedFaults = append([]*fault{
+	{"interrupted restore", 4, 500 * time.Millisecond, 3 * time.Second, interruptRestore},
+}, earlyFaults...)
+
+// earlyFaults are the timed faults that need a healthy cluster, and so begin early in a part.
+var earlyFaults = []*fault{
 	{"interrupted transfer", 6, 500 * time.Millisecond, 4 * time.Second, interruptTransfer},
-	{"interrupted restore", 3, 500 * time.Millisecond, 3 * time.Second, interruptRestore},
 	{"deposed", 4, 2 * time.Second, 5 * time.Second, deposeWithBacklog},
 }
 

@@ -1,3 +1,6 @@
+// Post-quantum key exchange makes the many TLS handshakes more expensive.
+//go:debug tlsmlkem=0
+
 package sim
 
 import (
@@ -100,16 +103,20 @@ type settings struct {
 func drawSettings(rng *rand.Rand) settings {
 	const ms = time.Millisecond
 	threshold := pick(rng, 1, 2, 16, 64)
+	interval := pick(rng, 1000*ms, 2000*ms)
+	if threshold > 2 {
+		interval *= 3
+	}
 	return settings{
 		nodes:             pick(rng, 3, 3, 3, 3, 3, 3, 4, 5),
 		latency:           pick(rng, ms/10, ms, 4*ms, 10*ms),
 		timeout:           pick(rng, 250*ms, 500*ms, 500*ms, 1000*ms),
 		timeoutSpread:     pick(rng, 0, 250*ms, 1000*ms),
-		snapshotInterval:  pick(rng, 1000*ms, 2000*ms),
+		snapshotInterval:  interval,
 		snapshotThreshold: threshold,
 		trailingLogs:      pick(rng, 1, threshold),
 		callers:           pick(rng, 3, 4, 6),
-		maxPause:          pick(rng, 400*ms, 800*ms),
+		maxPause:          pick(rng, 300*ms, 600*ms),
 	}
 }
 

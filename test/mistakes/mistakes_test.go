@@ -17,6 +17,13 @@ var classic = []string{
 	"response-dropped", "remove-before-rename", "modes-of-the-archive", "replay-past-the-marker", "refusal-leaves-a-trace", "update-of-an-old-image",
 }
 
+// simulated are the mistakes in consensus and replication that the simulation in test/sim must
+// catch, in addition to the test that each patch names.
+var simulated = []string{
+	"create-overwrites", "deleted-entries-come-back", "leader-asks-nobody", "new-id-for-a-retry", "reads-of-this-node",
+	"replay-past-the-marker", "request-forgotten", "response-dropped", "update-of-an-old-image",
+}
+
 // TestEveryMistakeIsCaught makes every mistake and runs its test. A short run only sees
 // that each patch still applies and that its test is there.
 func TestEveryMistakeIsCaught(t *testing.T) {
@@ -25,7 +32,7 @@ func TestEveryMistakeIsCaught(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range classic {
+	for _, name := range slices.Concat(classic, simulated) {
 		if !slices.Contains(paths, "testdata/"+name+".patch") {
 			t.Errorf("there is no testdata/%s.patch", name)
 		}
@@ -44,6 +51,13 @@ func TestEveryMistakeIsCaught(t *testing.T) {
 			continue
 		}
 		all = append(all, m)
+		if slices.Contains(simulated, m.name()) {
+			again := *m
+			again.pkg, again.test, again.prefix = "./test/sim", "TestSimulatedFaults", "simulated-"
+			all = append(all, &again)
+		}
+	}
+	for _, m := range all {
 		s := suites[m.pkg]
 		if s == nil {
 			s = &suite{pkg: m.pkg}
@@ -62,7 +76,7 @@ func TestEveryMistakeIsCaught(t *testing.T) {
 	for _, m := range all {
 		s := suites[m.pkg]
 		s.overlay = overlay
-		t.Run(m.name(), func(t *testing.T) {
+		t.Run(m.prefix+m.name(), func(t *testing.T) {
 			t.Parallel()
 			if testing.Short() || !long.Run() {
 				wantTest(t, m)

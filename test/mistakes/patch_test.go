@@ -13,10 +13,11 @@ import (
 
 // mistake is one patch of testdata, taken apart.
 type mistake struct {
-	path  string // of the patch, absolute
-	pkg   string // whose test catches it: ./pkg/fsm
-	test  string
-	files []string // that it changes, relative to the root of the tree
+	path   string // of the patch, absolute
+	pkg    string // whose test catches it: ./pkg/fsm
+	test   string
+	files  []string // that it changes, relative to the root of the tree
+	prefix string   // of the subtest's name, if a second test must catch the mistake
 }
 
 var (

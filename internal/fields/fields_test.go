@@ -116,7 +116,7 @@ func TestUnknownFieldsGetASuggestion(t *testing.T) {
 		{"client", `{"callback_urls": []}`, `unknown field (did you mean "redirect_uris"?)`},
 		{"client", `{"redirectUris": []}`, `unknown field (did you mean "redirect_uris"?)`},
 		{"client", `{"redirect_uri": []}`, `unknown field (did you mean "redirect_uris"?)`},
-		{"client", `{"color": "red"}`, `unknown field; what this version has no field for can stand in settings`},
+		{"client", `{"color": "red"}`, `unknown field; put custom fields under settings`},
 	} {
 		_, err := store.CompleteClient(nil, "acme", "web", []byte(c.patch))
 		var typed *store.Error

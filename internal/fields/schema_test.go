@@ -23,14 +23,14 @@ var onlyTheServer = []struct {
 	rule          string
 	path, message *regexp.Regexp
 }{
-	{"a host that browsers read as a number", nil, regexp.MustCompile(`is not a domain name or address|is not an IPv6 address`)},
-	{"a port above 65535", nil, regexp.MustCompile(`port from 1 to 65535|is not a URI`)},
-	{"a public scheme in capitals", regexp.MustCompile(`redirect_uris\[`), regexp.MustCompile(`scheme of the application's own`)},
+	{"a host that browsers read as a number", nil, regexp.MustCompile(`is not a valid domain name or IP address|is not an IPv6 address`)},
+	{"a port above 65535", nil, regexp.MustCompile(`port between 1 and 65535|is not a valid URI`)},
+	{"a public scheme in capitals", regexp.MustCompile(`redirect_uris\[`), regexp.MustCompile(`application-specific scheme`)},
 	{"a duration of more than a hundred years", nil, regexp.MustCompile(`out of range`)},
-	{"how the durations of a tenant agree", regexp.MustCompile(`_policy\.`), regexp.MustCompile(`would do$`)},
+	{"how the durations of a tenant agree", regexp.MustCompile(`_policy\.`), regexp.MustCompile(`; (use \S+ or (less|more)|try \S+)$`)},
 	{"a scope that depends on itself", regexp.MustCompile(`^depends_on`), regexp.MustCompile(`depend on itself`)},
-	{"default scopes are among the scopes", regexp.MustCompile(`^default_scopes`), regexp.MustCompile(`not among the scopes`)},
-	{"pairwise subjects of several hosts", regexp.MustCompile(`^sector_identifier_uri$`), regexp.MustCompile(`^is needed`)},
+	{"default scopes are among the scopes", regexp.MustCompile(`^default_scopes`), regexp.MustCompile(`not one of the client's scopes`)},
+	{"pairwise subjects of several hosts", regexp.MustCompile(`^sector_identifier_uri$`), regexp.MustCompile(`^is required when`)},
 	{"the keys of a client", regexp.MustCompile(`^jwks`), nil},
 	{"the names of secrets in settings", regexp.MustCompile(`^settings`), nil},
 	{"texts in further languages", regexp.MustCompile(`^localized`), nil},

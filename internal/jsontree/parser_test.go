@@ -61,7 +61,7 @@ func sameAsTheLibrary(t *testing.T, b []byte) {
 	if want := utf8.Valid(b) && !exceedsDepth(b, MaxDepth) && json.Valid(b); (n != nil) != want {
 		t.Fatalf("%q: parsed: %t, want %t (%v)", b, n != nil, want, faults)
 	}
-	if n == nil && len(faults) != 1 || len(faults) > 0 && n != nil && !strings.Contains(faults[0].Message, "twice") && !strings.Contains(faults[0].Message, "U+FFFD") && faults[0].Path == "" {
+	if n == nil && len(faults) != 1 || len(faults) > 0 && n != nil && !strings.Contains(faults[0].Message, "more than once") && !strings.Contains(faults[0].Message, "U+FFFD") && faults[0].Path == "" {
 		t.Fatalf("%q: faults %v", b, faults)
 	}
 	if n == nil || len(faults) > 0 {
@@ -84,10 +84,10 @@ func meaning(t *testing.T, b []byte) (v any) {
 
 func TestAFaultSaysWhereItIs(t *testing.T) {
 	for _, c := range []struct{ text, path, message string }{
-		{`{"a":1,"a":2}`, "a", "is given twice"},
-		{`{"list":[{},{"x y":{"b":1,"b":2}}]}`, `list[1]["x y"].b`, "is given twice"},
-		{`{"a":["\ud834"]}`, "a[0]", "has a character that could not be decoded (U+FFFD)"},
-		{`{"a":1`, "", "is not JSON: unexpected end of JSON input at byte 6"},
+		{`{"a":1,"a":2}`, "a", "is specified more than once"},
+		{`{"list":[{},{"x y":{"b":1,"b":2}}]}`, `list[1]["x y"].b`, "is specified more than once"},
+		{`{"a":["\ud834"]}`, "a[0]", "contains a character that could not be decoded (U+FFFD)"},
+		{`{"a":1`, "", "is not valid JSON: unexpected end of JSON input at byte 6"},
 		{"\"\xff\"", "", "is not valid UTF-8"},
 		{strings.Repeat("[", MaxDepth+1), "", "is nested deeper than 32 levels"},
 	} {

@@ -127,7 +127,7 @@ func TestAChangeThatBreaksARuleChangesNothing(t *testing.T) {
 		}, store.CodeInvalid, []string{"client/acme/a: access_token_ttl", "client/acme/a: scopes[0]", "client/acme/b: scopes[0]"}},
 		"a cycle of new scopes": {func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{w.createScope("acme", "a", `{"depends_on":["b"]}`), w.createScope("acme", "b", `{"depends_on":["a"]}`)})
-		}, store.CodeInvalid, []string{"scope/acme/a: depends_on: makes a cycle", "scope/acme/b: depends_on: makes a cycle"}},
+		}, store.CodeInvalid, []string{"scope/acme/a: depends_on: creates a dependency cycle", "scope/acme/b: depends_on: creates a dependency cycle"}},
 		"a policy that other clients break": {func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"oauth_policy":{"grant_types_allowed":["authorization_code"]}}`)})
 		}, store.CodeRefused, []string{`tenant/acme: tenant "acme": 1 client would violate the new policy: api`}},
@@ -153,7 +153,7 @@ func TestAChangeThatBreaksARuleChangesNothing(t *testing.T) {
 			return w.changing(nil, w.below("globex")...)
 		}, store.CodeRefused, []string{`tenant/globex: protected: tenant "globex" is protected`}},
 		"keys without their tenant's end": {func(w *world) mutation.Mutation { return w.changing(nil, store.KeysetPath("acme")) },
-			store.CodeRefused, []string{"keyset/acme: the keys of a tenant are deleted only with the tenant"}},
+			store.CodeRefused, []string{"keyset/acme: a keyset can only be deleted together with its tenant"}},
 	} {
 		w := atLevel2(t)
 		m := c.make(w)

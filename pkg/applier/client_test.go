@@ -31,7 +31,7 @@ func TestClientCreate(t *testing.T) {
 		{"refuses more than the quota", func(w *world) []mutation.Mutation {
 			w.must(w.updateTenant("acme", `{"quotas":{"max_clients":2}}`))
 			return one(w.createClient("acme", "app", machine))
-		}, store.CodeRefused, `tenant "acme" has 2 clients, its quota is 2`, "", ""},
+		}, store.CodeRefused, `tenant "acme" has 2 clients and has reached its quota of 2`, "", ""},
 		{"refuses an id that is taken", create("acme", "web", machine), store.CodeExists, `client "web" already exists in tenant "acme"`, "", ""},
 		{"refuses a tenant that is not there", create("nobody", "app", machine), store.CodeNotFound, `tenant "nobody" not found`, "", ""},
 		{"refuses scopes that are not there and names them", create("acme", "app", `{"grant_types":["client_credentials"],"scopes":["a","openid","z"]}`),
@@ -45,19 +45,19 @@ func TestClientCreate(t *testing.T) {
 			store.CodeInvalid, "grant_types[1]: ", "", ""},
 		{"names every fault", create("acme", "app",
 			`{"grant_types":["client_credentials","urn:ietf:params:oauth:grant-type:jwt-bearer"],"access_token_ttl":"48h","scopes":["a"]}`),
-			store.CodeInvalid, "\n  access_token_ttl: 48h is more than the tenant's token_policy.max_access_token_ttl (24h); 24h or less would do\n  scopes[0]: ", "", ""},
+			store.CodeInvalid, "\n  access_token_ttl: 48h exceeds the tenant's token_policy.max_access_token_ttl (24h); use 24h or less\n  scopes[0]: ", "", ""},
 		{"refuses what has no PKCE where the tenant requires it", create("acme", "app", `{"grant_types":["client_credentials"],"require_pkce":false}`),
-			store.CodeInvalid, "require_pkce: cannot be false", "", ""},
+			store.CodeInvalid, "require_pkce: must be true", "", ""},
 		{"refuses the document of another client", func(w *world) []mutation.Mutation {
 			m := w.createClient("acme", "app", machine)
 			m.Name = "app2"
 			return one(m)
-		}, store.CodeInternal, "is of another client", "", ""},
+		}, store.CodeInternal, "describes a different client", "", ""},
 		{"refuses the document of a client of another tenant", func(w *world) []mutation.Mutation {
 			m := w.createClient("acme", "app", machine)
 			m.Tenant = "globex"
 			return one(m)
-		}, store.CodeInternal, "is of another client", "", ""},
+		}, store.CodeInternal, "describes a different client", "", ""},
 	})
 }
 
@@ -90,7 +90,7 @@ func TestClientUpdate(t *testing.T) {
 			m := w.updateClient("acme", "web", `{}`)
 			m.Name, m.Base = "api", w.base(clientAt("acme", "api"))
 			return one(m)
-		}, store.CodeInternal, "is of another client", "", ""},
+		}, store.CodeInternal, "describes a different client", "", ""},
 		{"is stale after another change", func(w *world) []mutation.Mutation {
 			m := w.updateClient("acme", "web", `{"description":"first"}`)
 			w.must(w.updateClient("acme", "web", `{"description":"second"}`))
@@ -153,12 +153,12 @@ func TestRegisteredClientsHaveAQuotaOfTheirOwn(t *testing.T) {
 	w.must(w.updateTenant("acme", `{"registration":"open","quotas":{"max_clients":3,"max_registered_clients":2}}`)) // and has two
 	w.must(w.registerClient("acme", "r1"))
 	w.must(w.registerClient("acme", "r2"))
-	if res := w.do(w.registerClient("acme", "r3")); res.Refusal == nil || !strings.Contains(res.Refusal.Message, "2 registered clients, its quota is 2") ||
+	if res := w.do(w.registerClient("acme", "r3")); res.Refusal == nil || !strings.Contains(res.Refusal.Message, "2 registered clients and has reached its quota of 2") ||
 		!strings.Contains(res.Refusal.Hint, "quotas.max_registered_clients=N") {
 		t.Errorf("a third registration: %+v", res.Refusal)
 	}
 	w.must(w.createClient("acme", "own", machine))
-	if res := w.do(w.createClient("acme", "more", machine)); res.Refusal == nil || !strings.Contains(res.Refusal.Message, "3 clients, its quota is 3") {
+	if res := w.do(w.createClient("acme", "more", machine)); res.Refusal == nil || !strings.Contains(res.Refusal.Message, "3 clients and has reached its quota of 3") {
 		t.Errorf("a fourth client of operators: %+v", res.Refusal)
 	}
 

@@ -56,7 +56,7 @@ func TestChangeReportsExactlyTheScopesOnCycles(t *testing.T) {
 		reported := map[string]bool{}
 		if refusal := CheckDocuments(w.image(), c, change.(*mutation.Change).Docs); refusal != nil {
 			for _, f := range refusal.Fields {
-				reported[f.Object] = strings.HasPrefix(f.Message, "makes a cycle: s")
+				reported[f.Object] = strings.HasPrefix(f.Message, "creates a dependency cycle: s")
 			}
 		}
 		for i := range n {

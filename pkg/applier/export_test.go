@@ -19,10 +19,10 @@ func TestExportsAreOnRecord(t *testing.T) {
 		{"the active key by its id", export("acme", kid(1)), "", "", ExportsPath("acme"), active},
 		{"the next key", export("acme", kid(2)), "", "", ExportsPath("acme"), "key/acme/" + kid(2)},
 		{"a key of the platform", export("global", ""), "", "", ExportsPath("global"), "key/global/" + kid(9)},
-		{"a retiring key has no private part", export("acme", kid(3)), store.CodeRefused, "is retiring and has no private part any more", "", ""},
-		{"nor has a revoked one", export("acme", kid(4)), store.CodeRefused, "is revoked and has no private part any more", "", ""},
+		{"a retiring key has no private part", export("acme", kid(3)), store.CodeRefused, "is retiring and its private key has been deleted", "", ""},
+		{"nor has a revoked one", export("acme", kid(4)), store.CodeRefused, "is revoked and its private key has been deleted", "", ""},
 		{"a key of another owner", export("acme", kid(9)), store.CodeNotFound, kid(9), "", ""},
-		{"a tenant without keys", export("globex", ""), store.CodeNotFound, "has no keys", "", ""},
+		{"a tenant without keys", export("globex", ""), store.CodeNotFound, "has no signing keys", "", ""},
 		{"no such tenant", export("nobody", ""), store.CodeNotFound, "nobody", "", ""},
 		{"no name of a tenant", export("../acme", ""), store.CodeInvalid, "slug", "", ""},
 	})

@@ -44,14 +44,14 @@ func TestKeyRotate(t *testing.T) {
 		{"refuses to drop a retiring key a moment before", func(w *world) []mutation.Mutation {
 			w.now = begin + hour - second - 1
 			return one(w.rotate("acme", active, next, revoked))
-		}, store.CodeRefused, retiring.KID + ` of "acme" is retiring and cannot be dropped`, "", ""},
+		}, store.CodeRefused, retiring.KID + ` of tenant "acme" is retiring and cannot be removed`, "", ""},
 		{"refuses to drop the active key", keys(signingKey(2, store.KeyActive), retiring, revoked), store.CodeRefused, active.KID + ` of "acme" is active and cannot be dropped`, "", ""},
 		{"refuses that an active key is next again", keys(signingKey(1, store.KeyNext), signingKey(2, store.KeyActive), retiring, revoked),
-			store.CodeRefused, "is active and cannot become next again", "", ""},
+			store.CodeRefused, "is in state active and cannot return to state next", "", ""},
 		{"refuses that a retiring key signs again", keys(signingKey(3, store.KeyActive), next, signingKey(1, store.KeyRetiring), revoked),
-			store.CodeRefused, "is retiring and cannot become active again", "", ""},
+			store.CodeRefused, "is in state retiring and cannot return to state active", "", ""},
 		{"refuses that a revoked key is published again", keys(active, next, retiring, signingKey(4, store.KeyRetiring)),
-			store.CodeRefused, "is revoked and cannot become retiring again", "", ""},
+			store.CodeRefused, "is in state revoked and cannot return to state retiring", "", ""},
 		{"refuses two active keys", keys(active, signingKey(2, store.KeyActive), retiring, revoked), store.CodeInvalid, "keys: has 2 active keys", "", ""},
 		{"refuses no active key", keys(next, retiring, signingKey(1, store.KeyRetiring), revoked), store.CodeInvalid, "keys: has 0 active keys", "", ""},
 		{"refuses more live keys than there may be", func(w *world) []mutation.Mutation {
@@ -60,16 +60,16 @@ func TestKeyRotate(t *testing.T) {
 				all = append(all, signingKey(100+n, store.KeyRetiring))
 			}
 			return one(w.rotate("acme", all...))
-		}, store.CodeRefused, "would have 65 live keys; at most 64", "", ""},
+		}, store.CodeRefused, "would have 65 unrevoked keys; at most 64", "", ""},
 		{"refuses a tenant that is not there", func(w *world) []mutation.Mutation { return one(w.rotate("nobody", signingKey(30, store.KeyActive))) },
 			store.CodeNotFound, `tenant "nobody" not found`, "", ""},
 		{"refuses an empty slug", func(w *world) []mutation.Mutation { return one(w.rotate("", signingKey(30, store.KeyActive))) },
-			store.CodeInvalid, "slug is empty", "", ""},
+			store.CodeInvalid, "slug must not be empty", "", ""},
 		{"refuses the keyset of another tenant", func(w *world) []mutation.Mutation {
 			m := w.rotate("globex", active, next, retiring, revoked)
 			m.Tenant, m.Base = "acme", w.base(store.KeysetPath("acme"))
 			return one(m)
-		}, store.CodeInternal, "is of another tenant", "", ""},
+		}, store.CodeInternal, "belongs to a different tenant", "", ""},
 		{"is stale after another rotation", func(w *world) []mutation.Mutation {
 			m := w.rotate("acme", turned(w)...)
 			w.must(m)

@@ -53,7 +53,7 @@ func TestWhatIsDecidedAboutMembers(t *testing.T) {
 		{"nor does who was removed", after(n1, gone, mutation.Vote{NodeID: "id1"}), store.CodeNotFound, "not a member", "", ""},
 		{"the lost are removed after a while", after(mutation.Autoremove{After: 1, MinVoters: 3}), "", "", AutoremovePath, ""},
 		{"or not at all", after(mutation.Autoremove{After: 1, MinVoters: 3}, mutation.Autoremove{}), "", "", AutoremovePath, ""},
-		{"but not with nobody left", after(mutation.Autoremove{After: 1}), store.CodeInvalid, "at least one voter", "", ""},
+		{"but not with nobody left", after(mutation.Autoremove{After: 1}), store.CodeInvalid, "voters for automatic removal must be at least 1", "", ""},
 	})
 }
 

@@ -39,9 +39,9 @@ func TestRecoveries(t *testing.T) {
 		{"a generation comes once", func(w *world) []mutation.Mutation {
 			w.must(w.system(mutation.SysRecover, recovery(nil)))
 			return one(w.system(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Recovery, r.Certificate.Serial = "r2", "r2" })))
-		}, store.CodeConflict, "is of generation 2", "", ""},
-		{"a generation begins with a node", sys(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Certificate.NodeID = "" })), store.CodeInvalid, "begins with a node", "", ""},
-		{"a certificate is issued once", sys(mutation.SysRecover, recovery(nil), cert("r1", "n1", "id1")), store.CodeExists, "certificate r1 is on record already", "", ""},
+		}, store.CodeConflict, "the current generation is 2", "", ""},
+		{"a generation begins with a node", sys(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Certificate.NodeID = "" })), store.CodeInvalid, "requires a node certificate", "", ""},
+		{"a certificate is issued once", sys(mutation.SysRecover, recovery(nil), cert("r1", "n1", "id1")), store.CodeExists, "certificate r1 already exists", "", ""},
 		{"the name of a node that was left behind is free", func(w *world) []mutation.Mutation {
 			w.must(w.system(mutation.SysCert, n2))
 			w.must(w.system(mutation.SysRecover, recovery(nil)))

@@ -92,15 +92,15 @@ func TestRekey(t *testing.T) {
 		{"begins in a founded cluster only", func(w *world) []mutation.Mutation {
 			w.tx.DeleteSystem(ClusterPath)
 			return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
-		}, store.CodeConflict, "not founded", "", ""},
-		{"begins once", step(mutation.RollBegun, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another roll-over", "", ""},
-		{"begins with another key", step("", mutation.RekeyBegin, "r1", oldKey), store.CodeConflict, "cannot be the next one", "", ""},
-		{"does not begin behind the switch", step(mutation.RollSwitched, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another roll-over", "", ""},
+		}, store.CodeConflict, "not been initialized", "", ""},
+		{"begins once", step(mutation.RollBegun, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
+		{"begins with another key", step("", mutation.RekeyBegin, "r1", oldKey), store.CodeConflict, "cannot be reused", "", ""},
+		{"does not begin behind the switch", step(mutation.RollSwitched, mutation.RekeyBegin, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
 		{"needs a request key", func(w *world) []mutation.Mutation {
 			w.sealWorld()
 			w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}))
 			return one(w.rekeyStep(mutation.RekeyBegin, "r1", newKey))
-		}, store.CodeInternal, "no request key", "", ""},
+		}, store.CodeInternal, "lacks the request key", "", ""},
 		{"takes the request key of an older cluster", func(w *world) []mutation.Mutation {
 			w.sealWorld()
 			w.fatal(w.tx.PutSystem(ClusterPath, mutation.Found{ClusterID: cluster, KeyID: oldKey.ID, KeyCheck: oldKey.Check}))
@@ -114,18 +114,18 @@ func TestRekey(t *testing.T) {
 		{"is not begun anew for a key that is not the next", func(w *world) []mutation.Mutation {
 			w.atPhase(mutation.RollBegun)
 			return one(w.system(mutation.SysRekey, mutation.Rekey{Step: mutation.RekeyBegin, Roll: "r1", Key: mutation.KeyName{ID: "x", Check: "y"}, Replaces: "z"}))
-		}, store.CodeConflict, "another roll-over", "", ""},
+		}, store.CodeConflict, "another cluster key rotation", "", ""},
 
 		{"switches", step(mutation.RollBegun, mutation.RekeySwitch, "r1", newKey), "", "", ClusterPath + " " + RekeyPath, ""},
-		{"switches once", step(mutation.RollSwitched, mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "another roll-over", "", ""},
-		{"switches what was begun only", step("", mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "come to its end", "", ""},
-		{"switches to its own key only", step(mutation.RollBegun, mutation.RekeySwitch, "r1", mutation.KeyName{ID: newKey.ID, Check: "y"}), store.CodeConflict, "another roll-over", "", ""},
-		{"switches its own roll-over only", step(mutation.RollBegun, mutation.RekeySwitch, "r2", newKey), store.CodeConflict, "another roll-over", "", ""},
+		{"switches once", step(mutation.RollSwitched, mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "another cluster key rotation", "", ""},
+		{"switches what was begun only", step("", mutation.RekeySwitch, "r1", newKey), store.CodeConflict, "may have already finished", "", ""},
+		{"switches to its own key only", step(mutation.RollBegun, mutation.RekeySwitch, "r1", mutation.KeyName{ID: newKey.ID, Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
+		{"switches its own roll-over only", step(mutation.RollBegun, mutation.RekeySwitch, "r2", newKey), store.CodeConflict, "another cluster key rotation", "", ""},
 
 		{"seals anew", rewrapped(mutation.RollSwitched, none, acme, ClusterPath), "", "", acme + " " + ClusterPath + " " + RekeyPath, "keyset/acme"},
 		{"seals anew several at once", rewrapped(mutation.RollSwitched, none, acme, global), "", "", acme + " " + global + " " + RekeyPath, "keyset/acme keyset/global"},
-		{"seals nothing anew before the switch", rewrapped(mutation.RollBegun, none, acme), store.CodeConflict, "another roll-over", "", ""},
-		{"seals nothing anew without a roll-over", rewrapped("", none, acme), store.CodeConflict, "come to its end", "", ""},
+		{"seals nothing anew before the switch", rewrapped(mutation.RollBegun, none, acme), store.CodeConflict, "another cluster key rotation", "", ""},
+		{"seals nothing anew without a roll-over", rewrapped("", none, acme), store.CodeConflict, "may have already finished", "", ""},
 		{"seals nothing anew in a document that has changed", rewrapped(mutation.RollSwitched, func(w *world, _ *mutation.Rewrap) {
 			w.must(w.rotate("acme", keyUnder(1, store.KeyActive, oldKey), keyUnder(2, store.KeyNext, oldKey), signingKey(3, store.KeyRetiring), signingKey(4, store.KeyRevoked)))
 		}, acme, global), stale, "", "", ""},
@@ -134,15 +134,15 @@ func TestRekey(t *testing.T) {
 		}, global, acme), stale, "", "", ""},
 		{"seals nothing anew under another key", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
 			r.Docs[0].Values[1].Now.KeyID = "x"
-		}, acme), store.CodeInternal, "holds no value", "", ""},
+		}, acme), store.CodeInternal, "has no value", "", ""},
 		{"replaces no value that is not there", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
 			r.Docs[1].Values[0].From = "x"
-		}, global, acme), store.CodeInternal, "holds no value", "", ""},
+		}, global, acme), store.CodeInternal, "has no value", "", ""},
 		{"writes no sealed value of a bad form", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
 			r.Docs[0].Values[0].Now.Nonce = "short"
 		}, acme), store.CodeInvalid, "nonce", "", ""},
 		{"takes a document once", rewrapped(mutation.RollSwitched, none, acme, acme), store.CodeInternal, "twice", "", ""},
-		{"is not for scopes", rewrapped(mutation.RollSwitched, none, acme, store.ScopePath("acme", "openid")), store.CodeInternal, "nothing is sealed", "", ""},
+		{"is not for scopes", rewrapped(mutation.RollSwitched, none, acme, store.ScopePath("acme", "openid")), store.CodeInternal, "cannot contain encrypted values", "", ""},
 
 		{"retires nothing while something is sealed", step(mutation.RollSwitched, mutation.RekeyRetire, "r1", oldKey), store.CodeRefused, "cannot be retired yet", "", ""},
 		{"retires nothing while the authority is sealed", func(w *world) []mutation.Mutation {
@@ -155,7 +155,7 @@ func TestRekey(t *testing.T) {
 			w.stage("st1", doc(w.tx.Get(acme)))
 			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
 			return one(w.rekeyStep(mutation.RekeyRetire, "r1", oldKey))
-		}, store.CodeRefused, "restore that is under way", "", ""},
+		}, store.CodeRefused, "in an unfinished restore", "", ""},
 		{"retires the old key", func(w *world) []mutation.Mutation {
 			w.atPhase(mutation.RollSwitched)
 			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
@@ -165,8 +165,8 @@ func TestRekey(t *testing.T) {
 			w.atPhase(mutation.RollSwitched)
 			w.must(w.system(mutation.SysRewrap, w.rewrap(acme, global, ClusterPath)))
 			return one(w.rekeyStep(mutation.RekeyRetire, "r1", newKey))
-		}, store.CodeConflict, "another roll-over", "", ""},
-		{"keeps a second key in a new cluster only", step(mutation.RollBegun, mutation.RekeyKeep, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another roll-over", "", ""},
+		}, store.CodeConflict, "another cluster key rotation", "", ""},
+		{"keeps a second key in a new cluster only", step(mutation.RollBegun, mutation.RekeyKeep, "r2", mutation.KeyName{ID: "x", Check: "y"}), store.CodeConflict, "another cluster key rotation", "", ""},
 		{"keeps a second key", step("", mutation.RekeyKeep, "r1", newKey), "", "", RekeyPath, ""},
 	})
 }

@@ -37,7 +37,7 @@ func TestScopeCreate(t *testing.T) {
 		{"refuses more than the quota", func(w *world) []mutation.Mutation {
 			w.must(w.updateTenant("acme", `{"quotas":{"max_scopes":8}}`))
 			return one(w.createScope("acme", "new", `{}`))
-		}, store.CodeRefused, `tenant "acme" has 8 scopes, its quota is 8`, "", ""},
+		}, store.CodeRefused, `tenant "acme" has 8 scopes and has reached its quota of 8`, "", ""},
 		{"refuses a name that is taken", create("acme", "orders:read", `{}`), store.CodeExists, `scope "orders:read" already exists`, "", ""},
 		{"refuses the name of a system scope", create("acme", "openid", `{}`), store.CodeExists, "already exists", "", ""},
 		{"refuses a tenant that is not there", create("nobody", "new", `{}`), store.CodeNotFound, `tenant "nobody" not found`, "", ""},
@@ -45,13 +45,13 @@ func TestScopeCreate(t *testing.T) {
 			m := w.createScope("acme", "new", `{}`)
 			m.Name = "new2"
 			return one(m)
-		}, store.CodeInternal, "is of another scope", "", ""},
+		}, store.CodeInternal, "describes a different scope", "", ""},
 		{"refuses a system scope that comes later than its tenant", func(w *world) []mutation.Mutation {
 			return one(hand(w, w.createScope("acme", "new", `{}`), func(s *store.Scope) { s.System = true }))
-		}, store.CodeRefused, `"new" cannot become or cease to be a system scope`, "", ""},
+		}, store.CodeRefused, `cannot change whether scope "new" is a system scope`, "", ""},
 		{"refuses a scope that needs itself", func(w *world) []mutation.Mutation {
 			return one(hand(w, w.createScope("acme", "new", `{}`), func(s *store.Scope) { s.DependsOn = []string{"new"} }))
-		}, store.CodeInvalid, "depends_on: makes a cycle: new -> new", "", ""},
+		}, store.CodeInvalid, "depends_on: creates a dependency cycle: new -> new", "", ""},
 	})
 }
 
@@ -67,12 +67,12 @@ func TestScopeReplace(t *testing.T) {
 			return one(w.replaceScope("acme", "orders:read", `{"description":"new"}`))
 		}, "", "", scopeAt("acme", "orders:read"), ""},
 		{"refuses a cycle and shows it", replace("orders:read", `{"depends_on":["orders:write"]}`), store.CodeInvalid,
-			"depends_on: makes a cycle: orders:read -> orders:write -> orders:read", "", ""},
+			"depends_on: creates a dependency cycle: orders:read -> orders:write -> orders:read", "", ""},
 		{"refuses a longer cycle behind other scopes", func(w *world) []mutation.Mutation {
 			w.must(w.createScope("acme", "a", `{"depends_on":["email","orders:write"]}`))
 			w.must(w.createScope("acme", "b", `{"depends_on":["email","a"]}`))
 			return one(w.replaceScope("acme", "orders:read", `{"depends_on":["email","b"]}`))
-		}, store.CodeInvalid, "makes a cycle: orders:read -> b -> a -> orders:write -> orders:read", "", ""},
+		}, store.CodeInvalid, "creates a dependency cycle: orders:read -> b -> a -> orders:write -> orders:read", "", ""},
 		{"takes two ways to one scope", func(w *world) []mutation.Mutation {
 			w.must(w.createScope("acme", "a", `{"depends_on":["orders:read","openid"]}`))
 			return one(w.replaceScope("acme", "orders:write", `{"depends_on":["a","orders:read","openid"]}`))
@@ -80,10 +80,10 @@ func TestScopeReplace(t *testing.T) {
 		{"refuses a dependency that is not there", replace("orders:read", `{"depends_on":["none"]}`), store.CodeInvalid, `scope "none" does not exist`, "", ""},
 		{"refuses to make a system scope an ordinary one", func(w *world) []mutation.Mutation {
 			return one(hand(w, w.replaceScope("acme", "openid", `{}`), func(s *store.Scope) { s.System = false }))
-		}, store.CodeRefused, "cannot become or cease to be a system scope", "", ""},
+		}, store.CodeRefused, `cannot change whether scope "openid" is a system scope`, "", ""},
 		{"refuses to make a scope a system one", func(w *world) []mutation.Mutation {
 			return one(hand(w, w.replaceScope("acme", "orders:read", `{}`), func(s *store.Scope) { s.System = true }))
-		}, store.CodeRefused, "cannot become or cease to be a system scope", "", ""},
+		}, store.CodeRefused, `cannot change whether scope "orders:read" is a system scope`, "", ""},
 		{"refuses a scope that is not there", func(w *world) []mutation.Mutation {
 			m := w.replaceScope("acme", "orders:read", `{}`)
 			m.Name = "none"

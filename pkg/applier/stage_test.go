@@ -51,7 +51,7 @@ func TestStage(t *testing.T) {
 		{"is the only one", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStageBegin, mutation.StageBegin{Stage: "st2"}))
-		}, store.CodeConflict, "another restore is under way", "", ""},
+		}, store.CodeConflict, "another restore is in progress", "", ""},
 		{"takes documents and shows none", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, put("st1", web, mutation.StageDoc{Path: tenantAt("globex")})))
@@ -59,11 +59,11 @@ func TestStage(t *testing.T) {
 		{"takes no packed documents at level 1, which nodes of then cannot read", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, mutation.StagePut{Stage: "st1", Packed: mutation.PackDocs([]mutation.StageDoc{web})}))
-		}, store.CodeRefused, "packed documents need level 2", "", ""},
+		}, store.CodeRefused, "uploading objects in packed form requires cluster level 2", "", ""},
 		{"takes no documents unchecked at level 1, whose nodes would check them", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, mutation.StagePut{Stage: "st1", Docs: []mutation.StageDoc{web}, Complete: true}))
-		}, store.CodeRefused, "need level 2", "", ""},
+		}, store.CodeRefused, "requires cluster level 2", "", ""},
 		{"refuses a document that is not valid", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			bad := web
@@ -89,19 +89,19 @@ func TestStage(t *testing.T) {
 		{"refuses a document of the cluster's own", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: ClusterPath, Bytes: []byte("{}\n")})))
-		}, store.CodeInvalid, "not of a document", "", ""},
+		}, store.CodeInvalid, "not a valid object path", "", ""},
 		{"refuses to delete what is no document", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, put("st1", mutation.StageDoc{Path: "../../etc/passwd"})))
-		}, store.CodeInvalid, "not of a document", "", ""},
+		}, store.CodeInvalid, "not a valid object path", "", ""},
 		{"refuses documents of a stage that is not open", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStagePut, put("st2", web)))
-		}, store.CodeConflict, "the upload st2 is no longer open", "", ""},
+		}, store.CodeConflict, "upload st2 was canceled", "", ""},
 		{"refuses to be left by another", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st2"}))
-		}, store.CodeConflict, "no longer open", "", ""},
+		}, store.CodeConflict, "was canceled", "", ""},
 		{"is forgotten", func(w *world) []mutation.Mutation {
 			w.stage("st1", web, mutation.StageDoc{Path: tenantAt("globex")})
 			return one(w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st1"}))
@@ -113,13 +113,13 @@ func TestStage(t *testing.T) {
 		{"refuses a commit of another stage", func(w *world) []mutation.Mutation {
 			w.stage("st1")
 			return one(w.commit("st2", 0))
-		}, store.CodeConflict, "no longer open", "", ""},
+		}, store.CodeConflict, "was canceled", "", ""},
 		{"refuses a commit after the leader changed", func(w *world) []mutation.Mutation {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			m := w.commit("st1", 0)
 			w.must(w.system(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 2}))
 			return one(m)
-		}, store.CodeConflict, "another leader was elected in the meantime; nothing was changed", "", ""},
+		}, store.CodeConflict, "a new leader was elected; nothing was changed", "", ""},
 		{"is compared again when the state moved on", func(w *world) []mutation.Mutation {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			m := w.commit("st1", 0)

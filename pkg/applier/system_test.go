@@ -30,9 +30,9 @@ func TestSystemKinds(t *testing.T) {
 	revoked := mutation.Revoke{NodeID: "id1", Name: "n1", Why: "removed by unix/0"}
 	check(t, []rule{
 		{"an epoch is noted and is no revision", sys(mutation.SysEpoch, mutation.Epoch{Node: "id1", Term: 3}), "", "", EpochPath, ""},
-		{"a cluster is founded once", sys(mutation.SysFound, mutation.Found{ClusterID: "other", Level: 1}), store.CodeExists, "founded already", "", ""},
+		{"a cluster is founded once", sys(mutation.SysFound, mutation.Found{ClusterID: "other", Level: 1}), store.CodeExists, "already initialized", "", ""},
 		{"the level may stay", sys(mutation.SysLevel, mutation.Raise{Level: 1}), "", "", "", ""},
-		{"the level never falls", sys(mutation.SysLevel, mutation.Raise{Level: 0}), store.CodeRefused, "the level is 1 and cannot fall to 0", "", ""},
+		{"the level never falls", sys(mutation.SysLevel, mutation.Raise{Level: 0}), store.CodeRefused, "cannot lower the cluster level from 1 to 0", "", ""},
 		{"a certificate is noted", sys(mutation.SysCert, cert("a1", "n1", "id1")), "", "", CertPath("a1"), ""},
 		{"a node may have another certificate", sys(mutation.SysCert, cert("a2", "n1", "id1"), cert("a1", "n1", "id1")), "", "", CertPath("a2"), ""},
 		{"a name of a node is taken", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1")), store.CodeExists, `a node named "n1" is in the cluster already`, "", ""},

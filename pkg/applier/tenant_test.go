@@ -44,17 +44,17 @@ func TestTenantCreate(t *testing.T) {
 			return w.createTenant("initech", `{"issuer":"https://id.example/globex"}`)
 		}, store.CodeInvalid, `issuer: https://id.example/globex is already the issuer of tenant "globex"`, "", ""},
 		{"refuses an empty slug", func(w *world) []mutation.Mutation { return renamed(w.createTenant("initech", `{}`), "") },
-			store.CodeInvalid, "slug is empty", "", ""},
+			store.CodeInvalid, "slug must not be empty", "", ""},
 		{"refuses the slug of the platform's keys", func(w *world) []mutation.Mutation { return renamed(w.createTenant("initech", `{}`), "global") },
 			store.CodeInvalid, "reserved", "", ""},
 		{"refuses the document of another tenant", func(w *world) []mutation.Mutation { return renamed(w.createTenant("initech", `{}`), "umbrella") },
-			store.CodeInternal, "is of another tenant", "", ""},
+			store.CodeInternal, "describes a different tenant", "", ""},
 		{"refuses a payload without the place of its revisions", func(w *world) []mutation.Mutation {
 			return one(mutation.Mutation{Kind: mutation.TenantCreate, Tenant: "initech", Payload: []byte("{}\n")})
-		}, store.CodeInternal, "no place for its revisions", "", ""},
+		}, store.CodeInternal, "must contain create_revision and revision", "", ""},
 		{"refuses an empty payload", func(w *world) []mutation.Mutation {
 			return one(mutation.Mutation{Kind: mutation.TenantCreate, Tenant: "initech"})
-		}, store.CodeInternal, "no place for its revisions", "", ""},
+		}, store.CodeInternal, "must contain create_revision and revision", "", ""},
 	})
 }
 
@@ -87,14 +87,14 @@ func TestTenantUpdate(t *testing.T) {
 			m := w.updateTenant("globex", `{}`)
 			m.Tenant, m.Base = "acme", w.base(tenantAt("acme"))
 			return one(m)
-		}, store.CodeInternal, "is of another tenant", "", ""},
+		}, store.CodeInternal, "describes a different tenant", "", ""},
 		{"refuses the document of an earlier tenant of this name", func(w *world) []mutation.Mutation {
 			m := w.updateTenant("acme", `{}`)
 			w.must(w.delete(mutation.TenantDelete, "acme", "", 0))
 			w.must(w.createTenant("acme", `{}`)...)
 			m.Base = w.base(tenantAt("acme"))
 			return one(m)
-		}, store.CodeInternal, "is of another tenant", "", ""},
+		}, store.CodeInternal, "describes a different tenant", "", ""},
 		{"is stale after another change", func(w *world) []mutation.Mutation {
 			m := w.updateTenant("acme", `{"display_name":"first"}`)
 			w.must(w.updateTenant("acme", `{"display_name":"second"}`))
@@ -132,7 +132,7 @@ func TestTenantDelete(t *testing.T) {
 			return one(with(w.delete(mutation.TenantDelete, "acme", "", 0), mutation.Expected, 999))
 		}, store.CodeConflict, "it is at revision", "", ""},
 		{"refuses an empty slug", func(w *world) []mutation.Mutation { return one(mutation.Mutation{Kind: mutation.TenantDelete}) },
-			store.CodeInvalid, "slug is empty", "", ""},
+			store.CodeInvalid, "slug must not be empty", "", ""},
 		{"refuses to delete the platform's keys", func(w *world) []mutation.Mutation {
 			return one(mutation.Mutation{Kind: mutation.TenantDelete, Tenant: "global"})
 		}, store.CodeInvalid, "reserved", "", ""},

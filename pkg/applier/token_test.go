@@ -73,13 +73,13 @@ func TestTokens(t *testing.T) {
 		{"a token is noted", after(ana), "", "", path, ""},
 		{"the same token again changes nothing", after(ana, ana), "", "", "", ""},
 		{"asked for again it does not live longer", after(longer, ana), "", "", "", ""},
-		{"an id has one token", after(oneUse("t1", "operator", "bob"), ana), store.CodeExists, "token t1 is on record already", "", ""},
-		{"a token that has expired when it is made", after(late), store.CodeInvalid, "would expire before it is made", "", ""},
+		{"an id has one token", after(oneUse("t1", "operator", "bob"), ana), store.CodeExists, "token t1 already exists", "", ""},
+		{"a token that has expired when it is made", after(late), store.CodeInvalid, "would expire before it is created", "", ""},
 		{"a token for a tenant", after(bound(ana, "acme")), "", "", path, ""},
 		{"a token for no tenant there is", after(bound(ana, "nobody")), store.CodeNotFound, "nobody", "", ""},
 		{"a token for a name that a node has", after(n1, cert("c1", "n1", "id1")), store.CodeExists, `a node named "n1" is in the cluster already`, "", ""},
 		{"two tokens for one name", after(oneUse("t9", "operator", "ana"), ana), "", "", "system/tokens/t9.json", ""},
-		{"a token for a name that a person has", after(oneUse("t9", "operator", "ana"), ana, usedAna), store.CodeExists, `the name "ana" is taken: the operator of that name has a certificate until 2026-04-05`, "", ""},
+		{"a token for a name that a person has", after(oneUse("t9", "operator", "ana"), ana, usedAna), store.CodeExists, `name "ana" is already in use: the operator with that name has a certificate that expires at 2026-04-05`, "", ""},
 		{"the same name of another role", after(oneUse("t9", "admin", "ana"), ana, usedAna), "", "", "system/tokens/t9.json", ""},
 		{"a name is free when its certificate has expired", after(func() mutation.Token { v := oneUse("t9", "operator", "ana"); v.ExpiresAt += 91 * day; return v }(), ana, usedAna, 91*day), "", "", path + " system/tokens/t9.json", ""},
 		{"a node keeps its name beyond its certificate", after(func() mutation.Token { v := oneUse("t9", "node", "n1"); v.ExpiresAt += 91 * day; return v }(), n1, usedN1, 91*day), store.CodeExists, `a node named "n1"`, "", ""},
@@ -87,14 +87,14 @@ func TestTokens(t *testing.T) {
 		{"a token is revoked", after(revoked, ana), "", "", path, ""},
 		{"a revoked token is revoked once", after(revoked, ana, revoked), "", "", "", ""},
 		{"an expired token need not be", after(revoked, ana, hour), "", "", "", ""},
-		{"a used token is beyond revoking", after(revoked, ana, usedAna), store.CodeRefused, "was used at 2026-01-05T10:", "", ""},
-		{"no such token", after(revoked), store.CodeNotFound, `token "t1" is not on record`, "", ""},
+		{"a used token is beyond revoking", after(revoked, ana, usedAna), store.CodeRefused, "was already used at 2026-01-05T10:", "", ""},
+		{"no such token", after(revoked), store.CodeNotFound, `token "t1" not found`, "", ""},
 
 		{"a token is used by a person", after(usedAna, ana), "", "", path + " " + CertPath("a1"), ""},
 		{"a token is used by a node", after(usedN1, n1), "", "", "system/tokens/t2.json " + CertPath("b1"), ""},
 		{"the same key again changes nothing", after(func() mutation.Enrol { v := usedAna; v.Certificate.Serial = "a7"; return v }(), ana, usedAna), "", "", "", ""},
 		{"and also when the token has expired since", after(usedAna, ana, usedAna, 2*hour), "", "", "", ""},
-		{"another key comes too late", after(another, ana, usedAna), store.CodeDenied, "token t1 was used already, at 2026-01-05T10:", "", ""},
+		{"another key comes too late", after(another, ana, usedAna), store.CodeDenied, "token t1 was already used at 2026-01-05T10:", "", ""},
 		{"an expired token", after(usedAna, ana, hour), store.CodeDenied, "token t1 expired at 2026-01-05T11:00:00Z", "", ""},
 		{"a revoked token", after(usedAna, ana, revoked), store.CodeDenied, "token t1 was revoked at", "", ""},
 		{"an unknown token", after(usedAna), store.CodeDenied, "token t1 is not known to this cluster", "", ""},
@@ -102,9 +102,9 @@ func TestTokens(t *testing.T) {
 		{"a token of another role", after(use("t1", "k", "a1", "admin", "ana"), ana), store.CodeInternal, "token t1 is for operator/ana", "", ""},
 		{"a name that was taken meanwhile", after(use("t9", "k", "a2", "operator", "ana"), ana, oneUse("t9", "operator", "ana"), usedAna), store.CodeExists, `the name "ana" is taken`, "", ""},
 		{"a node's name that was taken meanwhile", after(usedN1, n1, cert("c1", "n1", "id1")), store.CodeExists, `a node named "n1"`, "", ""},
-		{"a node id that is somebody's", after(stolen, n1, usedN1, oneUse("t3", "node", "n3")), store.CodeExists, `the node id id-n1 is taken by node "n1"`, "", ""},
+		{"a node id that is somebody's", after(stolen, n1, usedN1, oneUse("t3", "node", "n3")), store.CodeExists, `node ID id-n1 is already used by node "n1"`, "", ""},
 		{"a node that was removed", after(stolen, n1, usedN1, oneUse("t3", "node", "n3"), mutation.Revoke{NodeID: "id-n1", Why: "removed by unix/0"}), store.CodeDenied, "was removed from this cluster", "", ""},
-		{"a serial is issued once", after(use("t9", "k", "a1", "operator", "bob"), ana, usedAna, oneUse("t9", "operator", "bob")), store.CodeExists, "certificate a1 is on record already", "", ""},
+		{"a serial is issued once", after(use("t9", "k", "a1", "operator", "bob"), ana, usedAna, oneUse("t9", "operator", "bob")), store.CodeExists, "certificate a1 already exists", "", ""},
 		{"a tenant that is gone", func(w *world) []mutation.Mutation {
 			ms := after(use("t9", "k", "a1", "reader", "ci"), bound(oneUse("t9", "reader", "ci"), "globex"))(w)
 			w.must(w.delete(mutation.TenantDelete, "globex", "", 0))
@@ -128,7 +128,7 @@ func TestTheNumberOfTokensIsBounded(t *testing.T) {
 	w.now = begin
 	more := w.system(mutation.SysToken, func() mutation.Token { v := oneUse("more", "operator", "more"); v.ExpiresAt += 48 * hour; return v }())
 	res := w.do(more)
-	if res.Refusal == nil || res.Refusal.Code != store.CodeRefused || !strings.Contains(res.Refusal.Message, "1000 tokens are on record") {
+	if res.Refusal == nil || res.Refusal.Code != store.CodeRefused || !strings.Contains(res.Refusal.Message, "reached its limit of 1000 tokens") {
 		t.Fatalf("one more: %v", res.Refusal)
 	}
 	w.now = begin + hour + store.Time(0).Add(TokenMemory)

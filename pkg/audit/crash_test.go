@@ -133,7 +133,7 @@ func TestEveryCallMayFailOnce(t *testing.T) {
 		whole(t, dir)
 		got, lost := len(of(lines(t, dir), "client.create")), 0
 		for _, line := range of(lines(t, dir), TypeLost) {
-			if !strings.HasPrefix(line.Message, "lines that could not be written: 1;") {
+			if !strings.HasPrefix(line.Message, "audit records that could not be written: 1;") {
 				t.Errorf("call %d failed: %q", n, line.Message)
 			}
 			lost++

@@ -41,7 +41,7 @@ func TestTheLogGoesOnInAFileThatHasItsName(t *testing.T) {
 		first uint64 // line that is left
 		fault string // of --verify
 	}{
-		{"moved", move, "audit.jsonl was moved or removed while the node ran; it held the lines 1 to 10", 11, ""},
+		{"moved", move, "audit.jsonl was moved or removed while the node was running; it contained audit records 1 to 10", 11, ""},
 		{"removed", func(dir string) error { return os.Remove(filepath.Join(dir, current)) }, "moved or removed", 11, ""},
 		{"moved, and an empty one made", func(dir string) error {
 			return errorOf(move(dir), os.WriteFile(filepath.Join(dir, current), nil, 0o600))
@@ -50,10 +50,10 @@ func TestTheLogGoesOnInAFileThatHasItsName(t *testing.T) {
 		{"the directory moved", func(dir string) error { return os.Rename(dir, dir+".old") }, "moved or removed", 11, ""},
 		{"the directory removed", os.RemoveAll, "moved or removed", 11, ""},
 		{"replaced by its copy", func(dir string) error { return copyOf(dir, 10) }, "", 1, ""},
-		{"replaced by an older copy", func(dir string) error { return copyOf(dir, 7) }, "what stood in its place is in audit-000000000001.jsonl", 1, "the lines 8 to 10 are missing"},
+		{"replaced by an older copy", func(dir string) error { return copyOf(dir, 7) }, "the file found at that path was renamed to audit-000000000001.jsonl", 1, "audit records 8 to 10 are missing"},
 		{"replaced by something else", func(dir string) error {
 			return errorOf(os.WriteFile(filepath.Join(dir, "new"), []byte("hello\n"), 0o600), os.Rename(filepath.Join(dir, "new"), filepath.Join(dir, current)))
-		}, "what stood in its place is in cut-000000000010", 11, ""},
+		}, "the file found at that path was renamed to cut-000000000010", 11, ""},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "audit")
@@ -139,7 +139,7 @@ func TestAMovedFileCanBePutBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := fmt.Sprintf("the lines %d to 20 are missing", first)
+	want := fmt.Sprintf("audit records %d to 20 are missing", first)
 	if r.Fault == nil || !strings.Contains(r.Fault.Problem, want) {
 		t.Errorf("found %+v, want %q", r.Fault, want)
 	}

@@ -193,7 +193,7 @@ func TestLinesThatAreLostAreCountedAndSaid(t *testing.T) {
 	l.Close()
 	whole(t, dir)
 	all := lines(t, dir)
-	if len(all) != 3 || all[1].Type != TypeLost || !strings.HasPrefix(all[1].Message, "lines that could not be written: 1000;") {
+	if len(all) != 3 || all[1].Type != TypeLost || !strings.HasPrefix(all[1].Message, "audit records that could not be written: 1000;") {
 		t.Errorf("%d lines, the second is %+v", len(all), all[1])
 	}
 	if n := strings.Count(said.String(), "level=ERROR"); n != 1 { // not one a line

@@ -108,17 +108,17 @@ func TestWhatIsNotUnderstoodIsRefusedWithItsPlace(t *testing.T) {
 	}{
 		{"a member that nobody knows", head + "contexts:\n- name: prod\n  sever: [\"a:1\"]\n", store.CodeInvalid, `line 4, column 3: unknown field "sever"`},
 		{"a member at the top", head + "curent: prod\ncontexts: []\n", store.CodeInvalid, `unknown field "curent"`},
-		{"no version", "contexts: []\n", store.CodeInvalid, "no format_version"},
+		{"no version", "contexts: []\n", store.CodeInvalid, "format_version is missing"},
 		{"a later version", "format_version: \"2.0\"\ncontexts: {}\nmore: 1\n", store.CodeNewer, `"2.0"`},
-		{"two of one name", head + "contexts:\n- name: a\n- name: a\n", store.CodeInvalid, `two contexts "a"`},
-		{"a name with a path in it", head + "contexts:\n- name: ../a\n", store.CodeInvalid, "the name of context 1 is none"},
-		{"no name", head + "contexts:\n- tenant: a\n", store.CodeInvalid, "the name of context 1 is none"},
+		{"two of one name", head + "contexts:\n- name: a\n- name: a\n", store.CodeInvalid, `duplicate context "a"`},
+		{"a name with a path in it", head + "contexts:\n- name: ../a\n", store.CodeInvalid, "context 1 has an invalid name"},
+		{"no name", head + "contexts:\n- tenant: a\n", store.CodeInvalid, "context 1 has an invalid name"},
 		{"no YAML", head + "contexts: [\n", store.CodeInvalid, "line "},
 		{"a list where text is due", head + "contexts:\n- name: [a]\n", store.CodeInvalid, "line 3"},
 		{"text where a list is due", head + "contexts:\n- name: a\n  servers: a:1\n", store.CodeInvalid, "line 4"},
 		{"a key that is not indented", head + "contexts:\n- name: a\n  key: |\n" + someKey, store.CodeInvalid, "line "},
 		{"a key without its bar", head + "contexts:\n- name: a\n  key:\n" + key + "  tenant: a: b\n", store.CodeInvalid, "line "},
-		{"a key in the place of a name", head + "contexts:\n- key: a\n  name: |\n" + key, store.CodeInvalid, "the name of context 1 is none"},
+		{"a key in the place of a name", head + "contexts:\n- key: a\n  name: |\n" + key, store.CodeInvalid, "context 1 has an invalid name"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			path := put(t)

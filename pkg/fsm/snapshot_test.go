@@ -68,7 +68,7 @@ func TestASnapshotWaitsForWhatWasShownBefore(t *testing.T) {
 	log := []*raft.Log{tenantEntry(t, 1, "a"), configurationEntry(2), tenantEntry(t, 4, "b"), epochEntry(t, 5)}
 	refused := func(f *FSM, fact string) {
 		t.Helper()
-		if _, err := f.Snapshot(); err == nil || !strings.Contains(err.Error(), "of 5 since the start") {
+		if _, err := f.Snapshot(); err == nil || !strings.Contains(err.Error(), "catching up after startup") || !strings.Contains(err.Error(), " of 5") {
 			t.Errorf("%s: Snapshot = %v, want it refused", fact, err)
 		}
 	}

@@ -33,14 +33,14 @@ func TestNewerEntriesAreNamed(t *testing.T) {
 		entry []byte
 		says  string
 	}{
-		{"an unknown type of mutation", encode([]Command{kind}), `unknown type of mutation "client.merge"`},
-		{"an unknown type behind a known one", encode([]Command{good, kind}), `unknown type of mutation "client.merge"`},
-		{"a kind in other letters", encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}), `unknown type of mutation "Tenant.Delete"`},
-		{"no kind", encode([]Command{command("r1", Mutation{})}), `unknown type of mutation ""`},
-		{"a newer level", encode([]Command{level}), "level 5, this build knows levels up to 4"},
+		{"an unknown type of mutation", encode([]Command{kind}), `unknown mutation type "client.merge"`},
+		{"an unknown type behind a known one", encode([]Command{good, kind}), `unknown mutation type "client.merge"`},
+		{"a kind in other letters", encode([]Command{command("r1", Mutation{Kind: "Tenant.Delete"})}), `unknown mutation type "Tenant.Delete"`},
+		{"no kind", encode([]Command{command("r1", Mutation{})}), `unknown mutation type ""`},
+		{"a newer level", encode([]Command{level}), "level 5, but this version of cpctl supports up to level 4"},
 		{"no level", encode([]Command{none}), "level 0"},
 		{"unknown flags", encode([]Command{flags}), "unknown flags 0x8a"},
-		{"a newer version", append([]byte{3}, encode([]Command{good})[1:]...), "version 3, this build reads up to version 2"},
+		{"a newer version", append([]byte{3}, encode([]Command{good})[1:]...), "version 3; this version of cpctl supports up to 2"},
 		{"version zero", append([]byte{0}, encode([]Command{good})[1:]...), "version 0"},
 		{"nothing at all", nil, "version 0"},
 		{"text", []byte(`{"kind":"tenant.delete"}`), "version 123"},
@@ -57,7 +57,7 @@ func TestACommandHoldsNoKindOfAHigherLevel(t *testing.T) {
 	t.Cleanup(func() { delete(kinds, newKind) })
 
 	c := command("r1", Mutation{Kind: newKind, Tenant: "acme", Name: "web"})
-	wantUnreadable(t, "at level 1", encode([]Command{c}), "client.merge, which came with level 2, in a command of level 1")
+	wantUnreadable(t, "at level 1", encode([]Command{c}), "client.merge requires cluster level 2, but the command was written for level 1")
 
 	c.Level = 2
 	if _, err := DecodeEntry(encode([]Command{c})); err != nil {
@@ -85,24 +85,24 @@ func TestLimits(t *testing.T) {
 		says  string // "" when it is taken
 	}{
 		{"takes 256 commands", encode(levelled(MaxBatch)), ""},
-		{"refuses 257 commands", encode(levelled(MaxBatch + 1)), "a count of 257, at most 256"},
+		{"refuses 257 commands", encode(levelled(MaxBatch + 1)), "count 257 exceeds the limit of 256"},
 		{"takes 1024 mutations", entry(func(c *Command, m *Mutation) { c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations) }), ""},
-		{"refuses 1025 mutations", entry(func(c *Command, m *Mutation) { c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations+1) }), "a count of 1025"},
+		{"refuses 1025 mutations", entry(func(c *Command, m *Mutation) { c.Mutations = slices.Repeat([]Mutation{*m}, maxMutations+1) }), "count 1025 exceeds"},
 		{"takes a payload of 256 KiB", entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand) }), ""},
-		{"refuses a payload of a byte more", entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand+1) }), "a count of 262145, at most 262144"},
-		{"refuses an entry of more than 512 KiB", make([]byte, MaxEntry+1), "524289 bytes, at most 524288"},
+		{"refuses a payload of a byte more", entry(func(_ *Command, m *Mutation) { m.Payload = make([]byte, MaxCommand+1) }), "count 262145 exceeds the limit of 262144"},
+		{"refuses an entry of more than 512 KiB", make([]byte, MaxEntry+1), "524289 bytes exceeds the limit of 524288"},
 		{"takes a request id of 64", entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 64) }), ""},
-		{"refuses a request id of 65", entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 65) }), "a count of 65"},
-		{"refuses an operation of 65", entry(func(c *Command, _ *Mutation) { c.Op = strings.Repeat("o", 65) }), "a count of 65"},
-		{"refuses an actor of 257", entry(func(c *Command, _ *Mutation) { c.Actor = strings.Repeat("a", 257) }), "a count of 257"},
+		{"refuses a request id of 65", entry(func(c *Command, _ *Mutation) { c.ID = strings.Repeat("r", 65) }), "count 65 exceeds"},
+		{"refuses an operation of 65", entry(func(c *Command, _ *Mutation) { c.Op = strings.Repeat("o", 65) }), "count 65 exceeds"},
+		{"refuses an actor of 257", entry(func(c *Command, _ *Mutation) { c.Actor = strings.Repeat("a", 257) }), "count 257 exceeds"},
 		{"takes a tenant of 63", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 63) }), ""},
-		{"refuses a tenant of 65", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 65) }), "a count of 65"},
-		{"refuses a name of 257", entry(func(_ *Command, m *Mutation) { m.Name = strings.Repeat("n", 257) }), "a count of 257"},
-		{"refuses a kind of 65", entry(func(_ *Command, m *Mutation) { m.Kind = Kind(strings.Repeat("k", 65)) }), "a count of 65"},
+		{"refuses a tenant of 65", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 65) }), "count 65 exceeds"},
+		{"refuses a name of 257", entry(func(_ *Command, m *Mutation) { m.Name = strings.Repeat("n", 257) }), "count 257 exceeds"},
+		{"refuses a kind of 65", entry(func(_ *Command, m *Mutation) { m.Kind = Kind(strings.Repeat("k", 65)) }), "count 65 exceeds"},
 		{"refuses bytes after the last command", append(entry(func(*Command, *Mutation) {}), 0), "1 bytes after the last command"},
-		{"refuses a count that no number holds", append([]byte{1}, bytes.Repeat([]byte{0xFF}, 10)...), "a number is cut short"},
-		{"refuses a count not in its shortest form", []byte{1, 0x80, 0x00}, "not in its shortest form"},
-		{"refuses a count of commands that are not there", []byte{1, 3}, "cut short"},
+		{"refuses a count that no number holds", append([]byte{1}, bytes.Repeat([]byte{0xFF}, 10)...), "truncated or non-minimal varint"},
+		{"refuses a count not in its shortest form", []byte{1, 0x80, 0x00}, "non-minimal varint"},
+		{"refuses a count of commands that are not there", []byte{1, 3}, "truncated"},
 	} {
 		if c.says == "" {
 			if commands, err := DecodeEntry(c.entry); err != nil || !bytes.Equal(encode(commands), c.entry) {
@@ -191,7 +191,7 @@ func TestPayloadsOfTheClusterAreReadWithTheEntry(t *testing.T) {
 				}
 				continue
 			}
-			wantUnreadable(t, string(kind), encode([]Command{c}), "payload of "+string(kind))
+			wantUnreadable(t, string(kind), encode([]Command{c}), "invalid "+string(kind)+" payload")
 		}
 	}
 }

@@ -124,7 +124,7 @@ func TestSignEndsWithTheAuthority(t *testing.T) {
 		t.Errorf("ends at %s, the authority at %s", cert.NotAfter, a.cert.NotAfter)
 	}
 	_, _, err = a.Sign(csr, node("n1"), time.Hour, a.cert.NotAfter)
-	wantError(t, err, store.CodeInvalid, "cannot end at")
+	wantError(t, err, store.CodeInvalid, "must be after the current time")
 }
 
 func TestSignRefuses(t *testing.T) {
@@ -150,13 +150,13 @@ func TestSignRefuses(t *testing.T) {
 		{"a request that does not prove possession", unproved, operator("ana"), time.Hour, "possession"},
 		{"RSA", request(must[*rsa.PrivateKey](t)(rsa.GenerateKey(rand.Reader, 2048))), operator("ana"), time.Hour, "must be ECDSA"},
 		{"P-521", request(must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P521(), rand.Reader))), operator("ana"), time.Hour, "must be ECDSA"},
-		{"no time", good, operator("ana"), 0, "cannot end at"},
-		{"less than no time", good, operator("ana"), -time.Hour, "cannot end at"},
+		{"no time", good, operator("ana"), 0, "must be after the current time"},
+		{"less than no time", good, operator("ana"), -time.Hour, "must be after the current time"},
 		{"no role", good, with(func(id *Identity) { id.Role = "" }), time.Hour, "unknown role"},
-		{"no name", good, with(func(id *Identity) { id.Name = "" }), time.Hour, "name must have"},
-		{"an operator with a node id", good, with(func(id *Identity) { id.NodeID = "x" }), time.Hour, "no node id"},
-		{"an admin of a tenant", good, with(func(id *Identity) { id.Role = access.Admin }), time.Hour, "not bound"},
-		{"a node of a tenant", good, with(func(id *Identity) { id.Role, id.NodeID = access.Node, "x" }), time.Hour, "not bound"},
+		{"no name", good, with(func(id *Identity) { id.Name = "" }), time.Hour, "name must be 1 to 64 bytes"},
+		{"an operator with a node id", good, with(func(id *Identity) { id.NodeID = "x" }), time.Hour, "must not have a node ID"},
+		{"an admin of a tenant", good, with(func(id *Identity) { id.Role = access.Admin }), time.Hour, "cannot be bound"},
+		{"a node of a tenant", good, with(func(id *Identity) { id.Role, id.NodeID = access.Node, "x" }), time.Hour, "cannot be bound"},
 		{"a node with no id", good, Identity{Role: access.Node, Name: "n1", ClusterID: testCluster}, time.Hour, "node id must have"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {

@@ -52,7 +52,7 @@ func TestAKeyUnderAnotherNameIsNotExported(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = PrivateJWK(kid, "EdDSA", other)
-	wantError(t, err, store.CodeIntegrity, "is of another key")
+	wantError(t, err, store.CodeIntegrity, "does not match its public key")
 	_, err = PrivateJWK(kid, "EdDSA", bytes.Repeat([]byte{1}, 40))
-	wantError(t, err, store.CodeIntegrity, "cannot be read")
+	wantError(t, err, store.CodeIntegrity, "cannot parse")
 }

@@ -34,13 +34,13 @@ func TestWhoIsOfWhichGeneration(t *testing.T) {
 		{"nodes of one recovery", of(n1, 2, firstRecovery), of(n2, 2, firstRecovery), "", false},
 		{"a node that was left behind calls", of(n1, 2, firstRecovery), of(n2, 1, ""), "this cluster was recovered as generation 2 on 2025-11-20", true},
 		{"a node that was left behind is called", of(n1, 1, ""), of(n2, 2, firstRecovery), "this cluster was recovered as generation 2 on 2025-11-20", true},
-		{"nodes of two recoveries", of(n1, 2, firstRecovery), of(n2, 2, secondRecovery), "is of another recovery of this cluster as generation 2", false},
-		{"a node whose generation nobody has recovered", of(n1, 2, firstRecovery), of(n2, 2, ""), "is of another recovery", false},
+		{"nodes of two recoveries", of(n1, 2, firstRecovery), of(n2, 2, secondRecovery), "belongs to generation 2", false},
+		{"a node whose generation nobody has recovered", of(n1, 2, firstRecovery), of(n2, 2, ""), "belongs to a different recovery", false},
 		{"a person from before", of(n1, 2, firstRecovery), ana, "", false},
 		{"a person from before, after two", of(n1, 3, secondRecovery), of(ana, 2, firstRecovery), "", false},
 		{"a person of today", of(n1, 2, firstRecovery), of(ana, 2, firstRecovery), "", false},
-		{"a person of today goes to a node that was left behind", of(n1, 1, ""), of(ana, 2, firstRecovery), "is of generation 1 of this cluster, which was recovered as generation 2 on 2025-11-20", false},
-		{"a person of the other recovery", of(n1, 2, firstRecovery), of(ana, 2, secondRecovery), "is of another recovery", false},
+		{"a person of today goes to a node that was left behind", of(n1, 1, ""), of(ana, 2, firstRecovery), "(generation 1) predates a disaster recovery: this cluster was recovered as generation 2 on 2025-11-20", false},
+		{"a person of the other recovery", of(n1, 2, firstRecovery), of(ana, 2, secondRecovery), "belongs to a different recovery", false},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			sc, _ := member(t, a, c.server, time.Now())

@@ -60,16 +60,16 @@ func TestAKeyringOpensWithTheKeyThatIsNamed(t *testing.T) {
 				t.Errorf("%v opened %q under %s: %v", r, got, k.ID(), err)
 			}
 			_, err := r.Open(seal(k), "cpctl signing key", "globex", "kid1", "ES256")
-			wantError(t, err, store.CodeIntegrity, "another place")
+			wantError(t, err, store.CodeIntegrity, "a different object")
 			_, err = r.Open(seal(k), "cpctl signing key", "acme", "kid2", "ES256")
-			wantError(t, err, store.CodeIntegrity, "another place")
+			wantError(t, err, store.CodeIntegrity, "a different object")
 		}
 		_, err := r.Open(seal(other), place...)
 		wantError(t, err, store.CodeIntegrity, other.ID())
 		s := seal(a)
 		s.KeyID = b.ID()
 		_, err = r.Open(s, place...)
-		wantError(t, err, store.CodeIntegrity, "does not open")
+		wantError(t, err, store.CodeIntegrity, "cannot decrypt")
 	}
 	_, err := NewKeyring(a).Open(seal(other), place...)
 	wantError(t, err, store.CodeIntegrity, other.ID())

@@ -112,17 +112,17 @@ func TestANewcomerSaysNothingToAStranger(t *testing.T) {
 	}{
 		{"a node", welcoming(t, n1), ""},
 		{"a node that shows two authorities", serving(n1, foreign, a), ""},
-		{"a node of another cluster", welcoming(t, theirs), "is not of the cluster that the token is for"},
-		{"a node of another cluster that shows our authority", serving(theirs, a), "was not issued by the cluster's authority"},
-		{"a node of another cluster that shows both", serving(theirs, a, foreign), "was not issued by the cluster's authority"},
-		{"a node that shows no authority", serving(n1), "is not of the cluster"},
-		{"an authority as the node", serving(Credentials{a.CertPEM(), must[[]byte](t)(EncodeKeyPEM(a.key)), a.CertPEM()}, a), "names no member"},
+		{"a node of another cluster", welcoming(t, theirs), "does not belong to the cluster that issued the token"},
+		{"a node of another cluster that shows our authority", serving(theirs, a), "was not issued by the cluster's CA"},
+		{"a node of another cluster that shows both", serving(theirs, a, foreign), "was not issued by the cluster's CA"},
+		{"a node that shows no authority", serving(n1), "does not belong to the cluster"},
+		{"an authority as the node", serving(Credentials{a.CertPEM(), must[[]byte](t)(EncodeKeyPEM(a.key)), a.CertPEM()}, a), "cannot identify a node or user"},
 		{"an operator", serving(ana, a), "incompatible key usage"},
 		{"an operator whose certificate could serve", serving(anomalous(t, a, operator("ana")), a), "which is not a node"},
 		{"a node whose time is over", serving(past, a), "expired"},
-		{"a node of another cluster by the right authority", serving(misnamed, a), "is of cluster other, and the authority is not"},
+		{"a node of another cluster by the right authority", serving(misnamed, a), "belongs to cluster other, but the CA certificate is not"},
 		{"a server of TLS 1.2", func() *tls.Config { c := serving(n1, a); c.MaxVersion = tls.VersionTLS12; return c }(), "protocol version"},
-		{"a server that agrees on no protocol", func() *tls.Config { c := serving(n1, a); c.NextProtos = nil; return c }(), "does not speak"},
+		{"a server that agrees on no protocol", func() *tls.Config { c := serving(n1, a); c.NextProtos = nil; return c }(), "does not support protocol"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			state, serverErr, clientErr := shake(t, c.server, newcomer)
@@ -180,13 +180,13 @@ func TestWhatTheClusterAnswersIsHeldToTheRequest(t *testing.T) {
 	}{
 		{"what was asked for", good, a.CertPEM(), "", ""},
 		{"with another authority beside it", good, both, "", ""},
-		{"a certificate for another key", sign(a, another, time.Now()), a.CertPEM(), store.CodeIntegrity, "is for another key"},
-		{"another authority", good, foreign.CertPEM(), store.CodeIntegrity, "another authority than that of the token"},
+		{"a certificate for another key", sign(a, another, time.Now()), a.CertPEM(), store.CodeIntegrity, "certificate for a different key"},
+		{"another authority", good, foreign.CertPEM(), store.CodeIntegrity, "a CA certificate that does not match the token"},
 		{"a certificate of the other authority of a roll-over", sign(foreign, csr, time.Now()), both, "", ""},
-		{"a certificate of another authority", sign(foreign, csr, time.Now()), a.CertPEM(), store.CodeDenied, "was not issued by the cluster's authority"},
-		{"a certificate whose time is over", sign(a, csr, time.Now().Add(-2*time.Hour)), a.CertPEM(), store.CodeDenied, "not good now"},
-		{"no certificate", nil, a.CertPEM(), store.CodeIntegrity, "no PEM block"},
-		{"no authority", good, nil, store.CodeIntegrity, "holds no certificate"},
+		{"a certificate of another authority", sign(foreign, csr, time.Now()), a.CertPEM(), store.CodeDenied, "was not issued by the cluster's CA"},
+		{"a certificate whose time is over", sign(a, csr, time.Now().Add(-2*time.Hour)), a.CertPEM(), store.CodeDenied, "is not valid: it expired at"},
+		{"no certificate", nil, a.CertPEM(), store.CodeIntegrity, "no PEM certificate found"},
+		{"no authority", good, nil, store.CodeIntegrity, "invalid CA certificate: no PEM certificate found"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			id, err := CheckEnrolment(fingerprintOf(t, a), csr, c.cert, c.ca)

@@ -132,7 +132,7 @@ func TestHandshakeRefused(t *testing.T) {
 			c.GetClientCertificate = nil
 			c.Certificates = nil
 		}), atServer, "didn't provide a certificate"},
-		{"a client of another cluster", server, raw(elsewhere, nil), atServer, "is of cluster other"},
+		{"a client of another cluster", server, raw(elsewhere, nil), atServer, "belongs to cluster other"},
 		{"a client of another generation", server, raw(second, nil), atServer, "recovered as generation 2"},
 		{"a client whose time is over", server, raw(past, nil), atServer, "expired"},
 		{"a client whose time has not come", server, raw(future, nil), atServer, "not yet valid"},
@@ -140,17 +140,17 @@ func TestHandshakeRefused(t *testing.T) {
 			dial(t, n2, ""), atServer, "was revoked"},
 		{"TLS 1.2", server, raw(n2, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), atServer, "unsupported versions"},
 		{"a protocol that is not served", server, raw(n2, func(c *tls.Config) { c.NextProtos = []string{"h2"} }), atServer, "unsupported application protocols"},
-		{"no protocol", server, raw(n2, func(c *tls.Config) { c.NextProtos = nil }), atServer, "speaks none of"},
+		{"no protocol", server, raw(n2, func(c *tls.Config) { c.NextProtos = nil }), atServer, "supports none of"},
 
 		{"a server of a foreign authority", raw(stranger, nil), dial(t, n2, ""), atClient, "unknown authority"},
-		{"a server of another cluster", raw(elsewhere, nil), dial(t, n2, ""), atClient, "is of cluster other"},
+		{"a server of another cluster", raw(elsewhere, nil), dial(t, n2, ""), atClient, "belongs to cluster other"},
 		{"a server of another generation", raw(second, nil), dial(t, n2, ""), atClient, "recovered as generation 2"},
 		{"a server whose time is over", raw(past, nil), dial(t, n2, ""), atClient, "expired"},
 		{"a server that was revoked", server, must[*tls.Config](t)(ClientTLS(n2, testCluster, 1, revokes(n1Serial), "cpctl-rpc/1", "")), atClient, "was revoked"},
 		{"an operator that serves", raw(ana, nil), dial(t, n2, ""), atClient, "incompatible key usage"},
 		{"another node than the one dialled", server, dial(t, n2, "n3-id"), atClient, "reached node n1-id (n1) where node n3-id"},
 		{"a server of TLS 1.2", raw(n1, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), dial(t, n2, ""), atClient, "protocol version"},
-		{"a server that agrees on no protocol", raw(n1, func(c *tls.Config) { c.NextProtos = nil }), dial(t, n2, ""), atClient, "speaks none of"},
+		{"a server that agrees on no protocol", raw(n1, func(c *tls.Config) { c.NextProtos = nil }), dial(t, n2, ""), atClient, "supports none of"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			_, serverErr, clientErr := shake(t, c.server, c.client)

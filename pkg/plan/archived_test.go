@@ -107,7 +107,7 @@ func TestWhatWasMadeAnewIsAnotherObject(t *testing.T) {
 	w.apply(Options{Owner: "default", PruneTenants: true}, `tenant/other {}`)
 	refused("a client whose tenant is gone", "--tenant acme")
 	anew(mine, `tenant/other {}`, acme)
-	refused("a client of another tenant", "created again")
+	refused("a client of another tenant", "deleted and recreated")
 }
 
 // keyset returns a document with keys in some states, named by their seeds: "a:active".

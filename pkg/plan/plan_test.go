@@ -316,11 +316,11 @@ func TestFaultsOfAllManifestsAreNamed(t *testing.T) {
 		code      error
 		manifests []string
 	}{
-		"client/acme/a: redirect_uris: must have at least one|client/acme/b: client_nam: unknown field": {store.ErrInvalid,
+		"client/acme/a: redirect_uris: at least one is required|client/acme/b: client_nam: unknown field": {store.ErrInvalid,
 			[]string{`client/acme/a {}`, `client/acme/b {"client_nam":"x","redirect_uris":["https://a.example"]}`}},
 		"client/acme/a: is given twice":                          {store.ErrInvalid, []string{`client/acme/a {"redirect_uris":["https://a.example"]}`, `client/acme/a {}`}},
-		`client/none/a: tenant "none" is neither in the cluster`: {store.ErrInvalid, []string{`client/none/a {"redirect_uris":["https://a.example"]}`}},
-		`keyset/acme: "keyset" is no kind of manifest`:           {store.ErrInvalid, []string{`keyset/acme {}`}},
+		`client/none/a: tenant "none" not found in the cluster`: {store.ErrInvalid, []string{`client/none/a {"redirect_uris":["https://a.example"]}`}},
+		`keyset/acme: invalid kind "keyset"`:           {store.ErrInvalid, []string{`keyset/acme {}`}},
 	} {
 		all := wanted(t, c.manifests...)
 		_, err := New(w.img, all, mine, w.source)

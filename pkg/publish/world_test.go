@@ -229,7 +229,7 @@ type auditor struct {
 }
 
 func (a auditor) Handle(_ context.Context, r slog.Record) error {
-	if r.Message == "files were not as published" {
+	if r.Message == "published files do not match the state; repairing" {
 		r.Attrs(func(at slog.Attr) bool {
 			a.t.Errorf("%s: %s", r.Message, at)
 			return true

@@ -153,9 +153,9 @@ func TestADirectoryThatIsNotTheNodesIsRefused(t *testing.T) {
 	w.acme()
 	w.start("")
 	for path, says := range map[string]string{
-		w.data(""):                         "the directory above",
+		w.data(""):                         "use its parent",
 		filepath.Join(w.dir, "nowhere"):    "no such file",
-		w.data("tenants/acme/tenant.json"): "no directory",
+		w.data("tenants/acme/tenant.json"): "not a directory",
 	} {
 		if _, err := reader.Open(path); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v, want %q", path, err, says)

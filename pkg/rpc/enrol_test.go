@@ -215,11 +215,11 @@ func TestANewcomerGoesToNoOtherServer(t *testing.T) {
 		}
 	}()
 	for server, says := range map[string]string{
-		h.address:               "is not of the cluster that the token is for",
-		clear.Addr().String():   "is not a node that takes newcomers",
-		another.Addr().String(): "is not a node that takes newcomers",
-		"127.0.0.1":             "is not HOST:PORT",
-		"unix:/tmp/cpctl.sock":  "is not HOST:PORT",
+		h.address:               "does not belong to the cluster that issued the token",
+		clear.Addr().String():   "is not a cpctl node that accepts join or login tokens",
+		another.Addr().String(): "is not a cpctl node that accepts join or login tokens",
+		"127.0.0.1":             "must be HOST:PORT",
+		"unix:/tmp/cpctl.sock":  "must be HOST:PORT",
 	} {
 		_, err := Enrol(soon(t), []string{server}, other.token, request(t))
 		if err == nil || !strings.Contains(err.Error(), says) || errors.Is(err, store.ErrUnavailable) {

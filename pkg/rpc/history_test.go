@@ -29,7 +29,7 @@ func TestAWatcherHearsOfAChangeOnceTheFilesShowIt(t *testing.T) {
 		t.Errorf("looking back: %v, %v", a, err)
 	}
 	_, err := c.History(within(t, time.Second), cluster.HistoryRequest{WaitMS: 1})
-	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.(*store.Error).Hint, "do not show revision 7 yet") {
+	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.(*store.Error).Hint, "has not published revision 7 yet") {
 		t.Errorf("a watcher hears of what no file shows: %v", err)
 	}
 }

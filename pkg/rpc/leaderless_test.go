@@ -40,13 +40,13 @@ func TestANodeWithoutALeaderSaysWhatWouldDo(t *testing.T) {
 		if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if !strings.HasPrefix(e.Hint, `unix:`+path+` node "n1" knows of no leader; it last heard of one 1.5s ago`) {
+		if !strings.HasPrefix(e.Hint, `unix:`+path+` node "n1" knows of no leader; its last contact with a leader was 1.5s ago`) {
 			t.Errorf("%s: hint %q", name, e.Hint)
 		}
-		if !strings.Contains(e.Hint, "\nif a majority of the voters is lost for good: cpctl recover plan --help") {
+		if !strings.Contains(e.Hint, "\nif a majority of the voters is permanently lost, see: cpctl recover plan --help") {
 			t.Errorf("%s: hint %q", name, e.Hint)
 		}
-		if strings.HasSuffix(e.Hint, "\nwhat a node knew last: the same command with --stale") != tt.way {
+		if strings.HasSuffix(e.Hint, "\nto read a node's last known state, run the same command with --stale") != tt.way {
 			t.Errorf("%s: hint %q", name, e.Hint)
 		}
 	}

@@ -154,7 +154,7 @@ func TestADecidedRemovalIsToldAsDecided(t *testing.T) {
 		return nil, store.Errorf(store.CodeUnknown, "node \"n2\" was asked")
 	}})
 	_, err = c.Remove(within(t, 500*time.Millisecond), cluster.RemoveRequest{Name: "n2"})
-	if !errors.As(err, &e) || e.Message != "it is not known whether this was done: node \"n2\" was asked" {
+	if !errors.As(err, &e) || e.Message != "it is not known whether the request took effect: node \"n2\" was asked" {
 		t.Errorf("err = %v", err)
 	}
 	f := &fake{leads: true, remove: func(cluster.RemoveRequest) (*cluster.Removal, error) { return nil, decided }}

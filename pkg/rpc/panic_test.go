@@ -42,7 +42,7 @@ func TestAPanicEndsItsCall(t *testing.T) {
 		},
 		"apply": func() error { _, err := c.Apply(soon(t), nil, cluster.ApplyRequest{}); return err },
 	} {
-		if err := call(); !errors.Is(err, store.ErrInternal) || !strings.Contains(err.Error(), `node "n1" could not finish this call`) {
+		if err := call(); !errors.Is(err, store.ErrInternal) || !strings.Contains(err.Error(), `node "n1" could not finish the request`) {
 			t.Errorf("%s: %v, want an internal error that names the node", name, err)
 			continue
 		}

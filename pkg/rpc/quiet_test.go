@@ -65,7 +65,7 @@ func TestWhoIsDeniedDoesNotFillTheRecord(t *testing.T) {
 	f.write = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 		return nil, store.Errorf(store.CodeDenied, "it may not")
 	}
-	if write(eve, many+1); !strings.Contains(n.last().Message, " more of its calls before; it may not") {
+	if write(eve, many+1); !strings.Contains(n.last().Message, " earlier denied calls omitted; it may not") {
 		t.Errorf("what is not on record is not counted: %+v", n.last())
 	}
 }

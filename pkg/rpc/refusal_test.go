@@ -63,31 +63,31 @@ func TestARefusalOfTLSEndsACommandAtOnce(t *testing.T) {
 		own    *pki.Credentials
 		says   []string
 	}{
-		{"nobody", n1, nil, nil, []string{"wants a certificate", "cpctl login"}},
+		{"nobody", n1, nil, nil, []string{"requires a client certificate", "cpctl login"}},
 		{"a certificate that has expired", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(-2*time.Hour))),
-			[]string{"the certificate of operator/ana expired on ", "log in again", "cpctl token create --role operator --name ana", "clock of this machine"}},
+			[]string{"the certificate of operator/ana expired on ", "log in again", "cpctl token create --role operator --name ana", "time on this machine"}},
 		{"a certificate of the future", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
-			[]string{"is good from ", "set the clock"}},
+			[]string{"is not valid before ", "check this machine's clock"}},
 		{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
 			[]string{"refuses the certificate of operator/ana: by its clock", "compare the clocks", "cpctl login"}},
-		{"a certificate of another authority", n1, nil, &disguised, []string{"refuses the certificate of operator/ana: it was not issued by that cluster, or by an authority that was replaced since", "with a new token"}},
-		{"a server of another authority", n1, nil, &foreign, []string{"is of another cluster than this context, or the authority of the cluster was replaced since", "cpctl context show", "with a new token"}},
+		{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
+		{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "cpctl context show", "with a new token"}},
 		{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
-			[]string{"server 127.0.0.1:", "node/n1 is of generation 1 of this cluster, which was recovered as generation 2", "ask another server"}},
+			[]string{"server 127.0.0.1:", "node/n1 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2", "connect to another server"}},
 		{"a server whose certificate has expired", member(t, ca, access.Node, "n1", 1, now.Add(-2*time.Hour)), nil, &ana,
-			[]string{"the certificate of server ", "clock of this machine", "set the clock"}},
+			[]string{"the certificate of server ", "time on this machine", "check this machine's clock"}},
 		{"a server that is no node", n1, func(cfg *tls.Config) {
 			pair, err := tls.X509KeyPair(ana.CertPEM, ana.KeyPEM)
 			if err != nil {
 				t.Fatal(err)
 			}
 			cfg.Certificates = []tls.Certificate{pair}
-		}, &ana, []string{"not that of a node"}},
+		}, &ana, []string{"did not present a valid node certificate"}},
 		{"a server with another protocol", n1, func(cfg *tls.Config) { cfg.NextProtos = []string{"cpctl-raft/1"} }, &ana,
-			[]string{"does not speak the protocol of this cpctl"}},
+			[]string{"does not support the protocol of this cpctl"}},
 		{"a server with an older TLS", n1, func(cfg *tls.Config) { cfg.MinVersion, cfg.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 }, &ana,
 			[]string{"TLS 1.3"}},
-		{"a key that is not the certificate's", n1, nil, &torn, []string{"the credentials cannot be used"}},
+		{"a key that is not the certificate's", n1, nil, &torn, []string{"invalid credentials"}},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			t.Parallel()
@@ -231,7 +231,7 @@ func TestWhatWasSentBeforeARefusalStaysUnknown(t *testing.T) {
 	req := someWrite()
 	_, err := clientOf(t, &ana, p.address).Write(soon(t), req)
 	var e *store.Error
-	if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request id "+req.ID) || !strings.Contains(e.Hint, "it was revoked") {
+	if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || !strings.Contains(e.Hint, "it was revoked") {
 		t.Errorf("err = %v (%+v), want that nobody knows, and why nobody can be asked", err, e)
 	}
 }
@@ -247,7 +247,7 @@ func TestWhoCannotBeReachedIsTriedAgain(t *testing.T) {
 		if !errors.As(err, &e) || e.Code != store.CodeUnavailable {
 			t.Fatalf("err = %v", err)
 		}
-		for _, part := range []string{servers[0] + " connection refused", servers[1] + " connection refused", "do they listen there"} {
+		for _, part := range []string{servers[0] + " connection refused", servers[1] + " connection refused", "listening on these addresses"} {
 			if !strings.Contains(e.Hint, part) {
 				missing = fmt.Sprintf("%q does not say %q", e.Hint, part)
 			}

@@ -77,7 +77,7 @@ func TestWhoIsBoundToATenantHearsWhatToAskFor(t *testing.T) {
 	}
 	for _, tt := range []struct{ by, says, hint string }{
 		{"reader", `reader/ci@acme may not list all tenants: it is bound to tenant "acme"`, "see: cpctl tenant get acme"},
-		{"nobody", "nobody/ci@acme may not read", "what the role nobody may do: cpctl help roles"},
+		{"nobody", "nobody/ci@acme may not read", "see the permissions of the nobody role: cpctl help roles"},
 	} {
 		var r wire.Reply[*cluster.ListAnswer]
 		by := access.Actor{Role: access.Role(tt.by), Name: "ci", Tenant: "acme", Source: "10.0.0.9:1"}

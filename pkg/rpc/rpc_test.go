@@ -135,7 +135,7 @@ func TestAnOutcomeThatNobodyKnowsStaysUnknown(t *testing.T) {
 	}}
 	c, _ := serveFake(t, f)
 	_, err := c.Write(within(t, 400*time.Millisecond), &mutation.Request{ID: "my-id", Op: mutation.OpTenantCreate, Name: "acme"})
-	if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "request id my-id") {
+	if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "request ID my-id") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -159,7 +159,7 @@ func TestWhoDoesNotJudgeLeavesAnOutcomeUnknown(t *testing.T) {
 		req := someWrite()
 		_, err := c.Write(soon(t), req)
 		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request id "+req.ID) || e.Hint != refusal.Message || len(f.seen()) != 2 {
+		if !errors.As(err, &e) || e.Code != store.CodeUnknown || !strings.Contains(e.Message, "request ID "+req.ID) || e.Hint != refusal.Message || len(f.seen()) != 2 {
 			t.Errorf("after %d attempts: %v (%+v), want that nobody knows, because %s", len(f.seen()), err, e, refusal)
 		}
 

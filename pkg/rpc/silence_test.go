@@ -91,7 +91,7 @@ func TestAServerThatNeverAnswersIsCalledSilent(t *testing.T) {
 		defer c.Close()
 		_, err := c.Status(within(t, wait))
 		var e *store.Error
-		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.HasPrefix(e.Message, "no answer from unix:") || !strings.Contains(e.Hint, "stands still") {
+		if !errors.As(err, &e) || e.Code != store.CodeUnavailable || !strings.HasPrefix(e.Message, "no response from unix:") || !strings.Contains(e.Hint, "may be hung") {
 			t.Errorf("after %s: %+v", wait, err)
 		}
 	}
@@ -183,7 +183,7 @@ func TestAnAnswerIsNotWaitedForFromWhoLeadsNoLonger(t *testing.T) {
 	}()
 	began := time.Now()
 	_, err = wire.Do[mutation.Request, *mutation.Answer](soon(t), conn, "Cluster.Write", nil, mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"})
-	if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), `node "n2" at 10.0.0.2:7700 was asked, but its answer did not come: it leads no longer`) {
+	if !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), `node "n2" at 10.0.0.2:7700 did not respond to the request: it is no longer the leader`) {
 		t.Errorf("got %v", err)
 	}
 	if took := time.Since(began); took > wire.SilentBeats*wire.Beat {

@@ -73,7 +73,7 @@ func TestWhatNoLaterAttemptAtASocketChangesEndsAtOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	denied := "cannot be opened"
+	denied := "cannot open"
 	if os.Geteuid() == 0 { // others may have no name, as in a container
 		me, err := user.Current()
 		if err != nil {

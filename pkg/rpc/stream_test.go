@@ -203,7 +203,7 @@ func TestWhyARestoreWasNotSent(t *testing.T) {
 		t.Errorf("a file that cannot be read: %v", err)
 	}
 	_, err := c.Restore(within(t, time.Second), big, cluster.RestoreRequest{})
-	if want := "the time was over before the archive was sent; nothing was changed"; !errors.Is(err, store.ErrUnavailable) || !strings.HasPrefix(err.Error(), want) {
+	if want := "timed out while sending the archive; nothing was changed"; !errors.Is(err, store.ErrUnavailable) || !strings.HasPrefix(err.Error(), want) {
 		t.Errorf("a server that does not take it: %v, want that %s", err, want)
 	}
 	close(end)

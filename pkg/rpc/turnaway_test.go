@@ -26,7 +26,7 @@ func TestWhoIsTurnedAwayHearsWhy(t *testing.T) {
 		}
 		defer conn.Close()
 	}
-	want := "too many connections of " + access.Local(fmt.Sprint(os.Geteuid())).String()
+	want := "too many connections from " + access.Local(fmt.Sprint(os.Geteuid())).String()
 	fresh := func() *Client {
 		c := NewClient(Options{Servers: []string{"unix:" + path}})
 		t.Cleanup(func() { c.Close() })

@@ -38,7 +38,7 @@ func TestAPortThatIsNoNodeEndsACommandAtOnce(t *testing.T) {
 	}()
 	ana := member(t, newAuthority(t), access.Admin, "ana", 1, time.Now())
 	_, err = clientOf(t, &ana, web.Addr().String()).Status(soon(t))
-	wantDenied(t, "status", err, "is no node: it does not speak TLS", "cpctl context show")
+	wantDenied(t, "status", err, "is not a cpctl node: it does not use TLS", "cpctl context show")
 }
 
 // TestAHostThatDoesNotExistIsNotWaitedFor, unless another server may come.

@@ -198,7 +198,7 @@ func TestNewerIsJudgedAfterTheSums(t *testing.T) {
 	})
 	t.Run("a newer archive with a hostile name is damage", func(t *testing.T) {
 		list := resum(major(part{name: "../x"}))
-		wantRefused(t, zip(t, tarOf(list)), store.CodeIntegrity, "hostile")
+		wantRefused(t, zip(t, tarOf(list)), store.CodeIntegrity, "unsafe name")
 	})
 	t.Run("a newer minor version may add fields to the head", func(t *testing.T) {
 		list := edit(t, parts(t, good), headName, `"format_version": "1.0",`, `"format_version": "1.7", "hint": "x",`)
@@ -244,7 +244,7 @@ func TestLinesAreBounded(t *testing.T) {
 	}{
 		{"lines keep their ends", bytes.NewReader([]byte("a\nbc\n\n")), `["a\n" "bc\n" "\n"] <nil>`},
 		{"a line longer than a buffer is whole", bytes.NewReader(append(bytes.Repeat([]byte("x"), 100<<10), '\n')), "102401 <nil>"},
-		{"a line without an end is refused", bytes.NewReader([]byte("a\nb")), `["a\n"] the last line has no end`},
+		{"a line without an end is refused", bytes.NewReader([]byte("a\nb")), `["a\n"] the last line does not end with a newline`},
 		{"an endless line is refused", &endless{}, "[] a line is longer than 4194304 bytes"},
 	} {
 		var got []string

@@ -137,26 +137,26 @@ func TestReadRefusesMembersThatAreNotOurs(t *testing.T) {
 	}{
 		{"an absolute name", in("keys/acme/jwks.json", "/etc/passwd"), `"/etc/passwd"`},
 		{"a name that leaves", in("keys/acme/jwks.json", "tenants/../../x.json"), `"tenants/../../x.json"`},
-		{"a name that begins with ..", in("keys/acme/jwks.json", "../x"), "hostile"},
-		{"a name with an empty part", in("keys/acme/jwks.json", "tenants//tenant.json"), "hostile"},
-		{"a name with a line break", in("keys/acme/jwks.json", "tenants/a\nb/tenant.json"), "hostile"},
-		{"a name with a backslash", in("keys/acme/jwks.json", `tenants\x`), "hostile"},
-		{"a name with a dot in front", in("system/stage.json", "system/.hidden.json"), "hostile"},
-		{"a hidden name with escapes", in("keys/acme/jwks.json", "tenants/zz/clients/.web.json"), "hostile"},
-		{"a file that is no document", in("keys/acme/jwks.json", "tenants/acme/zz.json"), "not part of a snapshot"},
-		{"a slug in upper case", in("tenants/acme/tenant.json", "tenants/ACME/tenant.json"), "not part of a snapshot"},
-		{"a second spelling of a name", in("tenants/acme/clients/web.json", "tenants/acme/clients/%77eb.json"), "not part of a snapshot"},
-		{"a name of a foreign group", in("SHA256SUMS", "zz/readme.txt"), "not part of a snapshot"},
-		{"an archive's name in a directory", in("SHA256SUMS", "system/zz/manifest"), "not part of a snapshot"},
-		{"a long foreign name", in("SHA256SUMS", "tenants/"+strings.Repeat("x", 300)), "not part of a snapshot"},
-		{"a staged name that leaves", in("system/requests.jsonl", "system/stage/../x.json"), "hostile"},
-		{"a staged document below system/", in("system/requests.jsonl", "system/stage/system/cluster.json"), "not part of a snapshot"},
+		{"a name that begins with ..", in("keys/acme/jwks.json", "../x"), "unsafe name"},
+		{"a name with an empty part", in("keys/acme/jwks.json", "tenants//tenant.json"), "unsafe name"},
+		{"a name with a line break", in("keys/acme/jwks.json", "tenants/a\nb/tenant.json"), "unsafe name"},
+		{"a name with a backslash", in("keys/acme/jwks.json", `tenants\x`), "unsafe name"},
+		{"a name with a dot in front", in("system/stage.json", "system/.hidden.json"), "unsafe name"},
+		{"a hidden name with escapes", in("keys/acme/jwks.json", "tenants/zz/clients/.web.json"), "unsafe name"},
+		{"a file that is no document", in("keys/acme/jwks.json", "tenants/acme/zz.json"), "unexpected file"},
+		{"a slug in upper case", in("tenants/acme/tenant.json", "tenants/ACME/tenant.json"), "unexpected file"},
+		{"a second spelling of a name", in("tenants/acme/clients/web.json", "tenants/acme/clients/%77eb.json"), "unexpected file"},
+		{"a name of a foreign group", in("SHA256SUMS", "zz/readme.txt"), "unexpected file"},
+		{"an archive's name in a directory", in("SHA256SUMS", "system/zz/manifest"), "unexpected file"},
+		{"a long foreign name", in("SHA256SUMS", "tenants/"+strings.Repeat("x", 300)), "unexpected file"},
+		{"a staged name that leaves", in("system/requests.jsonl", "system/stage/../x.json"), "unsafe name"},
+		{"a staged document below system/", in("system/requests.jsonl", "system/stage/system/cluster.json"), "unexpected file"},
 		{"a document twice", func(l []part) []part {
 			return slices.Insert(l, find(t, l, "tenants/globex/tenant.json"), l[find(t, l, "tenants/acme/tenant.json")])
-		}, `"tenants/acme/tenant.json" is there twice`},
+		}, `duplicate file "tenants/acme/tenant.json"`},
 		{"a document twice, apart", func(l []part) []part {
 			return insert(t, l, "keys/acme/jwks.json", l[find(t, l, "tenants/acme/tenant.json")])
-		}, "out of order or there twice"},
+		}, "out of order or duplicated"},
 		{"documents that changed places", func(l []part) []part {
 			i := find(t, l, "tenants/globex/tenant.json")
 			l[i-1], l[i] = l[i], l[i-1]
@@ -166,14 +166,14 @@ func TestReadRefusesMembersThatAreNotOurs(t *testing.T) {
 			i := find(t, l, "keys/acme/jwks.json")
 			return append(slices.Concat(l[:1], l[i:i+4], l[1:i]), l[i+4:]...)
 		}, "out of order"},
-		{"two heads", func(l []part) []part { return slices.Insert(l, 1, l[0]) }, `"manifest.json" is there twice`},
+		{"two heads", func(l []part) []part { return slices.Insert(l, 1, l[0]) }, `duplicate file "manifest.json"`},
 		{"names that differ in case only", func(l []part) []part {
 			l = insert(t, l, "system/cluster.json", part{name: "system/Cluster.json", body: []byte("{}\n")})
 			return l
-		}, "differ in case only"},
+		}, "differ only in case"},
 		{"a member after the sums", func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) }, "follows SHA256SUMS"},
-		{"no head", func(l []part) []part { return l[1:] }, "not a cpctl snapshot"},
-		{"a head that is not first", func(l []part) []part { l[0], l[1] = l[1], l[0]; return l }, "not a cpctl snapshot"},
+		{"no head", func(l []part) []part { return l[1:] }, "not a cpctl archive"},
+		{"a head that is not first", func(l []part) []part { l[0], l[1] = l[1], l[0]; return l }, "not a cpctl archive"},
 		{"no sums", func(l []part) []part { return l[:len(l)-1] }, "SHA256SUMS is missing"},
 		{"no counters", func(l []part) []part { return resum(drop(t, l, "system/counters.json")) }, "system/counters.json is missing"},
 		{"counters behind the staged documents", func(l []part) []part {
@@ -220,16 +220,16 @@ func TestReadRefusesHeadersThatAreNotOurs(t *testing.T) {
 		{"a block device", header(tar.Header{Typeflag: tar.TypeBlock, Mode: 0o600}), "is a device"},
 		{"a pipe", header(tar.Header{Typeflag: tar.TypeFifo, Mode: 0o600}), "is a device"},
 		{"a directory", header(tar.Header{Typeflag: tar.TypeDir, Name: "tenants/", Mode: 0o700}), "is a directory"},
-		{"a mode of its own", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o644, Size: size}), "not as cpctl writes it"},
-		{"a setuid mode", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o4755, Size: size}), "not as cpctl writes it"},
-		{"an owner", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uid: 1000}), "not as cpctl writes it"},
-		{"an owner's name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uname: "root"}), "not as cpctl writes it"},
-		{"a time", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Unix(1, 0)}), "not as cpctl writes it"},
+		{"a mode of its own", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o644, Size: size}), "not written by cpctl"},
+		{"a setuid mode", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o4755, Size: size}), "not written by cpctl"},
+		{"an owner", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uid: 1000}), "not written by cpctl"},
+		{"an owner's name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Uname: "root"}), "not written by cpctl"},
+		{"a time", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, ModTime: time.Unix(1, 0)}), "not written by cpctl"},
 		{"a PAX record of an extended attribute", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, PAXRecords: map[string]string{"SCHILY.xattr.user.x": "1"}}), "PAX"},
 		{"a PAX record that moves a short name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatPAX, ModTime: time.Unix(0, 1)}), "PAX"},
 		{"a global PAX header", header(tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: map[string]string{"path": "x"}}), "tar type 'g'"},
 		{"a GNU long name", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU, Name: strings.Repeat("tenants/", 20) + "x"}), "tar type 'L'"},
-		{"a GNU header", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU}), "not as cpctl writes it"},
+		{"a GNU header", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatGNU}), "not written by cpctl"},
 		{"a name split over the prefix", header(tar.Header{Typeflag: tar.TypeReg, Mode: 0o600, Size: size, Format: tar.FormatUSTAR, Name: "tenants/" + strings.Repeat("a", 60) + "/scopes/" + strings.Repeat("b", 60) + ".json"}), ""},
 		{"an old tar header", func() []byte {
 			h := appendHeader(nil, "tenants/acme/tenant.json", size)
@@ -240,17 +240,17 @@ func TestReadRefusesHeadersThatAreNotOurs(t *testing.T) {
 			h := appendHeader(nil, "tenants/acme/tenant.json", size)
 			h[150]++
 			return h
-		}(), "not as cpctl writes it"},
+		}(), "not written by cpctl"},
 		{"a size in base 256", func() []byte {
 			h := appendHeader(nil, "tenants/acme/tenant.json", size)
 			h[124] = 0x80
 			return h
-		}(), "has no size"},
+		}(), "has an invalid size"},
 		{"bytes after the end of the name", func() []byte {
 			h := appendHeader(nil, "tenants/acme/tenant.json", size)
 			copy(h[60:], "/../../x")
 			return h
-		}(), "not as cpctl writes it"},
+		}(), "not written by cpctl"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			list := parts(t, good)
@@ -273,19 +273,19 @@ func TestReadRefusesWhatSurroundsTheMembers(t *testing.T) {
 		words string
 	}{
 		{"nothing", nil, "empty"},
-		{"text", []byte("hello, this is a text file\n"), "not a cpctl snapshot"},
-		{"zeros", make([]byte, 100), "not a cpctl snapshot"},
-		{"a tar that is not compressed", plain, "not a cpctl snapshot"},
+		{"text", []byte("hello, this is a text file\n"), "not a cpctl archive"},
+		{"zeros", make([]byte, 100), "not a cpctl archive"},
+		{"a tar that is not compressed", plain, "not a cpctl archive"},
 		{"the first bytes of a gzip header", good[:5], "truncated"},
 		{"a gzip of nothing", zip(t, nil), "truncated"},
 		{"a gzip of text", zip(t, []byte(strings.Repeat("hello ", 200))), ""},
-		{"a byte after the gzip stream", append(bytes.Clone(good), 0), "bytes follow"},
-		{"a second gzip stream", append(bytes.Clone(good), good...), "bytes follow"},
-		{"a third zero block", zip(t, append(bytes.Clone(plain), zeroBlock[:]...)), "continues after its end"},
+		{"a byte after the gzip stream", append(bytes.Clone(good), 0), "unexpected data after the end of the archive"},
+		{"a second gzip stream", append(bytes.Clone(good), good...), "unexpected data after the end of the archive"},
+		{"a third zero block", zip(t, append(bytes.Clone(plain), zeroBlock[:]...)), "unexpected data after the tar end-of-archive marker"},
 		{"one zero block", zip(t, plain[:len(plain)-blockSize]), "truncated"},
 		{"no zero block", zip(t, plain[:len(plain)-2*blockSize]), "truncated"},
-		{"a tar behind the tar", zip(t, append(bytes.Clone(plain), plain...)), "continues after its end"},
-		{"one zero block and more", zip(t, append(bytes.Clone(plain[:len(plain)-blockSize]), plain...)), "continues after its end"},
+		{"a tar behind the tar", zip(t, append(bytes.Clone(plain), plain...)), "unexpected data after the tar end-of-archive marker"},
+		{"one zero block and more", zip(t, append(bytes.Clone(plain[:len(plain)-blockSize]), plain...)), "unexpected data after the tar end-of-archive marker"},
 		{"padding that is not zero", func() []byte {
 			b := bytes.Clone(plain)
 			b[bytes.Index(b, []byte("}\n\x00"))+2] = 'x' // the first padding byte of the head
@@ -330,15 +330,15 @@ func TestReadRefusesEditedContent(t *testing.T) {
 		{"a head of another digest", "manifest.json", `"digest": "`, `"digest": "0`, "digest"},
 		{"a head of other keys", "manifest.json", `"key-b"`, `"key-x"`, "seal_key_ids"},
 		{"a head without keys", "manifest.json", "[\n    \"key-a\",\n    \"key-b\",\n    \"key-c\"\n  ]", "null", "seal_key_ids"},
-		{"a cluster id with a line break", "manifest.json", `"` + testCluster, `"\n`, "cluster id"},
+		{"a cluster id with a line break", "manifest.json", `"` + testCluster, `"\n`, "cluster ID"},
 		{"a request twice", "system/requests.jsonl", `"req-000001"`, `"req-000000"`, "twice"},
 		{"a request out of order", "system/requests.jsonl", `"sequence":0`, `"sequence":2`, "out of order"},
 		{"a request beyond the counters", "system/requests.jsonl", `"sequence":3`, `"sequence":4`, "out of order"},
-		{"a request later than the state", "system/requests.jsonl", `"time":"2025`, `"time":"2027`, "later"},
-		{"a request with a hostile id", "system/requests.jsonl", `"req-000001"`, `"../../x"`, "not valid"},
+		{"a request later than the state", "system/requests.jsonl", `"time":"2025`, `"time":"2027`, "after the archive's last command"},
+		{"a request with a hostile id", "system/requests.jsonl", `"req-000001"`, `"../../x"`, "invalid request ID"},
 		{"a request in another form", "system/requests.jsonl", `{`, `{ `, "canonical"},
 		{"a request with another answer", "system/requests.jsonl", `"revision":1`, `"revision":2`, "state_digest"},
-		{"a line without an end", "system/requests.jsonl", "already exists\"}}\n", "already exists\"}}", "no end"},
+		{"a line without an end", "system/requests.jsonl", "already exists\"}}\n", "already exists\"}}", "does not end with a newline"},
 		{"a line that is no JSON", "system/requests.jsonl", "{", "x", "requests"},
 		{"a staged document with other spaces", "system/stage/tenants/initech/tenant.json", `{`, `{ `, "initech"},
 		{"a staged document of another value", "system/stage/tenants/initech/tenant.json", `"max_clients": 10000`, `"max_clients": 10001`, "state_digest"},
@@ -386,10 +386,10 @@ func TestReadRefusesSumsThatDoNotHold(t *testing.T) {
 		{"upper-case digits", sums(func(b []byte) []byte { return append(bytes.ToUpper(b[:64]), b[64:]...) }), "manifest.json"},
 		{"a name changed", sums(func(b []byte) []byte { return bytes.Replace(b, []byte("globex"), []byte("global"), 1) }), "globex"},
 		{"a line missing", lines(func(l [][]byte) [][]byte { return slices.Delete(l, 3, 4) }), ""},
-		{"the last line missing", lines(func(l [][]byte) [][]byte { return l[:len(l)-2] }), "no sum of member \"system/requests.jsonl\""},
+		{"the last line missing", lines(func(l [][]byte) [][]byte { return l[:len(l)-2] }), "no checksum for file \"system/requests.jsonl\""},
 		{"lines that changed places", lines(func(l [][]byte) [][]byte { l[2], l[3] = l[3], l[2]; return l }), ""},
 		{"a line more", sums(func(b []byte) []byte { return append(b, b[:80]...) }), "missing"},
-		{"no line", sums(func(b []byte) []byte { return nil }), "no sum of member"},
+		{"no line", sums(func(b []byte) []byte { return nil }), "no checksum for file"},
 	} {
 		t.Run(c.fact, func(t *testing.T) { wantRefused(t, c.bytes, store.CodeIntegrity, "SHA256SUMS", c.words) })
 	}
@@ -418,8 +418,8 @@ func TestReadRefusesReferencesThatDoNotHold(t *testing.T) {
 			scopeDoc(t, "acme", "a", `{"depends_on":["openid","b"]}`, 3), scopeDoc(t, "acme", "b", `{"depends_on":["c"]}`, 3), scopeDoc(t, "acme", "c", `{"depends_on":["a","openid"]}`, 3)}, "depends on itself"},
 		{"a keyset without its tenant", keys, `tenant "acme" does not exist`},
 		{"a keyset without its public set", []doc{acme, keys[1]}, "keys/acme/jwks.json"},
-		{"a public set without its keyset", []doc{acme, keys[0]}, "has no keyset"},
-		{"the public set of another keyset", []doc{acme, {keys[0].path, other[0].bytes}, keys[1]}, "does not hold the public keys"},
+		{"a public set without its keyset", []doc{acme, keys[0]}, "has no matching keyset"},
+		{"the public set of another keyset", []doc{acme, {keys[0].path, other[0].bytes}, keys[1]}, "does not match the public keys"},
 		{"an issuer of two tenants", []doc{acme, tenantDoc(t, "globex", `{"slug":"globex","issuer":"https://id.example.com/x"}`, 2)}, "issuer"},
 		{"a revision above the state's", []doc{tenantDoc(t, "acme", `{"slug":"acme"}`, 10)}, "revision 10"},
 	} {
@@ -445,7 +445,7 @@ func TestStagedDocumentsNeedAnOpenStage(t *testing.T) {
 		t.Fatal(err)
 	}
 	img, _ := tx.Freeze(1, 1)
-	wantRefused(t, pack(t, img), store.CodeIntegrity, "no stage is open", "system/stage/tenants/acme/tenant.json")
+	wantRefused(t, pack(t, img), store.CodeIntegrity, "no restore or apply is in progress", "system/stage/tenants/acme/tenant.json")
 }
 
 func TestWriteRefusesWhatReadWould(t *testing.T) {

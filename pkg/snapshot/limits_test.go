@@ -87,13 +87,13 @@ func TestBombsAreRefusedInBoundedMemory(t *testing.T) {
 		lim   Limits
 		words string
 	}{
-		{"a document", bomb(t, upTo("tenants/globex/tenant.json"), "tenants/globex/tenant.json", ' ', size, fast), Limits{}, "at most 4194304"},
-		{"a keyset", bomb(t, upTo("keys/acme/keyset.json"), "keys/acme/keyset.json", ' ', size, fast), Limits{}, "at most 4194304"},
-		{"a head", bomb(t, nil, headName, ' ', size, fast), Limits{}, "at most"},
+		{"a document", bomb(t, upTo("tenants/globex/tenant.json"), "tenants/globex/tenant.json", ' ', size, fast), Limits{}, "limit is 4194304"},
+		{"a keyset", bomb(t, upTo("keys/acme/keyset.json"), "keys/acme/keyset.json", ' ', size, fast), Limits{}, "limit is 4194304"},
+		{"a head", bomb(t, nil, headName, ' ', size, fast), Limits{}, "limit is"},
 		{"a request table of one line", bomb(t, upTo(requestsName), requestsName, 'x', size, fast), Limits{}, "longer than"},
 		{"sums", bomb(t, list[:len(list)-1], sumsName, '0', size, fast), Limits{}, "SHA256SUMS"},
 		{"a member of a newer version, by its ratio", bomb(t, newer, "blob", 0, 9<<20, gzip.BestCompression), Limits{floor: 4 << 20}, "times its size"},
-		{"a member of a newer version, by its size", bomb(t, newer, "blob", 0, size, fast), Limits{Member: 1 << 20}, `"blob" has`},
+		{"a member of a newer version, by its size", bomb(t, newer, "blob", 0, size, fast), Limits{Member: 1 << 20}, `"blob" is too large`},
 		{"a member of a newer version, by the whole", bomb(t, newer, "blob", 0, size, fast), Limits{Total: 8 << 20}, "more than 8388608 bytes"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {

@@ -30,29 +30,29 @@ func TestKeysetRules(t *testing.T) {
 		{"takes a revoked key without its public part", func(ks *Keyset) { ks.Keys[3].PublicJWK = nil }, ""},
 		{"takes 32 revoked keys", func(ks *Keyset) { addKeys(t, ks, KeyRevoked, 31) }, ""},
 		{"takes 64 live keys", func(ks *Keyset) { addKeys(t, ks, KeyRetiring, 61) }, ""},
-		{"refuses 33 revoked keys", func(ks *Keyset) { addKeys(t, ks, KeyRevoked, 32) }, "keys: keeps 33 revoked"},
+		{"refuses 33 revoked keys", func(ks *Keyset) { addKeys(t, ks, KeyRevoked, 32) }, "keys: has 33 revoked"},
 		{"refuses a bad owner", func(ks *Keyset) { ks.Tenant = "../x" }, "tenant: slug"},
 		{"refuses no key at all", func(ks *Keyset) { ks.Keys = nil }, "keys: has 0 active keys"},
 		{"refuses no active key", func(ks *Keyset) { ks.Keys = ks.Keys[1:] }, "keys: has 0 active keys"},
 		{"refuses two active keys", func(ks *Keyset) { ks.Keys = append(ks.Keys, signingKey(t, 5, KeyActive)) }, "keys: has 2 active keys"},
-		{"refuses two next keys", func(ks *Keyset) { ks.Keys = append(ks.Keys, signingKey(t, 5, KeyNext)) }, "keys: has 2 next keys"},
-		{"refuses an unknown state", func(ks *Keyset) { ks.Keys[2].State = "retired" }, "keys[2].state: is \"retired\"; must be one of"},
-		{"refuses an unknown algorithm", func(ks *Keyset) { ks.Keys[0].Alg = "HS256" }, "keys[0].alg: is \"HS256\""},
+		{"refuses two next keys", func(ks *Keyset) { ks.Keys = append(ks.Keys, signingKey(t, 5, KeyNext)) }, "keys: has 2 keys in state \"next\""},
+		{"refuses an unknown state", func(ks *Keyset) { ks.Keys[2].State = "retired" }, "keys[2].state: invalid value \"retired\": must be one of"},
+		{"refuses an unknown algorithm", func(ks *Keyset) { ks.Keys[0].Alg = "HS256" }, "keys[0].alg: invalid value \"HS256\""},
 		{"refuses an algorithm of another key type", func(ks *Keyset) {
 			k := &ks.Keys[0]
 			k.Alg, k.PublicJWK = "RS256", json.RawMessage(strings.Replace(string(k.PublicJWK), `"alg":"EdDSA"`, `"alg":"RS256"`, 1))
-		}, "keys[0].public_jwk: is not a key for alg \"RS256\""},
-		{"refuses an active key without its private part", func(ks *Keyset) { ks.Keys[0].PrivateKey = nil }, "keys[0].private_key: is needed"},
-		{"refuses a next key without its private part", func(ks *Keyset) { ks.Keys[1].PrivateKey = nil }, "keys[1].private_key: is needed"},
+		}, "keys[0].public_jwk: cannot be used with alg \"RS256\""},
+		{"refuses an active key without its private part", func(ks *Keyset) { ks.Keys[0].PrivateKey = nil }, "keys[0].private_key: is required"},
+		{"refuses a next key without its private part", func(ks *Keyset) { ks.Keys[1].PrivateKey = nil }, "keys[1].private_key: is required"},
 		{"refuses a retiring key with its private part", func(ks *Keyset) { ks.Keys[2].PrivateKey = sampleSealed() }, "keys[2].private_key: must be erased"},
 		{"refuses a revoked key with its private part", func(ks *Keyset) { ks.Keys[3].PrivateKey = sampleSealed() }, "keys[3].private_key: must be erased"},
-		{"refuses a live key without its public part", func(ks *Keyset) { ks.Keys[2].PublicJWK = nil }, "keys[2].public_jwk: is needed"},
+		{"refuses a live key without its public part", func(ks *Keyset) { ks.Keys[2].PublicJWK = nil }, "keys[2].public_jwk: is required"},
 		{"refuses a kid that is not the thumbprint", func(ks *Keyset) { ks.Keys[0].KID = ks.Keys[0].KID[:42] + "x" }, "keys[0].kid: is"},
 		{"refuses a kid inside the JWK that is not the thumbprint", func(ks *Keyset) {
 			k := &ks.Keys[0]
 			k.PublicJWK = json.RawMessage(strings.Replace(string(k.PublicJWK), k.KID, "x", 1))
 		}, "keys[0].public_jwk: has kid \"x\""},
-		{"refuses a kid that returns", func(ks *Keyset) { ks.Keys[3] = signingKey(t, 1, KeyRevoked) }, "keys[3].kid: is the kid of an earlier key"},
+		{"refuses a kid that returns", func(ks *Keyset) { ks.Keys[3] = signingKey(t, 1, KeyRevoked) }, "keys[3].kid: is already used by an earlier key"},
 		{"refuses a private member in the JWK", func(ks *Keyset) {
 			k := &ks.Keys[0]
 			k.PublicJWK = json.RawMessage(strings.Replace(string(k.PublicJWK), `{`, `{"d":"AA",`, 1))
@@ -60,24 +60,24 @@ func TestKeysetRules(t *testing.T) {
 		{"refuses a foreign member in the JWK", func(ks *Keyset) {
 			k := &ks.Keys[0]
 			k.PublicJWK = json.RawMessage(strings.Replace(string(k.PublicJWK), `{`, `{"note":"AA",`, 1))
-		}, "keys[0].public_jwk: must not have the member \"note\""},
+		}, "keys[0].public_jwk: must not contain the parameter \"note\""},
 		{"refuses a JWK for another use", func(ks *Keyset) {
 			k := &ks.Keys[0]
 			k.PublicJWK = json.RawMessage(strings.Replace(string(k.PublicJWK), `"use":"sig"`, `"use":"enc"`, 1))
 		}, "keys[0].public_jwk: must have use \"sig\""},
-		{"refuses a key made at no time", func(ks *Keyset) { ks.Keys[0].CreatedAt = 0 }, "keys[0].created_at: is needed"},
-		{"refuses an active key never activated", func(ks *Keyset) { ks.Keys[0].ActivatedAt = 0 }, "keys[0].activated_at: is needed"},
+		{"refuses a key made at no time", func(ks *Keyset) { ks.Keys[0].CreatedAt = 0 }, "keys[0].created_at: is required"},
+		{"refuses an active key never activated", func(ks *Keyset) { ks.Keys[0].ActivatedAt = 0 }, "keys[0].activated_at: is required"},
 		{"refuses a next key already activated", func(ks *Keyset) { ks.Keys[1].ActivatedAt = 5 }, "keys[1].activated_at: must be null"},
-		{"refuses a retiring key that never ends", func(ks *Keyset) { ks.Keys[2].VerifyUntil = 0 }, "keys[2].verify_until: is needed"},
-		{"refuses a retiring key without its start", func(ks *Keyset) { ks.Keys[2].RetiringAt = 0 }, "keys[2].retiring_at: is needed"},
+		{"refuses a retiring key that never ends", func(ks *Keyset) { ks.Keys[2].VerifyUntil = 0 }, "keys[2].verify_until: is required"},
+		{"refuses a retiring key without its start", func(ks *Keyset) { ks.Keys[2].RetiringAt = 0 }, "keys[2].retiring_at: is required"},
 		{"refuses an active key with an end", func(ks *Keyset) { ks.Keys[0].VerifyUntil = 5 }, "keys[0].verify_until: must be null"},
 		{"refuses an active key that retires", func(ks *Keyset) { ks.Keys[0].RetiringAt = 5 }, "keys[0].retiring_at: must be null"},
-		{"refuses a revoked key without its time", func(ks *Keyset) { ks.Keys[3].RevokedAt = 0 }, "keys[3].revoked_at: is needed"},
+		{"refuses a revoked key without its time", func(ks *Keyset) { ks.Keys[3].RevokedAt = 0 }, "keys[3].revoked_at: is required"},
 		{"refuses a live key with a revocation", func(ks *Keyset) { ks.Keys[2].RevokedAt = 5 }, "keys[2].revoked_at: must be null"},
-		{"refuses a reason without a revocation", func(ks *Keyset) { ks.Keys[0].RevokeReason = "x" }, "keys[0].revoke_reason: is for revoked"},
-		{"refuses a reason that disturbs a terminal", func(ks *Keyset) { ks.Keys[3].RevokeReason = "\x1b[2J" }, "keys[3].revoke_reason: has the control"},
+		{"refuses a reason without a revocation", func(ks *Keyset) { ks.Keys[0].RevokeReason = "x" }, "keys[0].revoke_reason: is allowed only for revoked"},
+		{"refuses a reason that disturbs a terminal", func(ks *Keyset) { ks.Keys[3].RevokeReason = "\x1b[2J" }, "keys[3].revoke_reason: must not contain the control"},
 		{"refuses a reason of 201 characters", func(ks *Keyset) { ks.Keys[3].RevokeReason = strings.Repeat("ñ", 201) }, "keys[3].revoke_reason: has 201"},
-		{"refuses another cipher", func(ks *Keyset) { ks.Keys[0].PrivateKey.Enc = "A128GCM" }, "keys[0].private_key.enc: is \"A128GCM\""},
+		{"refuses another cipher", func(ks *Keyset) { ks.Keys[0].PrivateKey.Enc = "A128GCM" }, "keys[0].private_key.enc: must be \"A256GCM\", not \"A128GCM\""},
 		{"refuses a seal without the name of its key", func(ks *Keyset) { ks.Keys[0].PrivateKey.KeyID = "" }, "keys[0].private_key.key_id: must"},
 		{"refuses a short nonce", func(ks *Keyset) { ks.Keys[0].PrivateKey.Nonce = "AAAA" }, "keys[0].private_key.nonce: must be 12"},
 		{"refuses a ciphertext shorter than its tag", func(ks *Keyset) { ks.Keys[0].PrivateKey.Ciphertext = "AAAA" }, "keys[0].private_key.ciphertext: must"},

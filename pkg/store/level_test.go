@@ -202,15 +202,15 @@ func TestKeysOfClientsForEncryption(t *testing.T) {
 	for jwk, want := range map[string]string{
 		`{"kty":"OKP","crv":"X25519","x":"` + x + `"}`:             "",
 		`{"kty":"OKP","crv":"X25519","x":"` + x + `","use":"sig"}`: `cannot have use "sig"`,
-		`{"kty":"OKP","crv":"X25519","x":"` + x + `","d":"AA"}`:    "private member",
+		`{"kty":"OKP","crv":"X25519","x":"` + x + `","d":"AA"}`:    "private parameter",
 		`{"kty":"EC","crv":"X25519","x":"` + x + `"}`:              "must have kty OKP",
-		`{"kty":"OKP","crv":"X25519"}`:                             `must have the member "x"`,
+		`{"kty":"OKP","crv":"X25519"}`:                             `must have the parameter "x"`,
 		`{"kty":"OKP","crv":"X448","x":"` + x + `"}`:               "of 56 bytes",
 		`{"kty":"OKP","crv":"X25519","x":"` + x + `="}`:            "of 32 bytes",
 		`{"kty":"OKP","crv":"Ed448","x":"` + x + `","use":"enc"}`:  "of 57 bytes",
-		`{"kty":"AKP","alg":"ML-DSA-44","pub":"AA"}`:               "others are ignored",
-		`{"kty":"AKP","alg":"ML-DSA-44","pub":"AA","priv":"AA"}`:   "private member",
-		`{"kty":"oct","k":"AA"}`:                                   "private member",
+		`{"kty":"AKP","alg":"ML-DSA-44","pub":"AA"}`:               "other key types are ignored",
+		`{"kty":"AKP","alg":"ML-DSA-44","pub":"AA","priv":"AA"}`:   "private parameter",
+		`{"kty":"oct","k":"AA"}`:                                   "private parameter",
 	} {
 		_, err := CompleteClient(nil, "acme", "web", []byte(`{"redirect_uris":["https://a.example/cb"],"jwks":{"keys":[`+jwk+`]}}`))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {

@@ -128,13 +128,13 @@ func TestAmend(t *testing.T) {
 	}{
 		{"refuses to remove what is not there", ``, nil, nil, one("scopes", `"phone"`), `scopes: "\"phone\"" is not in the list`},
 		{"refuses to remove from no list", ``, nil, nil, one("contacts", `"a"`), "contacts: "},
-		{"refuses to add to what is no list", ``, nil, one("state", `"x"`), nil, "state: is not a list; set it instead"},
+		{"refuses to add to what is no list", ``, nil, one("state", `"x"`), nil, "state: is not a list; use --set instead"},
 		{"refuses to set below what is no object", `{"state": "x"}`, one("state.a", `1`), nil, nil, "state.a: cannot be set"},
-		{"refuses an empty path", ``, one("", `1`), nil, nil, `"": is not a path`},
-		{"refuses a path with a gap", ``, one("a..b", `1`), nil, nil, `"a..b": is not a path`},
+		{"refuses an empty path", ``, one("", `1`), nil, nil, `"": must be a field path`},
+		{"refuses a path with a gap", ``, one("a..b", `1`), nil, nil, `"a..b": must be a field path`},
 		{"refuses an endless path", ``, one(strings.Repeat("a.", 40)+"a", `1`), nil, nil, `"a.a.`},
-		{"refuses a value that is no JSON", ``, one("state", `x`), nil, nil, "state: is not JSON"},
-		{"refuses no value", ``, one("state", ``), nil, nil, "state: is not JSON"},
+		{"refuses a value that is no JSON", ``, one("state", `x`), nil, nil, "state: is not valid JSON"},
+		{"refuses no value", ``, one("state", ``), nil, nil, "state: is not valid JSON"},
 		{"refuses a patch that is no object", `[]`, one("state", `1`), nil, nil, ": must be a JSON object"},
 	} {
 		_, err := Amend([]byte(current), []byte(c.patch), c.set, c.add, c.remove)
@@ -165,7 +165,7 @@ func TestAmendedDocumentsAreCheckedAsAnyOther(t *testing.T) {
 	}
 	_, err = CompleteClient(c, "acme", "web", patch)
 	wantFault(t, "an unknown path", err, `acces_token_ttl: unknown field (did you mean "access_token_ttl"?)`)
-	wantFault(t, "a bad element", err, "redirect_uris[1]: must be https")
+	wantFault(t, "a bad element", err, "redirect_uris[1]: must use https")
 }
 
 // A request that is small enough for its document not to be measured makes none

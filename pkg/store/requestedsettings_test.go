@@ -8,9 +8,9 @@ import (
 // A secret in clear is refused where a request adds or changes it, and stays readable where an
 // earlier version has stored it.
 func TestSecretsInClearAreRefusedInRequests(t *testing.T) {
-	const seal = "; to have it sealed, write {secret_file: PATH}"
-	const named = "looks like a secret and must not be in clear" + seal + " (if it is none, rename it)"
-	const holds = "has a password or a private key in it and must not be in clear" + seal
+	const seal = "; use {secret_file: PATH} to encrypt it"
+	const named = "looks like a secret and must not be stored in plaintext" + seal + " (if it is not a secret, rename it)"
+	const holds = "contains a password or private key and must not be stored in plaintext" + seal
 	for _, c := range []struct{ settings, want string }{
 		{`{"google": {"clientSecret": "x"}}`, "settings.google.clientSecret: " + named},
 		{`{"github": {"client-secret": "x"}}`, "settings.github.client-secret: " + named},

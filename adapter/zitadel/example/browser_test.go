@@ -173,7 +173,7 @@ func TestAShopperLogsInWithTheKeyboardAlone(t *testing.T) {
 	b := newBrowser(t)
 	x := start(t)
 	b.do("Page.navigate", map[string]any{"url": x.shop})
-	b.wait("Where are you a customer?")
+	b.wait("Choose your company")
 	b.fits("shop")
 	b.tab()
 	b.enter("") // Acme

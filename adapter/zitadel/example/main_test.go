@@ -45,7 +45,7 @@ func start(t *testing.T) *example {
 	}()
 	x := &example{t: t}
 	lines := bufio.NewScanner(out)
-	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Ctrl-C") {
+	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Press Ctrl-C") {
 		line := strings.TrimSpace(lines.Text())
 		if strings.HasPrefix(line, "http://127.0.0.1:") {
 			x.shop = line
@@ -123,7 +123,7 @@ func (x *example) login(answer string) page {
 	if p.status != http.StatusOK {
 		return p
 	}
-	if !strings.Contains(p.text, "no passwords") {
+	if !strings.Contains(p.text, "no password is needed") {
 		x.t.Errorf("the login page does not say that there are no passwords: %s", p.text)
 	}
 	return post(post(p, url.Values{"name": {name}}), url.Values{"answer": {answer}})
@@ -141,7 +141,7 @@ func TestAShopperLogsIn(t *testing.T) {
 	}
 
 	x.cpctl("client", "update", "shop", "--enabled=false")
-	if p := x.login("yes"); p.status != http.StatusForbidden || !strings.Contains(p.text, "may not log you in") {
+	if p := x.login("yes"); p.status != http.StatusForbidden || !strings.Contains(p.text, "Login is not enabled for this application") {
 		t.Errorf("with a disabled client: %+v", p)
 	}
 	x.cpctl("client", "update", "shop", "--enabled=true")

@@ -117,7 +117,7 @@ func TestACallUnderWayKeepsItsNumber(t *testing.T) {
 	if err := c.ReadRequestHeader(&head); err != nil || head.Seq != 7 {
 		t.Fatalf("call %d, %v", head.Seq, err)
 	}
-	if err := c.ReadRequestHeader(&head); err == nil || !strings.Contains(err.Error(), "call 7 is under way already") {
+	if err := c.ReadRequestHeader(&head); err == nil || !strings.Contains(err.Error(), "call 7 is already in progress") {
 		t.Errorf("the same number again: %v", err)
 	}
 }

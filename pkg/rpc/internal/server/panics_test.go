@@ -41,7 +41,7 @@ func TestAPanicOfTheCodecEndsItsCall(t *testing.T) {
 		codec.WriteResponse(&rpc.Response{Seq: 7}, broken{})
 		conn.Close()
 	}()
-	if answer, err := io.ReadAll(client); err != nil || !strings.Contains(string(answer), "could not finish this call") {
+	if answer, err := io.ReadAll(client); err != nil || !strings.Contains(string(answer), "could not finish the request") {
 		t.Errorf("the caller gets %q, %v, want the error", answer, err)
 	}
 }

@@ -37,7 +37,7 @@ func TestTheRecordSaysHowManyRefusalsItLeavesOut(t *testing.T) {
 		time.Sleep(time.Minute)
 		refuse()
 		last := l.all[len(l.all)-1]
-		if len(l.all) != 2 || !strings.HasPrefix(last.Message, "9999 more since") {
+		if len(l.all) != 2 || !strings.HasPrefix(last.Message, "9999 similar events omitted since") {
 			t.Errorf("after a minute: %d lines, the last is %+v", len(l.all), last)
 		}
 	})

@@ -56,12 +56,12 @@ func TestTheStatusSaysWhatIsMissing(t *testing.T) {
 }
 
 func TestTheStatusSaysInShortWhyAMemberIsSilent(t *testing.T) {
-	const peer = `node "n3" at [fd00::3]:7700 does not answer`
+	const peer = `node "n3" at [fd00::3]:7700 is unreachable`
 	refused := &net.OpError{Op: "dial", Err: errors.New("connect: connection refused")}
 	for err, want := range map[error]string{
 		newPeerError(t.Context(), store.CodeUnavailable, peer, refused):                  "connection refused",
-		newPeerError(t.Context(), store.CodeUnavailable, peer, context.DeadlineExceeded): "gives no answer",
-		newPeerError(t.Context(), store.CodeUnknown, peer, wire.Broken(wire.ErrSilent)):  "gives no answer",
+		newPeerError(t.Context(), store.CodeUnavailable, peer, context.DeadlineExceeded): "does not respond",
+		newPeerError(t.Context(), store.CodeUnknown, peer, wire.Broken(wire.ErrSilent)):  "does not respond",
 		store.Errorf(store.CodeUnavailable, "this node is stopping"):                     "this node is stopping",
 		store.Errorf(store.CodeDenied, "certificate 1f was revoked: removed by unix/0"):  "removed by unix/0",
 	} {
@@ -73,7 +73,7 @@ func TestTheStatusSaysInShortWhyAMemberIsSilent(t *testing.T) {
 
 func TestAnEndedCertificateIsSaidInShort(t *testing.T) {
 	err := fmt.Errorf("n3: %w", &tls.CertificateVerificationError{Err: x509.CertificateInvalidError{Reason: x509.Expired}})
-	if got, _ := failureReason(t.Context(), err); got != "its certificate has ended, or a clock is wrong" {
+	if got, _ := failureReason(t.Context(), err); got != "its certificate has expired, or a clock is wrong" {
 		t.Errorf("it says %q", got)
 	}
 }

@@ -144,7 +144,7 @@ func TestAChangeThatBreaksARuleChangesNothing(t *testing.T) {
 			store.CodeRefused, []string{"scope/acme/phone: is a system scope", "scope/acme/openid: is a system scope", "scope/acme/openid: is used by"}},
 		"a quota": {func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{w.updateTenant("acme", `{"quotas":{"max_clients":2}}`), w.createClient("acme", "new", `{"redirect_uris":["https://a.example/cb"]}`)})
-		}, store.CodeRefused, []string{"tenant/acme: quotas.max_clients: the tenant would have 3 clients, its quota is 2"}},
+		}, store.CodeRefused, []string{"tenant/acme: quotas.max_clients: the tenant would have 3 clients, exceeding its quota of 2"}},
 		"a client of no tenant": {func(w *world) mutation.Mutation {
 			return w.changing([]mutation.Mutation{w.createClient("nobody", "web", `{"redirect_uris":["https://a.example/cb"]}`)})
 		}, store.CodeInvalid, []string{`client/nobody/web: tenant "nobody" not found`}},

@@ -75,7 +75,7 @@ func TestClientUpdate(t *testing.T) {
 			return []mutation.Mutation{w.updateClient("acme", "web", `{"description":"a"}`), w.updateClient("acme", "web", `{"description":"b"}`)}
 		}, stale, "", "", ""},
 		{"refuses a scope that is not there", update(`{"scopes":["openid","none"]}`), store.CodeInvalid, `scopes[0]: scope "none" does not exist`, "", ""},
-		{"refuses what the tenant's policy forbids", update(`{"refresh_token_ttl":"721h"}`), store.CodeInvalid, "refresh_token_ttl: 721h is more", "", ""},
+		{"refuses what the tenant's policy forbids", update(`{"refresh_token_ttl":"721h"}`), store.CodeInvalid, "refresh_token_ttl: 721h exceeds", "", ""},
 		{"refuses a client that is not there", func(w *world) []mutation.Mutation {
 			m := w.updateClient("acme", "web", `{}`)
 			m.Name = "none"
@@ -109,7 +109,7 @@ func TestClientUpdate(t *testing.T) {
 		}, stale, "", "", ""},
 		{"is a conflict when the caller named the revision", func(w *world) []mutation.Mutation {
 			return one(with(w.updateClient("acme", "web", `{"description":"first"}`), mutation.Expected, 1))
-		}, store.CodeConflict, "client/acme/web has changed: it is at revision 5, not 1", "", ""},
+		}, store.CodeConflict, "client/acme/web has changed: it is at revision 5, expected 1", "", ""},
 	})
 }
 
@@ -127,7 +127,7 @@ func TestClientDelete(t *testing.T) {
 		}, "", "", clientAt("acme", "web") + " " + clientAt("acme", "app"), "client/acme/web client/acme/app"},
 		{"refuses another revision than the caller's", func(w *world) []mutation.Mutation {
 			return one(with(w.delete(mutation.ClientDelete, "acme", "web", 0), mutation.Expected, 1))
-		}, store.CodeConflict, "not 1", "", ""},
+		}, store.CodeConflict, "expected 1", "", ""},
 		{"refuses a client that is not there", func(w *world) []mutation.Mutation {
 			return one(w.delete(mutation.ClientDelete, "acme", "none", 0))
 		}, store.CodeNotFound, `client "none" not found`, "", ""},

@@ -90,7 +90,7 @@ func TestChangeIsLinearInTheNumberOfScopes(t *testing.T) {
 					if (refusal != nil) != c.rejected {
 						t.Fatalf("rejection: %v", refusal)
 					}
-					if c.rejected && (refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Message, fmt.Sprintf("has %d faults", n))) {
+					if c.rejected && (refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Message, fmt.Sprintf("has %d errors", n))) {
 						t.Errorf("got %q, want %d errors", refusal.Message, n)
 					}
 				}

@@ -45,7 +45,7 @@ func TestKeyRotate(t *testing.T) {
 			w.now = begin + hour - second - 1
 			return one(w.rotate("acme", active, next, revoked))
 		}, store.CodeRefused, retiring.KID + ` of tenant "acme" is retiring and cannot be removed`, "", ""},
-		{"refuses to drop the active key", keys(signingKey(2, store.KeyActive), retiring, revoked), store.CodeRefused, active.KID + ` of "acme" is active and cannot be dropped`, "", ""},
+		{"refuses to drop the active key", keys(signingKey(2, store.KeyActive), retiring, revoked), store.CodeRefused, active.KID + ` of tenant "acme" is active and cannot be removed`, "", ""},
 		{"refuses that an active key is next again", keys(signingKey(1, store.KeyNext), signingKey(2, store.KeyActive), retiring, revoked),
 			store.CodeRefused, "is in state active and cannot return to state next", "", ""},
 		{"refuses that a retiring key signs again", keys(signingKey(3, store.KeyActive), next, signingKey(1, store.KeyRetiring), revoked),

@@ -35,7 +35,7 @@ func TestRecoveries(t *testing.T) {
 			w.must(w.system(mutation.SysLeave, mutation.Leave{NodeID: "id2", Name: "n2", Why: "removed by unix/0"}))
 			return one(w.system(mutation.SysRecover, recovery(nil)))
 		}, "", "", ClusterPath + " " + CertPath("r1") + " " + CertPath("b1") + " " + LeavingPath, ""},
-		{"a generation follows the one before", sys(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Generation = 3 })), store.CodeConflict, "generation 1, which generation 3 does not follow", "", ""},
+		{"a generation follows the one before", sys(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Generation = 3 })), store.CodeConflict, "the current generation is 1, but the request has 3", "", ""},
 		{"a generation comes once", func(w *world) []mutation.Mutation {
 			w.must(w.system(mutation.SysRecover, recovery(nil)))
 			return one(w.system(mutation.SysRecover, recovery(func(r *mutation.Recover) { r.Recovery, r.Certificate.Serial = "r2", "r2" })))

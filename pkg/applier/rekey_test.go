@@ -141,7 +141,7 @@ func TestRekey(t *testing.T) {
 		{"writes no sealed value of a bad form", rewrapped(mutation.RollSwitched, func(_ *world, r *mutation.Rewrap) {
 			r.Docs[0].Values[0].Now.Nonce = "short"
 		}, acme), store.CodeInvalid, "nonce", "", ""},
-		{"takes a document once", rewrapped(mutation.RollSwitched, none, acme, acme), store.CodeInternal, "twice", "", ""},
+		{"takes a document once", rewrapped(mutation.RollSwitched, none, acme, acme), store.CodeInternal, "duplicate path", "", ""},
 		{"is not for scopes", rewrapped(mutation.RollSwitched, none, acme, store.ScopePath("acme", "openid")), store.CodeInternal, "cannot contain encrypted values", "", ""},
 
 		{"retires nothing while something is sealed", step(mutation.RollSwitched, mutation.RekeyRetire, "r1", oldKey), store.CodeRefused, "cannot be retired yet", "", ""},

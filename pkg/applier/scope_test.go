@@ -138,7 +138,7 @@ func TestScopeDelete(t *testing.T) {
 		}, store.CodeNotFound, `tenant "nobody" not found`, "", ""},
 		{"refuses another revision than the caller's", func(w *world) []mutation.Mutation {
 			return one(with(w.delete(mutation.ScopeDelete, "acme", "orders:read", mutation.Detach), mutation.Expected, 1))
-		}, store.CodeConflict, "not 1", "", ""},
+		}, store.CodeConflict, "expected 1", "", ""},
 	})
 }
 

@@ -125,7 +125,7 @@ func TestStage(t *testing.T) {
 			m := w.commit("st1", 0)
 			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
 			return one(m)
-		}, stale, "the state is at revision 13, not at 12", "", ""},
+		}, stale, "the cluster is at revision 13, but the archive was compared with revision 12", "", ""},
 		{"replaces the state that was expected", func(w *world) []mutation.Mutation {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			return one(w.expecting(12, w.commit("st1", 0)))
@@ -134,13 +134,13 @@ func TestStage(t *testing.T) {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
 			return one(w.expecting(12, w.commit("st1", 0)))
-		}, store.CodeConflict, "the state is at revision 13, not 12; nothing was changed", "", ""},
+		}, store.CodeConflict, "the cluster is at revision 13, expected 12; nothing was changed", "", ""},
 		{"says so also when it moved on after the comparison", func(w *world) []mutation.Mutation {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			m := w.expecting(12, w.commit("st1", 0))
 			w.must(w.updateTenant("globex", `{"display_name":"changed"}`))
 			return one(m)
-		}, store.CodeConflict, "the state is at revision 13, not 12; nothing was changed", "", ""},
+		}, store.CodeConflict, "the cluster is at revision 13, expected 12; nothing was changed", "", ""},
 		{"refuses a commit that comes to another digest", func(w *world) []mutation.Mutation {
 			w.stage("st1", mutation.StageDoc{Path: clientAt("acme", "web")})
 			m := w.commit("st1", 0)
@@ -218,7 +218,7 @@ func TestAStageIsBounded(t *testing.T) {
 	}
 	api := doc(w.tx.Get(clientAt("acme", "api")))
 	before, c := w.image(), w.command(w.system(mutation.SysStagePut, put("st1", api)))
-	wantRefused(t, w, before, c, w.apply(c), rule{code: store.CodeRefused, says: "at most 512 MiB"})
+	wantRefused(t, w, before, c, w.apply(c), rule{code: store.CodeRefused, says: "must not exceed 512 MiB"})
 }
 
 // What was restored with others may stay when they are gone, and must not keep their memory.

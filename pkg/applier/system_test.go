@@ -35,7 +35,7 @@ func TestSystemKinds(t *testing.T) {
 		{"the level never falls", sys(mutation.SysLevel, mutation.Raise{Level: 0}), store.CodeRefused, "cannot lower the cluster level from 1 to 0", "", ""},
 		{"a certificate is noted", sys(mutation.SysCert, cert("a1", "n1", "id1")), "", "", CertPath("a1"), ""},
 		{"a node may have another certificate", sys(mutation.SysCert, cert("a2", "n1", "id1"), cert("a1", "n1", "id1")), "", "", CertPath("a2"), ""},
-		{"a name of a node is taken", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1")), store.CodeExists, `a node named "n1" is in the cluster already`, "", ""},
+		{"a name of a node is taken", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1")), store.CodeExists, `a node named "n1" already exists in the cluster`, "", ""},
 		{"a name is free after its node was removed", sys(mutation.SysCert, cert("a2", "n1", "id2"), cert("a1", "n1", "id1"), revoked), "", "", CertPath("a2"), ""},
 		{"a name of another role is another", func(w *world) []mutation.Mutation {
 			w.must(w.system(mutation.SysCert, cert("a1", "n1", "id1")))

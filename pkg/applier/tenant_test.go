@@ -104,7 +104,7 @@ func TestTenantUpdate(t *testing.T) {
 			m := w.updateTenant("acme", `{"display_name":"first"}`)
 			w.must(w.updateTenant("acme", `{"display_name":"second"}`))
 			return one(with(m, mutation.Expected, m.Base))
-		}, store.CodeConflict, "tenant/acme has changed: it is at revision 13, not 1", "", ""},
+		}, store.CodeConflict, "tenant/acme has changed: it is at revision 13, expected 1", "", ""},
 	})
 }
 

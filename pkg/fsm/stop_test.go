@@ -21,11 +21,11 @@ func unreadable(index uint64) map[string]*raft.Log {
 	newer := mutation.Level + 1
 	raw := func(b ...byte) *raft.Log { return &raft.Log{Index: index, Term: 2, Type: raft.LogCommand, Data: b} }
 	return map[string]*raft.Log{
-		`unknown mutation type "tenant.merge"`:                                        command(1, "tenant.merge"),
-		fmt.Sprintf("level %d, but this version of cpctl supports up to level %d", newer, mutation.Level): command(newer, mutation.TenantDelete),
-		"version 9; this version of cpctl supports up to":                                              raw(9, 1),
-		"version 0; this version of cpctl supports up to":                                              raw(),
-		"truncated":                                                                      raw(1, 1, 40),
+		`unknown mutation type "tenant.merge"`: command(1, "tenant.merge"),
+		fmt.Sprintf("command requires cluster level %d, but this version of cpctl supports up to level %d", newer, mutation.Level): command(newer, mutation.TenantDelete),
+		"format version 9; this version of cpctl supports up to":                                                                   raw(9, 1),
+		"format version 0; this version of cpctl supports up to":                                                                   raw(),
+		"truncated": raw(1, 1, 40),
 	}
 }
 

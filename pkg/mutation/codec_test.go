@@ -99,7 +99,7 @@ func TestLimits(t *testing.T) {
 		{"refuses a tenant of 65", entry(func(_ *Command, m *Mutation) { m.Tenant = strings.Repeat("t", 65) }), "count 65 exceeds"},
 		{"refuses a name of 257", entry(func(_ *Command, m *Mutation) { m.Name = strings.Repeat("n", 257) }), "count 257 exceeds"},
 		{"refuses a kind of 65", entry(func(_ *Command, m *Mutation) { m.Kind = Kind(strings.Repeat("k", 65)) }), "count 65 exceeds"},
-		{"refuses bytes after the last command", append(entry(func(*Command, *Mutation) {}), 0), "1 bytes after the last command"},
+		{"refuses bytes after the last command", append(entry(func(*Command, *Mutation) {}), 0), "1 unexpected bytes after the last command"},
 		{"refuses a count that no number holds", append([]byte{1}, bytes.Repeat([]byte{0xFF}, 10)...), "truncated or non-minimal varint"},
 		{"refuses a count not in its shortest form", []byte{1, 0x80, 0x00}, "non-minimal varint"},
 		{"refuses a count of commands that are not there", []byte{1, 3}, "truncated"},

@@ -147,7 +147,7 @@ func TestSignRefuses(t *testing.T) {
 		says string
 	}{
 		{"what is no request", []byte("x"), operator("ana"), time.Hour, "certificate request"},
-		{"a request that does not prove possession", unproved, operator("ana"), time.Hour, "possession"},
+		{"a request that does not prove possession", unproved, operator("ana"), time.Hour, "invalid signature"},
 		{"RSA", request(must[*rsa.PrivateKey](t)(rsa.GenerateKey(rand.Reader, 2048))), operator("ana"), time.Hour, "must be ECDSA"},
 		{"P-521", request(must[*ecdsa.PrivateKey](t)(ecdsa.GenerateKey(elliptic.P521(), rand.Reader))), operator("ana"), time.Hour, "must be ECDSA"},
 		{"no time", good, operator("ana"), 0, "must be after the current time"},
@@ -157,7 +157,7 @@ func TestSignRefuses(t *testing.T) {
 		{"an operator with a node id", good, with(func(id *Identity) { id.NodeID = "x" }), time.Hour, "must not have a node ID"},
 		{"an admin of a tenant", good, with(func(id *Identity) { id.Role = access.Admin }), time.Hour, "cannot be bound"},
 		{"a node of a tenant", good, with(func(id *Identity) { id.Role, id.NodeID = access.Node, "x" }), time.Hour, "cannot be bound"},
-		{"a node with no id", good, Identity{Role: access.Node, Name: "n1", ClusterID: testCluster}, time.Hour, "node id must have"},
+		{"a node with no id", good, Identity{Role: access.Node, Name: "n1", ClusterID: testCluster}, time.Hour, "node ID must be 1 to 64 bytes"},
 	} {
 		t.Run(c.fact, func(t *testing.T) {
 			certificate, _, err := a.Sign(c.csr, c.id, c.ttl, time.Now())

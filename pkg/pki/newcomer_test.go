@@ -236,7 +236,7 @@ func TestARequestThatProvesNothingIsRefused(t *testing.T) {
 		"an RSA key":          {rsaCSR, "must be ECDSA"},
 		"an odd curve":        {odd, "must be ECDSA"},
 		"nothing":             {nil, "certificate request"},
-		"too much":            {make([]byte, MaxCSR+1), "at most 4096 are allowed"},
+		"too much":            {make([]byte, MaxCSR+1), "(maximum 4096)"},
 	} {
 		t.Run(fact, func(t *testing.T) {
 			_, err := CSRKey(c.csr)

@@ -148,7 +148,7 @@ func TestHandshakeRefused(t *testing.T) {
 		{"a server whose time is over", raw(past, nil), dial(t, n2, ""), atClient, "expired"},
 		{"a server that was revoked", server, must[*tls.Config](t)(ClientTLS(n2, testCluster, 1, revokes(n1Serial), "cpctl-rpc/1", "")), atClient, "was revoked"},
 		{"an operator that serves", raw(ana, nil), dial(t, n2, ""), atClient, "incompatible key usage"},
-		{"another node than the one dialled", server, dial(t, n2, "n3-id"), atClient, "reached node n1-id (n1) where node n3-id"},
+		{"another node than the one dialled", server, dial(t, n2, "n3-id"), atClient, "connected to node n1-id (n1), but expected node n3-id"},
 		{"a server of TLS 1.2", raw(n1, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 }), dial(t, n2, ""), atClient, "protocol version"},
 		{"a server that agrees on no protocol", raw(n1, func(c *tls.Config) { c.NextProtos = nil }), dial(t, n2, ""), atClient, "supports none of"},
 	} {

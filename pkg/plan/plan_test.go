@@ -318,9 +318,9 @@ func TestFaultsOfAllManifestsAreNamed(t *testing.T) {
 	}{
 		"client/acme/a: redirect_uris: at least one is required|client/acme/b: client_nam: unknown field": {store.ErrInvalid,
 			[]string{`client/acme/a {}`, `client/acme/b {"client_nam":"x","redirect_uris":["https://a.example"]}`}},
-		"client/acme/a: is given twice":                          {store.ErrInvalid, []string{`client/acme/a {"redirect_uris":["https://a.example"]}`, `client/acme/a {}`}},
+		"client/acme/a: is defined more than once":              {store.ErrInvalid, []string{`client/acme/a {"redirect_uris":["https://a.example"]}`, `client/acme/a {}`}},
 		`client/none/a: tenant "none" not found in the cluster`: {store.ErrInvalid, []string{`client/none/a {"redirect_uris":["https://a.example"]}`}},
-		`keyset/acme: invalid kind "keyset"`:           {store.ErrInvalid, []string{`keyset/acme {}`}},
+		`keyset/acme: invalid kind "keyset"`:                    {store.ErrInvalid, []string{`keyset/acme {}`}},
 	} {
 		all := wanted(t, c.manifests...)
 		_, err := New(w.img, all, mine, w.source)

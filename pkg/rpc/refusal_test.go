@@ -69,7 +69,7 @@ func TestARefusalOfTLSEndsACommandAtOnce(t *testing.T) {
 		{"a certificate of the future", n1, nil, ptr(member(t, ca, access.Operator, "ana", 1, now.Add(24*time.Hour))),
 			[]string{"is not valid before ", "check this machine's clock"}},
 		{"a certificate that has expired by the server's clock", n1, at(2 * time.Hour), &ana,
-			[]string{"refuses the certificate of operator/ana: by its clock", "compare the clocks", "cpctl login"}},
+			[]string{"rejected the certificate of operator/ana: it has expired or is not yet valid according to the server's clock", "compare the clocks", "cpctl login"}},
 		{"a certificate of another authority", n1, nil, &disguised, []string{"rejected the certificate of operator/ana: it was issued by another cluster, or by a CA that has since been rotated", "with a new token"}},
 		{"a server of another authority", n1, nil, &foreign, []string{"belongs to another cluster, or the cluster's CA was rotated", "cpctl context show", "with a new token"}},
 		{"a server of an earlier generation", n1, nil, ptr(member(t, ca, access.Operator, "ana", 2, now)),
@@ -101,7 +101,7 @@ func TestARefusalOfTLSEndsACommandAtOnce(t *testing.T) {
 		t.Parallel()
 		p := openPort(t, &fake{leads: true}, n1, nil, func(string) bool { return true })
 		for what, do := range everyWay(clientOf(t, &ana, p.address)) {
-			wantDenied(t, what, do(soon(t)), "refuses the certificate of operator/ana: it was revoked", "log in again with a new token")
+			wantDenied(t, what, do(soon(t)), "rejected the certificate of operator/ana: it was revoked", "log in again with a new token")
 		}
 	})
 }

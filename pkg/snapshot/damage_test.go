@@ -158,7 +158,7 @@ func TestNewerIsJudgedAfterTheSums(t *testing.T) {
 		return list
 	}
 	t.Run("a level above the caller's is newer", func(t *testing.T) {
-		wantRefused(t, level(mutation.Level+1), store.CodeNewer, fmt.Sprintf("level %d;", mutation.Level+1), fmt.Sprintf("up to level %d", mutation.Level))
+		wantRefused(t, level(mutation.Level+1), store.CodeNewer, fmt.Sprintf("level %d,", mutation.Level+1), fmt.Sprintf("up to level %d", mutation.Level))
 	})
 	t.Run("a level that the caller can read is read", func(t *testing.T) {
 		if _, err := Read(bytes.NewReader(level(mutation.Level+1)), Limits{MaxLevel: mutation.Level + 1}); err != nil {

@@ -171,7 +171,7 @@ func TestReadRefusesMembersThatAreNotOurs(t *testing.T) {
 			l = insert(t, l, "system/cluster.json", part{name: "system/Cluster.json", body: []byte("{}\n")})
 			return l
 		}, "differ only in case"},
-		{"a member after the sums", func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) }, "follows SHA256SUMS"},
+		{"a member after the sums", func(l []part) []part { return append(l, part{name: "tenants/zz/tenant.json"}) }, "after SHA256SUMS"},
 		{"no head", func(l []part) []part { return l[1:] }, "not a cpctl archive"},
 		{"a head that is not first", func(l []part) []part { l[0], l[1] = l[1], l[0]; return l }, "not a cpctl archive"},
 		{"no sums", func(l []part) []part { return l[:len(l)-1] }, "SHA256SUMS is missing"},
@@ -331,7 +331,7 @@ func TestReadRefusesEditedContent(t *testing.T) {
 		{"a head of other keys", "manifest.json", `"key-b"`, `"key-x"`, "seal_key_ids"},
 		{"a head without keys", "manifest.json", "[\n    \"key-a\",\n    \"key-b\",\n    \"key-c\"\n  ]", "null", "seal_key_ids"},
 		{"a cluster id with a line break", "manifest.json", `"` + testCluster, `"\n`, "cluster ID"},
-		{"a request twice", "system/requests.jsonl", `"req-000001"`, `"req-000000"`, "twice"},
+		{"a request twice", "system/requests.jsonl", `"req-000001"`, `"req-000000"`, "duplicate request"},
 		{"a request out of order", "system/requests.jsonl", `"sequence":0`, `"sequence":2`, "out of order"},
 		{"a request beyond the counters", "system/requests.jsonl", `"sequence":3`, `"sequence":4`, "out of order"},
 		{"a request later than the state", "system/requests.jsonl", `"time":"2025`, `"time":"2027`, "after the archive's last command"},

@@ -219,7 +219,7 @@ func TestTheFirstFaultIsReported(t *testing.T) {
 	}
 	b := zip(t, tarOf(resum(list)))
 	for range 5 {
-		wantRefused(t, b, store.CodeIntegrity, `member "tenants/acme/clients/c000100.json"`, "canonical")
+		wantRefused(t, b, store.CodeIntegrity, `file "tenants/acme/clients/c000100.json"`, "canonical")
 	}
 }
 

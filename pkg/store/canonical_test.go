@@ -264,7 +264,7 @@ func TestDecodeDocRefuses(t *testing.T) {
 		{"an unknown field", tp, edit(tenant, `"state": "active",`, `"state": "active", "stat": 1,`), `did you mean "state"`},
 		{"a missing field", tp, edit(tenant, "  \"state\": \"active\",\n", ""), "state"},
 		{"a missing field that may be empty", tp, edit(tenant, "  \"managed_by\": \"\",\n", ""), "canonical"},
-		{"a field given twice", tp, edit(tenant, `"state": "active",`, `"state": "active", "state": "active",`), "twice"},
+		{"a field given twice", tp, edit(tenant, `"state": "active",`, `"state": "active", "state": "active",`), "more than once"},
 		{"fields in another order", sp, edit(scope, "  \"system\": false,\n  \"default\": false,\n", "  \"default\": false,\n  \"system\": false,\n"), "canonical"},
 		{"another indent", sp, edit(scope, "\n  \"kind\"", "\n    \"kind\""), "canonical"},
 		{"no final newline", sp, bytes.TrimSuffix(Encode(scope), []byte("\n")), "canonical"},

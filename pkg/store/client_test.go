@@ -146,7 +146,7 @@ func TestClientRules(t *testing.T) {
 		{"refuses a redirect URI twice", `{"redirect_uris": ["https://a.example", "https://a.example"]}`, "redirect_uris[1]: \"https://a.example\" is listed more than once"},
 		{"refuses a private scheme for web", `{"application_type": "web", "redirect_uris": ["com.example.app:/cb"]}`, "redirect_uris[0]: must use https, or http"},
 		{"takes a private scheme for native", `{"application_type": "native", "redirect_uris": ["com.example.app:/cb"]}`, ""},
-		{"refuses javascript for native", `{"application_type": "native", "redirect_uris": ["javascript:alert(1)"]}`, "redirect_uris[0]: must be"},
+		{"refuses javascript for native", `{"application_type": "native", "redirect_uris": ["javascript:alert(1)"]}`, "redirect_uris[0]: must use https"},
 		{"names the type that a private scheme needs", `{"redirect_uris": ["https://a.example/cb", "com.example.app:/cb"]}`, "redirect_uris[1]: must use https, or http on 127.0.0.1, [::1] or localhost; a custom scheme requires application_type=native"},
 		{"calls a wildcard one", `{"redirect_uris": ["https://*.example/cb"]}`, "redirect_uris[0]: must not contain a wildcard"},
 		{"calls a wildcard one among origins", `{"allowed_cors_origins": ["https://a.example", "*"]}`, "allowed_cors_origins[1]: must not contain a wildcard"},
@@ -271,7 +271,7 @@ func TestClientPolicy(t *testing.T) {
 			"access_token_ttl: 25h exceeds the tenant's token_policy.max_access_token_ttl (24h); use 24h or less"},
 		{"takes an ID token at the tenant's", func(c *Client) { c.IDTokenTTL = hour }, nil, ""},
 		{"refuses an ID token above the tenant's", func(c *Client) { c.IDTokenTTL = hour + 1 }, nil, "id_token_ttl: "},
-		{"refuses a refresh token above the tenant's", func(c *Client) { c.RefreshTokenTTL = 721 * hour }, nil, "refresh_token_ttl: 721h is more"},
+		{"refuses a refresh token above the tenant's", func(c *Client) { c.RefreshTokenTTL = 721 * hour }, nil, "refresh_token_ttl: 721h exceeds"},
 		{"takes the tenant's own lifetimes", func(c *Client) { c.AccessTokenTTL = 0 }, func(t *Tenant) { t.TokenPolicy.MaxAccessTokenTTL = minute }, ""},
 	} {
 		client, tenant := sampleClient(), strictTenant()

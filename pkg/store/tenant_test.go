@@ -181,9 +181,9 @@ func TestANewTenantsDurationsAreFitted(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ fact, token, key, want string }{
-		{"two given ones disagree", `"access_token_ttl": "2h", "max_access_token_ttl": "1h"`, ``, "token_policy.access_token_ttl: 2h is more"},
+		{"two given ones disagree", `"access_token_ttl": "2h", "max_access_token_ttl": "1h"`, ``, "token_policy.access_token_ttl: 2h exceeds"},
 		{"a given verification is too short", ``, `"verification_ttl": "1h"`, "key_policy.verification_ttl: 1h is less"},
-		{"a given publication is beyond the rotation", ``, `"prepublish": "3000h"`, "key_policy.rotation_period: 2160h is not more"},
+		{"a given publication is beyond the rotation", ``, `"prepublish": "3000h"`, "key_policy.rotation_period: 2160h must be longer"},
 		{"a given max age is beyond the rotation", ``, `"rotation_period": "1h", "jwks_max_age": "1h"`, "key_policy.rotation_period: 1h must be longer than key_policy.prepublish (1h); try 2h"},
 	} {
 		_, err := CompleteTenant(nil, []byte(`{"slug": "acme", "token_policy": {`+c.token+`}, "key_policy": {`+c.key+`}}`))
@@ -200,7 +200,7 @@ func TestTenantIdentity(t *testing.T) {
 		{"refuses a version that is no string", `{"format_version": 1.0}`, "format_version: must be a string"},
 		{"refuses another uid", `{"uid": "0198f0c2-6a1e-7c3b-9a55-0d1f5b7d2f11"}`, "uid: is"},
 		{"ignores what the server sets", `{"create_revision": "x", "created_at": 1, "updated_at": [], "updated_by": {}, "index": 9, "replayed": true, "published": false}`, ""},
-		{"refuses a revision that is none", `{"revision": "latest"}`, "revision: must be an integer"},
+		{"refuses a revision that is none", `{"revision": "latest"}`, "revision: must be a non-negative integer"},
 		{"has no secrets to ignore", `{"secrets": []}`, "secrets: unknown field"},
 	} {
 		_, err := CompleteTenant(aTenant(), []byte(c.patch))

@@ -84,7 +84,7 @@ func TestAnAliasStandsForAPartOfAnotherItem(t *testing.T) {
 func TestAFaultInOneDocumentLeavesAllUnsent(t *testing.T) {
 	for _, tt := range []struct{ fact, text, err string }{
 		{"a name that comes twice", "client_id: a\n---\nclient_id: a\n",
-			"FILE, document 2: \"a\" is in FILE, document 1 already\n"},
+			"FILE, document 2: \"a\" is already defined in FILE, document 1\n"},
 		{"two URIs in one", "client_id: a\n---\nclient_id: b\nredirect_uris:\n- https://b/1,https://b/2\n",
 			"FILE:5:3: document 2: contains several URIs; use a separate list item for each\n>  5 | - https://b/1,https://b/2\n         ^\n"},
 		{"the output of a list of other things", `{"format_version":"1.0","kind":"node_list","index":7,"items":[{"name":"n1"}]}`,

@@ -23,7 +23,7 @@ func TestExplain(t *testing.T) {
 		{"a name that several kinds have", "explain display_name", "scope.display_name"},
 		{"a flag", "explain --redirect-uri", "client.redirect_uris"},
 		{"a flag of several kinds", "explain --display-name", "tenant.display_name"},
-		{"a flag of one kind", "explain scope --display-name", "Title on consent pages."},
+		{"a flag of one kind", "explain scope --display-name", "Title shown on consent pages."},
 		{"a flag without a value", "explain --public", "token_endpoint_auth_method"},
 		{"what other products say", "explain callback_url", "client.redirect_uris"},
 		{"names", "explain tenant.quotas -o name", "tenant.quotas\ntenant.quotas.max_clients\ntenant.quotas.max_scopes\n"},

@@ -26,7 +26,7 @@ func TestNoValueIsTakenForAnother(t *testing.T) {
 		{"client update web -t acme --enabled false", "--enabled false: the value of --enabled must follow an equals sign\n  write --enabled=false; if false is a name, put it before the flag"},
 		{"client update web -t acme --enabled 0", "--enabled 0: the value of --enabled must follow an equals sign\n  write --enabled=false; if 0 is a name, put it before the flag"},
 		{"tenant delete acme -qy no", "-qy no: the value of --yes must follow an equals sign\n  write --yes=false; if no is a name, put it before the flag"},
-		{"tenant create -f a -f a", "-f a is defined twice"},
+		{"tenant create -f a -f a", "-f a was specified more than once"},
 		{"tenant create a --label b=1 --label b=2", "labels.b is set to both \"1\" and \"2\"\n  remove one of the flags"},
 		{"tenant create a --label b=1 --label b-", "labels.b is set to both \"1\" and null\n  remove one of the flags"},
 		{"tenant update a --label b=1 --set labels.b=2", "labels.b is set to both \"1\" and \"2\"\n  remove one of the flags"},

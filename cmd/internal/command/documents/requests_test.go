@@ -150,7 +150,7 @@ func TestDocumentErrors(t *testing.T) {
 		{"fields that the file does not have", "client_id: web\n",
 			"client \"web\" is not valid\n  labels: too many (--label)\n  access_token_ttl: cannot read \"soon\" as a duration\n  redirect_uris[0]: must be absolute (--redirect-uri)\n"},
 		{"broken JSON", "{\"client_id\": \"web\",\n \"x\": }\n", "stdin:2:7: invalid character '}' looking for beginning of value\n>  2 |  \"x\": }\n             ^\n"},
-		{"a name that comes twice", `{"a":1,"a":2}`, "stdin: the document has \"a\" twice\n"},
+		{"a name that comes twice", `{"a":1,"a":2}`, "stdin: the document has duplicate key \"a\"\n"},
 		{"a list", "- a\n", "stdin: the document is not an object\n"},
 		{"two documents", "client_id: web\n---\nclient_id: b\n", "stdin: contains more than one document\n  omit web: each document has its own name\n"},
 		{"nothing", " \n", "stdin is empty\n"},

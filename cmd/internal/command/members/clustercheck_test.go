@@ -112,7 +112,7 @@ func TestCheckAsJSON(t *testing.T) {
 `, `{
   "error": {
     "code": "integrity",
-    "message": "1 fault on 1 of 1 node",
+    "message": "found 1 problem on 1 of 1 node",
     "hint": "repair with: cpctl cluster check --repair",
     "retryable": false
   }

@@ -209,7 +209,7 @@ func TestUsageErrors(t *testing.T) {
 		{"tenant list --color red", "invalid value \"red\" for --color\n  valid values: auto, always, never"},
 		{"tenant list --timeout soon", "invalid value \"soon\" for --timeout: must be a duration such as 30s, 15m or 7d"},
 		{"tenant list --timeout -1s", "invalid value \"-1s\" for --timeout: must be a duration such as 30s, 15m or 7d"},
-		{"tenant list --min-index x", "invalid value \"x\" for --min-index: must be an integer"},
+		{"tenant list --min-index x", "invalid value \"x\" for --min-index: must be a whole number"},
 		{"tenant list -l env", "-l \"env\" must be KEY=VALUE"},
 		{"tenant list --limit -1", "--limit must be zero or more"},
 		{"tenant list -s 10.0.0.1", "--server \"10.0.0.1\" is not a valid address\n  use HOST:PORT, such as 10.0.0.1:7700 or [fd00::1]:7700, or unix:PATH"},

@@ -51,7 +51,7 @@ func TestATokenOfAMemberIsIgnored(t *testing.T) {
 	var said strings.Builder
 	f, env := Options{TokenFile: "n2.token"}, &cli.Env{}
 	env.Flags.DataDir = dir
-	if j, err := f.joiner(env, slog.New(slog.NewTextHandler(&said, nil))); j != nil || err != nil || !strings.Contains(said.String(), "--token-file is ignored") {
+	if j, err := f.joiner(env, slog.New(slog.NewTextHandler(&said, nil))); j != nil || err != nil || !strings.Contains(said.String(), "ignoring --token-file") {
 		t.Errorf("in the directory of a member: %v, %v, says %q", j, err, &said)
 	}
 }

@@ -213,7 +213,7 @@ func TestAllFaultsOfAllFilesAreReportedAtOnce(t *testing.T) {
 		"d.yaml":  "just text\n",
 	})
 	_, err := Read(&cli.Env{}, []string{dir}, Limits{})
-	want := `cpctl: 5 faults in 3 files
+	want := `cpctl: 5 errors in 3 files
 a.yaml:3:8: the list is missing a comma or a closing bracket
 >  3 | name: [b
               ^
@@ -284,7 +284,7 @@ func TestTheServersFaultsHavePlacesInAllFiles(t *testing.T) {
 		{"client/acme/c", docs[2], invalid(store.Field{Path: "labels.y", Message: "must be a string"})},
 		{"client/acme/d", nil, store.Errorf(store.CodeRefused, "is in use").WithHint("detach it")},
 	})
-	want := `cpctl: 5 faults in 2 files
+	want := `cpctl: 5 errors in 2 files
 a.yaml:3:14: client/acme/a: labels["team.io/x"]: is odd
 >  3 |   team.io/x: ops
                     ^

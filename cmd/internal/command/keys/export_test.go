@@ -123,7 +123,7 @@ func TestAKeyIsNotExportedWhereOthersSeeIt(t *testing.T) {
 		code int
 		says string
 	}{
-		{"nowhere", nil, 2, "--out is required"},
+		{"nowhere", nil, 2, "no destination specified"},
 		{"two places", []string{"--out", "x", "--fd", "3"}, 2, ""},
 		{"all keys nowhere", []string{"--all"}, 2, "must be used together"},
 		{"one key in a directory", []string{"--out-dir", dir}, 2, "must be used together"},

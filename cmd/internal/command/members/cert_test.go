@@ -140,10 +140,10 @@ func TestWhoIsShutOutByARetirementIsSaidBefore(t *testing.T) {
 	look, force := cluster.RotateRequest{Look: true}, cluster.RotateRequest{Retire: true, Force: true}
 	out := "these users will lose access until they log in again with a new token: admin/ana, operator/ten@acme\n"
 	w.Authorities = []cluster.Authorities{switched}
-	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", "cpctl: refusing to stop trusting the previous CA without confirmation; pass --yes\n")
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", "cpctl: refusing to retire the previous CA without confirmation; pass --yes\n")
 	sent(look)
 	w.Terminal, w.Stdin, w.Env["NO_COLOR"] = true, "n\n", "1"
-	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", out+"on the local node (cluster of 2 nodes): stop trusting the previous CA? [y/N] cpctl: not confirmed; nothing was changed\n")
+	w.Run("cluster", "rotate-ca", "--retire", "--force").Want(t, 2, "", out+"on the local node (cluster of 2 nodes): retire the previous CA? [y/N] cpctl: not confirmed; nothing was changed\n")
 	sent(look)
 	w.Authorities = []cluster.Authorities{switched, one}
 	w.Run("cluster", "rotate-ca", "--retire", "--force", "--yes").Want(t, 0, "CA bbbbbbbbbbbb issues certificates and is the only trusted CA\n", out)

@@ -12,7 +12,7 @@ import (
 )
 
 func TestWhatIsSaidOfMembersThatChange(t *testing.T) {
-	const noneToLose = "the cluster can no longer tolerate a failure: it has 2 and needs voters 2 for a quorum\n"
+	const noneToLose = "the cluster can no longer tolerate a failure: it has 2 voters and needs 2 for a quorum\n"
 	for _, tt := range []struct {
 		args    string
 		canLose int
@@ -28,7 +28,7 @@ func TestWhatIsSaidOfMembersThatChange(t *testing.T) {
 		{"cluster leave -y", 1, "node/n1 has left, 3 voters left\n", ""},
 		{"cluster leave -y", -1, "node/n1 has left\n", ""},
 		{"cluster autoremove", 1, "autoremove off\n", ""},
-		{"cluster autoremove --after 10m", 1, "autoremove after 10m, if at least 3 voters respond\n", ""},
+		{"cluster autoremove --after 10m", 1, "autoremove on: removes members that are unreachable for 10m, keeping at least 3 reachable voters\n", ""},
 		{"cluster autoremove --off", 1, "autoremove off\n", ""},
 		{"cluster autoremove --after 10m --min-voters 1 -o json", 1, `{
   "format_version": "1.0",
@@ -74,7 +74,7 @@ func TestTheStatusTellsWhoIsRemovedByItself(t *testing.T) {
 	st := *clitest.ThreeNodes
 	st.Autoremove = &cluster.Autoremove{After: store.Duration(10 * time.Minute), MinVoters: 3}
 	w.StatusAnswer = &st
-	if r := w.Run("cluster", "status", "-o", "wide"); !strings.Contains(r.Out, "autoremove   after 10m, if at least 3 voters respond\n") {
+	if r := w.Run("cluster", "status", "-o", "wide"); !strings.Contains(r.Out, "autoremove   on: removes members that are unreachable for 10m, keeping at least 3 reachable voters\n") {
 		t.Errorf("wide:\n%s", r.Out)
 	}
 	if r := w.Run("cluster", "status", "-o", "json"); !strings.Contains(r.Out, "\"autoremove\": {\n    \"after\": \"10m\",\n    \"min_voters\": 3\n  }") {

@@ -19,10 +19,10 @@ func TestRekeyTellsPeopleAndScripts(t *testing.T) {
 		code     int
 		out, err string
 	}{
-		{"done", nil, way, 0, "cluster rekeyed: re-encrypted 12 values with the new key 4ew and retired the old key 0ld\n", note},
-		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: re-encrypted 12 values with the new key 4ew and retired the old key 0ld\n", ""},
+		{"done", nil, way, 0, "cluster rekeyed: re-encrypted 12 secrets with the new key 4ew and retired the old key 0ld\n", note},
+		{"quietly", []string{"-q"}, way, 0, "cluster rekeyed: re-encrypted 12 secrets with the new key 4ew and retired the old key 0ld\n", ""},
 		{"a node keeps the old key", nil, []cluster.Rekeyed{{KeyID: "4ew", OldKeyID: "0ld", Values: 1, Done: true, Waiting: []string{"n3 still has the old key"}}}, 0,
-			"cluster rekeyed: re-encrypted 1 value with the new key 4ew and retired the old key 0ld\n", "n3 still has the old key; the node will delete the old key as soon as it can\n" + note},
+			"cluster rekeyed: re-encrypted 1 secret with the new key 4ew and retired the old key 0ld\n", "n3 still has the old key; the node will delete the old key as soon as it can\n" + note},
 		{"names", []string{"-o", "name", "-q"}, way, 0, "cluster-key/4ew\n", ""},
 		{"JSON", []string{"-o", "json", "-q"}, way, 0, `{
   "format_version": "1.0",

@@ -65,7 +65,7 @@ func TestWhatIsLostIsSaidBeforeItIsAsked(t *testing.T) {
 		t.Errorf("exit %d: %v", cli.ExitCode(err), err)
 	}
 	want := `all other members will be locked out: stop them first, and never restart them with their old data
-lost: entries 1041 to 1042 on n3: it is not known whether they were acknowledged
+lost: log entries 1041 to 1042 on n3: it is not known whether they were acknowledged
 lost: changes that only n3 has: it is at revision 1003, and n2 is at 1001
 make n2 (/srv/n2) the only member of its cluster? type n2 to confirm: `
 	if asked.String() != want {

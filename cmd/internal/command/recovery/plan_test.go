@@ -62,7 +62,7 @@ n3        4    1042        512    1040       1003   000000000000   2h    ● int
 best      n3 (/srv/n3): its last entry is the latest
 cluster   c1, generation 1
 voters    2 of 5 available, missing n1, n4, n5
-lost      entry 1041 on n2: it was never committed or acknowledged
+lost      log entry 1041 on n2: it was never committed or acknowledged
           any changes that only the 3 missing voters had (cannot be determined)
 kept      the entire log; the last 2 changes may not have been acknowledged
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3
@@ -77,7 +77,7 @@ n1: raft log raft/raft.db is damaged: its entry 900 is not what was written
 best      n3 (/srv/n3): it is the only intact directory; n1 cannot be used
 cluster   c1, generation 1
 voters    2 of 3 available, missing n2
-lost      entries 1043 to 1060, which n1 had served to readers: they were acknowledged
+lost      log entries 1043 to 1060, which n1 had served to readers: they were acknowledged
           any changes that only the missing voter had (cannot be determined)
 next      cpctl recover run --dir /srv/n1 --dir /srv/n3 --node n3
 `},
@@ -102,8 +102,8 @@ best      n3 (/srv/n3): its last entry is the latest
 chosen    n2 (/srv/n2), selected by --node
 cluster   c1, generation 1
 voters    2 of 5 available, missing n1, n4, n5
-lost      entry 1041, which n3 had served to readers: it was acknowledged
-          entry 1042 on n3: it is not known whether it was acknowledged
+lost      log entry 1041, which n3 had served to readers: it was acknowledged
+          log entry 1042 on n3: it is not known whether it was acknowledged
           changes that only n3 has: it is at revision 1003, and n2 is at 1001
           any changes that only the 3 missing voters had (cannot be determined)
 next      cpctl recover run --dir /srv/n2 --dir /srv/n3 --node n2

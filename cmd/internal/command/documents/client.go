@@ -18,7 +18,7 @@ var clients = &noun{
 	example: `  # A browser app: no secret, and CORS allows its origin
   cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb --add allowed_cors_origins=https://app.acme.example
 
-  # A web app with a backend: the generated secret is printed once
+  # A web app with a backend: its secret is printed once
   cpctl client create web -t acme --confidential --redirect-uri https://www.acme.example/cb
 
   # A machine client: no users, and the secret is written to a file

@@ -21,7 +21,7 @@ var clients = &noun{
   # A web app with a backend: its secret is printed once
   cpctl client create web -t acme --confidential --redirect-uri https://www.acme.example/cb
 
-  # A machine client: no users, and the secret is written to a file
+  # A machine client: no users, and its secret in a file
   cpctl client create batch -t acme --confidential --grant-type client_credentials --secret-out batch.secret`,
 	create: mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,
 	enable: `{"enabled":true}`, disable: `{"enabled":false}`,

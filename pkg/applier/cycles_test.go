@@ -56,7 +56,7 @@ func TestChangeReportsExactlyTheScopesOnCycles(t *testing.T) {
 		reported := map[string]bool{}
 		if refusal := CheckDocuments(w.image(), c, change.(*mutation.Change).Docs); refusal != nil {
 			for _, f := range refusal.Fields {
-				reported[f.Object] = strings.HasPrefix(f.Message, "makes a cycle: s")
+				reported[f.Object] = strings.HasPrefix(f.Message, "creates a dependency cycle: s")
 			}
 		}
 		for i := range n {
@@ -90,7 +90,7 @@ func TestChangeIsLinearInTheNumberOfScopes(t *testing.T) {
 					if (refusal != nil) != c.rejected {
 						t.Fatalf("rejection: %v", refusal)
 					}
-					if c.rejected && (refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Message, fmt.Sprintf("has %d faults", n))) {
+					if c.rejected && (refusal.Code != store.CodeInvalid || !strings.Contains(refusal.Message, fmt.Sprintf("has %d errors", n))) {
 						t.Errorf("got %q, want %d errors", refusal.Message, n)
 					}
 				}

@@ -83,9 +83,9 @@ func TestTenantRules(t *testing.T) {
 	}
 	for _, c := range []struct{ fact, patch, want string }{
 		{"takes both states", `{"state": "suspended"}`, ""},
-		{"refuses another state", `{"state": "actve"}`, `state: is "actve"; must be one of active, suspended (did you mean "active"?)`},
+		{"refuses another state", `{"state": "actve"}`, `state: invalid value "actve": must be one of active, suspended (did you mean "active"?)`},
 		{"takes an issuer", `{"issuer": "https://id.example.com/t/acme"}`, ""},
-		{"refuses an issuer with a query", `{"issuer": "https://id.example.com/?t=acme"}`, "issuer: must not have a query"},
+		{"refuses an issuer with a query", `{"issuer": "https://id.example.com/?t=acme"}`, "issuer: must not contain a query"},
 		{"takes a language with a region", `{"default_language": "pt-BR"}`, ""},
 		{"refuses no language", `{"default_language": ""}`, "default_language: must be a language tag"},
 		{"refuses an odd language", `{"default_language": "en_US"}`, "default_language: must be a language tag"},
@@ -94,24 +94,24 @@ func TestTenantRules(t *testing.T) {
 		{"takes 20 contacts", `{"contacts": [` + many(20, `"a%d@x.example"`) + `]}`, ""},
 		{"refuses 21 contacts", `{"contacts": [` + many(21, `"a%d@x.example"`) + `]}`, "contacts: has 21 items"},
 		{"refuses an empty contact", `{"contacts": [""]}`, "contacts[0]: must be 1 to 254"},
-		{"refuses a contact given twice", `{"contacts": ["a", "a"]}`, `contacts[1]: "a" is in the list already`},
+		{"refuses a contact given twice", `{"contacts": ["a", "a"]}`, `contacts[1]: "a" is listed more than once`},
 		{"takes every grant type", `{"oauth_policy": {"grant_types_allowed": ["` + strings.Join(grantTypes, `", "`) + `"]}}`, ""},
 		{"refuses implicit", `{"oauth_policy": {"grant_types_allowed": ["implicit"]}}`, `oauth_policy.grant_types_allowed[0]: "implicit" is not supported`},
 		{"refuses password", `{"oauth_policy": {"grant_types_allowed": ["password"]}}`, `oauth_policy.grant_types_allowed[0]: "password" is not supported`},
 		{"refuses an unknown method", `{"oauth_policy": {"token_endpoint_auth_methods_allowed": ["client_secret_jwt"]}}`, "oauth_policy.token_endpoint_auth_methods_allowed[0]: "},
 		{"takes every method", `{"oauth_policy": {"token_endpoint_auth_methods_allowed": ["` + strings.Join(authMethods, `", "`) + `"]}}`, ""},
 		{"takes every algorithm", `{"key_policy": {"alg": "EdDSA"}}`, ""},
-		{"refuses a symmetric algorithm", `{"key_policy": {"alg": "HS256"}}`, "key_policy.alg: is \"HS256\""},
-		{"refuses no algorithm", `{"key_policy": {"alg": "none"}}`, "key_policy.alg: is \"none\""},
+		{"refuses a symmetric algorithm", `{"key_policy": {"alg": "HS256"}}`, "key_policy.alg: invalid value \"HS256\""},
+		{"refuses no algorithm", `{"key_policy": {"alg": "none"}}`, "key_policy.alg: invalid value \"none\""},
 		{"takes a quota of zero", `{"quotas": {"max_clients": 0}}`, ""},
-		{"refuses a negative quota", `{"quotas": {"max_clients": -1}}`, "quotas.max_clients: must be 0"},
-		{"refuses a quota beyond reason", `{"quotas": {"max_scopes": 10000001}}`, "quotas.max_scopes: must be 0"},
+		{"refuses a negative quota", `{"quotas": {"max_clients": -1}}`, "quotas.max_clients: must be between 0"},
+		{"refuses a quota beyond reason", `{"quotas": {"max_scopes": 10000001}}`, "quotas.max_scopes: must be between 0"},
 		{"takes endpoints", `{"endpoints": {"token_endpoint": "https://id.example.com/token"}}`, ""},
-		{"refuses an endpoint without TLS", `{"endpoints": {"token_endpoint": "http://id.example.com/token"}}`, "endpoints.token_endpoint: must be https"},
+		{"refuses an endpoint without TLS", `{"endpoints": {"token_endpoint": "http://id.example.com/token"}}`, "endpoints.token_endpoint: must use https"},
 		{"refuses an unknown endpoint", `{"endpoints": {"tokens": "https://id.example.com/token"}}`, "endpoints.tokens: unknown field"},
 		{"takes registrations", `{"registration": "open", "registration_scopes": ["openid"]}`, ""},
-		{"refuses other registrations", `{"registration": "all"}`, `registration: is "all"; must be one of off, token, open`},
-		{"refuses registrations for no client", `{"registration": "open", "quotas": {"max_registered_clients": 0}}`, "quotas.max_registered_clients: must be 1 to"},
+		{"refuses other registrations", `{"registration": "all"}`, `registration: invalid value "all": must be one of off, token, open`},
+		{"refuses registrations for no client", `{"registration": "open", "quotas": {"max_registered_clients": 0}}`, "quotas.max_registered_clients: must be between 1 and"},
 		{"takes 32 labels", `{"labels": {` + many(32, `"k%d": ""`) + `}}`, ""},
 		{"refuses 33 labels", `{"labels": {` + many(33, `"k%d": ""`) + `}}`, "labels: has 33 labels"},
 		{"takes a label of 63 characters", `{"labels": {"` + strings.Repeat("k", 63) + `": "` + strings.Repeat("ñ", 63) + `"}}`, ""},
@@ -125,26 +125,26 @@ func TestTenantRules(t *testing.T) {
 		{"refuses an annotation's empty key", `{"annotations": {"": "v"}}`, `annotations[""]: key must`},
 		{"refuses a long owner", `{"managed_by": "` + strings.Repeat("v", 129) + `"}`, "managed_by: has 129"},
 
-		{"refuses a lifetime of zero", `{"token_policy": {"refresh_token_ttl": 0}}`, "token_policy.refresh_token_ttl: must be longer than zero"},
-		{"refuses an empty lifetime", `{"key_policy": {"jwks_max_age": ""}}`, "key_policy.jwks_max_age: must be longer than zero"},
+		{"refuses a lifetime of zero", `{"token_policy": {"refresh_token_ttl": 0}}`, "token_policy.refresh_token_ttl: must be greater than zero"},
+		{"refuses an empty lifetime", `{"key_policy": {"jwks_max_age": ""}}`, "key_policy.jwks_max_age: must be greater than zero"},
 		{"takes days and weeks", `{"key_policy": {"rotation_period": "4w2d"}}`, ""},
 		{"takes whole seconds", `{"token_policy": {"access_token_ttl": 60}}`, ""},
 		{"refuses an access token beyond the maximum", `{"token_policy": {"access_token_ttl": "25h"}}`,
-			"token_policy.access_token_ttl: 25h is more than token_policy.max_access_token_ttl (24h); 24h or less would do"},
+			"token_policy.access_token_ttl: 25h exceeds token_policy.max_access_token_ttl (24h); use 24h or less"},
 		{"refuses a maximum beyond the verification", `{"token_policy": {"max_access_token_ttl": "48h"}}`,
-			"key_policy.verification_ttl: 25h is less than token_policy.max_access_token_ttl (48h) plus key_policy.jwks_max_age (15m); 48h15m or more would do"},
+			"key_policy.verification_ttl: 25h is less than token_policy.max_access_token_ttl (48h) plus key_policy.jwks_max_age (15m); use 48h15m or more"},
 		{"refuses an ID token beyond the verification", `{"token_policy": {"id_token_ttl": "30h"}}`,
-			"key_policy.verification_ttl: 25h is less than token_policy.id_token_ttl (30h) plus key_policy.jwks_max_age (15m); 30h15m or more would do"},
+			"key_policy.verification_ttl: 25h is less than token_policy.id_token_ttl (30h) plus key_policy.jwks_max_age (15m); use 30h15m or more"},
 		{"takes a verification that just reaches", `{"key_policy": {"verification_ttl": "24h15m"}}`, ""},
 		{"refuses a verification a second short", `{"key_policy": {"verification_ttl": "24h14m59s"}}`, "key_policy.verification_ttl: 24h14m59s is less"},
 		{"refuses a set that is cached longer than it is ahead", `{"key_policy": {"prepublish": "10m"}}`,
-			"key_policy.prepublish: 10m is less than key_policy.jwks_max_age (15m); 15m or more would do"},
+			"key_policy.prepublish: 10m is less than key_policy.jwks_max_age (15m); use 15m or more"},
 		{"takes a set cached as long as it is ahead", `{"key_policy": {"prepublish": "15m"}}`, ""},
 		{"refuses a rotation within the publication", `{"key_policy": {"rotation_period": "24h"}}`,
-			"key_policy.rotation_period: 24h is not more than key_policy.prepublish (24h); 48h would do"},
+			"key_policy.rotation_period: 24h must be longer than key_policy.prepublish (24h); try 48h"},
 		{"takes a rotation of one minute", `{"key_policy": {"rotation_period": "1m", "prepublish": "30s", "jwks_max_age": "30s"}}`, ""},
 		{"refuses a rotation below one minute", `{"key_policy": {"rotation_period": "59s", "prepublish": "2s", "jwks_max_age": "1s"}}`,
-			"key_policy.rotation_period: 59s is less than 1m; 1m or more would do"},
+			"key_policy.rotation_period: 59s is less than the minimum of 1m; use 1m or more"},
 	} {
 		_, err := CompleteTenant(aTenant(), []byte(c.patch))
 		wantFault(t, c.fact, err, c.want)
@@ -181,10 +181,10 @@ func TestANewTenantsDurationsAreFitted(t *testing.T) {
 		}
 	}
 	for _, c := range []struct{ fact, token, key, want string }{
-		{"two given ones disagree", `"access_token_ttl": "2h", "max_access_token_ttl": "1h"`, ``, "token_policy.access_token_ttl: 2h is more"},
+		{"two given ones disagree", `"access_token_ttl": "2h", "max_access_token_ttl": "1h"`, ``, "token_policy.access_token_ttl: 2h exceeds"},
 		{"a given verification is too short", ``, `"verification_ttl": "1h"`, "key_policy.verification_ttl: 1h is less"},
-		{"a given publication is beyond the rotation", ``, `"prepublish": "3000h"`, "key_policy.rotation_period: 2160h is not more"},
-		{"a given max age is beyond the rotation", ``, `"rotation_period": "1h", "jwks_max_age": "1h"`, "key_policy.rotation_period: 1h is not more than key_policy.prepublish (1h); 2h would do"},
+		{"a given publication is beyond the rotation", ``, `"prepublish": "3000h"`, "key_policy.rotation_period: 2160h must be longer"},
+		{"a given max age is beyond the rotation", ``, `"rotation_period": "1h", "jwks_max_age": "1h"`, "key_policy.rotation_period: 1h must be longer than key_policy.prepublish (1h); try 2h"},
 	} {
 		_, err := CompleteTenant(nil, []byte(`{"slug": "acme", "token_policy": {`+c.token+`}, "key_policy": {`+c.key+`}}`))
 		wantFault(t, c.fact, err, c.want)
@@ -194,20 +194,20 @@ func TestANewTenantsDurationsAreFitted(t *testing.T) {
 func TestTenantIdentity(t *testing.T) {
 	for _, c := range []struct{ fact, patch, want string }{
 		{"takes its own head", `{"format_version": "1.0", "kind": "tenant", "slug": "acme", "uid": "` + sampleUID + `"}`, ""},
-		{"refuses another slug", `{"slug": "globex"}`, `slug: is "globex"; must be "acme" or left out`},
-		{"refuses another kind", `{"kind": "client"}`, `kind: is "client"`},
-		{"refuses another version", `{"format_version": "2.0"}`, `format_version: is "2.0"`},
+		{"refuses another slug", `{"slug": "globex"}`, `slug: must be "acme" or omitted, not "globex"`},
+		{"refuses another kind", `{"kind": "client"}`, `kind: must be "tenant" or omitted, not "client"`},
+		{"refuses another version", `{"format_version": "2.0"}`, `format_version: must be "1.0" or omitted, not "2.0"`},
 		{"refuses a version that is no string", `{"format_version": 1.0}`, "format_version: must be a string"},
 		{"refuses another uid", `{"uid": "0198f0c2-6a1e-7c3b-9a55-0d1f5b7d2f11"}`, "uid: is"},
 		{"ignores what the server sets", `{"create_revision": "x", "created_at": 1, "updated_at": [], "updated_by": {}, "index": 9, "replayed": true, "published": false}`, ""},
-		{"refuses a revision that is none", `{"revision": "latest"}`, "revision: must be a whole number"},
+		{"refuses a revision that is none", `{"revision": "latest"}`, "revision: must be a non-negative integer"},
 		{"has no secrets to ignore", `{"secrets": []}`, "secrets: unknown field"},
 	} {
 		_, err := CompleteTenant(aTenant(), []byte(c.patch))
 		wantFault(t, c.fact, err, c.want)
 	}
 	for _, c := range []struct{ fact, patch, want string }{
-		{"needs a slug", `{}`, "slug: slug is empty"},
+		{"needs a slug", `{}`, "slug: slug must not be empty"},
 		{"refuses the reserved slug", `{"slug": "global"}`, "slug: slug \"global\" is reserved"},
 		{"refuses a slug that climbs", `{"slug": "../x"}`, "slug: slug \"../x\" must"},
 		{"refuses a slug that is no string", `{"slug": 7}`, "slug: must be a string; put it in quotes"},

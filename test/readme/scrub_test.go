@@ -41,12 +41,15 @@ var scrubs = []struct {
 	{regexp.MustCompile(`^(n\d) (leader|follower) (● alive) \d+ AGE$`), "$1 MEMBER $3"},
 }
 
+// slowNode matches the note that a command prints if a node is slow to respond, as on a busy machine.
+var slowNode = regexp.MustCompile(`^waiting for (unix:\S+|\S+:\d+): `)
+
 // scrub makes the outputs of two runs comparable. Lines in which a shell tells
 // of a process that was killed are its own.
 func scrub(lines []string) string {
 	var out []string
 	for _, line := range lines {
-		if strings.Contains(line, "Killed") || strings.Contains(line, "Terminated") {
+		if strings.Contains(line, "Killed") || strings.Contains(line, "Terminated") || slowNode.MatchString(line) {
 			continue
 		}
 		for _, s := range scrubs {

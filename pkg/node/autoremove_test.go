@@ -83,7 +83,7 @@ func TestLostMembersAreRemovedWhileEnoughAnswer(t *testing.T) {
 		lost(others[1], 3*after)
 		all, index := leader.Roster()
 		m, _ := members.Find(all, others[1].Name())
-		if err := leader.members.RemoveOneLost(leader.Autoremove(), all, index, m); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "of which 2 answer") || !strings.Contains(err.Error(), "3 are set as the least") {
+		if err := leader.members.RemoveOneLost(leader.Autoremove(), all, index, m); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "of which 2 respond") || !strings.Contains(err.Error(), "--min-voters requires 3 responding voters") {
 			t.Errorf("one too many: %v", err)
 		}
 		if !leader.isMember(m.ID) {
@@ -131,7 +131,7 @@ func TestAMemberThatAnswersAgainIsNotRemoved(t *testing.T) {
 		all, index := leader.Roster()
 		m, _ := members.Find(all, back.Name())
 		err := leader.members.RemoveOneLost(&mutation.Autoremove{MinVoters: 1}, all, index, m)
-		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "answers again") {
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "is responding again") {
 			t.Errorf("%v", err)
 		}
 		if !leader.isMember(back.ID()) {

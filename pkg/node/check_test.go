@@ -117,7 +117,7 @@ func TestACheckNamesWhatCannotBeRepaired(t *testing.T) {
 		files.FlipBit(t, filepath.Join(dir, "cluster.key"), 300)
 		for _, repair := range []bool{false, true} {
 			got := n.Check(context.Background(), repair)
-			wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", "raft/raft.db: raft log "+filepath.Join(dir, "raft/raft.db")+" is damaged: entry 3 ")
+			wantFound(t, got, "node.json: ", "cluster.key: changed", "tls/ca.crt: missing", "raft/raft.db: raft log "+filepath.Join(dir, "raft/raft.db")+" is damaged: checksum mismatch in entry 3")
 			if !strings.Contains(got.Hint, aloneHint) {
 				t.Errorf("hint %q", got.Hint)
 			}
@@ -225,7 +225,7 @@ func TestACheckFindsAMarkerThatWasRemoved(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		wantFound(t, n.Check(context.Background(), true), "raft/committed: it was removed or replaced under the running node")
+		wantFound(t, n.Check(context.Background(), true), "raft/committed: it was removed or replaced while the node was running")
 		c.close("n1")
 		wantSettled(t, c.dirs["n1"], shown)
 	})

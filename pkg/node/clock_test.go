@@ -193,7 +193,7 @@ func TestALeaderWhoseClockIsOffIsFollowedByOneThatTellsTheTime(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := c.leader().handover.Choose(leader.Name()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "off the others' by -1h0m") {
+		if _, err := c.leader().handover.Choose(leader.Name()); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "has a clock skew of -1h0m") {
 			t.Errorf("the one whose clock is off may lead again: %v", err)
 		}
 	})

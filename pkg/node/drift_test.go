@@ -41,7 +41,7 @@ func TestTheOddOneOutIsSilentUntilItIsRepaired(t *testing.T) {
 			t.Errorf("a snapshot of the wrong state: %v", err)
 		}
 		c.until("the leader to refuse to hand over to it", func() error {
-			if _, err := c.leader().handover.Choose("n3"); err == nil || !strings.Contains(err.Error(), "a state that is not that of the majority") {
+			if _, err := c.leader().handover.Choose("n3"); err == nil || !strings.Contains(err.Error(), "a state that differs from the majority's") {
 				return fmt.Errorf("chosen: %v", err)
 			}
 			return nil
@@ -111,7 +111,7 @@ func repaired(c *trio, name string) {
 		c.t.Errorf("%s has %d snapshots", name, len(digests))
 	}
 	wantMembers(c.t, n, len(n.Members()))
-	if err := n.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.Contains(err.Error(), "delivered up to") {
+	if err := n.raft().Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !strings.Contains(err.Error(), "still catching up after startup") {
 		c.t.Errorf("a snapshot of %s after its repair: %v", name, err)
 	}
 }
@@ -204,7 +204,7 @@ func TestWhoDoesNotVoteMayBeTheOddOne(t *testing.T) {
 		}
 		c.until("the leader to keep the vote from it", func() error {
 			for _, m := range c.leader().Members() {
-				if why := c.leader().members.NotReady(c.leader().lead.Load().over, m); m.Name == "n2" && (why == nil || why.Reason != "its state is not that of the majority") {
+				if why := c.leader().members.NotReady(c.leader().lead.Load().over, m); m.Name == "n2" && (why == nil || why.Reason != "its state differs from the majority's") {
 					return fmt.Errorf("%+v", why)
 				}
 			}
@@ -223,7 +223,7 @@ func TestARepairWaitsForAMajority(t *testing.T) {
 		c.misled("n3", "n1")
 		c.close("n2")
 		n3 := c.node("n3")
-		if err := n3.RepairDrift(context.Background()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "of 3 voters have its state") {
+		if err := n3.RepairDrift(context.Background()); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "of 3 voters confirmed the fetched state") {
 			t.Errorf("with one other voter: %v", err)
 		}
 		silent(t, n3)

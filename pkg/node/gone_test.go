@@ -40,7 +40,7 @@ func TestADirectoryOfWhoIsGoneIsNotStarted(t *testing.T) {
 			n.membership.HandleRefusal(cluster.Member{ID: "other"}, fmt.Errorf("%w: %w", ErrRemoved, store.Errorf(store.CodeDenied, "certificate 0a was revoked: its node left the cluster, as unix/0 asked"))) // must wait
 			n.Depart("admin/ana")
 			done()
-		}, ErrLeft, 1, store.ErrRefused, "as admin/ana asked"},
+		}, ErrLeft, 1, store.ErrRefused, "requested by admin/ana"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			simnet.Run(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestAWipedNodeIsSomebodyElse(t *testing.T) {
 				if req.Token != "" {
 					by = access.Newcomer(req.Token, "")
 				}
-				if _, err := leader.Enrol(c.soon(), req, by); !errors.Is(err, store.ErrExists) || !strings.Contains(err.Error(), "which is a member") {
+				if _, err := leader.Enrol(c.soon(), req, by); !errors.Is(err, store.ErrExists) || !strings.Contains(err.Error(), "is already used by member") {
 					t.Errorf("%s %s, under its old id: %v", name, what, err)
 				}
 			}

@@ -103,7 +103,7 @@ func TestACrashBeforeTheAnswerDoesNotCostTheToken(t *testing.T) {
 		// Nothing else may be made of this directory meanwhile.
 		founder := d.config(dir)
 		founder.Join = nil
-		if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "on its way into a cluster") {
+		if n, err := Open(context.Background(), founder); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "has not finished joining an existing cluster") {
 			if err == nil {
 				n.Close()
 			}

@@ -23,11 +23,11 @@ func TestALogThatCannotBeWrittenSaysWhatToDo(t *testing.T) {
 		exit  int
 		hint  string
 	}{
-		{&os.PathError{Op: "write", Path: dir + "/raft.db", Err: unix.ENOSPC}, ErrLog, 13, "free some space on the disk of " + dir},
+		{&os.PathError{Op: "write", Path: dir + "/raft.db", Err: unix.ENOSPC}, ErrLog, 13, "free some space on the disk that holds " + dir},
 		{unix.EDQUOT, ErrLog, 13, "free some space"},
 		{unix.EROFS, fsm.ErrMarker, 13, "make it writable"},
-		{unix.EACCES, ErrLog, 13, "user that the node runs as"},
-		{unix.EIO, fsm.ErrMarker, 13, "kernel's log"},
+		{unix.EACCES, ErrLog, 13, "user that runs the node"},
+		{unix.EIO, fsm.ErrMarker, 13, "kernel log"},
 		{store.Errorf(store.CodeIntegrity, "entry 7 is damaged").WithHint("join again"), ErrLog, 11, "join again"},
 	} {
 		err := disks.Explain(tt.class, tt.err, dir)

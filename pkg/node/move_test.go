@@ -127,7 +127,7 @@ func TestACopyOfAMemberMovesNothing(t *testing.T) {
 		elsewhere := strings.Replace(was, "127.0.0.1", "localhost", 1)
 		err := leader.Admit(c.soon(), cluster.AdmitRequest{NodeID: n.ID(), Address: elsewhere, Moved: true})
 		var e *store.Error
-		if !errors.Is(err, store.ErrRefused) || !errors.As(err, &e) || !strings.Contains(e.Message, was+" and at "+elsewhere) || e.Hint == "" || at() != was {
+		if !errors.Is(err, store.ErrRefused) || !errors.As(err, &e) || !strings.Contains(e.Message, was+" and "+elsewhere) || e.Hint == "" || at() != was {
 			t.Errorf("with the first one still there: %v; it is at %s", err, at())
 		}
 		// One that is reached at both addresses, and means the new one, is no copy.

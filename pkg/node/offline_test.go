@@ -128,7 +128,7 @@ func TestWhereNoClusterIsFoundedFromAnArchive(t *testing.T) {
 		{"in a directory that is not empty", &ring, []string{"notes.txt"}, store.CodeRefused, []string{"notes.txt"}},
 		{"in that of a node", &ring, []string{"node.json", "raft"}, store.CodeRefused, []string{"node.json, raft", "without --offline"}},
 		{"beside a cluster key", &ring, []string{"cluster.key"}, store.CodeRefused, []string{"cluster.key", "--cluster-key-file"}},
-		{"over files beside those of an interrupted restore", &ring, []string{home.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"there is notes.txt"}},
+		{"over files beside those of an interrupted restore", &ring, []string{home.OfflineFile, "cluster.key", "notes.txt"}, store.CodeRefused, []string{"it contains notes.txt"}},
 		{"in an empty one that mkfs has made", &ring, []string{"lost+found", "lock"}, "", nil},
 	} {
 		dir := t.TempDir()
@@ -194,7 +194,7 @@ func TestAKillAtEveryStepOfAFoundingFromAnArchive(t *testing.T) {
 				if _, left := os.Lstat(filepath.Join(start, home.OfflineFile)); left == nil {
 					t.Errorf("killed after %d steps, a node starts on what is half done", n)
 				}
-			} else if !strings.Contains(err.Error(), "was cut short") {
+			} else if !strings.Contains(err.Error(), "was interrupted") {
 				t.Errorf("killed after %d steps: %v", n, err)
 			}
 			refused++

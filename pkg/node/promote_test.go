@@ -37,7 +37,7 @@ func TestAMemberThatWantedNoVoteGetsOneByHand(t *testing.T) {
 			}
 			return nil
 		})
-		if _, err := leader.Promote(c.soon(), "n2", access.Local("0")); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "answer") {
+		if _, err := leader.Promote(c.soon(), "n2", access.Local("0")); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "respond") {
 			t.Errorf("promoted while it does not answer: %v", err)
 		}
 		if leader.records()[n2.ID()].Voter {
@@ -115,12 +115,12 @@ func TestWhatKeepsAMemberFromItsVote(t *testing.T) {
 			return ""
 		}
 		for want, change := range map[string]func(*cluster.Progress){
-			"entries behind (at 0 of ":           func(p *cluster.Progress) { p.Applied = 0; leaderAhead(c) },
-			"does not have the cluster key ":     func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil },
-			"cannot be written (disk_full)":      func(p *cluster.Progress) { p.Degraded, p.Reason = true, "disk_full" },
-			"too little disk space is left":      func(p *cluster.Progress) { p.Short = true },
-			"not good (certificate_expired)":     func(p *cluster.Progress) { p.Standing = "certificate_expired" },
-			"it has not answered for 1m0s at 12": func(p *cluster.Progress) { p.Seen = time.Now().Add(-time.Minute) },
+			"entries behind (at 0 of ":            func(p *cluster.Progress) { p.Applied = 0; leaderAhead(c) },
+			"does not have the cluster key ":      func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil },
+			"cannot be written (disk_full)":       func(p *cluster.Progress) { p.Degraded, p.Reason = true, "disk_full" },
+			"too little disk space is left":       func(p *cluster.Progress) { p.Short = true },
+			"invalid (certificate_expired)":       func(p *cluster.Progress) { p.Standing = "certificate_expired" },
+			"it has not responded for 1m0s at 12": func(p *cluster.Progress) { p.Seen = time.Now().Add(-time.Minute) },
 		} {
 			c.until("it says "+want, func() error { // the watch may come between with the truth
 				if got := said(change); !strings.Contains(got, want) {
@@ -159,7 +159,7 @@ func TestAVoteIsGivenToWhoKeepsUpForAWhile(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 300*time.Millisecond)
 		defer cancel()
-		if _, err := leader.Promote(ctx, "n2", access.Local("0")); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "it has kept up for ") {
+		if _, err := leader.Promote(ctx, "n2", access.Local("0")); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "it caught up with the leader only ") {
 			t.Errorf("promoted by hand: %v", err)
 		}
 	})

@@ -50,7 +50,7 @@ func TestALeaderIsReadyWhenItWouldMakeAChange(t *testing.T) {
 		c.ready(leader, access.Local("0"), "")
 
 		end, _ := leader.handover.Begin(name)
-		c.ready(leader, access.Local("0"), "leadership is being handed over to node "+name)
+		c.ready(leader, access.Local("0"), "leadership is being transferred to node "+name)
 		end()
 
 		end = leader.proposer.InFlight.Begin() // as an entry that no majority stores
@@ -63,7 +63,7 @@ func TestALeaderIsReadyWhenItWouldMakeAChange(t *testing.T) {
 		if _, err := leader.Write(context.Background(), large, ana); err == nil {
 			t.Error("8 MiB of zeros are a client")
 		}
-		if _, err := leader.Ready(context.Background(), ana); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "too many changes at once") {
+		if _, err := leader.Ready(context.Background(), ana); !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "has made too many changes") {
 			t.Errorf("who has had too many changes: %v", err)
 		}
 		c.ready(leader, access.Actor{Role: access.Operator, Name: "ben", Source: "10.0.0.9:4711"}, "")

@@ -159,13 +159,13 @@ func TestTwoRecoveriesOfOneClusterDoNotMeet(t *testing.T) {
 			s.Close()
 		}
 		if _, err := Judge([]*Survivor{survey(t, copyDir(t, c.dirs["n2"])), survey(t, copyDir(t, c.dirs["n3"]))}); !errors.Is(err, store.ErrInvalid) ||
-			!strings.Contains(err.Error(), "were both recovered as generation 2, independently") {
+			!strings.Contains(err.Error(), "come from two separate recoveries of the same cluster (both are generation 2)") {
 			t.Errorf("looked at together: %v", err)
 		}
 		a, b := c.open("n2", false), c.open("n3", false)
 		_, err := a.Dial(t.Context(), cluster.Member{ID: b.ID(), Address: b.Address()}, ProtocolRPC)
 		var other *pki.OtherGeneration
-		if !errors.As(err, &other) || other.Later() || !strings.Contains(err.Error(), "is of another recovery of this cluster as generation 2") {
+		if !errors.As(err, &other) || other.Later() || !strings.Contains(err.Error(), "this cluster was recovered twice") || !strings.Contains(err.Error(), "belongs to generation 2") {
 			t.Errorf("the one dials the other: %v", err)
 		}
 		c.mu.Lock()
@@ -200,7 +200,7 @@ func TestTheLatestLastEntryIsTheBest(t *testing.T) {
 			if err != nil || o.Best != b || o.Majority || o.Voters != 5 || len(o.Missing) != 3 || len(o.Lost) > 0 || o.Costs() {
 				t.Fatalf("%+v, %v", o, err)
 			}
-			if !strings.Contains(o.Why, "its last entry is the latest") {
+			if !strings.Contains(o.Why, "it has the latest log entry") {
 				t.Errorf("because %s", o.Why)
 			}
 		}
@@ -277,7 +277,7 @@ func TestDirectoriesThatCannotBeLookedAt(t *testing.T) {
 			says   string // among the faults, or of the seal
 		}{
 			{"no log", func(d string) error { return os.Remove(filepath.Join(d, "raft", "raft.db")) }, "raft/raft.db: no such file"},
-			{"no node.json", func(d string) error { return os.Remove(filepath.Join(d, "node.json")) }, "node.json is missing, but there is a log"},
+			{"no node.json", func(d string) error { return os.Remove(filepath.Join(d, "node.json")) }, "node.json is missing, but a Raft log exists"},
 			{"a log cut short", func(d string) error { return os.Truncate(filepath.Join(d, "raft", "raft.db"), 8192) }, "raft log raft/raft.db is damaged"},
 			{"a bit in the log", func(d string) error { return flipIn(filepath.Join(d, "raft", "raft.db"), "sys.found") }, "raft log raft/raft.db is damaged"},
 			{"a bit in node.json", func(d string) error { return flipIn(filepath.Join(d, "node.json"), "n1") }, "node.json is damaged"},
@@ -285,10 +285,10 @@ func TestDirectoriesThatCannotBeLookedAt(t *testing.T) {
 			{"the key of another cluster", func(d string) error {
 				b, err := os.ReadFile(filepath.Join(other.dirs["n1"], "cluster.key"))
 				return errors.Join(err, os.WriteFile(filepath.Join(d, "cluster.key"), b, 0o600))
-			}, "sealed under the cluster key"},
+			}, "encrypted with cluster key"},
 			{"a state that is not the majority's", func(d string) error {
 				return (&home.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7, Digest: "a", Right: "b"})
-			}, "not to be that of the majority, at index 7"},
+			}, "differed from the majority at index 7"},
 			{"a bit in the mark of one", func(d string) error {
 				err := (&home.Dir{Path: d, Disk: disk.Real{}}).SaveRecord(check.File, cluster.Drift{Index: 7})
 				return errors.Join(err, flipIn(filepath.Join(d, check.File), "index"))

@@ -34,7 +34,7 @@ func TestARecoveryMakesMissingCredentialsAnew(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := survey(t, dir)
-			if o, err := Judge([]*Survivor{s}); err != nil || o.Best != s || o.Majority || s.Starts() || !strings.Contains(strings.Join(s.Faults, "\n"), "a recovery replaces it") {
+			if o, err := Judge([]*Survivor{s}); err != nil || o.Best != s || o.Majority || s.Starts() || !strings.Contains(strings.Join(s.Faults, "\n"), "run a recovery to replace the file") {
 				t.Fatalf("%s: %+v, %v, faults %q", fact, o, err, s.Faults)
 			}
 			var f faultdisk.Disk

@@ -227,7 +227,7 @@ func TestTheSwitchWaitsForEveryVoter(t *testing.T) {
 		})
 		joined := c.callRekey(c.callRekey("second").Roll)
 		if joined.Roll != "first" || joined.KeyID != first.KeyID || joined.Phase != mutation.RollBegun || joined.Done ||
-			len(joined.Waiting) != 1 || joined.Waiting[0] != gone+" does not answer" {
+			len(joined.Waiting) != 1 || joined.Waiting[0] != gone+" is not responding" {
 			t.Fatalf("the second call: %+v; the first one: %+v", joined, first)
 		}
 		c.must(&mutation.Request{Op: mutation.OpKeyRotate, Tenant: "acme", Alg: "EdDSA"})

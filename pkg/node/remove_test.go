@@ -105,7 +105,7 @@ func TestAKillAtEveryStepOfARemoval(t *testing.T) {
 						}
 						break
 					}
-					if err != nil && strings.Contains(err.Error(), "handed over") && strings.Contains(err.Error(), "nothing was changed") {
+					if err != nil && strings.Contains(err.Error(), "transferred") && strings.Contains(err.Error(), "nothing was changed") {
 						t.Errorf("it was decided, and is said to be nothing: %v", err)
 					}
 					// A leader that removes itself hands over, and it is the next one's
@@ -127,7 +127,7 @@ func TestAKillAtEveryStepOfARemoval(t *testing.T) {
 				if r, err := c.removal(req); err != nil || r.Gone.Name != gone.Name() || r.Voters != 3 || r.CanLose != spare {
 					t.Errorf("asked again: %+v, %v; want that of 3 voters %d may be lost", r, err, spare)
 				}
-				if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), "any more: removed by unix/0") {
+				if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}); !errors.Is(err, store.ErrNotFound) || !strings.Contains(err.Error(), "anymore: removed by unix/0") {
 					t.Errorf("asked under another id: %v", err)
 				}
 				if _, err := c.removal(RemoveRequest{Name: "n9", ID: req.ID}); !errors.Is(err, store.ErrRequestReused) {
@@ -205,7 +205,7 @@ func TestTwoOperatorsCannotInterleave(t *testing.T) {
 			t.Fatalf("%v and %v", errs[0], errs[1])
 		}
 		for i, err := range errs {
-			if want := fmt.Sprintf("there are 2 voters; without node %q there would be 1, of which 1 answers (%s), and 1 is needed to decide", followers[i].Name(), leader.Name()); err != nil && !strings.Contains(err.Error(), want) {
+			if want := fmt.Sprintf("there are 2 voters; without node %q there would be 1, of which 1 responds (%s), and 1 is needed for a quorum", followers[i].Name(), leader.Name()); err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("refused with %q, want the arithmetic: %q", err, want)
 			}
 		}
@@ -234,7 +234,7 @@ func TestTwoOperatorsCannotInterleaveOverAnElection(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.close(<-dead)
-		if _, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the members have changed") {
+		if _, err := c.removal(RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString(), Members: seen}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the membership has changed") {
 			t.Errorf("the second removal: %v", err)
 		}
 		if _, err := c.removal(first); err != nil {
@@ -266,7 +266,7 @@ func TestARemovalThatWasRefusedIsNotMadeLater(t *testing.T) {
 		once, twice := RemoveRequest{Name: gone.Name(), ID: uuid.NewString()}, RemoveRequest{Name: gone.Name(), ID: uuid.NewString(), Again: true}
 		stranger := RemoveRequest{Name: "n9", ID: uuid.NewString(), Again: true}
 		for _, req := range []RemoveRequest{once, twice} {
-			if _, err := c.removal(req); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
+			if _, err := c.removal(req); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed for a quorum") {
 				t.Fatalf("with one of two away: %v", err)
 			}
 		}
@@ -280,7 +280,7 @@ func TestARemovalThatWasRefusedIsNotMadeLater(t *testing.T) {
 		c.mute = nil
 		c.mu.Unlock()
 		twice.Again = false
-		if _, err := c.removal(twice); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed to decide") {
+		if _, err := c.removal(twice); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "2 are needed for a quorum") {
 			t.Errorf("the attempt that comes late: %v", err)
 		}
 		if _, err := c.removal(RemoveRequest{Name: gone.Name(), ID: stranger.ID}); !errors.Is(err, store.ErrNotFound) {
@@ -310,7 +310,7 @@ func TestAVoterThatHasJustDiedIsNotCountedOn(t *testing.T) {
 		}
 		c.close(followers[0])
 		_, err := c.removal(RemoveRequest{Name: followers[1], ID: uuid.NewString()})
-		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 answers (%s) and 1 does not (%s), and 2 are needed to decide", followers[1], c.leader().Name(), followers[0])
+		want := fmt.Sprintf("there are 3 voters; without node %q there would be 2, of which 1 responds (%s) and 1 does not (%s), and 2 are needed for a quorum", followers[1], c.leader().Name(), followers[0])
 		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) {
 			t.Errorf("refused with %v, want %q", err, want)
 		}
@@ -359,7 +359,7 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	req := RemoveRequest{Name: followers[1].Name(), ID: uuid.NewString()}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if _, err := c.leader().Remove(ctx, req, access.Local("0")); !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "it was decided that node") || !strings.Contains(err.Error(), "that needs more of the others") {
+	if _, err := c.leader().Remove(ctx, req, access.Local("0")); !errors.Is(err, store.ErrUnknown) || !strings.Contains(err.Error(), "it was decided that node") || !strings.Contains(err.Error(), "too few voters would remain") {
 		t.Fatalf("with one of two away: %v", err)
 	}
 	if !c.leader().isMember(followers[1].ID()) || c.leader().records()[followers[1].ID()].Revoked {
@@ -367,7 +367,7 @@ func decidedRemovalWaits(t *testing.T, comesBack bool) {
 	}
 	// Of the one that is away, too, if it does not come back: by who has seen what is decided.
 	away := RemoveRequest{Name: followers[0].Name(), ID: uuid.NewString(), Members: c.indexOfMembers()}
-	if _, err := c.removal(away); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the members have changed") {
+	if _, err := c.removal(away); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "the membership has changed") {
 		t.Errorf("by somebody who has not seen it: %v", err)
 	}
 	away.Decided = records.Leaving(c.leader().Image()).Nodes[0].At

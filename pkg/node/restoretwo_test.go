@@ -95,7 +95,7 @@ func TestASecondRestoreIsToldWhoseTheFirstIs(t *testing.T) {
 		if !errors.Is(err, store.ErrConflict) {
 			t.Fatalf("a second restore: %v, want a conflict", err)
 		}
-		for _, said := range []string{"request first of ", access.Local("0").String(), since.String()[:10]} {
+		for _, said := range []string{"request first by ", access.Local("0").String(), since.String()[:10]} {
 			if !strings.Contains(err.Error(), said) {
 				t.Errorf("%q does not say %q", err, said)
 			}
@@ -134,7 +134,7 @@ func TestARestoreReplacesTheExpectedRevisionOnly(t *testing.T) {
 			return err
 		}
 		for _, dry := range []bool{true, false} {
-			if err := expecting("early", now.Revision()-1, dry); !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), fmt.Sprintf("at revision %d, not %d", now.Revision(), now.Revision()-1)) {
+			if err := expecting("early", now.Revision()-1, dry); !errors.Is(err, store.ErrConflict) || !strings.Contains(err.Error(), fmt.Sprintf("at revision %d, expected %d", now.Revision(), now.Revision()-1)) {
 				t.Errorf("over an earlier revision (dry %v): %v", dry, err)
 			}
 		}
@@ -370,8 +370,8 @@ func TestARestoreThatDoesNotFitIsRefusedFirst(t *testing.T) {
 				for errors.Is(err, store.ErrUnavailable) { // it leads no longer
 					_, err = restoreArchive(c.leader(), archive, "r-"+name, dry)
 				}
-				want := fmt.Sprintf("node %q has too little disk space for the restore: it takes about ", name)
-				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), " MiB are free there beyond the 64.0 MiB") {
+				want := fmt.Sprintf("node %q has too little disk space for the restore: it needs about ", name)
+				if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), " MiB is free beyond the 64.0 MiB") {
 					t.Errorf("dry %v: %v, want it refused for the disk of %s", dry, err, name)
 				}
 				if now := c.leader().Image(); now.DataDigest() != before.DataDigest() || now.OpenStage() != nil {

@@ -281,7 +281,7 @@ func TestAFlippedBitInAFoundingIsRefused(t *testing.T) {
 		restore()
 	}
 	files.FlipBit(t, path, 999)
-	refuses(t, dir, "founding.json", "as a new cluster in an empty one")
+	refuses(t, dir, "founding.json", "into an empty one as a new cluster")
 }
 
 func TestTheKeyOfAnotherClusterIsRefused(t *testing.T) {

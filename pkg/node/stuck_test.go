@@ -65,7 +65,7 @@ func TestAVoterWhoseDiskHangsIsNotAskedToLead(t *testing.T) {
 		leader := c.leader()
 		refused := func() error {
 			_, err := leader.Transfer(ctx, cluster.TransferRequest{Name: poor.Name()}, access.Local("0"))
-			if errors.Is(err, store.ErrRefused) && strings.Contains(err.Error(), "has taken no entries for") {
+			if errors.Is(err, store.ErrRefused) && strings.Contains(err.Error(), "has accepted no log entries for") {
 				return nil
 			}
 			return fmt.Errorf("it answers %v", err)

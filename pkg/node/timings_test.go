@@ -44,7 +44,7 @@ func TestWhatKeepsANodeFromRunningCostsNothing(t *testing.T) {
 		{"a port to listen on that there is not", func(c *Config) { c.Listen = "127.0.0.1:77000" }, "--listen"},
 		{"a port to advertise that there is not", func(c *Config) { c.Advertise = "10.0.0.1:seven" }, "--advertise"},
 		{"a group that is not the user's", func(c *Config) { c.Group, c.disk = 4242, strictDisk{} }, "--files-group"},
-		{"a host name that no node can have", func(c *Config) { c.Name, c.hostName = "-web-", true }, "the name of a node"},
+		{"a host name that no node can have", func(c *Config) { c.Name, c.hostName = "-web-", true }, "node name"},
 	} {
 		t.Run(fault.fact, func(t *testing.T) {
 			for way, join := range map[string]Joiner{"founding": nil, "joining": d} {
@@ -152,7 +152,7 @@ func TestANodeKeepsItsNameWhateverItsHostIsCalled(t *testing.T) {
 		if is != "n1" {
 			t.Errorf("%s: the node is called %q", c.fact, is)
 		}
-		if said := strings.Contains(log, "--name is ignored") && strings.Contains(log, "ignored="+c.name); said != c.said {
+		if said := strings.Contains(log, "ignoring --name") && strings.Contains(log, "ignored="+c.name); said != c.said {
 			t.Errorf("%s: said %v, want %v, in the log:\n%s", c.fact, said, c.said, log)
 		}
 	}

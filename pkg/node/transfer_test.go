@@ -76,7 +76,7 @@ func TestLeadershipGoesToTheVoterThatWasNamed(t *testing.T) {
 		if third == was {
 			third = c.others()[1]
 		}
-		if _, err := c.transfer(cluster.TransferRequest{From: was.Name(), Name: third.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), fmt.Sprintf("node %q leads by now", to.Name())) {
+		if _, err := c.transfer(cluster.TransferRequest{From: was.Name(), Name: third.Name()}); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), fmt.Sprintf("node %q has replaced node %q as the leader", to.Name(), was.Name())) {
 			t.Errorf("from who led before, to a third one: %v", err)
 		}
 		if got := c.leader(); got != to {
@@ -110,15 +110,15 @@ func TestWhoCannotLeadIsNotHandedLeadership(t *testing.T) {
 			}
 		}
 		refused("a stranger", "n9", store.ErrNotFound, `node "n9" is not a member`)
-		refused("no voter", "n4", store.ErrRefused, `node "n4" cannot lead: it has no vote`)
+		refused("no voter", "n4", store.ErrRefused, `node "n4" cannot lead: it is a non-voter`)
 		for _, lie := range []struct {
 			what, words string
 			change      func(*cluster.Progress)
 		}{
 			{"files that cannot be written", "degraded: its files cannot be written (io_error)", func(p *cluster.Progress) { p.Degraded, p.Reason = true, "io_error" }},
-			{"no key", "does not have the cluster key", func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil }},
+			{"no key", "does not have the active cluster key", func(p *cluster.Progress) { p.KeyCheck, p.KeyChecks = "", nil }},
 			{"a certificate that has expired", "certificate_expired", func(p *cluster.Progress) { p.Standing = "certificate_expired" }},
-			{"a clock that is wrong", "off the others' by +1h0m0s", func(p *cluster.Progress) { p.SkewMS = time.Hour.Milliseconds() }},
+			{"a clock that is wrong", "has a clock skew of +1h0m0s", func(p *cluster.Progress) { p.SkewMS = time.Hour.Milliseconds() }},
 		} {
 			c.says.Store(poor.Name(), lie.change)
 			refused(lie.what, poor.Name(), store.ErrRefused, lie.words)
@@ -127,7 +127,7 @@ func TestWhoCannotLeadIsNotHandedLeadership(t *testing.T) {
 			c.must(tenantNamed(fmt.Sprintf("t%d", i)))
 		}
 		c.says.Store(poor.Name(), func(p *cluster.Progress) { p.Applied = 1 })
-		refused("too little of the log", poor.Name(), store.ErrRefused, fmt.Sprintf("too far behind: it has applied entry 1 of %d, and may lack 64", leader.raft().CommitIndex()))
+		refused("too little of the log", poor.Name(), store.ErrRefused, fmt.Sprintf("too far behind: it has applied log entry 1 of %d, and may lag by at most 64 entries", leader.raft().CommitIndex()))
 
 		// The best one is the other one, with a name or without.
 		if moved, err := c.transfer(cluster.TransferRequest{}); err != nil || moved.Leader != good.Name() {
@@ -136,7 +136,7 @@ func TestWhoCannotLeadIsNotHandedLeadership(t *testing.T) {
 		leader = c.leader()
 		c.says.Delete(poor.Name())
 		c.close(poor.Name())
-		refused("one that is away", poor.Name(), store.ErrRefused, "does not answer; it was last heard")
+		refused("one that is away", poor.Name(), store.ErrRefused, "is not responding; it was last seen")
 	})
 }
 

@@ -54,13 +54,13 @@ func TestTheLogSaysWhyANodeIsNotAdmitted(t *testing.T) {
 		defer n.Close()
 
 		c.until("the node is admitted", func() error {
-			if len(log.lines("admitted to the cluster")) == 0 {
+			if len(log.lines(`msg="admitted to the cluster`)) == 0 {
 				return errors.New("it is not")
 			}
 			return nil
 		})
 		for _, reason := range []string{address, clock} {
-			if lines := log.lines("not admitted yet", reason, fmt.Sprintf("advertise=%s", n.Address())); len(lines) != 1 {
+			if lines := log.lines("has not been admitted to the cluster yet", reason, fmt.Sprintf("advertise=%s", n.Address())); len(lines) != 1 {
 				t.Errorf("%q stands in %d lines:\n%s", reason, len(lines), log.String())
 			}
 		}

@@ -94,7 +94,7 @@ func TestOneIdentityDoesNotTakeAllConnections(t *testing.T) {
 		switch {
 		case err == nil && a.Err == nil && a.Value != nil:
 			served++
-		case err == nil && a.Err != nil && a.Err.Message == "too many connections of reader/ci: at most 64":
+		case err == nil && a.Err != nil && a.Err.Message == "too many connections from reader/ci: the limit is 64":
 			refused++
 			wantEnd(t, "a refused connection", w, 10*time.Second)
 			w.Close()

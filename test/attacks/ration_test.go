@@ -40,7 +40,7 @@ func TestChangesWithoutEndAreRationed(t *testing.T) {
 				case err != nil:
 					t.Error(err)
 					return
-				case a.Err != nil && a.Err.Code == store.CodeUnavailable && a.Err.Message == "too many changes at once by operator/ana":
+				case a.Err != nil && a.Err.Code == store.CodeUnavailable && a.Err.Message == "too many changes by operator/ana":
 					refused.Add(1)
 					time.Sleep(time.Millisecond)
 				case a.Err == nil || a.Err.Code != store.CodeInvalid:

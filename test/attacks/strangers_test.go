@@ -69,7 +69,7 @@ func TestACertificateHasToBeGoodInEveryWay(t *testing.T) {
 	_, read := unknown.Get(t.Context(), rpc.GetArgs{Kind: "tenant", Name: "acme"})
 	_, listed := unknown.Status(t.Context())
 	for what, err := range map[string]error{"wrote": wrote, "read": read, "saw the members": listed} {
-		if !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is not on record") {
+		if !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is unknown to this cluster") {
 			t.Errorf("an admin that nobody let in %s: %v", what, err)
 		}
 	}

@@ -22,7 +22,7 @@ const (
 	callEvery   = 20 * time.Millisecond // leaves the machine to the restore
 )
 
-var cut = regexp.MustCompile("the log was cut")
+var cut = regexp.MustCompile("compacted the log")
 
 // restore measures a restore into a running cluster: how long it takes, what memory and disk it needs, how long a writer
 // and a reader wait for their answers, and whether a leader is lost over it. The archive is made of documents of about two

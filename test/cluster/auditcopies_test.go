@@ -61,7 +61,7 @@ func TestAuditCopiesAfterSelfRemovalAndTruncation(t *testing.T) {
 	// Every member reports one damaged copy, and reads the intact one.
 	truncateAuditCopy(t, other)
 	for _, n := range []*live.Node{leader, other} {
-		c.want(11, fmt.Sprintf("on node %q is broken", other.Name), n.Server(), "audit", "--verify")
+		c.want(11, fmt.Sprintf("node %q has a damaged copy of the audit log", other.Name), n.Server(), "audit", "--verify")
 		if r := c.want(0, "tenant/acme", n.Server(), "audit", "--type", "tenant.create"); strings.Contains(r.Stderr, "missing") {
 			t.Errorf("records are reported as missing despite an intact copy: %s", r.Stderr)
 		}

@@ -168,7 +168,7 @@ func TestARevocationEndsWhatIsOpenWithinASecond(t *testing.T) {
 	}
 	r := c.Must(c.Followers()[0].Server(), "cert", "revoke", id.Serial, "--yes")
 	answered := time.Now()
-	if want := "cert/" + id.Serial + " revoked, of admin/ana\n"; string(r.Stdout) != want {
+	if want := "cert/" + id.Serial + " revoked (issued to admin/ana)\n"; string(r.Stdout) != want {
 		t.Errorf("said %q, want %q", r.Stdout, want)
 	}
 	for _, conn := range theirs {
@@ -327,7 +327,7 @@ func TestTheAuthorityIsReplacedUnderWhoeverUsesIt(t *testing.T) {
 			t.Errorf("ana with her new certificate at %s: %v", n.Name, err)
 		}
 	}
-	if _, err := c.tryLogin(late, "late"); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "authority") {
+	if _, err := c.tryLogin(late, "late"); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "did not present CA") {
 		t.Errorf("a token of the old authority: %v, want denied", err)
 	}
 	newcomer := c.Add("--join", c.Nodes[0].Server())

@@ -65,7 +65,7 @@ func TestANodeWithAnotherStateIsFoundOut(t *testing.T) {
 		t.Errorf("check: exit %d\n%s", r.Exit, r.Stderr)
 	}
 	r = c.Must(sound.Server(), "cluster", "check", "--repair")
-	if !strings.Contains(string(r.Stdout), odd.Name+"     (state)   another state than the majority's") || !strings.Contains(string(r.Stdout), ", repaired") {
+	if !strings.Contains(string(r.Stdout), odd.Name+"     (state)   this node's state differs from the majority") || !strings.Contains(string(r.Stdout), ", repaired") {
 		t.Errorf("repair says\n%s", r.Stdout)
 	}
 	c.Await(odd)
@@ -101,7 +101,7 @@ func (c *cluster) silent(odd, sound *live.Node) {
 	for _, args := range [][]string{{"tenant", "get", "acme"}, {"tenant", "get", "acme", "--stale"}, {"tenant", "create", "new"},
 		{"client", "list", "-t", "acme"}, {"snapshot", "save", filepath.Join(c.Dir, "b.tgz")}, {"token", "list"}} {
 		r := c.Cpctl(odd.Server(), nil, args...)
-		if r.Exit != 11 || !strings.Contains(r.Stderr, `the state of node "`+odd.Name+`" is not that of the majority`) || !strings.Contains(r.Stderr, "cpctl cluster check --repair") {
+		if r.Exit != 11 || !strings.Contains(r.Stderr, `the state of node "`+odd.Name+`" differs from the majority`) || !strings.Contains(r.Stderr, "cpctl cluster check --repair") {
 			c.t.Errorf("cpctl %s: exit %d\n%s%s", strings.Join(args, " "), r.Exit, r.Stdout, r.Stderr)
 		}
 		if args[1] == "create" {
@@ -111,7 +111,7 @@ func (c *cluster) silent(odd, sound *live.Node) {
 			c.t.Errorf("cpctl %s, with another server: exit %d\n%s%s", strings.Join(args, " "), r.Exit, r.Stdout, r.Stderr)
 		}
 	}
-	if r := c.Cpctl(odd.Server(), nil, "cluster", "health"); r.Exit != 10 || !strings.Contains(r.Stderr, "is not that of the majority") {
+	if r := c.Cpctl(odd.Server(), nil, "cluster", "health"); r.Exit != 10 || !strings.Contains(r.Stderr, "differs from the majority") {
 		c.t.Errorf("health: exit %d\n%s", r.Exit, r.Stderr)
 	}
 	if a, err := readerOf(c.t, odd).Tenant("acme"); !errors.Is(err, files.ErrWithdrawn) || !errors.Is(err, files.ErrNotReady) {

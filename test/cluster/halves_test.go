@@ -35,7 +35,7 @@ func TestOfTwoHalvesTheLargerGoesOn(t *testing.T) {
 			var before [2]int64
 			for i, n := range small {
 				before[i] = r.answered(n)
-				says(t, typed(t, c, live.Patience, n.Server(), "cluster", "status"), 0, "leader     none", "0 voters; 2 of 5 are in reach, and writes need 3")
+				says(t, typed(t, c, live.Patience, n.Server(), "cluster", "status"), 0, "leader     none", "0 voters; 2 of 5 are reachable, and writes need 3")
 			}
 			for _, n := range large {
 				r.serves(t, n, "in the larger half")

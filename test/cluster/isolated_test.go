@@ -65,8 +65,8 @@ func TestALeaderThatIsCutOffAnswersNothingThatMayBeOld(t *testing.T) {
 		return late.Exit != 9
 	})
 	says(t, late, 10, `node "`+alone.Name+`" knows of no leader`)
-	says(t, typed(t, c, live.Patience, alone.Server(), "tenant", "get", "acme", "--stale"), 0, "Old", alone.Name+" last heard of a leader ", " ago")
-	says(t, typed(t, c, live.Patience, alone.Server(), "cluster", "status"), 0, "leader     none", "0 voters; 1 of 3 is in reach, and writes need 2", "lost")
+	says(t, typed(t, c, live.Patience, alone.Server(), "tenant", "get", "acme", "--stale"), 0, "Old", alone.Name+" last heard from a leader ", " ago")
+	says(t, typed(t, c, live.Patience, alone.Server(), "cluster", "status"), 0, "leader     none", "0 voters; 1 of 3 is reachable, and writes need 2", "lost")
 	says(t, typed(t, c, live.Patience, alone.Server(), "cluster", "health"), 10, "node "+alone.Name+" is not ready", "knows of no leader")
 	says(t, typed(t, c, live.Patience, alone.Server()+","+others[0].Server(), "tenant", "get", "acme"), 0, "New")
 	says(t, typed(t, c, live.Patience, others[1].Server(), "cluster", "status"), 0, "can lose   0 voters\n")

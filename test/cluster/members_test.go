@@ -49,7 +49,7 @@ func TestANodeLeavesAsItIsTold(t *testing.T) {
 	if other == leader {
 		other = c.Nodes[2]
 	}
-	c.want(8, "are needed to decide", other.Server(), "cluster", "leave", "--yes")
+	c.want(8, "are needed for a quorum", other.Server(), "cluster", "leave", "--yes")
 	if !other.Running() {
 		t.Fatal("it has gone all the same")
 	}
@@ -65,12 +65,12 @@ func TestANodeLeavesAsItIsTold(t *testing.T) {
 	for _, again := range []string{"at once", "and again"} {
 		leader.Start()
 		leader.Ends(8)
-		if log := leader.LogTail(); !strings.Contains(log, "has left cluster") || !strings.Contains(log, "To join again") {
+		if log := leader.LogTail(); !strings.Contains(log, "has left cluster") || !strings.Contains(log, "To rejoin") {
 			t.Errorf("started %s it says\n%s", again, log)
 		}
 	}
 	t.Log(leader.LogTail()[max(0, len(leader.LogTail())-500):])
-	c.want(3, "is not a member of this cluster any more: left the cluster, as unix/0 asked", c.without(leader), "cluster", "remove", leader.Name, "--yes")
+	c.want(3, "is not a member of this cluster anymore: left the cluster, as unix/0 asked", c.without(leader), "cluster", "remove", leader.Name, "--yes")
 
 	// Its name is free for another directory.
 	if err := os.RemoveAll(leader.Dir); err != nil {
@@ -84,7 +84,7 @@ func TestANodeLeavesAsItIsTold(t *testing.T) {
 	if follower == leader {
 		follower = c.Followers()[1]
 	}
-	c.want(0, "the cluster can lose no voter now", follower.Server(), "cluster", "leave", "--yes")
+	c.want(0, "the cluster can no longer tolerate a failure", follower.Server(), "cluster", "leave", "--yes")
 	follower.Ends(0)
 	c.Must(c.without(follower), "tenant", "create", "acme")
 }
@@ -141,7 +141,7 @@ func TestWhoWasRemovedIsToldEachTime(t *testing.T) {
 	away.Kill()
 	server := c.without(away)
 	c.want(0, "node/"+away.Name+" removed, 2 voters left", server, "cluster", "remove", away.Name, "--yes")
-	c.want(3, "is not a member of this cluster any more: removed by unix/0", server, "cluster", "remove", away.Name, "--yes")
+	c.want(3, "is not a member of this cluster anymore: removed by unix/0", server, "cluster", "remove", away.Name, "--yes")
 	for range 2 { // the second time it knows by itself
 		away.Start()
 		away.Ends(1)
@@ -163,7 +163,7 @@ func TestWhoWasRemovedIsToldEachTime(t *testing.T) {
 	away.Ends(4)
 	log = away.LogTail()
 	t.Log(log[max(0, len(log)-300):])
-	if !strings.Contains(log, "a node named \""+wiped.Name+"\" is in the cluster already") || !strings.Contains(log, "cpctl cluster remove "+wiped.Name) {
+	if !strings.Contains(log, "a node named \""+wiped.Name+"\" already exists in the cluster") || !strings.Contains(log, "cpctl cluster remove "+wiped.Name) {
 		t.Errorf("it says\n%s", log)
 	}
 }
@@ -237,9 +237,9 @@ func (c *cluster) listens(n *live.Node) (address string) {
 func TestALostVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := found(t, 3)
-	c.want(2, "it is 10s at least", c.Servers(0), "cluster", "autoremove", "--after", "9s")
-	c.want(0, "autoremove after 10s, while 3 voters answer", c.Servers(0), "cluster", "autoremove", "--after", "10s")
-	c.want(0, "while 3 voters answer", c.Servers(1), "cluster", "autoremove")
+	c.want(2, "--after must be at least 10s", c.Servers(0), "cluster", "autoremove", "--after", "9s")
+	c.want(0, "autoremove on: removes members that are unreachable for 10s, keeping at least 3 reachable voters", c.Servers(0), "cluster", "autoremove", "--after", "10s")
+	c.want(0, "keeping at least 3 reachable voters", c.Servers(1), "cluster", "autoremove")
 	lost := c.Followers()[0]
 	lost.Kill()
 	next := c.Add("--join", c.without(lost))
@@ -271,5 +271,5 @@ func TestAMemberIsPromotedByHand(t *testing.T) {
 	quiet.Start()
 	c.Await(quiet)
 	quiet.Kill()
-	c.want(8, "cannot have a vote yet: it ", c.Nodes[0].Server(), "cluster", "promote", quiet.Name)
+	c.want(8, "cannot be promoted yet: it ", c.Nodes[0].Server(), "cluster", "promote", quiet.Name)
 }

@@ -127,7 +127,7 @@ func TestALostMajorityIsRecovered(t *testing.T) {
 		t.Errorf("without --yes: %s", unsure.Stderr)
 	}
 	r := c.offline(0, "recover", "run", "--dir", n3.Dir, "--yes")
-	for _, want := range []string{"generation    2\n", "raft.before-2\n", "left behind   n1, n2: never start them again"} {
+	for _, want := range []string{"generation    2\n", "raft.before-2\n", "old members   n1, n2: never restart these nodes"} {
 		if !strings.Contains(string(r.Stdout), want) {
 			t.Errorf("it says\n%s\nwithout %q", r.Stdout, want)
 		}
@@ -151,7 +151,7 @@ func TestALostMajorityIsRecovered(t *testing.T) {
 	n2.Dir = behind
 	n2.Start()
 	n2.Ends(7)
-	for _, want := range []string{"cpctl: this cluster was recovered as generation 2 on ", "node/n2 of generation 1", "empty it and join again"} {
+	for _, want := range []string{"cpctl: this cluster was recovered as generation 2 on ", "node/n2 predates the recovery (generation 1)", "empty it and join again"} {
 		if log := n2.LogTail(); !strings.Contains(log, want) {
 			t.Errorf("the member of before says\n%s\nwithout %q", log, want)
 		}
@@ -160,14 +160,14 @@ func TestALostMajorityIsRecovered(t *testing.T) {
 	n3.Kill()
 	n2.Start()
 	asked := c.offline(7, "tenant", "list", "--context", "prod", "-s", n2Address)
-	if want := "server " + n2Address + ": node/n2 is of generation 1 of this cluster, which was recovered as generation 2 on "; !strings.Contains(asked.Stderr, want) {
+	if want := "server " + n2Address + ": node/n2 (generation 1) predates a disaster recovery: this cluster was recovered as generation 2 on "; !strings.Contains(asked.Stderr, want) {
 		t.Errorf("a person who asks it is told %s, want %q", asked.Stderr, want)
 	}
 	n2.Ends(7)
 	n3.Start()
 	alone.Await(n3)
 	mixed := c.offline(2, "recover", "plan", "--dir", behind, "--dir", copyOf(t, n3.Dir))
-	if !strings.Contains(mixed.Stderr, behind+" is of generation 1 of the cluster") {
+	if !strings.Contains(mixed.Stderr, behind+" (generation 1) predates a recovery of the cluster") {
 		t.Errorf("directories of two generations: %s", mixed.Stderr)
 	}
 
@@ -227,7 +227,7 @@ func TestOfTwoSurvivorsTheLongerOneIsNamed(t *testing.T) {
 	if taken.Best != long.Dir || taken.BestRevision != p.Directories[1].Revision || len(taken.Lost) == 0 || taken.Lost[len(taken.Lost)-1].To != gone {
 		t.Errorf("the answer is %+v", taken)
 	}
-	if log, err := os.ReadFile(filepath.Join(back, "audit", "audit.jsonl")); err != nil || !bytes.Contains(log, []byte("; lost: entr")) {
+	if log, err := os.ReadFile(filepath.Join(back, "audit", "audit.jsonl")); err != nil || !bytes.Contains(log, []byte("; lost: log entr")) {
 		t.Errorf("its audit log says\n%s, %v", log, err)
 	}
 
@@ -245,7 +245,7 @@ func TestOfTwoSurvivorsTheLongerOneIsNamed(t *testing.T) {
 	if damaged.Best != short.Dir || damaged.Directories[1].Whole || !strings.HasSuffix(damaged.Next[0], " --node "+short.Name) {
 		t.Errorf("with a damaged log the plan is %+v", damaged)
 	}
-	if r := c.offline(8, append([]string{"recover", "run", "--yes"}, args...)...); !strings.Contains(r.Stderr, "changes that were acknowledged would be lost") {
+	if r := c.offline(8, append([]string{"recover", "run", "--yes"}, args...)...); !strings.Contains(r.Stderr, "acknowledged changes would be lost") {
 		t.Errorf("%s", r.Stderr)
 	}
 	c.offline(11, "recover", "plan", "--dir", long.Dir)
@@ -256,7 +256,7 @@ func TestOfTwoSurvivorsTheLongerOneIsNamed(t *testing.T) {
 
 	c.offline(0, append([]string{"recover", "run", "--yes"}, args...)...)
 	again := c.offline(8, "recover", "run", "--yes", "--dir", long.Dir)
-	if !strings.Contains(again.Stderr, "nothing has to be recovered: the only voter is here") {
+	if !strings.Contains(again.Stderr, "no recovery is needed: the only voter's directory is available") {
 		t.Errorf("run once more: %s", again.Stderr)
 	}
 	long.Start()
@@ -384,7 +384,7 @@ func TestNoRecoveryWhileTheOthersRun(t *testing.T) {
 	c.Settled()
 	n3.Off()
 	before := untouched(t, n3.Dir)
-	want := fmt.Sprintf("n1 at %s, n2 at %s answer: the cluster is not lost", a1, a2)
+	want := fmt.Sprintf("n1 at %s, n2 at %s are running: the cluster is still available", a1, a2)
 	if r := c.offline(8, "recover", "run", "--dir", n3.Dir, "--yes"); !strings.Contains(r.Stderr, want) || !strings.Contains(r.Stderr, "cpctl node --data-dir "+n3.Dir) {
 		t.Errorf("it is refused with %s, want %q", r.Stderr, want)
 	}

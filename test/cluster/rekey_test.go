@@ -23,7 +23,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-var rekeyedLine = regexp.MustCompile(`^cluster rekeyed: key ([0-9a-f]{16}), [0-9]+ values encrypted with it, old key ([0-9a-f]{16}) retired\n$`)
+var rekeyedLine = regexp.MustCompile(`^cluster rekeyed: re-encrypted [0-9]+ secrets with the new key ([0-9a-f]{16}) and retired the old key ([0-9a-f]{16})\n$`)
 
 // TestAClusterIsRekeyedUnderLoad: clients write and keys are rotated while the
 // cluster goes over to a new key, through a node that does not lead. Then nothing
@@ -71,7 +71,7 @@ func TestAClusterIsRekeyedUnderLoad(t *testing.T) {
 		t.Errorf("a new archive is sealed under %v", ids)
 	}
 	r := c.Cpctl(c.Nodes[0].Server(), nil, "restore", archive, "--yes")
-	if r.Exit != 11 || !strings.Contains(r.Stderr, "sealed under the cluster key "+m[2]) || !strings.Contains(r.Stderr, "the old cluster.key, of id "+m[2]+", is needed") {
+	if r.Exit != 11 || !strings.Contains(r.Stderr, "encrypted with cluster key "+m[2]) || !strings.Contains(r.Stderr, "the old cluster.key with ID "+m[2]+" is required") {
 		t.Errorf("an archive of the old key: exit %d\n%s", r.Exit, r.Stderr)
 	}
 	c.wrongKey(c.Nodes[2])
@@ -185,7 +185,7 @@ func (c *cluster) wrongKey(n *live.Node) {
 		n.Start()
 		if !bytes.Equal(b, own) {
 			n.Ends(11)
-			if !strings.Contains(n.LogTail(), "is the key of another cluster: its id is "+foreign.ID()) {
+			if !strings.Contains(n.LogTail(), "belongs to another cluster: its key ID is "+foreign.ID()) {
 				c.t.Errorf("it says\n%s", n.LogTail())
 			}
 		}

@@ -193,7 +193,7 @@ func TestATenantWithTenThousandClientsGoesAndComesBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		uploads += bytes.Count(log, []byte("restore begins"))
+		uploads += bytes.Count(log, []byte("restore started"))
 	}
 	t.Logf("the archive was uploaded %d times", uploads)
 	if r == nil || r.Exit != 0 {

@@ -38,10 +38,10 @@ func TestACommandGoesOnFromANodeThatStandsStill(t *testing.T) {
 		})
 	}
 	within("a read with that node alone", soon, func() {
-		says(t, typed(t, c, time.Second, still.Server(), "tenant", "get", "acme"), 10, "no answer from", "gives no answer", "stands still", "--server")
+		says(t, typed(t, c, time.Second, still.Server(), "tenant", "get", "acme"), 10, "no response from", "does not respond", "may be hung", "--server")
 	})
 	within("a write with that node alone", soon, func() {
-		says(t, typed(t, c, time.Second, still.Server(), "tenant", "create", "two"), 9, "it is not known", "gives no answer", "--request-id")
+		says(t, typed(t, c, time.Second, still.Server(), "tenant", "create", "two"), 9, "it is not known", "does not respond", "--request-id")
 	})
 	still.Resume()
 	c.Settled()

@@ -39,7 +39,7 @@ func TestANodeWhoseClockIsOffSaysSoAndDoesNotLead(t *testing.T) {
 	if out := string(c.Must(c.Servers(0), "cluster", "status").Stdout); !strings.Contains(out, "clock_skew, 20m ahead") && !strings.Contains(out, "clock_skew, 19m ahead") {
 		t.Errorf("cluster status:\n%s", out)
 	}
-	if r := c.Cpctl(c.Servers(0), nil, "cluster", "transfer", off.Name); r.Exit != 8 || !strings.Contains(r.Stderr, "has a clock that is off the others' by") {
+	if r := c.Cpctl(c.Servers(0), nil, "cluster", "transfer", off.Name); r.Exit != 8 || !strings.Contains(r.Stderr, "has a clock skew of") {
 		t.Errorf("transfer: exit %d\n%s", r.Exit, r.Stderr)
 	}
 	left := c.Leader()

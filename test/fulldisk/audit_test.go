@@ -47,7 +47,7 @@ func TestAnAuditLogOnAFullDisk(t *testing.T) {
 		c.Must(free.Server(), "tenant", "update", tenant, "--display-name", "again")
 	}
 	degraded(t, c, free, "audit_log")
-	if log := free.LogTail(); !strings.Contains(log, "the audit log cannot be written") {
+	if log := free.LogTail(); !strings.Contains(log, "cannot write the audit log") {
 		t.Errorf("the log says\n%s", log)
 	}
 
@@ -57,7 +57,7 @@ func TestAnAuditLogOnAFullDisk(t *testing.T) {
 		poll.Until(t, live.Patience, "node "+n.Name+" is alive again", func() bool { return state(c, n, n).State == "alive" })
 	}
 	c.Must(free.Server(), "audit", "--verify")
-	if r := c.Must(free.Server(), "audit", "-o", "wide"); !strings.Contains(string(r.Stdout), "lines that could not be written: ") {
+	if r := c.Must(free.Server(), "audit", "-o", "wide"); !strings.Contains(string(r.Stdout), "audit records that could not be written: ") {
 		t.Errorf("no line says that some were lost:\n%s", r.Stdout)
 	}
 	c.Identical()

@@ -54,7 +54,7 @@ func served(t *testing.T, c *live.Cluster, b *load.Writers, n *live.Node, name s
 	if a.Published {
 		t.Errorf("a node that cannot write its files says that they show index %d", a.Index)
 	}
-	if !strings.Contains(r.Stderr, "do not show it yet") {
+	if !strings.Contains(r.Stderr, "is not yet in this node's published files") {
 		t.Errorf("stderr says %q, want a note", r.Stderr)
 	}
 	for _, args := range [][]string{{"tenant", "get", name}, {"tenant", "get", name, "--stale"}, {"tenant", "list"}} {
@@ -261,7 +261,7 @@ func TestADataDirectoryThatIsReadOnly(t *testing.T) {
 	remount(t, n.Dir, true)
 	n.Start()
 	n.Ends(13)
-	if log := n.LogTail(); !strings.Contains(log, "the log cannot be written") || !strings.Contains(log, n.Dir) || !strings.Contains(log, "make it writable") {
+	if log := n.LogTail(); !strings.Contains(log, "the Raft log cannot be written") || !strings.Contains(log, n.Dir) || !strings.Contains(log, "make it writable") {
 		t.Errorf("the log says\n%s", log)
 	}
 	remount(t, n.Dir, false)

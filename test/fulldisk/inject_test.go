@@ -109,7 +109,7 @@ func TestALogThatCannotBeWritten(t *testing.T) {
 			}
 			n.Ends(13)
 			n.Wrap = nil
-			saysWhatToDo(t, n, file, tt.words, "start the node again")
+			saysWhatToDo(t, n, file, tt.words, "restart the node")
 			b.More(t, 10)
 			n.Start()
 			c.Await(n)

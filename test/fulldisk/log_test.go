@@ -40,7 +40,7 @@ func TestChangesAreRefusedBeforeTheLogIsFull(t *testing.T) {
 	fill(t, rafts[0])
 	degraded(t, c, small[0], "disk_full")
 	c.Must(at.Server(), "tenant", "create", "one-is-full")
-	if r := c.Must(at.Server(), "cluster", "status"); !strings.Contains(string(r.Stdout), "0 voters; does not count on "+small[0].Name+" (disk_full)") {
+	if r := c.Must(at.Server(), "cluster", "status"); !strings.Contains(string(r.Stdout), "0 voters; not counting "+small[0].Name+" (disk_full)") {
 		t.Errorf("the status does not say why none may be lost:\n%s", r.Stdout)
 	}
 	c.Must(at.Server(), "cluster", "transfer", small[1].Name)
@@ -59,7 +59,7 @@ func TestChangesAreRefusedBeforeTheLogIsFull(t *testing.T) {
 		r := quick(t, c, at, "tenant", "update", tenant, "--display-name", "x"+time.Now().String())
 		return r.Exit == 10
 	})
-	for _, want := range []string{small[0].Name, rafts[1], "disk space"} { // exit 9: time was over in the middle of an attempt
+	for _, want := range []string{small[0].Name, rafts[1], "too little disk space"} { // exit 9: time was over in the middle of an attempt
 		poll.Until(t, live.Patience, "a refusal that names "+want, func() bool {
 			r := quick(t, c, at, "tenant", "create", "initech")
 			if r.Exit != 10 && r.Exit != 9 {
@@ -257,7 +257,7 @@ func TestALogOnADiskThatBecomesReadOnly(t *testing.T) {
 	b.More(t, 10)
 	breakExt4(t, device)
 	n.Ends(13)
-	saysWhatToDo(t, n, raft, "start the node again")
+	saysWhatToDo(t, n, raft, "restart the node")
 	b.More(t, 10)
 	n.Start()
 	n.Ends(13)

@@ -43,7 +43,7 @@ func TestATokenLetsOneNewcomerIn(t *testing.T) {
 		t.Errorf("asked again: another certificate, %v", err)
 	}
 	for _, name := range []string{"ana", ""} {
-		if _, err := l.enrol(newcomer(t, token, "", name)); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "was used already") {
+		if _, err := l.enrol(newcomer(t, token, "", name)); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "was already used") {
 			t.Errorf("another key: %v", err)
 		}
 	}
@@ -69,7 +69,7 @@ func TestATokenLetsOneNewcomerIn(t *testing.T) {
 
 	// 4. A node that was removed does not get the cluster key once more.
 	l.PutRecord(mutation.SysRevoke, mutation.Revoke{NodeID: req.NodeID, Name: "n2", Why: "removed by unix/0"})
-	if _, err := l.enrol(req); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is no longer good") {
+	if _, err := l.enrol(req); !errors.Is(err, store.ErrDenied) || !strings.Contains(err.Error(), "is no longer valid") {
 		t.Errorf("a removed node asks again: %v", err)
 	}
 }
@@ -119,29 +119,29 @@ func TestATokenThatIsNotGoodIsRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			return person(t, token)
-		}, store.CodeDenied, "was revoked at", "make another"},
+		}, store.CodeDenied, "was revoked at", "create a new token"},
 		{"a node with a person's token", func(t *testing.T) cluster.EnrolRequest {
 			return newcomer(t, l.makeToken(access.Operator, "bea", ""), uuid.NewString(), "n7")
-		}, store.CodeDenied, `is for the operator "bea", and no node joins with it`, "--role node --name n7"},
+		}, store.CodeDenied, `is a login token for operator "bea" and cannot be used to join`, "--role node --name n7"},
 		{"a person with a node's token", func(t *testing.T) cluster.EnrolRequest {
 			return newcomer(t, l.makeToken(access.Node, "n7", ""), "", "")
-		}, store.CodeDenied, `is for the node "n7", and not for logins`, "cpctl node --name n7"},
+		}, store.CodeDenied, `is a join token for node "n7" and cannot be used to log in`, "cpctl node --name n7"},
 		{"a node of another name", func(t *testing.T) cluster.EnrolRequest {
 			return newcomer(t, l.makeToken(access.Node, "n7", ""), uuid.NewString(), "n8")
 		}, store.CodeDenied, `is for a node named "n7", not "n8"`, "--name n7"},
 		{"a node whose id is none", func(t *testing.T) cluster.EnrolRequest {
 			return newcomer(t, l.makeToken(access.Node, "n7", ""), "n1@10.0.0.1:7700", "n7")
-		}, store.CodeInvalid, "cannot be the id of a node", ""},
+		}, store.CodeInvalid, "invalid node ID", ""},
 		{"the id of another node", func(t *testing.T) cluster.EnrolRequest {
 			return newcomer(t, l.makeToken(access.Node, "n7", ""), l.ID(), "n7")
-		}, store.CodeExists, `is taken by node "n1"`, "empty data directory"},
+		}, store.CodeExists, `is already used by member "n1"`, "empty data directory"},
 		{"a name that was taken since", func(t *testing.T) cluster.EnrolRequest {
 			first, second := l.makeToken(access.Reader, "ci", ""), l.makeToken(access.Reader, "ci", "")
 			if _, err := l.enrol(person(t, first)); err != nil {
 				t.Fatal(err)
 			}
 			return person(t, second)
-		}, store.CodeExists, `the name "ci" is taken`, "cpctl cert revoke"},
+		}, store.CodeExists, `name "ci" is already in use`, "cpctl cert revoke"},
 		{"a request that proves nothing", func(t *testing.T) cluster.EnrolRequest {
 			req := person(t, l.makeToken(access.Operator, "bea", ""))
 			req.CSR[len(req.CSR)-1] ^= 1
@@ -151,12 +151,12 @@ func TestATokenThatIsNotGoodIsRefused(t *testing.T) {
 			req := person(t, pki.Token{})
 			req.Token = ""
 			return req
-		}, store.CodeDenied, "may not admit", ""},
+		}, store.CodeDenied, "may not add, remove or promote members", ""},
 		{"an expired token", func(t *testing.T) cluster.EnrolRequest {
 			token := l.makeToken(access.Operator, "bea", "")
 			l.ClockOffset.Add(int64(time.Hour))
 			return person(t, token)
-		}, store.CodeDenied, "expired at", "make another"},
+		}, store.CodeDenied, "expired at", "create a new token"},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
 			req := tt.req(t)

@@ -74,7 +74,7 @@ func TestAVoterIsAskedToLeadOnceByACommand(t *testing.T) {
 	h := newFakeHandover(func() string { return "" })
 	h.followers.called("n2-id", 1)
 	h.followers.declines("n2-id")
-	if _, err := h.Choose("n2"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "did not take leadership over when it was asked") {
+	if _, err := h.Choose("n2"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "failed to take over leadership") {
 		t.Errorf("by name: %v", err)
 	}
 	if best, err := h.Choose(""); err != nil || best.Name != "n3" {

@@ -93,12 +93,12 @@ func TestARefusalNamesTheNodesThatAreNotReady(t *testing.T) {
 		levels map[string]uint32
 		says   []string
 	}{
-		{"an old voter", map[string]uint32{"2": 0, "3": 2, "4": 2, "5": 2}, []string{"(n2: an older version)", "upgrade n2, then"}},
-		{"an old member without a vote", map[string]uint32{"2": 2, "3": 0, "4": 2, "5": 2}, []string{"(n3: an older version)"}},
-		{"several", map[string]uint32{"2": 0, "3": 0, "4": 0, "5": 2}, []string{"n2, n3 and n4: an older version"}},
+		{"an old voter", map[string]uint32{"2": 0, "3": 2, "4": 2, "5": 2}, []string{"(n2: older version)", "upgrade n2, then"}},
+		{"an old member without a vote", map[string]uint32{"2": 2, "3": 0, "4": 2, "5": 2}, []string{"(n3: older version)"}},
+		{"several", map[string]uint32{"2": 0, "3": 0, "4": 0, "5": 2}, []string{"n2, n3 and n4: older version"}},
 		{"one that is held back", map[string]uint32{"2": 1, "3": 2, "4": 2, "5": 2}, []string{"n2: started with --max-level", "restart n2 without --max-level"}},
-		{"one that is silent and has no name yet", map[string]uint32{"2": 2, "3": 2, "4": 2}, []string{"(5: no answer)", "bring 5 back or remove it"}},
-		{"all of these", map[string]uint32{"2": 0, "3": 1, "5": 2}, []string{"n2: an older version; n3: started with --max-level; n4: no answer"}},
+		{"one that is silent and has no name yet", map[string]uint32{"2": 2, "3": 2, "4": 2}, []string{"(5: not responding)", "restart or remove 5"}},
+		{"all of these", map[string]uint32{"2": 0, "3": 1, "5": 2}, []string{"n2: older version; n3: started with --max-level; n4: not responding"}},
 	} {
 		t.Run(tt.fact, func(t *testing.T) {
 			w := newWorld(t, members...)
@@ -113,7 +113,7 @@ func TestARefusalNamesTheNodesThatAreNotReady(t *testing.T) {
 					t.Fatalf("%s: %v, want a refusal", name, err)
 				}
 				text := refusal.Message + "\n" + refusal.Hint
-				for _, part := range append(tt.says, "protected of tenant/acme needs level 2", "nothing was changed") {
+				for _, part := range append(tt.says, "protected of tenant/acme requires cluster level 2", "nothing was changed") {
 					if !strings.Contains(text, part) {
 						t.Errorf("%s does not say %q:\n%s", name, part, text)
 					}
@@ -134,7 +134,7 @@ func TestAnOlderVersionIsToldFromOneThatIsHeldBack(t *testing.T) {
 	w.levels[w.leader.ID()] = 3
 
 	err := w.Raise(t.Context(), 3, "it")
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "(n2: an older version; n3: started with --max-level)") {
+	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "(n2: older version; n3: started with --max-level)") {
 		t.Errorf("%v, want a refusal that tells n2 and n3 apart", err)
 	}
 }
@@ -145,7 +145,7 @@ func TestOnlyNewAnswersCount(t *testing.T) {
 	w.levels["2"] = 2
 	w.seen = time.Now()
 
-	if err := w.Raise(t.Context(), 2, "it"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "n2: no answer") {
+	if err := w.Raise(t.Context(), 2, "it"); !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "n2: not responding") {
 		t.Errorf("%v, want a refusal that names n2", err)
 	}
 

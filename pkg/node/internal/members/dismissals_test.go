@@ -72,8 +72,8 @@ func TestOneMemberAmongSeveralEndsNoNode(t *testing.T) {
 	}
 	stopped := node.failed[0]
 	var e *store.Error
-	if !errors.Is(stopped, ErrRemoved) || !errors.As(stopped, &e) || !strings.Contains(e.Hint, "a start asks again") ||
-		!strings.Contains(stopped.Error(), "removed by unix/0; node \"n2\" says so, and no other member answers") {
+	if !errors.Is(stopped, ErrRemoved) || !errors.As(stopped, &e) || !strings.Contains(e.Hint, "restart the node to check again") ||
+		!strings.Contains(stopped.Error(), "removed by unix/0; reported by node \"n2\", and no other member responds") {
 		t.Errorf("it stops with %v", stopped)
 	}
 	if kept, err := dir.Load(); err != nil || CheckNotGone(dir, kept) != nil {

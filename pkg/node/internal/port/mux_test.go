@@ -128,7 +128,7 @@ func TestARequestWithoutTLSHearsWhatIsWrong(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, _ := io.ReadAll(conn) // the end may be a reset
-	if !strings.HasPrefix(string(got), "HTTP/1.0 400 ") || !strings.Contains(string(got), "needs https") {
+	if !strings.HasPrefix(string(got), "HTTP/1.0 400 ") || !strings.Contains(string(got), "requires https") {
 		t.Errorf("the answer is %q", got)
 	}
 }

@@ -373,7 +373,7 @@ func TestALogOfAMomentBeforeIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = Open(nil, path, func(error) {})
-	if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "it ends at entry 20, and entry 22 had been written") {
+	if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "log ends at entry 20, but this node had written entries up to 22") {
 		t.Errorf("err = %v", err)
 	}
 }
@@ -442,12 +442,12 @@ func TestACheckNamesEveryDamagedEntry(t *testing.T) {
 		got = append(got, what)
 	}
 	want := []string{
-		`its value "CurrentTerm": its checksum does not match`,
-		"entry 7 is not what was written: its checksum does not match",
-		"entry 19 is not what was written: its checksum does not match",
-		"entry 25 has term 2, the one before it 3",
-		"entry 26 was not written behind the entry 25 that is there",
-		"entry 28 is missing, though the log continues to entry 30",
+		`value "CurrentTerm": checksum mismatch`,
+		"checksum mismatch in entry 7",
+		"checksum mismatch in entry 19",
+		"entry 25 has term 2, but the previous entry has term 3",
+		"checksum chain is broken: entry 26 does not follow the stored entry 25",
+		"entry 28 is missing, but the log continues to entry 30",
 	}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v:\n%s\nwant\n%s", err, strings.Join(got, "\n"), strings.Join(want, "\n"))

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -124,7 +125,7 @@ func TestSecondProcessIsToldWhy(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "raft.db")
 	testLog(t, path)
 	_, err := openWithin(nil, path, func(error) {}, 50*time.Millisecond)
-	if err == nil || !strings.Contains(err.Error(), "another process holds it") {
+	if err == nil || !strings.Contains(err.Error(), "in use by another process") {
 		t.Errorf("error = %v", err)
 	}
 }
@@ -337,7 +338,7 @@ func TestDamagedEntryStops(t *testing.T) {
 			}
 			got := raft.Log{}
 			err := s.GetLog(7, &got)
-			if !errors.Is(err, store.ErrIntegrity) || !strings.Contains(err.Error(), "entry 7 ") || len(st.errs) != 1 || st.errs[0] != err {
+			if !errors.Is(err, store.ErrIntegrity) || !regexp.MustCompile(`entry 7\b`).MatchString(err.Error()) || len(st.errs) != 1 || st.errs[0] != err {
 				t.Errorf("error %v, stopped with %v; want one of code integrity that names entry 7", err, st.errs)
 			}
 			if !reflect.DeepEqual(got, raft.Log{}) {

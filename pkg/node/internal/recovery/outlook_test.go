@@ -41,7 +41,7 @@ func TestHowFarANodeHasShownItsStateIsNoReasonToTakeIt(t *testing.T) {
 	}
 	// Two that are alike: the one that votes goes first.
 	behind.Members = nil
-	if o, err := Judge([]*Survivor{behind, ahead}); err != nil || o.Best != ahead || !strings.Contains(o.Why, "all that are whole end at the same entry") {
+	if o, err := Judge([]*Survivor{behind, ahead}); err != nil || o.Best != ahead || !strings.Contains(o.Why, "all intact directories end at the same entry") {
 		t.Errorf("%+v, %v", o, err)
 	}
 }
@@ -84,7 +84,7 @@ func TestWhatAnotherThanTheBestWouldCost(t *testing.T) {
 	// The latest log is in a directory that cannot be used: what it has more than the
 	// best may have been committed.
 	b.Sealed = "its key is missing"
-	if o, err := Judge([]*Survivor{shorter, a, b}); err != nil || o.Best != a || !slices.Equal(o.Lost, []Loss{{Of: b, From: first, To: last}}) || !strings.HasPrefix(o.Why, "of those that are whole") {
+	if o, err := Judge([]*Survivor{shorter, a, b}); err != nil || o.Best != a || !slices.Equal(o.Lost, []Loss{{Of: b, From: first, To: last}}) || !strings.HasPrefix(o.Why, "it has the latest log entry among the intact directories") {
 		t.Errorf("%v: %+v, %s", err, o.Lost, o.Why)
 	}
 	b.Sealed = ""

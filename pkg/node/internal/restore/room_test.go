@@ -18,7 +18,7 @@ func TestARestoreLargerThanAStageIsRefused(t *testing.T) {
 		t.Errorf("as much as a stage may hold: %v", err)
 	}
 	err := r.checkRoom(room{staged: store.MaxStage + 1<<20})
-	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "513.0 MiB of documents, and at most 512.0 MiB") {
+	if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "513.0 MiB of objects, but the limit for a running cluster is 512.0 MiB") {
 		t.Errorf("more: %v", err)
 	}
 }

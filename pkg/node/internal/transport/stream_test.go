@@ -115,7 +115,7 @@ func TestStreamLayerDialsTheNodeItMeans(t *testing.T) {
 	}{
 		{"the node", records.JoinAddress("n1-id", at), 10 * time.Second, ""},
 		{"the node, with no timeout given", records.JoinAddress("n1-id", at), 0, ""},
-		{"another node at the address", records.JoinAddress("n3-id", at), 10 * time.Second, "where node n3-id was expected"},
+		{"another node at the address", records.JoinAddress("n3-id", at), 10 * time.Second, "but expected node n3-id"},
 		{"a node that is no member", records.JoinAddress("unknown", at), 10 * time.Second, "no such member"},
 		{"an address with no id", raft.ServerAddress(at), 10 * time.Second, "not of the form"},
 		{"one that does not answer", records.JoinAddress("n1-id", silent.Addr().String()), 50 * time.Millisecond, "dial node n1-id at"},

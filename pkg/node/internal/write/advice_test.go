@@ -29,8 +29,8 @@ func TestARefusedClientIsToldWhatWouldAllowIt(t *testing.T) {
 	if err := create(); !errors.As(err, &refusal) {
 		t.Fatalf("%v, want a refusal", err)
 	}
-	const want = `to create what is missing: cpctl scope create 'a*' orders:read -t acme
-to open the tenant's policy for it: cpctl tenant update acme --add oauth_policy.grant_types_allowed=urn:ietf:params:oauth:grant-type:device_code --add oauth_policy.token_endpoint_auth_methods_allowed=client_secret_post --set oauth_policy.require_pkce=false --set token_policy.id_token_ttl=36h --set key_policy.verification_ttl=36h15m`
+	const want = `to create the missing scopes: cpctl scope create 'a*' orders:read -t acme
+to allow this in the tenant's policy: cpctl tenant update acme --add oauth_policy.grant_types_allowed=urn:ietf:params:oauth:grant-type:device_code --add oauth_policy.token_endpoint_auth_methods_allowed=client_secret_post --set oauth_policy.require_pkce=false --set token_policy.id_token_ttl=36h --set key_policy.verification_ttl=36h15m`
 	if refusal.Hint != want {
 		t.Fatalf("the hint is\n%s\nwant\n%s", refusal.Hint, want)
 	}
@@ -100,7 +100,7 @@ func TestTheSameValuesInOtherWordsAreNoOtherValues(t *testing.T) {
 				t.Errorf("%s again with %s: %s, %q", tt.name, patch, a.Outcome, a.Note)
 			}
 		}
-		if a := c.must(request(tt.other)); a.Outcome != mutation.Unchanged || !strings.Contains(a.Note, "exists with other values") {
+		if a := c.must(request(tt.other)); a.Outcome != mutation.Unchanged || !strings.Contains(a.Note, "already exists with different values") {
 			t.Errorf("%s with other values: %s, %q", tt.name, a.Outcome, a.Note)
 		}
 	}
@@ -114,13 +114,13 @@ func TestSecretsOfADocumentAreNotDroppedInSilence(t *testing.T) {
 			Patch: json.RawMessage(`{"redirect_uris": ["https://a.example/cb"], "secrets": [{"id": "` + id + `", "state": "active"}]}`)}
 	}
 
-	if a := c.must(request(mutation.OpClientCreate, "s1")); !strings.Contains(a.Note, "have no effect") {
+	if a := c.must(request(mutation.OpClientCreate, "s1")); !strings.Contains(a.Note, "were ignored") {
 		t.Errorf("created: %q", a.Note)
 	}
 	if a := c.must(request(mutation.OpClientUpdate, "s1")); a.Note != "" {
 		t.Errorf("its own secrets: %q", a.Note)
 	}
-	if a := c.must(request(mutation.OpClientUpdate, "s2")); !strings.Contains(a.Note, "have no effect") {
+	if a := c.must(request(mutation.OpClientUpdate, "s2")); !strings.Contains(a.Note, "were ignored") {
 		t.Errorf("others: %q", a.Note)
 	}
 }

@@ -35,7 +35,7 @@ func TestIssuersAreUniqueByAddress(t *testing.T) {
 		dryRun := tenantAt("new", issuer)
 		dryRun.DryRun = true
 		for _, req := range []*mutation.Request{tenantAt("new", issuer), dryRun, updateTenant("other", fmt.Sprintf(`{"issuer": %q}`, issuer))} {
-			if _, err := c.write(req); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "is served at the same URLs") {
+			if _, err := c.write(req); !errors.Is(err, store.ErrInvalid) || !strings.Contains(err.Error(), "would be served at the same URLs") {
 				t.Errorf("%s with %s: %v, want a collision", req.Op, issuer, err)
 			}
 		}

@@ -25,7 +25,7 @@ func TestTheChangesOfOneIdentityAreRationed(t *testing.T) {
 		t.Fatalf("%d changes at once, want %d", n, changesAtOnce)
 	}
 	err := a.take(ana, 1, now)
-	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "too many changes at once by operator/ana") {
+	if !errors.Is(err, store.ErrUnavailable) || !strings.Contains(err.Error(), "too many changes by operator/ana") {
 		t.Errorf("refused with %v", err)
 	}
 	renewed := ana

@@ -19,6 +19,9 @@ type Status struct {
 
 	NoBackup bool       `json:"no_backup,omitempty"`           // no member has automatic backups, and the cluster is older than a day
 	Ending   []CertInfo `json:"ending_certificates,omitempty"` // overdue for renewal and about to expire; shown only to admins
+
+	// Mirrors is nil if no mirror token was ever created.
+	Mirrors *MirrorSummary `json:"mirrors,omitempty"`
 }
 
 // NodeStatus describes one member, as seen by the responding node.
@@ -47,6 +50,9 @@ type NodeStatus struct {
 
 	// MakesBackups reports that the node runs with automatic backups, even if none has succeeded yet.
 	MakesBackups bool `json:"makes_backups,omitempty"`
+
+	// Mirrors counts the member's own mirrors. It is nil if [Status.Mirrors] is, or if they are unknown.
+	Mirrors *MirrorSummary `json:"mirrors,omitempty"`
 }
 
 // Leaving describes a member removal that has started but not finished.

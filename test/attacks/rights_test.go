@@ -101,6 +101,7 @@ func admins() []attempt {
 		{"a forwarded enrolment", "Peer.Enrol", rpc.EnrolArgs{NodeID: "evil", Name: "evil"}},
 		{"a forwarded export", "Peer.Export", rpc.ExportArgs{Tenant: "acme"}},
 		{"a node's progress", "Peer.Progress", struct{}{}},
+		{"a node's mirrors", "Peer.Mirrors", struct{}{}},
 		{"a node's read index", "Peer.ReadIndex", struct{}{}},
 	}
 }
@@ -128,6 +129,8 @@ func reads(slug string) []attempt {
 		{"to list tenants after one's own", "Cluster.List", rpc.ListArgs{Kind: "tenant", Tenant: "acme", Continue: "acme"}},
 		{"the members", "Cluster.Status", struct{}{}},
 		{"the members' addresses", "Cluster.Roster", struct{}{}},
+		{"the mirrors", "Cluster.Mirrors", cluster.MirrorsRequest{}},
+		{"to wait for the mirrors", "Cluster.Wait", cluster.WaitRequest{Index: 1, Tenants: []string{"acme", slug}}},
 		{"the archives of the nodes", "Cluster.Archives", cluster.ArchivesRequest{}},
 		{"when members are removed", "Cluster.SetAutoremove", rpc.AutoremoveArgs{}},
 		{"to know what became of a request", "Cluster.Request", rpc.RequestArgs{ID: made(slug)}},

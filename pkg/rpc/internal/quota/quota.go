@@ -130,7 +130,7 @@ const HTTP = "HTTP"
 func memoryFor(method string, frame int) int64 {
 	n := int64(callOverhead + decodeFactor*frame)
 	switch method {
-	case "Cluster.List", HTTP:
+	case "Cluster.List", "Cluster.Mirrors", HTTP:
 		return n + wire.PageBytes
 	case "Cluster.Get", "Cluster.Write":
 		return n + documentMemory

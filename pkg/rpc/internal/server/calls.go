@@ -61,6 +61,11 @@ var Calls = table(
 	changes("Cluster.Leave", may(access.Members), (*Server).leave, leaveEvent),
 	leaderAfter("SetAutoremove", handlerChecks, (*Server).setAutoremove, (*Server).setAutoremoveHere, autoremoveEvent),
 
+	// Mirrors, and waiting for a change to take effect.
+	reads("Cluster.Mirrors", mayNow(access.Status), (*Server).listMirrors),
+	reads("Cluster.Wait", mayInTenant(access.Read), (*Server).wait),
+	reads("Peer.Mirrors", anyNode, (*Server).reportHere),
+
 	// Cluster policy.
 	leaderAfter("Policy", handlerChecks, (*Server).policy, (*Server).policyHere, policyEvent),
 

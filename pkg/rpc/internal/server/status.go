@@ -19,7 +19,17 @@ const probeTimeout = time.Second
 // status returns the state of every member, as far as this node can find out. It needs
 // no leader.
 func (s *Server) status(ctx context.Context, by Caller, _ struct{}) (*cluster.Status, error) {
+	var mirrors *survey
+	var calls parallel.Group
+	if everHadMirrors(s.node.Image()) {
+		calls.Go(func() { mirrors = s.surveyMembers(ctx, nil, probeTimeout) })
+	}
 	st, now := s.memberStatus(ctx), store.TimeOf(time.Now())
+	calls.Wait()
+
+	if mirrors != nil {
+		mirrors.addTo(st)
+	}
 	addWarnings(st, CertsOf(s.node.Image(), now), by.Actor, now)
 	return st, nil
 }

@@ -1,0 +1,114 @@
+package cluster
+
+import "github.com/cpctl/cpctl/pkg/store"
+
+// Values of [Mirror.State].
+const (
+	MirrorCurrent      = "current"
+	MirrorLagging      = "lagging" // an update has been unconfirmed for five seconds or more
+	MirrorDisconnected = "disconnected"
+)
+
+// Mirror describes a mirror that is connected to a member, or was in the last ten minutes.
+type Mirror struct {
+	// Instance, Name and Version are reported by the mirror itself.
+	Instance string `json:"instance"`
+	Name     string `json:"name"`
+	Version  string `json:"version"`
+
+	Node      string `json:"node"`    // the member that serves it, or last did
+	Address   string `json:"address"` // the remote address of its connection
+	TokenID   string `json:"token_id"`
+	TokenName string `json:"token_name"`
+	MirrorScope
+
+	State string `json:"state"`
+
+	// Revision is the last one that the mirror has confirmed. Changes to other tenants do not advance it.
+	Revision uint64 `json:"revision"`
+
+	// LagMS is the age of the oldest unconfirmed update. It is 0 if there is none, or if the mirror
+	// is disconnected.
+	LagMS int64 `json:"lag_ms"`
+
+	ConnectedAt    store.Time `json:"connected_at"`
+	DisconnectedAt store.Time `json:"disconnected_at"`
+	Reason         string     `json:"reason"` // why it was disconnected, such as closed, timeout or revoked
+}
+
+// MirrorsRequest asks for a page of the mirrors of all members.
+type MirrorsRequest struct {
+	Continue string `json:"continue,omitempty"` // from the previous page
+}
+
+// MirrorList lists the mirrors of all members that respond.
+type MirrorList struct {
+	Index    uint64   `json:"index"`
+	Items    []Mirror `json:"items"`
+	Continue string   `json:"continue,omitempty"` // set if there is another page
+
+	// Unknown lists the members that did not respond, whose mirrors are missing from Items.
+	Unknown []Unconfirmed `json:"unknown,omitempty"`
+}
+
+// MirrorSummary counts the mirrors of a cluster or of one member.
+type MirrorSummary struct {
+	Connected    int   `json:"connected"`
+	Lagging      int   `json:"lagging"`      // included in Connected
+	Disconnected int   `json:"disconnected"` // in the last ten minutes, and not connected again
+	MaxLagMS     int64 `json:"max_lag_ms"`
+
+	// Unknown names the members that did not respond, whose mirrors are not counted.
+	Unknown []string `json:"unknown,omitempty"`
+}
+
+// WaitRequest asks where a change is in effect. The response is sent as soon as every node and every
+// connected mirror of the tenants has the change, or after WaitMS.
+type WaitRequest struct {
+	// Index is the log index of the change. Zero means everything that is committed.
+	Index uint64 `json:"index"`
+
+	// Tenants and AllTenants select the mirrors. If neither is set, only nodes are awaited. For a
+	// caller that is bound to a tenant, AllTenants means that tenant.
+	Tenants    []string `json:"tenants,omitempty"`
+	AllTenants bool     `json:"all_tenants,omitempty"`
+
+	// WaitMS is capped at five seconds. To wait longer, repeat the request.
+	WaitMS int64 `json:"wait_ms,omitempty"`
+
+	// ElapsedMS is the time since the first of the repeated requests. A mirror that was disconnected
+	// in that time for being unresponsive still counts as pending.
+	ElapsedMS int64 `json:"elapsed_ms,omitempty"`
+}
+
+// WaitAnswer reports where a change is in effect.
+type WaitAnswer struct {
+	Index   uint64 `json:"index"`
+	Nodes   Tally  `json:"nodes"`
+	Mirrors Tally  `json:"mirrors"`
+
+	// MirrorsUnknown is set if a member is unreachable and the tenants have a mirror token, so that
+	// there may be more mirrors than were counted.
+	MirrorsUnknown bool `json:"mirrors_unknown,omitempty"`
+}
+
+// Tally counts nodes or mirrors by whether they have confirmed a change.
+type Tally struct {
+	Confirmed int `json:"confirmed"`
+	Pending   int `json:"pending"` // reachable or connected, but without the change
+	Absent    int `json:"absent"`  // unreachable nodes, or recently disconnected mirrors
+
+	// Unconfirmed names some of those that are pending or absent, the pending ones first. A caller
+	// that is bound to a tenant is given only the mirrors that serve no other tenant.
+	Unconfirmed []Unconfirmed `json:"unconfirmed,omitempty"`
+}
+
+// Total returns the number of nodes or mirrors.
+func (t *Tally) Total() int { return t.Confirmed + t.Pending + t.Absent }
+
+// Unconfirmed is a node or mirror that has not confirmed a change or has not responded.
+type Unconfirmed struct {
+	Name    string `json:"name"`
+	Reason  string `json:"reason"`
+	Pending bool   `json:"pending,omitempty"`
+}

@@ -1,0 +1,267 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/feed"
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/parallel"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Each member knows only its own mirrors. This file collects and merges the members' reports, for
+// "cluster mirrors", "cluster status" and --wait.
+
+const (
+	reportMethod = "Peer.Mirrors"
+
+	// reportTimeout is how long a member has to respond, beyond the time that it is asked to wait.
+	reportTimeout = 3 * time.Second
+
+	// laggingAfter is the lag at which a mirror counts as lagging.
+	laggingAfter = 5 * time.Second
+)
+
+// reportRequest asks a member for a page of its mirrors.
+type reportRequest struct {
+	// Wait, if set, selects the mirrors and the change that they are asked to confirm.
+	Wait     *cluster.WaitRequest `json:"wait,omitempty"`
+	Continue string               `json:"continue,omitempty"`
+}
+
+// memberReport is the response to a reportRequest.
+type memberReport struct {
+	Unpublished string         `json:"unpublished,omitempty"` // why the member's own files lack the change
+	Mirrors     []mirrorReport `json:"mirrors,omitempty"`
+	Continue    string         `json:"continue,omitempty"`
+}
+
+// mirrorReport is a mirror as one member sees it.
+type mirrorReport struct {
+	cluster.Mirror
+	Confirmed bool `json:"confirmed,omitempty"`
+
+	// Dropped means that the member disconnected the mirror during the wait for being unresponsive.
+	Dropped bool `json:"dropped,omitempty"`
+}
+
+// key identifies a mirror across members. It includes the name, because machines that were cloned
+// with their data directory share an instance ID.
+func (m *mirrorReport) key() string { return m.Instance + " " + m.Name }
+
+func (m *mirrorReport) connected() bool { return m.State != cluster.MirrorDisconnected }
+
+// supersedes reports whether m describes the mirror better than another of its connections. A mirror
+// has several if it has moved to another member, or is looking for one.
+func (m *mirrorReport) supersedes(other *mirrorReport) bool {
+	switch {
+	case m.Confirmed != other.Confirmed:
+		return m.Confirmed
+	case m.connected() != other.connected():
+		return m.connected()
+	}
+	return cmp.Or(cmp.Compare(m.DisconnectedAt, other.DisconnectedAt), cmp.Compare(m.Revision, other.Revision),
+		cmp.Compare(m.ConnectedAt, other.ConnectedAt)) > 0
+}
+
+// mergeMirrors returns one report per mirror, sorted by key.
+func mergeMirrors(reports []mirrorReport) []mirrorReport {
+	best := map[string]*mirrorReport{}
+	for i := range reports {
+		m := &reports[i]
+		if other := best[m.key()]; other == nil || m.supersedes(other) {
+			best[m.key()] = m
+		}
+	}
+
+	merged := make([]mirrorReport, 0, len(best))
+	for _, key := range slices.Sorted(maps.Keys(best)) {
+		merged = append(merged, *best[key])
+	}
+	return merged
+}
+
+// pageOfMirrors returns as many of the merged mirrors after a key as fit in a response, and the key
+// to continue from if there are more.
+func pageOfMirrors(merged []mirrorReport, after string) (page []mirrorReport, next string) {
+	start, found := slices.BinarySearchFunc(merged, after, func(m mirrorReport, key string) int { return strings.Compare(m.key(), key) })
+	if found {
+		start++
+	}
+
+	page = merged[start:]
+	size := 0
+	for i := range page {
+		encoded, _ := json.Marshal(&page[i]) // it has only strings, numbers and booleans
+		if size += len(encoded); size > wire.PageBytes && i > 0 {
+			return page[:i], page[i-1].key()
+		}
+	}
+	return page, ""
+}
+
+// reportHere returns a page of this node's mirrors.
+func (s *Server) reportHere(ctx context.Context, _ Caller, req reportRequest) (*memberReport, error) {
+	report, began := new(memberReport), time.Now()
+	var mirrors []feed.Mirror
+	if req.Wait != nil {
+		began = began.Add(-time.Duration(req.Wait.ElapsedMS) * time.Millisecond)
+		mirrors, report.Unpublished = s.waitHere(ctx, req.Wait)
+	} else if s.mirrors != nil {
+		mirrors = s.mirrors.Mirrors()
+	}
+
+	for _, m := range mirrors {
+		unresponsive := m.Reason == feed.ReasonTimeout || m.Reason == string(protocol.Slow)
+		report.Mirrors = append(report.Mirrors, mirrorReport{
+			Mirror:    describeMirror(&m, s.node.Name()),
+			Confirmed: m.Confirmed,
+			Dropped:   unresponsive && m.DisconnectedAt.After(began),
+		})
+	}
+	report.Mirrors, report.Continue = pageOfMirrors(mergeMirrors(report.Mirrors), req.Continue)
+	return report, nil
+}
+
+func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
+	out := cluster.Mirror{
+		Instance: m.Instance, Name: m.Host, Version: m.Version,
+		Node: node, Address: m.Address, TokenID: m.TokenID, TokenName: m.TokenName,
+		MirrorScope: cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: append([]string{}, m.Tenants...), SigningKeys: m.SigningKeys},
+		State:       cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: store.TimeOf(m.ConnectedAt),
+	}
+	switch {
+	case !m.DisconnectedAt.IsZero():
+		out.State, out.DisconnectedAt, out.Reason = cluster.MirrorDisconnected, store.TimeOf(m.DisconnectedAt), m.Reason
+	case !m.PendingSince.IsZero():
+		lag := time.Since(m.PendingSince)
+		out.LagMS = lag.Milliseconds()
+		if lag >= laggingAfter {
+			out.State = cluster.MirrorLagging
+		}
+	}
+	return out
+}
+
+// survey holds the merged reports of all members.
+type survey struct {
+	members     int
+	mirrors     []mirrorReport
+	unpublished []cluster.Unconfirmed // members whose files lack the change
+	unreachable []cluster.Unconfirmed
+}
+
+// surveyMembers requests the reports of all members concurrently. wait may be nil.
+func (s *Server) surveyMembers(ctx context.Context, wait *cluster.WaitRequest, timeout time.Duration) *survey {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	members := s.node.Members()
+	reports, errs := make([]*memberReport, len(members)), make([]error, len(members))
+	var calls parallel.Group
+	for i, m := range members {
+		calls.Go(func() { reports[i], errs[i] = s.fetchReport(ctx, m, wait) })
+	}
+	calls.Wait()
+
+	all := &survey{members: len(members)}
+	for i, m := range members {
+		name := cmp.Or(m.Name, m.ID)
+		if errs[i] != nil {
+			all.unreachable = append(all.unreachable, cluster.Unconfirmed{Name: name, Reason: silenceReason(errs[i])})
+			continue
+		}
+		if reason := reports[i].Unpublished; reason != "" {
+			all.unpublished = append(all.unpublished, cluster.Unconfirmed{Name: name, Reason: reason, Pending: true})
+		}
+		all.mirrors = append(all.mirrors, reports[i].Mirrors...)
+	}
+	all.mirrors = mergeMirrors(all.mirrors)
+	return all
+}
+
+// fetchReport returns all pages of a member's report.
+func (s *Server) fetchReport(ctx context.Context, m cluster.Member, wait *cluster.WaitRequest) (*memberReport, error) {
+	began := time.Now()
+	report, err := askMember(ctx, s, m, reportMethod, (*Server).reportHere, reportRequest{Wait: wait})
+	if wire.IsUnknownMethod(err, reportMethod) {
+		return s.pollEarlierVersion(ctx, m, wait)
+	}
+
+	for err == nil && report.Continue != "" {
+		req := reportRequest{Continue: report.Continue}
+		if wait != nil { // the first page has already waited
+			again := *wait
+			again.WaitMS, again.ElapsedMS = 0, wait.ElapsedMS+time.Since(began).Milliseconds()
+			req.Wait = &again
+		}
+		var page *memberReport
+		if page, err = askMember(ctx, s, m, reportMethod, (*Server).reportHere, req); err == nil {
+			report.Mirrors, report.Continue = append(report.Mirrors, page.Mirrors...), page.Continue
+		}
+	}
+	return report, err
+}
+
+// listMirrors lists the mirrors of all members. It needs no leader.
+func (s *Server) listMirrors(ctx context.Context, _ Caller, req cluster.MirrorsRequest) (*cluster.MirrorList, error) {
+	all := s.surveyMembers(ctx, nil, reportTimeout)
+	page, next := pageOfMirrors(all.mirrors, req.Continue)
+	list := &cluster.MirrorList{Index: s.node.Image().Index, Items: []cluster.Mirror{}, Continue: next, Unknown: all.unreachable}
+	for _, m := range page {
+		list.Items = append(list.Items, m.Mirror)
+	}
+	return list, nil
+}
+
+// everHadMirrors reports whether a mirror token was ever created.
+func everHadMirrors(img *store.Image) bool {
+	for range img.Scan(applier.MirrorsPrefix) {
+		return true
+	}
+	return false
+}
+
+// addTo adds the counts of mirrors to the status of the cluster and of each member that responded.
+func (all *survey) addTo(st *cluster.Status) {
+	st.Mirrors = new(cluster.MirrorSummary)
+	for _, member := range all.unreachable {
+		st.Mirrors.Unknown = append(st.Mirrors.Unknown, member.Name)
+	}
+
+	byNode := map[string]*cluster.MirrorSummary{}
+	for i := range st.Nodes {
+		if n := &st.Nodes[i]; !slices.Contains(st.Mirrors.Unknown, cmp.Or(n.Name, n.ID)) {
+			n.Mirrors = new(cluster.MirrorSummary)
+			byNode[n.Name] = n.Mirrors
+		}
+	}
+
+	for i := range all.mirrors {
+		m := &all.mirrors[i]
+		m.countIn(st.Mirrors)
+		if summary := byNode[m.Node]; summary != nil {
+			m.countIn(summary)
+		}
+	}
+}
+
+func (m *mirrorReport) countIn(summary *cluster.MirrorSummary) {
+	if !m.connected() {
+		summary.Disconnected++
+		return
+	}
+	summary.Connected++
+	summary.MaxLagMS = max(summary.MaxLagMS, m.LagMS)
+	if m.State == cluster.MirrorLagging {
+		summary.Lagging++
+	}
+}

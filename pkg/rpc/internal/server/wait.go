@@ -1,0 +1,183 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/feed"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// maxWait caps [cluster.WaitRequest.WaitMS].
+	maxWait = 5 * time.Second
+
+	// maxUnconfirmed limits how many mirrors a [cluster.WaitAnswer] names.
+	maxUnconfirmed = 100
+
+	// earlierPollInterval is the delay between polls of a member that runs an earlier version.
+	earlierPollInterval = 20 * time.Millisecond
+
+	// NotPublished is the reason given for a node whose files have not reached a change.
+	NotPublished = "has not published the change"
+)
+
+func confirmTime(req *cluster.WaitRequest) time.Duration {
+	return time.Duration(min(max(req.WaitMS, 0), maxWait.Milliseconds())) * time.Millisecond
+}
+
+// wait reports where a change is in effect. Each member responds as soon as its own files and its
+// own mirrors have the change.
+func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (*cluster.WaitAnswer, error) {
+	for _, tenant := range req.Tenants {
+		if err := access.Check(by.Actor, access.Read, tenant); err != nil {
+			return nil, err
+		}
+	}
+	if by.Tenant != "" && req.AllTenants {
+		req.AllTenants, req.Tenants = false, []string{by.Tenant}
+	}
+	if req.Index == 0 {
+		var err error
+		if req.Index, err = s.readIndex(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	all := s.surveyMembers(ctx, &req, confirmTime(&req)+reportTimeout)
+	img := s.node.Image()
+	if _, err := s.boundTenant(img, by.Actor); err != nil {
+		return nil, err
+	}
+
+	answer := &cluster.WaitAnswer{
+		Index:          req.Index,
+		Nodes:          all.tallyNodes(ctx.Err() != nil),
+		Mirrors:        tallyMirrors(all.mirrors, img, by.Tenant),
+		MirrorsUnknown: len(all.unreachable) > 0 && hasMirrorToken(img, &req),
+	}
+	if access.Check(by.Actor, access.Status, "") != nil {
+		answer.Nodes.Unconfirmed = nil
+	}
+	return answer, nil
+}
+
+// waitHere waits for this node's files and mirrors. unpublished is the reason why the files lack the
+// change, if they do.
+func (s *Server) waitHere(ctx context.Context, req *cluster.WaitRequest) (mirrors []feed.Mirror, unpublished string) {
+	ctx, cancel := context.WithTimeout(ctx, confirmTime(req))
+	defer cancel()
+	if err := s.node.WaitPublished(ctx, req.Index); err != nil {
+		unpublished = NotPublished
+		if ctx.Err() == nil {
+			unpublished += ": " + err.Error()
+		}
+	}
+
+	switch {
+	case s.mirrors == nil:
+		return nil, unpublished
+	case req.AllTenants:
+		return s.mirrors.Wait(ctx, req.Index, nil), unpublished
+	case len(req.Tenants) > 0:
+		return s.mirrors.Wait(ctx, req.Index, req.Tenants), unpublished
+	}
+
+	// The change affects no tenant, but it may revoke a mirror token. Feed.Wait ends the streams of
+	// revoked tokens even if it has no time to wait.
+	cancel()
+	s.mirrors.Wait(ctx, req.Index, nil)
+	return nil, unpublished
+}
+
+// pollEarlierVersion returns the report of a member whose version has no mirrors and cannot wait.
+func (s *Server) pollEarlierVersion(ctx context.Context, m cluster.Member, wait *cluster.WaitRequest) (*memberReport, error) {
+	if wait == nil {
+		return &memberReport{}, nil
+	}
+	for deadline := time.Now().Add(confirmTime(wait)); ; time.Sleep(earlierPollInterval) {
+		progress, err := s.Probe(ctx, m)
+		switch {
+		case err != nil:
+			return nil, err
+		case progress.Published >= wait.Index:
+			return &memberReport{}, nil
+		case !time.Now().Before(deadline):
+			return &memberReport{Unpublished: NotPublished}, nil
+		}
+	}
+}
+
+// tallyNodes counts the members. If the caller's timeout cut the survey short, a member that has not
+// responded may only be slow, so it counts as pending.
+func (all *survey) tallyNodes(cutShort bool) cluster.Tally {
+	tally := cluster.Tally{Pending: len(all.unpublished), Unconfirmed: all.unpublished}
+	for _, member := range all.unreachable {
+		member.Reason, member.Pending = "is unreachable: "+member.Reason, cutShort
+		if cutShort {
+			tally.Pending++
+		} else {
+			tally.Absent++
+		}
+		tally.Unconfirmed = append(tally.Unconfirmed, member)
+	}
+	tally.Confirmed = all.members - tally.Pending - tally.Absent
+	return tally
+}
+
+// tallyMirrors counts the mirrors for a caller. bound is the tenant that the caller is bound to, if any.
+func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally cluster.Tally) {
+	var pending, absent []cluster.Unconfirmed
+	for i := range mirrors {
+		m := &mirrors[i]
+		if bound != "" && !tokenCovers(img, m.TokenID, bound) { // it serves an earlier tenant with the same slug
+			continue
+		}
+		if m.Confirmed {
+			tally.Confirmed++
+			continue
+		}
+
+		entry := cluster.Unconfirmed{Name: m.TokenName + "/" + m.Name, Reason: "has not confirmed the change", Pending: m.connected() || m.Dropped}
+		if !m.connected() {
+			entry.Reason = fmt.Sprintf("disconnected at %s (%s)", m.DisconnectedAt, m.Reason)
+		}
+		list, count := &absent, &tally.Absent
+		if entry.Pending {
+			list, count = &pending, &tally.Pending
+		}
+		*count++
+		if bound == "" || slices.Equal(m.Tenants, []string{bound}) {
+			*list = append(*list, entry)
+		}
+	}
+
+	named := append(pending, absent...)
+	tally.Unconfirmed = named[:min(len(named), maxUnconfirmed)]
+	return tally
+}
+
+func tokenCovers(img *store.Image, id, tenant string) bool {
+	var token mutation.MirrorRecord
+	return img.System(applier.MirrorPath(id), &token) && token.Covers(img, tenant)
+}
+
+// hasMirrorToken reports whether a mirror token that is not revoked covers a tenant of the request.
+func hasMirrorToken(img *store.Image, req *cluster.WaitRequest) bool {
+	for doc := range img.Scan(applier.MirrorsPrefix) {
+		var token mutation.MirrorRecord
+		if !img.System(doc.Path, &token) || token.RevokedAt != 0 {
+			continue
+		}
+		if req.AllTenants || slices.ContainsFunc(req.Tenants, func(tenant string) bool { return token.Covers(img, tenant) }) {
+			return true
+		}
+	}
+	return false
+}

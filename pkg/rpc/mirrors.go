@@ -1,0 +1,86 @@
+package rpc
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Mirrors lists the connected and recently disconnected mirrors of all members, sorted by token name
+// and mirror name.
+func (c *Client) Mirrors(ctx context.Context) (*cluster.MirrorList, error) {
+	all := &cluster.MirrorList{}
+	for {
+		page, err := callRetrying[cluster.MirrorsRequest, *cluster.MirrorList](ctx, c, "Cluster.Mirrors", cluster.MirrorsRequest{Continue: all.Continue})
+		if err != nil {
+			return nil, err
+		}
+		all.Index, all.Items, all.Continue = page.Index, append(all.Items, page.Items...), page.Continue
+		for _, member := range page.Unknown {
+			if !slices.ContainsFunc(all.Unknown, func(u cluster.Unconfirmed) bool { return u.Name == member.Name }) {
+				all.Unknown = append(all.Unknown, member)
+			}
+		}
+		if all.Continue == "" {
+			break
+		}
+	}
+
+	slices.SortStableFunc(all.Items, func(a, b cluster.Mirror) int {
+		return cmp.Or(cmp.Compare(a.TokenName, b.TokenName), cmp.Compare(a.Name, b.Name))
+	})
+	return all, nil
+}
+
+// Wait reports on which nodes and mirrors a change is in effect. It waits at most args.WaitMS for
+// those that are pending.
+//
+// If the server runs an earlier version, Wait does not wait, and derives the result from the
+// cluster's status. For a caller that may not read the status, the result then counts no nodes.
+func (c *Client) Wait(ctx context.Context, args cluster.WaitRequest) (*cluster.WaitAnswer, error) {
+	const method = "Cluster.Wait"
+	attempt := func(ctx context.Context, conn *wire.Conn) (*cluster.WaitAnswer, error) {
+		return wire.Do[cluster.WaitRequest, *cluster.WaitAnswer](ctx, conn, method, nil, args)
+	}
+	retryable := func(err error) (bool, error) {
+		return errors.Is(err, wire.ErrBroken) || errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown), err
+	}
+	answer, err := retry(ctx, c, attempt, retryable, func(last *store.Error) *store.Error { return last })
+	if !wire.IsUnknownMethod(err, method) {
+		return answer, err
+	}
+
+	status, err := c.Status(ctx)
+	switch {
+	case errors.Is(err, store.ErrDenied):
+		return &cluster.WaitAnswer{Index: args.Index}, nil
+	case err != nil:
+		return nil, err
+	}
+	return waitAnswerOf(status, cmp.Or(args.Index, status.CommitIndex)), nil
+}
+
+// waitAnswerOf reports which nodes have published a log index, according to a status.
+func waitAnswerOf(status *cluster.Status, index uint64) *cluster.WaitAnswer {
+	var pending, absent []cluster.Unconfirmed
+	for _, n := range status.Nodes {
+		switch {
+		case n.State == "lost":
+			absent = append(absent, cluster.Unconfirmed{Name: n.Name, Reason: "is unreachable: " + cmp.Or(n.Silent, wire.NoAnswer)})
+		case n.PublishedIndex < index:
+			pending = append(pending, cluster.Unconfirmed{Name: n.Name, Reason: server.NotPublished, Pending: true})
+		}
+	}
+	return &cluster.WaitAnswer{Index: index, Nodes: cluster.Tally{
+		Confirmed:   len(status.Nodes) - len(pending) - len(absent),
+		Pending:     len(pending),
+		Absent:      len(absent),
+		Unconfirmed: append(pending, absent...),
+	}}
+}

@@ -154,3 +154,19 @@ tests:
             exp_annotations:
               summary: The cluster will lose its quorum if one more voter fails.
               description: "To see which voters are down, run: cpctl cluster status"
+
+  # Two mirrors of n1 keep lagging, and one of n2 lags only briefly.
+  - interval: 1m
+    input_series:
+      - {series: 'cpctl_mirrors_lagging{instance="n1"}', values: "0 2 2 2 2 0"}
+      - {series: 'cpctl_mirrors_lagging{instance="n2"}', values: "0 0 0 1 0 0"}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: CpctlMirrorsLagging, exp_alerts: []}
+      - eval_time: 3m
+        alertname: CpctlMirrorsLagging
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: n1}
+            exp_annotations:
+              summary: "Lagging mirrors on n1: 2"
+              description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
+      - {eval_time: 5m, alertname: CpctlMirrorsLagging, exp_alerts: []}

@@ -78,6 +78,13 @@ groups:
         annotations:
           summary: "The published files of {{ $labels.instance }} are out of date."
           description: "Authorization servers that use this node are reading stale data. Run: cpctl cluster health"
+      - alert: CpctlMirrorsLagging
+        expr: cpctl_mirrors_lagging > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Lagging mirrors on {{ $labels.instance }}: {{ $value }}"
+          description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
       - alert: CpctlBackupFails
         expr: cpctl_backup_failing == 1
         for: 15m

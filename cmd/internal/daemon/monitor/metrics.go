@@ -123,8 +123,20 @@ func writeMetrics(ctx context.Context, to io.Writer, o Options, n *Running) {
 			one("revision", "Revision of the state of this node.", float64(own.Revision))
 			one("clock_skew_seconds", "How far this node's clock is ahead of the median of the voters' clocks; 0 if the difference is small.",
 				(time.Duration(own.ClockSkewMS) * time.Millisecond).Seconds())
+			g.mirrors(own.Mirrors)
 		}
 	}
+}
+
+// mirrors writes the metrics of the mirrors that this node serves. s is nil if there are none.
+func (g families) mirrors(s *cluster.MirrorSummary) {
+	if s == nil {
+		s = new(cluster.MirrorSummary)
+	}
+	g.gauge("mirrors_connected", "Number of mirrors that are connected to this node.")(float64(s.Connected))
+	g.gauge("mirrors_lagging", "Number of this node's mirrors that have left an update unconfirmed for five seconds or more.")(float64(s.Lagging))
+	g.gauge("mirrors_disconnected", "Number of mirrors that left this node in the last ten minutes and are not connected to any member.")(float64(s.Disconnected))
+	g.gauge("mirrors_max_lag_seconds", "Age of the oldest update that a mirror of this node has not confirmed.")((time.Duration(s.MaxLagMS) * time.Millisecond).Seconds())
 }
 
 func (g families) members(nodes []cluster.NodeStatus) {

@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/keys"
 	"github.com/cpctl/cpctl/cmd/internal/command/members"
 	"github.com/cpctl/cpctl/cmd/internal/command/people"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 )
 
 // newRoot returns the command tree. It does no I/O; the commands use env only when they run.
@@ -70,6 +71,7 @@ there is no context. "cpctl help roles" lists the permissions of each role.`,
 	for _, c := range commandsFor(env.Args) {
 		built := c.build(env)
 		built.GroupID = c.group
+		writing.EnableWait(env, built)
 		root.AddCommand(built)
 	}
 	root.SetHelpCommand(newHelp(env))

@@ -32,6 +32,9 @@ type Cluster interface {
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
 	CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error)
 
+	Mirrors(context.Context) (*cluster.MirrorList, error)
+	Wait(context.Context, cluster.WaitRequest) (*cluster.WaitAnswer, error)
+
 	Roster(context.Context) (*cluster.Roster, error)
 	Remove(context.Context, cluster.RemoveRequest) (*cluster.RemoveAnswer, error)
 	Promote(context.Context, cluster.MemberRef) (*cluster.PromoteAnswer, error)

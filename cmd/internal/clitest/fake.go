@@ -71,6 +71,10 @@ type Fake struct {
 	Revoked       []string
 	RekeyAnswers  []cluster.Rekeyed // one answer after the other; the last one ends it
 
+	MirrorList  cluster.MirrorList
+	Waits       []cluster.WaitRequest
+	WaitAnswers []cluster.WaitAnswer // returned in order, and the last one repeatedly; by default, one node confirms
+
 	transfers   []cluster.TransferRequest
 	Transferred *cluster.Transferred
 
@@ -215,6 +219,18 @@ func (f *Fake) Status(context.Context) (*cluster.Status, error) {
 		return &cluster.Status{}, f.Fail
 	}
 	return f.StatusAnswer, f.Fail
+}
+
+func (f *Fake) Mirrors(context.Context) (*cluster.MirrorList, error) { return &f.MirrorList, f.Fail }
+
+func (f *Fake) Wait(_ context.Context, req cluster.WaitRequest) (*cluster.WaitAnswer, error) {
+	f.Waits = append(f.Waits, req)
+	answer := cluster.WaitAnswer{Nodes: cluster.Tally{Confirmed: 1}}
+	if len(f.WaitAnswers) > 0 {
+		answer = f.WaitAnswers[min(len(f.Waits), len(f.WaitAnswers))-1]
+	}
+	answer.Index = req.Index
+	return &answer, f.Fail
 }
 
 func (f *Fake) Health(context.Context, bool) (*cluster.HealthAnswer, error) {

@@ -22,11 +22,12 @@ type Flags struct {
 	requestID  string
 	IfRevision uint64
 	Yes        bool
+	Wait       *Wait
 }
 
 // NewFlags adds the flags to cmd, including --yes if the command is destructive.
 func NewFlags(cmd *cobra.Command, destructive bool) *Flags {
-	w := &Flags{cmd: cmd}
+	w := &Flags{cmd: cmd, Wait: AddWait(cmd)}
 	fs := cmd.Flags()
 	fs.BoolVar(&w.DryRun, "dry-run", false, "validate the change on the leader without applying it")
 	fs.Var((*cli.Count)(&w.IfRevision), "if-revision", "apply the change only if the object is at revision `N`")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -28,7 +27,7 @@ type applyFlags struct {
 	planFile  string
 	requestID string
 	dryRun    bool
-	wait      bool
+	wait      *writing.Wait
 	yes       bool
 
 	text  *difference.Text // rendered diff; nil until the plan is known
@@ -60,7 +59,8 @@ func NewApply(env *cli.Env) *cobra.Command {
 	fs.StringVar(&a.secretsOut, "secrets-out", "", "generate missing client secrets and write each to its own file in `DIR`")
 	fs.StringVar(&a.requestID, "request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
 	fs.BoolVar(&a.dryRun, "dry-run", false, "show the diff without changing anything")
-	fs.BoolVar(&a.wait, "wait", false, "wait until every node has published the change to its files")
+	a.wait = writing.AddWait(cmd)
+	a.wait.Terse = true
 	fs.BoolVarP(&a.yes, "yes", "y", false, "delete without prompting for confirmation")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		wanted, err := a.source(cmd)
@@ -206,8 +206,9 @@ func (a *applyFlags) withTimeout(ctx context.Context) (context.Context, context.
 
 // finish waits for the published files if --wait is set, and then prints the result.
 func (a *applyFlags) finish(ctx context.Context, c cli.Cluster, applied *cluster.Applied) error {
-	if a.wait && (applied.Changes() || applied.Replayed) {
-		if err := waitForAllNodes(ctx, c, applied.Index); err != nil {
+	if a.wait.On() && (applied.Changes() || applied.Replayed) {
+		a.wait.EveryNode = true // without mirrors, servers read the files of the nodes
+		if err := a.wait.Confirm(ctx, c); err != nil {
 			return err
 		}
 		applied.Published = true
@@ -291,25 +292,4 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, result *cluster.Applied
 		}
 	}
 	return a.env.Confirm(ctx, false, what, warning, "")
-}
-
-// waitForAllNodes waits until every member has published its files up to the given log index.
-func waitForAllNodes(ctx context.Context, c cli.Cluster, index uint64) error {
-	for {
-		status, err := c.Status(ctx)
-		if err != nil {
-			return err
-		}
-		behind := slices.IndexFunc(status.Nodes, func(n cluster.NodeStatus) bool { return n.PublishedIndex < index })
-		if behind < 0 {
-			return nil
-		}
-
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			return store.Errorf(store.CodeUnavailable, "the change was applied, but is not yet in the published files of node %q", status.Nodes[behind].Name).
-				WithHint("see: cpctl cluster status")
-		}
-	}
 }

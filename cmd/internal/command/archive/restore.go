@@ -63,6 +63,7 @@ func NewRestore(env *cli.Env) *cobra.Command {
 	only := addParts(cmd)
 	offline := addOffline(cmd)
 	origin := archived.NewOrigin(env, cmd)
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, files []string) error {
 		if err := offline.check(cmd); err != nil {
 			return err

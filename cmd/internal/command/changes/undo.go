@@ -44,6 +44,7 @@ the command that restores it from the archive saved before the deletion.`,
 	dryRun := fs.Bool("dry-run", false, "show the diff without changing anything")
 	requestID := fs.String("request-id", "", "request `ID`; a change that is repeated with the same ID takes effect only once")
 	yes := fs.BoolP("yes", "y", false, "do not prompt for confirmation")
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		revision, err := strconv.ParseUint(args[0], 10, 64)
 		if err != nil || revision == 0 {

@@ -26,7 +26,7 @@ import (
 )
 
 func newEdit(env *cli.Env, n *noun) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "edit " + n.arg, Short: "Edit a " + n.kind + " in your editor",
 		Long: "Open the manifest of a " + n.kind + " in $VISUAL or $EDITOR. When you close the editor, the\n" +
 			"command shows the diff and applies it after you confirm. Deleting a field resets it to its\n" +
@@ -47,6 +47,8 @@ func newEdit(env *cli.Env, n *noun) *cobra.Command {
 			return editObject(cmd.Context(), env, n, ref)
 		},
 	}
+	writing.AddWait(cmd)
+	return cmd
 }
 
 // editing holds the state of one edit session.

@@ -33,21 +33,22 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 	fs := cmd.Flags()
 	fs.StringVar(&f.alg, "alg", "", "`ALG` of the new key (default: the tenant's key policy)")
 	cli.CompleteFlag(cmd, "alg", cli.CompleteWords(store.KeyAlgs()...))
-	fs.BoolVar(&f.wait, "wait", false, "wait until the rotation has taken effect and the contacted node has published it")
 	fs.BoolVar(&f.emergency, "emergency", false, "rotate immediately, even if relying parties may not have the new key yet")
 	fs.StringVar(&f.reason, "reason", "", "`TEXT` to record in the audit log (requires --emergency)")
 	f.write = writing.NewFlags(cmd, false)
+	f.write.Wait.Terse, f.write.Wait.Optional = true, true
+	fs.Lookup("wait").Usage = "wait until the rotation has taken effect on all reachable nodes and connected mirrors"
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) }
 	return cmd
 }
 
 // keyRotateFlags holds the options of "key rotate".
 type keyRotateFlags struct {
-	env             *cli.Env
-	owner           *keyOwner
-	write           *writing.Flags
-	alg, reason     string
-	wait, emergency bool
+	env         *cli.Env
+	owner       *keyOwner
+	write       *writing.Flags
+	alg, reason string
+	emergency   bool
 }
 
 func (f *keyRotateFlags) run(ctx context.Context) error {
@@ -74,8 +75,13 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 		ans, err = writing.Send(ctx, f.env, c, req)
 		return suggestOwner(ctx, c, slug, err)
 	})
-	if err == nil && f.wait && !ans.DryRun {
-		err = awaitRotation(ctx, f.env, slug, ans)
+	if err == nil && f.write.Wait.On() && !ans.DryRun {
+		if ans.Outcome != mutation.Rotated { // a later log entry activates the key
+			f.write.Wait.IncludeLatest()
+		}
+		if err = awaitRotation(ctx, f.env, slug, ans); err != nil {
+			f.write.Wait.Skip() // the rotation is not in effect anywhere
+		}
 	}
 	if err != nil {
 		return err

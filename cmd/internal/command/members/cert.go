@@ -104,6 +104,7 @@ revokes its certificate.`,
 	}
 	var yes bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return runCertRevoke(cmd.Context(), env, args, yes) }
 	return cmd
 }

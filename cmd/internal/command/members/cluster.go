@@ -14,7 +14,7 @@ import (
 // NewCluster returns the command "cpctl cluster".
 func NewCluster(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "cluster", Short: "Inspect and manage the cluster and its members"},
-		newClusterStatus(env), newClusterMembers(env), newClusterHealth(env), newClusterCheck(env),
+		newClusterStatus(env), newClusterMembers(env), newClusterMirrors(env), newClusterHealth(env), newClusterCheck(env),
 		newClusterRemove(env), newClusterPromote(env), newClusterLeave(env), newClusterAutoremove(env),
 		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newRotateCA(env))
 }

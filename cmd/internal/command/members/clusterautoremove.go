@@ -35,6 +35,7 @@ func newClusterAutoremove(env *cli.Env) *cobra.Command {
 	fs.BoolVar(&off, "off", false, "disable automatic removal")
 	cmd.MarkFlagsMutuallyExclusive("off", "after")
 	cmd.MarkFlagsMutuallyExclusive("off", "min-voters")
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var args cluster.AutoremoveRequest
 		switch {

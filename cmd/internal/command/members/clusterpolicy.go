@@ -24,6 +24,7 @@ func newClusterPolicy(env *cli.Env) *cobra.Command {
 	fs := cmd.Flags()
 	keyImport := fs.String("key-import", "", "`WHO` may import signing keys: admins or operators (a new cluster allows operators)")
 	dryRun := fs.Bool("dry-run", false, "validate the change without applying it")
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		args := cluster.PolicyRequest{DryRun: *dryRun}
 		switch {

@@ -91,6 +91,9 @@ func clusterLines(e *cli.Env, st *cluster.Status) []output.Pair {
 		{"applied", fmt.Sprintf("%d of %d", applied, st.CommitIndex)},
 		{"can lose", canLoseText(st)},
 	}
+	if st.Mirrors != nil {
+		lines = append(lines, output.Pair{"mirrors", mirrorsText(st.Mirrors)})
+	}
 	if text := levelText(st); text != "" || e.Flags.Output == cli.FormatWide {
 		lines = append(lines, output.Pair{"level", fmt.Sprint(max(st.Level, mutation.FoundingLevel)) + text})
 	}

@@ -81,6 +81,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&scope.SigningKeys, "signing-keys", false, "for a mirror: also send the active private signing keys")
 	out := fs.String("out", "", "write the token to a new `FILE` with mode 0600 (default: stdout)")
+	writing.AddWait(cmd).Stderr = true // stdout may hold the token
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		switch role := access.Role(args.Role); {
 		case role == access.Mirror && fs.Changed("ttl") && ttl <= 0:
@@ -316,6 +317,7 @@ func newTokenRevoke(env *cli.Env) *cobra.Command {
 	}
 	var yes bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")
+	writing.AddWait(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return runTokenRevoke(cmd.Context(), env, args, yes) }
 	return cmd
 }

@@ -1,0 +1,97 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func newClusterMirrors(env *cli.Env) *cobra.Command {
+	return &cobra.Command{
+		Use: "mirrors", Short: "List the mirrors and their lag",
+		Long: "List the mirrors that are connected to any member, and those that disconnected in the last ten\n" +
+			"minutes. This works even without a leader.\n\n" +
+			"LAG is the age of the oldest update that a mirror has not confirmed. A mirror is lagging if\n" +
+			"that is five seconds or more. REVISION is the last revision that it confirmed; changes to other\n" +
+			"tenants do not advance it. SINCE is the time since it connected or disconnected.",
+		Example: "  cpctl cluster mirrors\n  cpctl cluster mirrors -o json | jq -r '.items[] | select(.state != \"current\") | .name'",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				return runClusterMirrors(ctx, env, c)
+			})
+		},
+	}
+}
+
+func runClusterMirrors(ctx context.Context, e *cli.Env, c cli.Cluster) error {
+	list, err := c.Mirrors(ctx)
+	if err != nil {
+		return err
+	}
+	for _, member := range list.Unknown {
+		e.Note("the mirrors of node %s are unknown: %s", member.Name, member.Reason)
+	}
+
+	l := cli.Listing{Kind: "mirror_list", Index: list.Index}
+	var names []string
+	for _, m := range list.Items {
+		item, err := output.JSON(m)
+		if err != nil {
+			return err
+		}
+		l.Items, names = append(l.Items, item), append(names, "mirror/"+m.TokenName+"/"+m.Name)
+	}
+	return e.List(l, "mirrors", func() []string { return names }, func() output.Table { return mirrorTable(e, list.Items) })
+}
+
+func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {
+	t := output.Table{Titles: []string{"MIRROR", "TOKEN", "TENANTS", "NODE", "STATE", "REVISION>", "LAG>", "SINCE>"}}
+	wide := e.Flags.Output == cli.FormatWide
+	if wide {
+		t.Titles = append(t.Titles, "KEYS", "ADDRESS", "VERSION", "INSTANCE")
+	}
+
+	for _, m := range mirrors {
+		tenants := strings.Join(m.Tenants, ",")
+		if m.AllTenants {
+			tenants = "(all)"
+		}
+		state, lag, since := m.State, contactText(m.LagMS), m.ConnectedAt
+		if m.State == cluster.MirrorDisconnected {
+			state, lag, since = m.State+" ("+m.Reason+")", "", m.DisconnectedAt
+		}
+
+		row := []string{m.Name, m.TokenName, tenants, m.Node, state, strconv.FormatUint(m.Revision, 10), lag, e.When(since)}
+		if wide {
+			row = append(row, output.YesNo(m.SigningKeys), m.Address, m.Version, m.Instance)
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+// mirrorsText summarizes the mirrors for "cluster status".
+func mirrorsText(s *cluster.MirrorSummary) string {
+	text := fmt.Sprintf("%d connected", s.Connected)
+	if s.Lagging > 0 {
+		text += fmt.Sprintf(", %d lagging", s.Lagging)
+	}
+	if s.Connected > 0 {
+		text += ", max lag " + contactText(s.MaxLagMS)
+	}
+	if s.Disconnected > 0 {
+		text += fmt.Sprintf(", %d recently disconnected", s.Disconnected)
+	}
+	if len(s.Unknown) > 0 {
+		text += "; unknown on " + strings.Join(s.Unknown, ", ")
+	}
+	return text
+}

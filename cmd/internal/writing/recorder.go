@@ -1,0 +1,150 @@
+package writing
+
+import (
+	"context"
+	"io"
+	"slices"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxWaitTenants limits the tenants named in a request. A larger change waits for all mirrors.
+const maxWaitTenants = 1000
+
+// changeSet describes what a command has changed. It includes writes that changed nothing, so that
+// repeating a command whose wait has failed waits again.
+type changeSet struct {
+	any        bool
+	index      uint64 // of the last change
+	latest     bool   // index is not sufficient; wait for everything that is committed
+	tenants    []string
+	allTenants bool
+}
+
+// add records a change at a log index, which is 0 if the response did not include it.
+func (s *changeSet) add(index uint64) {
+	s.any = true
+	s.index = max(s.index, index)
+	s.latest = s.latest || index == 0
+}
+
+func (s *changeSet) addTenant(slug string) {
+	if s.allTenants || slices.Contains(s.tenants, slug) {
+		return
+	}
+	s.tenants = append(s.tenants, slug)
+	s.allTenants = slug == "" || len(s.tenants) > maxWaitTenants
+}
+
+// addObject records the tenant of an object such as client/acme/web.
+func (s *changeSet) addObject(name string) {
+	if ref, err := store.ParseRef(name); err == nil {
+		s.addTenant(ref.Tenant)
+	} else {
+		s.allTenants = true
+	}
+}
+
+func (s *changeSet) request() cluster.WaitRequest {
+	req := cluster.WaitRequest{AllTenants: s.allTenants}
+	if !s.latest {
+		req.Index = s.index
+	}
+	if !s.allTenants {
+		req.Tenants = s.tenants
+	}
+	return req
+}
+
+// recorder is a client that adds its successful writes to a changeSet.
+type recorder struct {
+	cli.Cluster
+	changes *changeSet
+}
+
+func (r recorder) Write(ctx context.Context, req *mutation.Request) (*mutation.Answer, error) {
+	answer, err := r.Cluster.Write(ctx, req)
+	if err == nil && !req.DryRun {
+		r.changes.add(answer.Index)
+		r.changes.addObject(answer.Name)
+	}
+	return answer, err
+}
+
+func (r recorder) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+	applied, err := r.Cluster.Apply(ctx, wanted, args)
+	if err != nil {
+		return applied, err
+	}
+	// A preview without changes is not followed by another request, so it is the result.
+	if args.DryRun && (applied.Changes() || applied.Refused != nil) {
+		return applied, nil
+	}
+
+	r.changes.add(applied.Index)
+	for _, o := range applied.Objects {
+		r.changes.addObject(o.Name)
+	}
+	switch {
+	case !applied.Changes():
+		for i := range wanted {
+			r.changes.addTenant(wanted[i].Ref().Tenant)
+		}
+	case applied.Replayed || len(applied.Objects) == 0: // the changed objects are unknown
+		r.changes.allTenants = true
+	}
+	return applied, nil
+}
+
+func (r recorder) Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
+	answer, err := r.Cluster.Restore(ctx, archive, args)
+	if err == nil && !args.DryRun {
+		r.changes.add(answer.Index)
+		r.changes.allTenants = true
+	}
+	return answer, err
+}
+
+func (r recorder) CreateToken(ctx context.Context, args cluster.TokenRequest) (*cluster.ChangedToken, error) {
+	answer, err := r.Cluster.CreateToken(ctx, args)
+	if err == nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
+func (r recorder) RevokeToken(ctx context.Context, id string) (*cluster.ChangedToken, error) {
+	answer, err := r.Cluster.RevokeToken(ctx, id)
+	if err == nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
+func (r recorder) Revoke(ctx context.Context, args cluster.RevokeRequest) (*cluster.RevokeAnswer, error) {
+	answer, err := r.Cluster.Revoke(ctx, args)
+	if err == nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
+func (r recorder) Policy(ctx context.Context, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
+	answer, err := r.Cluster.Policy(ctx, args)
+	if err == nil && args.Set != nil && !args.DryRun {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
+func (r recorder) SetAutoremove(ctx context.Context, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
+	answer, err := r.Cluster.SetAutoremove(ctx, args)
+	if err == nil && args.Set != nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}

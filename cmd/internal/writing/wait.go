@@ -1,0 +1,239 @@
+package writing
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// waitRound is how long one request waits. The server responds as soon as everything has confirmed.
+	waitRound = time.Second
+
+	// minWaitRound paces requests that return early without success, such as when a node's disk is full.
+	minWaitRound = 100 * time.Millisecond
+
+	// lastWaitRound is the least time for which a request is repeated. With less, the members could
+	// not respond, and the error would blame them.
+	lastWaitRound = 250 * time.Millisecond
+
+	// maxListed limits the unconfirmed mirrors, and separately the nodes, that are printed.
+	maxListed = 10
+)
+
+// Wait is the --wait flag of a command that writes. It implements pflag.Value.
+//
+// A command only has to call [AddWait]. Its client then records what it changes, and the wait begins
+// after the command has printed its result. A wait that fails therefore neither hides a generated
+// secret nor keeps the command from making its remaining changes.
+type Wait struct {
+	// Terse omits the summary if there are no mirrors.
+	Terse bool
+
+	// Stderr prints the summary as a note, for a command whose output is data.
+	Stderr bool
+
+	// EveryNode makes an unreachable member fail the command, unless the tenants have mirrors.
+	EveryNode bool
+
+	// Optional lets the command succeed if the contacted node is too old to confirm anything.
+	Optional bool
+
+	on      bool
+	changes changeSet
+	answer  *cluster.WaitAnswer // the latest response
+	waited  bool
+}
+
+// AddWait adds --wait to a command.
+func AddWait(cmd *cobra.Command) *Wait {
+	w := new(Wait)
+	cmd.Flags().VarPF(w, "wait", "", "wait until the change is in effect on all reachable nodes and connected mirrors").NoOptDefVal = "true"
+	return w
+}
+
+// WaitOf returns the flag that [AddWait] has added to cmd, or nil.
+func WaitOf(cmd *cobra.Command) *Wait {
+	flag := cmd.Flags().Lookup("wait")
+	if flag == nil {
+		return nil
+	}
+	w, _ := flag.Value.(*Wait)
+	return w
+}
+
+func (w *Wait) String() string   { return strconv.FormatBool(w.on) }
+func (w *Wait) Type() string     { return "bool" }
+func (w *Wait) IsBoolFlag() bool { return true }
+
+func (w *Wait) Set(value string) (err error) {
+	w.on, err = strconv.ParseBool(value)
+	return err
+}
+
+// On reports whether the flag is set.
+func (w *Wait) On() bool { return w.on }
+
+// IncludeLatest extends the wait to everything that is committed by the time it begins.
+func (w *Wait) IncludeLatest() { w.changes.latest = true }
+
+// Skip cancels the wait.
+func (w *Wait) Skip() { w.changes = changeSet{} }
+
+// EnableWait makes --wait take effect in cmd and its subcommands.
+func EnableWait(e *cli.Env, cmd *cobra.Command) {
+	for _, sub := range cmd.Commands() {
+		EnableWait(e, sub)
+	}
+	w, run := WaitOf(cmd), cmd.RunE
+	if w == nil {
+		return
+	}
+
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if dryRun, _ := cmd.Flags().GetBool("dry-run"); dryRun || !w.on { // not every command has --dry-run
+			return run(cmd, args)
+		}
+		dial := e.Dial
+		e.Dial = func(o rpc.Options) cli.Cluster { return recorder{dial(o), &w.changes} }
+		return w.finish(cmd.Context(), e, run(cmd, args))
+	}
+}
+
+// finish waits and prints the summary. It also waits if the command has failed, because it may have
+// changed some of several objects. The command's own error takes precedence.
+func (w *Wait) finish(ctx context.Context, e *cli.Env, commandErr error) error {
+	if !w.changes.any || ctx.Err() != nil {
+		return commandErr
+	}
+
+	var err error
+	if !w.waited {
+		err = e.WithCluster(ctx, w.Confirm)
+	}
+	w.printSummary(e)
+	if commandErr == nil {
+		return err
+	}
+	if err != nil {
+		e.ReportError(err, false)
+	}
+	return commandErr
+}
+
+// Confirm waits until the changes made so far are in effect, or until ctx is done. A command calls
+// it only if it must wait before it prints its result.
+func (w *Wait) Confirm(ctx context.Context, c cli.Cluster) error {
+	w.waited = true
+	req, began := w.changes.request(), time.Now()
+	for {
+		req.WaitMS, req.ElapsedMS = waitRound.Milliseconds(), time.Since(began).Milliseconds()
+		if deadline, ok := ctx.Deadline(); ok {
+			left := time.Until(deadline)
+			if w.answer != nil && left < lastWaitRound {
+				return w.pendingError()
+			}
+			req.WaitMS = min(req.WaitMS, left.Milliseconds()/2)
+		}
+		next := time.After(minWaitRound)
+
+		answer, err := c.Wait(ctx, req)
+		switch {
+		case err != nil && w.answer != nil && cli.CodeOf(err) == store.CodeUnavailable:
+			return w.pendingError()
+		case err != nil:
+			return store.Errorf(store.CodeUnavailable, "the change was applied, but could not be confirmed: %v", err).WithHint("see: cpctl cluster status")
+		case answer.Nodes.Total() == 0 && w.Optional:
+			return nil
+		case answer.Nodes.Total() == 0:
+			return store.Errorf(store.CodeUnavailable, "the change was applied, but the node runs an earlier version, which cannot confirm it").
+				WithHint("use another node with --server, or upgrade this one")
+		}
+
+		w.answer, req.Index = answer, answer.Index
+		if err = w.pendingError(); err == nil {
+			return nil
+		}
+		select {
+		case <-next:
+		case <-ctx.Done():
+			return err
+		}
+	}
+}
+
+// hasMirrors reports whether the affected tenants have mirrors, or may have some on unreachable members.
+func (w *Wait) hasMirrors() bool { return w.answer.Mirrors.Total() > 0 || w.answer.MirrorsUnknown }
+
+// pendingError returns the error for what is still pending in w.answer, or nil if nothing is.
+func (w *Wait) pendingError() error {
+	nodes, mirrors := &w.answer.Nodes, &w.answer.Mirrors
+	missing := nodes.Pending
+	if w.EveryNode && !w.hasMirrors() {
+		missing += nodes.Absent
+	}
+
+	switch {
+	case missing > 0:
+		which := output.Plural(missing, "node")
+		if len(nodes.Unconfirmed) > 0 {
+			which = fmt.Sprintf("node %q", nodes.Unconfirmed[0].Name)
+		}
+		return store.Errorf(store.CodeUnavailable, "the change was applied, but is not yet in the published files of %s", which).
+			WithHint("see: cpctl cluster status")
+	case mirrors.Pending > 0:
+		return store.Errorf(store.CodeUnavailable, "the change was applied, but %s did not confirm it", output.Plural(mirrors.Pending, "connected mirror")).
+			WithHint("see: cpctl cluster mirrors")
+	}
+	return nil
+}
+
+// printSummary prints where the change is in effect, and where it is not. With an output format for
+// programs, it prints to stderr.
+func (w *Wait) printSummary(e *cli.Env) {
+	if w.answer == nil || (w.Terse && !w.hasMirrors()) {
+		return
+	}
+
+	nodes, mirrors := &w.answer.Nodes, &w.answer.Mirrors
+	summary := fmt.Sprintf("in effect on %d of %s", nodes.Confirmed, output.Plural(nodes.Total(), "node"))
+	if mirrors.Total() > 0 {
+		summary += fmt.Sprintf(" and %d of %s", mirrors.Confirmed, output.Plural(mirrors.Total(), "mirror"))
+	}
+	lines := append([]string{summary}, unconfirmedLines(nodes, "node")...)
+	lines = append(lines, unconfirmedLines(mirrors, "mirror")...)
+	if w.answer.MirrorsUnknown {
+		lines = append(lines, "unknown: any mirrors that are connected to an unreachable node")
+	}
+
+	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
+	for _, line := range lines {
+		if forPeople && !w.Stderr {
+			e.Line(line) // Env.End reports write errors
+		} else {
+			e.Note("%s", line)
+		}
+	}
+}
+
+func unconfirmedLines(t *cluster.Tally, noun string) (lines []string) {
+	for _, u := range t.Unconfirmed[:min(len(t.Unconfirmed), maxListed)] {
+		lines = append(lines, fmt.Sprintf("unconfirmed: %s %s %s", noun, u.Name, u.Reason))
+	}
+	if rest := t.Pending + t.Absent - len(lines); rest > 0 {
+		if len(lines) > 0 {
+			noun = "more " + noun
+		}
+		lines = append(lines, "unconfirmed: "+output.Plural(rest, noun))
+	}
+	return lines
+}

@@ -1,0 +1,185 @@
+package cmd
+
+import (
+	"context"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// withoutWait lists the commands that need no --wait. Every other command must call writing.AddWait,
+// and the method of the client that makes its change must be in writing's recorder.
+var withoutWait = slices.Concat(
+	// These do not change the cluster's documents.
+	[]string{
+		"tenant get", "tenant list", "scope get", "scope list",
+		"client get", "client list", "client secret list", "client verify-secret",
+		"key get", "key list", "key jwks", "key check", "key export",
+		"export", "import", "diff", "lint", "history", "watch", "request get", "audit",
+		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "token list", "cert list",
+		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list",
+		"login", "logout", "whoami", "context list", "context use", "context show", "context delete", "context export",
+		"explain", "schema", "version", "completion", "docs",
+	},
+	// These change the members or the cluster's own keys, and have their own notion of being done.
+	[]string{"cluster remove", "cluster promote", "cluster leave", "cluster transfer", "cluster rekey", "cluster rotate-ca"},
+	// These run servers or benchmarks, or work on stopped nodes.
+	[]string{"node", "mirror", "demo", "bench", "recover plan", "recover run"},
+)
+
+func TestWaitIsAFlagOfEveryWrite(t *testing.T) {
+	unseen := slices.Clone(withoutWait)
+	var walk func(*cobra.Command)
+	walk = func(cmd *cobra.Command) {
+		for _, sub := range cmd.Commands() {
+			walk(sub)
+		}
+		name := strings.TrimPrefix(cmd.CommandPath(), "cpctl ")
+		unseen = slices.DeleteFunc(unseen, func(other string) bool { return other == name })
+		if cmd.HasSubCommands() || !cmd.Runnable() {
+			return
+		}
+
+		switch has, exempt := writing.WaitOf(cmd) != nil, slices.Contains(withoutWait, name); {
+		case !has && !exempt:
+			t.Errorf("%q has no --wait: call writing.AddWait, or add it to withoutWait if it does not write", name)
+		case has && exempt:
+			t.Errorf("%q has --wait, but is in withoutWait", name)
+		}
+	}
+	walk(newRoot(&cli.Env{}))
+	if len(unseen) > 0 {
+		t.Errorf("withoutWait lists commands that do not exist: %q", unseen)
+	}
+}
+
+func TestWaitAsksForTheAffectedTenants(t *testing.T) {
+	const manifest = `{"kind":"client","tenant":"acme","client_id":"web"}`
+	for args, want := range map[string][]cluster.WaitRequest{
+		"client secret revoke batch s1 -t acme --yes":   {{Index: 12, Tenants: []string{"acme"}}},
+		"client disable client/acme/web client/b/other": {{Index: 12, Tenants: []string{"acme", "b"}}},
+		"tenant create initech":                         {{Index: 12, Tenants: []string{"initech"}}},
+		"key revoke k1 -t acme --yes":                   {{Index: 12, Tenants: []string{"acme"}}},
+		"key rotate -t acme":                            {{Index: 12, Tenants: []string{"acme"}}},
+		"apply -f -":                                    {{Index: 30, Tenants: []string{"acme"}}},
+		"cluster autoremove --off":                      {{Index: 12}},
+		"cluster autoremove":                            nil,
+		"client disable web -t acme --dry-run":          nil,
+		"apply -f - --dry-run":                          nil,
+	} {
+		w := clitest.NewWorld()
+		w.Stdin, w.Applied = manifest, cluster.Applied{Unchanged: 1, Index: 30}
+		if r := w.Run(append(strings.Fields(args), "--wait")...); r.Code != 0 {
+			t.Errorf("%s: exit %d\n%s", args, r.Code, r.Err)
+		}
+		for i := range w.Waits {
+			w.Waits[i].WaitMS, w.Waits[i].ElapsedMS = 0, 0
+		}
+		if !reflect.DeepEqual(w.Waits, want) {
+			t.Errorf("%s: waited for %+v, want %+v", args, w.Waits, want)
+		}
+	}
+}
+
+func TestWaitOutput(t *testing.T) {
+	const (
+		disable  = "client disable web -t acme"
+		apply    = "apply -f - -o name"
+		rotate   = "key rotate -t acme"
+		unstable = "cpctl: the change was applied, but is not yet in the published files of node \"n3\"\n  see: cpctl cluster status\n"
+	)
+	three := cluster.Tally{Confirmed: 3}
+	lost := cluster.Tally{Confirmed: 2, Absent: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is unreachable"}}}
+	behind := cluster.Tally{Confirmed: 2, Pending: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "n3", Reason: "is behind", Pending: true}}}
+	slow := cluster.Tally{Confirmed: 40, Pending: 1, Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "is slow", Pending: true}}}
+	gone := cluster.Tally{Confirmed: 1, Absent: 3, Unconfirmed: []cluster.Unconfirmed{{Name: "login/a", Reason: "disconnected"}}}
+	type answers = []cluster.WaitAnswer
+
+	for _, tt := range []struct {
+		name, args  string
+		answers     answers
+		code        int
+		out, stderr string // out is what follows the command's own output
+	}{
+		{"confirmed in the second round", disable, answers{{Nodes: three, Mirrors: slow}, {Nodes: three, Mirrors: cluster.Tally{Confirmed: 41}}}, 0,
+			"in effect on 3 of 3 nodes and 41 of 41 mirrors\n", ""},
+		{"no mirrors", disable, answers{{Nodes: three}}, 0, "in effect on 3 of 3 nodes\n", ""},
+		{"JSON", disable + " -o json", answers{{Nodes: three}}, 0, "", "in effect on 3 of 3 nodes\n"},
+		{"a connected mirror does not confirm", disable + " --timeout 200ms", answers{{Nodes: three, Mirrors: slow}}, 10,
+			"in effect on 3 of 3 nodes and 40 of 41 mirrors\nunconfirmed: mirror login/a is slow\n",
+			"cpctl: the change was applied, but 1 connected mirror did not confirm it\n  see: cpctl cluster mirrors\n"},
+		{"disconnected and unknown mirrors", disable, answers{{Nodes: lost, Mirrors: gone, MirrorsUnknown: true}}, 0,
+			"in effect on 2 of 3 nodes and 1 of 4 mirrors\nunconfirmed: node n3 is unreachable\nunconfirmed: mirror login/a disconnected\n" +
+				"unconfirmed: 2 more mirrors\nunknown: any mirrors that are connected to an unreachable node\n", ""},
+		{"a node is behind", disable + " --timeout 200ms", answers{{Nodes: behind}}, 10, "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n", unstable},
+		{"apply without mirrors", apply, answers{{Nodes: three}}, 0, "", ""},
+		{"apply without mirrors needs every node", apply + " --timeout 200ms", answers{{Nodes: lost}}, 10, "", unstable},
+		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true}}, 0, "", ""},
+		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", ""},
+		{"rotate with mirrors", rotate, answers{{Nodes: three, Mirrors: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 mirrors\n", ""},
+		{"rotate on an earlier version", rotate, answers{{}}, 0, "", ""},
+		{"an earlier version", disable, answers{{}}, 10, "",
+			"cpctl: the change was applied, but the node runs an earlier version, which cannot confirm it\n  use another node with --server, or upgrade this one\n"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			w := clitest.NewWorld()
+			w.Stdin, w.Applied = `{"kind":"tenant","slug":"acme"}`, cluster.Applied{Updated: 1, Index: 30, Published: true}
+			w.WaitAnswers = tt.answers
+			plain := w.Run(strings.Fields(tt.args)...)
+			if len(w.Waits) > 0 {
+				t.Error("waited without --wait")
+			}
+			w.Run(append(strings.Fields(tt.args), "--wait")...).Want(t, tt.code, plain.Out+tt.out, plain.Err+tt.stderr)
+		})
+	}
+}
+
+func TestWaitCoversTheWritesBeforeAndAfterAFailedOne(t *testing.T) {
+	w := clitest.NewWorld()
+	w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
+		if req.Name == "b" {
+			return nil, store.Errorf(store.CodeConflict, "modified")
+		}
+		return &mutation.Answer{Outcome: mutation.Updated, Name: "client/acme/" + req.Name, Index: uint64(len(w.Requests)), Published: true}, nil
+	}
+	r := w.Run("client", "disable", "a", "b", "c", "-t", "acme", "--wait")
+	if r.Code != 5 || !strings.HasSuffix(r.Out, "in effect on 1 of 1 node\n") || len(w.Waits) != 1 || w.Waits[0].Index != 3 {
+		t.Errorf("exit %d after waiting for %+v, want exit 5 after one wait for index 3\n%s", r.Code, w.Waits, r.Out)
+	}
+}
+
+func TestWaitThatFailsKeepsTheGeneratedSecret(t *testing.T) {
+	w := clitest.NewWorld()
+	w.WaitAnswers = []cluster.WaitAnswer{{Nodes: cluster.Tally{Pending: 1}}}
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Rotated, Name: "client/acme/batch", Index: 12, Secret: "generated"}, nil
+	}
+	r := w.Run("client", "secret", "rotate", "batch", "-t", "acme", "--wait", "--timeout", "200ms", "-o", "json")
+	var doc struct {
+		Secret string `json:"client_secret"`
+	}
+	if err := json.Unmarshal([]byte(r.Out), &doc); err != nil || r.Code != 10 || doc.Secret != "generated" {
+		t.Errorf("exit %d, %v; want exit 10 and the secret\n%s", r.Code, err, r.Out)
+	}
+}
+
+func TestWaitFollowsAScheduledRotationToItsActivation(t *testing.T) {
+	w := clitest.NewWorld()
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Scheduled, Name: "keyset/acme", Index: 5}, nil
+	}
+	if r := w.Run("key", "rotate", "-t", "acme", "--wait"); r.Code != 0 || len(w.Waits) != 1 || w.Waits[0].Index != 0 {
+		t.Errorf("exit %d after waiting for %+v, want one wait for everything that is committed", r.Code, w.Waits)
+	}
+}

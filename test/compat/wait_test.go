@@ -1,0 +1,27 @@
+package compat
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/long"
+)
+
+func TestWaitWithOlderMembers(t *testing.T) {
+	long.Test(t)
+	old := build(t, "f6ae4c1f")
+	p := foundPair(t, []version{today, old, old})
+	for _, n := range p.Nodes[:2] { // a node of each version
+		for command, want := range map[string]string{
+			"tenant create " + n.Name:                                   "tenant/" + n.Name + " created\nin effect on 3 of 3 nodes\n",
+			"key rotate --global --alg EdDSA --emergency --reason test": "keyset/global rotated\n",
+		} {
+			if got := p.Must(n.Server(), append(strings.Fields(command), "--wait")...).Stdout; string(got) != want {
+				t.Errorf("%s through %s printed %q, want %q", command, n.Name, got, want)
+			}
+		}
+	}
+	if r := p.must(0, "cluster", "mirrors"); r.Stderr != "no mirrors\n" {
+		t.Errorf("cluster mirrors printed %q, want no mirrors and no unknown members", r.Stderr)
+	}
+}

@@ -1,0 +1,196 @@
+package mirror
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
+)
+
+// try runs a command as it is written, without a default server or timeout.
+func (w world) try(words ...string) *live.Result {
+	w.t.Helper()
+	r, err := live.Run(w.Dir, nil, strings.Fields(strings.Join(words, " "))...)
+	check(w.t, err)
+	return r
+}
+
+func wantOutput(t *testing.T, r *live.Result, exit int, pattern string) {
+	t.Helper()
+	if r.Exit != exit || !regexp.MustCompile(pattern).Match(r.Stdout) {
+		t.Errorf("%s: exit %d, want %d and %q\n%s%s", r.Args, r.Exit, exit, pattern, r.Stdout, r.Stderr)
+	}
+}
+
+func (w world) mirrorIs(name, state string) {
+	w.t.Helper()
+	until(w.t, "mirror "+name+" is "+state, func() bool {
+		list := live.Decode[cluster.MirrorList](w.t, w.run("cluster mirrors -o json"))
+		return slices.ContainsFunc(list.Items, func(m cluster.Mirror) bool { return m.Name == name && m.State == state })
+	})
+}
+
+func TestWaitIncludesTheMirrorsOfTheAffectedTenant(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	acme := w.StartMirror("a", w.MirrorToken("login", "-t", "acme"))
+	beta := w.StartMirror("b", w.MirrorToken("shop", "-t", "beta"))
+	all := w.StartMirror("c", w.MirrorToken("edge", "-A"))
+	wantOutput(t, w.run("cluster mirrors"), 0, `(?s)c +edge +\(all\) +n1 +current.*a +login +acme +n1 +current.*b +shop +beta`)
+	wantOutput(t, w.run("cluster status"), 0, `mirrors +3 connected, max lag`)
+
+	beta.Pause()
+	const both = "in effect on 1 of 1 node and 2 of 2 mirrors\n$"
+	wantOutput(t, w.run("client disable web -t acme --wait"), 0, both)
+	const file = "tenants/acme/clients/web.json"
+	for _, m := range []*live.Mirror{acme, all} {
+		if !bytes.Equal(read(t, m.Data(), file), read(t, n.Data(), file)) {
+			t.Errorf("mirror %s does not have the change", m.Name)
+		}
+	}
+
+	// Repeating the command changes nothing, but waits again.
+	for range 2 {
+		wantOutput(t, w.try("client disable web -t beta --wait --timeout 2s -s", n.Server()), 10, "1 of 2 mirrors\nunconfirmed: mirror shop/b has not confirmed")
+	}
+	beta.Resume()
+	wantOutput(t, w.run("client disable web -t beta --wait"), 0, both)
+
+	beta.Stop()
+	w.mirrorIs("b", cluster.MirrorDisconnected)
+	wantOutput(t, w.run("client enable web -t beta --wait"), 0, "1 of 2 mirrors\nunconfirmed: mirror shop/b disconnected at ")
+	wantOutput(t, w.run("cluster status"), 0, `mirrors +2 connected, .*1 recently disconnected`)
+}
+
+func TestWaitWorksOnEveryKindOfWrite(t *testing.T) {
+	t.Parallel()
+	w, _ := newWorld(t)
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme", "--signing-keys"), "--keys-dir", w.keysDir())
+	const confirmed, nodeOnly = "in effect on 1 of 1 node and 1 of 1 mirror\n$", "in effect on 1 of 1 node\n$"
+	archive := filepath.Join(w.Dir, "archive.tgz")
+	w.run("snapshot save", archive)
+
+	before := keyIn(w.keysDir(), "acme.jwk")
+	wantOutput(t, w.run("key rotate -t acme --emergency --reason test --wait"), 0, confirmed)
+	if after := keyIn(w.keysDir(), "acme.jwk"); after.KID == "" || after == before {
+		t.Error("the mirror does not have the new key")
+	}
+
+	disabled := live.Decode[struct{ Revision uint64 }](t, w.run("client disable web -t acme -o json --wait"))
+	wantOutput(t, w.run("undo --yes --wait", fmt.Sprint(disabled.Revision)), 0, confirmed)
+	for _, part := range []string{"client/acme/web", ""} {
+		wantOutput(t, w.run("client delete web -t acme --yes --wait"), 0, confirmed)
+		wantOutput(t, w.run("restore --yes --wait", archive, part), 0, confirmed)
+		check(t, lookup(m.Data(), "acme", "web"))
+	}
+	wantOutput(t, w.run("tenant delete beta --yes --wait"), 0, nodeOnly)
+	wantOutput(t, w.run("tenant delete acme --yes --wait"), 0, confirmed)
+	if exists(m.Data(), "tenants", "acme", "clients", "web.json") {
+		t.Error("the mirror still has the deleted tenant")
+	}
+
+	wantOutput(t, w.run("cluster policy --key-import admins --wait"), 0, nodeOnly)
+	wantOutput(t, w.run("token create --role reader --name ci --wait"), 0, `^\S+\n$`)
+	wantOutput(t, w.run("token revoke --yes --wait", tokenID(t, m.TokenFile)), 0, nodeOnly)
+	wantOutput(t, w.run("cluster mirrors"), 0, `disconnected \(revoked\)`)
+}
+
+func TestWaitTellsABoundCallerNothingAboutOtherTenants(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	mirrors := []*live.Mirror{w.StartMirror("earlier", w.MirrorToken("earlier", "-t", "acme"))}
+	w.run("tenant delete acme --yes")
+	w.run("tenant create acme")
+	w.addClient("acme", "web")
+	for name, scope := range map[string]string{"own": "-t acme", "other": "-t beta", "shared": "-t acme -t beta"} {
+		mirrors = append(mirrors, w.StartMirror(name, w.MirrorToken(name, strings.Fields(scope)...)))
+	}
+	for _, m := range mirrors {
+		m.Stop()
+		w.mirrorIs(m.Name, cluster.MirrorDisconnected)
+	}
+
+	token := filepath.Join(w.Dir, "ana.token")
+	w.run("token create --role operator --name ana -t acme --out", token)
+	wantOutput(t, w.try("login", w.Address(n), "--name prod --token-file", token), 0, "")
+	wantOutput(t, w.try("client disable web -t acme --wait"), 0,
+		`\nin effect on 1 of 1 node and 0 of 2 mirrors\nunconfirmed: mirror own/own disconnected .*\nunconfirmed: 1 more mirror\n$`)
+	wantOutput(t, w.try("cluster mirrors"), 7, "^$")
+}
+
+func TestWaitIsNotFailedByAnUnreachableMember(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 3))
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	_, others := memberOf(w, m)
+	wantOutput(t, w.try("client disable web -t acme --wait -s", others[0].Server()), 0, "in effect on 3 of 3 nodes and 1 of 1 mirror\n$")
+
+	others[1].Stop()
+	wantOutput(t, w.try("client enable web -t acme --wait -s", others[0].Server()), 0,
+		"in effect on 2 of 3 nodes and 1 of 1 mirror\nunconfirmed: node "+others[1].Name+" is unreachable: .*\nunknown: ")
+	wantOutput(t, w.try("cluster status -s", others[0].Server()), 0, "mirrors +1 connected.*; unknown on "+others[1].Name)
+}
+
+// The member drops a paused mirror before the timeout, which must not turn the wait into a success.
+func TestWaitFailsForAMirrorThatHangs(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	w := populate(t, live.Found(t, 1, "--http", "127.0.0.1:0"))
+	n := w.Nodes[0]
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	m.Pause()
+	w.run("client disable web -t acme")
+	w.mirrorIs("m", cluster.MirrorLagging)
+
+	response, err := http.Get("http://" + n.HTTP("monitoring over HTTP") + "/metrics")
+	check(t, err)
+	defer response.Body.Close()
+	metrics, err := io.ReadAll(response.Body)
+	if check(t, err); !bytes.Contains(metrics, []byte("\ncpctl_mirrors_lagging 1\n")) {
+		t.Errorf("the metrics do not count the lagging mirror:\n%s", metrics)
+	}
+
+	wantOutput(t, w.try("client enable web -t acme --wait --timeout 15s -s", n.Server()), 10, `unconfirmed: mirror login/m disconnected at .* \(timeout\)`)
+	m.Resume()
+}
+
+func TestWaitForFiftyMirrors(t *testing.T) {
+	long.Test(t)
+	w := populate(t, live.Found(t, 3))
+	token := w.MirrorToken("login", "-t", "acme")
+	for i := range 50 {
+		w.StartMirror(fmt.Sprint("m", i), token)
+	}
+
+	// Beta has no mirrors, so their work does not slow down the plain write.
+	var plain, confirmed []time.Duration
+	revoke := func(tenant, flags string, round int) (*live.Result, time.Duration) {
+		id := fmt.Sprint("c", round)
+		w.addClient(tenant, id)
+		w.run("client secret rotate --wait -t", tenant, id)
+		began := time.Now()
+		return w.run("client secret revoke --yes -t", tenant, id, "s1", flags), time.Since(began)
+	}
+	for round := range 15 {
+		_, took := revoke("beta", "", round)
+		plain = append(plain, took)
+		r, took := revoke("acme", "--wait", round)
+		confirmed = append(confirmed, took)
+		wantOutput(t, r, 0, "in effect on 3 of 3 nodes and 50 of 50 mirrors\n$")
+	}
+
+	slices.Sort(plain)
+	slices.Sort(confirmed)
+	middle := len(plain) / 2
+	t.Logf("median of a plain write: %s; of a confirmed revocation: %s (%.1f times)", plain[middle], confirmed[middle], float64(confirmed[middle])/float64(plain[middle]))
+}

@@ -268,6 +268,13 @@ func (d *Dir) RemoveAll(clusterID string) error {
 		}
 	}
 
+	// The record may have been removed or damaged since these files were written.
+	for name, key := range d.expected {
+		if d.clusterID == clusterID && d.holdsKey(name, key) {
+			err = errors.Join(err, d.remove(name))
+		}
+	}
+
 	_, prepareErr := d.Prepare(State{ClusterID: clusterID, Complete: true})
 	return errors.Join(err, prepareErr, savefile.SyncDir(d.Path))
 }

@@ -106,6 +106,14 @@ func TestRemoveAllKeepsTheFilesOfOthers(t *testing.T) {
 	c.wantFiles(".cpctl-keys globex.jwk initech.jwk")
 }
 
+func TestRemoveAllWorksWithoutTheRecord(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme")
+	c.sync()
+	c.must(os.Remove(c.dir.file(recordName)))
+	c.must(c.dir.RemoveAll("c1"))
+	c.wantFiles("")
+}
+
 func TestWriteRejectsAnotherKey(t *testing.T) {
 	c := newCluster(t, "c1", t.TempDir(), "acme", "globex")
 	plan, err := c.dir.Prepare(c.state)

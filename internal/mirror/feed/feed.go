@@ -20,6 +20,10 @@ const (
 	// MaxMirrors limits the streams of one node. They count toward no other limit.
 	MaxMirrors = 4096
 
+	// maxPerToken limits the streams of one token, so that a stolen mirror cannot lock out the mirrors
+	// of other tokens.
+	maxPerToken = MaxMirrors * 3 / 4
+
 	// checkInterval is the time between checks of every token, certificate and heartbeat. It bounds
 	// the time from a revocation until the goodbye.
 	checkInterval = 250 * time.Millisecond
@@ -68,7 +72,9 @@ type Feed struct {
 	keys     keyCache
 	open     atomic.Int64  // calls of Serve in progress
 	signing  chan struct{} // semaphore for signing certificates
+	lookups  chan struct{} // semaphore for catching up on behalf of anonymous callers
 	connects limit.Buckets // by token ID
+	shares   shares
 
 	mu       sync.Mutex
 	img      *store.Image     // as of the last round; nil while no mirror is connected
@@ -93,6 +99,7 @@ type inbox struct {
 // New returns a feed that follows the node's images. The caller must also call [Feed.Run].
 func New(o Options) *Feed {
 	f := &Feed{Options: o, signing: make(chan struct{}, maxSigning), groups: map[string]*group{}, byTenant: map[string][]*group{}}
+	f.lookups = make(chan struct{}, maxLookups)
 	f.inbox.wake = make(chan struct{}, 1)
 	f.connects.Rate = connectRate
 	f.connects.Most = applier.MaxTokens
@@ -229,6 +236,9 @@ func (f *Feed) refreshCluster() {
 	next := protocol.Cluster{ClusterID: found.ClusterID, Generation: found.Generation, CA: found.Bundle()}
 	for _, m := range f.Node.Members() {
 		next.Members = append(next.Members, protocol.Member{Name: m.Name, Address: m.Address})
+	}
+	if next.CA != c.CA {
+		f.checkIssuers(next.CA)
 	}
 	frame := protocol.AppendCluster(nil, &next)
 	if string(frame) != string(c.frame) {

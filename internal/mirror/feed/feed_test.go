@@ -380,17 +380,18 @@ func TestHeartbeatsCarryTheNodesAge(t *testing.T) {
 func TestMirrorsLearnNewMembersAndCAs(t *testing.T) {
 	run(t, func(w *world) {
 		m := w.connect(w.token("acme"))
-		w.wantEqual("welcome", m.welcome.Cluster, "{c1 2 [{n1 n1:7700}] ca1}")
+		ca := string(w.ca.CertPEM())
+		w.wantEqual("welcome", m.welcome.Cluster, "{c1 2 [{n1 n1:7700}] "+ca+"}")
 
 		w.locked(func() { w.members = []cluster.Member{{Name: "n2", Address: "n2:7700"}} })
 		w.commit()
 		w.wantEqual("members", await[*protocol.Cluster](m).Members, "[{n2 n2:7700}]")
 
-		found := mutation.Found{ClusterID: "c1", Generation: 2, CA: "ca1"}
+		found := mutation.Found{ClusterID: "c1", Generation: 2, CA: ca}
 		found.NextCA = "ca2"
 		w.must(w.tx.PutSystem(applier.ClusterPath, found))
 		w.commit()
-		w.wantEqual("bundle", await[*protocol.Cluster](m).CA, "ca1ca2")
+		w.wantEqual("bundle", await[*protocol.Cluster](m).CA, ca+"ca2")
 	})
 }
 
@@ -440,9 +441,18 @@ func TestAckForAnUnsentIndexIsRejected(t *testing.T) {
 
 func TestMirrorLimit(t *testing.T) {
 	run(t, func(w *world) {
-		token := w.token("acme")
+		// One token cannot take all connections.
+		greedy, token := w.token("globex"), w.token("acme")
+		for range maxPerToken {
+			w.must(w.newMirror(greedy).dial())
+		}
+		extra := w.newMirror(greedy)
+		w.wantGoodbye(extra.dial(), protocol.Busy)
+		extra.conn.Close()
+		synctest.Wait()
+
 		var last *mirror
-		for range MaxMirrors {
+		for range MaxMirrors - maxPerToken {
 			last = w.newMirror(token)
 			w.must(last.dial())
 		}

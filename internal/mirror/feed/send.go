@@ -89,7 +89,7 @@ func (f *Feed) sendItems(ctx context.Context, s *session, items []*item) error {
 func (f *Feed) sendItem(ctx context.Context, w *sender, it *item) error {
 	if it.heartbeat {
 		now := time.Now()
-		beat := protocol.Heartbeat{Age: -1, Elapsed: now.Sub(w.session.helloAt)}
+		beat := protocol.Heartbeat{Age: -1, Elapsed: now.Sub(w.session.acceptedAt)}
 		if !it.currentAt.IsZero() {
 			beat.Age = now.Sub(it.currentAt)
 		}

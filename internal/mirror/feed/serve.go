@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/limit"
@@ -32,7 +33,18 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors", f.Node.Name(), MaxMirrors))
 	}
 
-	s := &session{conn: conn, decoder: protocol.NewDecoder(conn), certificateEnd: cert.NotAfter, wake: make(chan struct{}, 1)}
+	id, err := pki.IdentityOf(cert)
+	if err != nil || id.Role != access.Mirror {
+		return reject(conn, goodbyef(protocol.Invalid, "the certificate is not a mirror's"))
+	}
+	streams := f.shares.add(id.Name, 1)
+	defer f.shares.add(id.Name, -1)
+	if streams > maxPerToken {
+		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors per token", f.Node.Name(), maxPerToken))
+	}
+
+	s := &session{conn: conn, decoder: protocol.NewDecoder(conn), identity: id, certificateEnd: cert.NotAfter,
+		acceptedAt: time.Now(), wake: make(chan struct{}, 1)}
 	hello, goodbye := f.readHello(ctx, s, cert)
 	if goodbye == nil {
 		goodbye = f.join(s, hello)
@@ -53,6 +65,26 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	return nil
 }
 
+// shares counts the calls of [Feed.Serve] in progress, by token ID.
+type shares struct {
+	mu     sync.Mutex
+	counts map[string]int
+}
+
+// add changes a token's count and returns the result.
+func (s *shares) add(tokenID string, delta int) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.counts == nil {
+		s.counts = map[string]int{}
+	}
+	n := s.counts[tokenID] + delta
+	if s.counts[tokenID] = n; n == 0 {
+		delete(s.counts, tokenID)
+	}
+	return n
+}
+
 // reject sends a goodbye and returns it.
 func reject(conn net.Conn, goodbye *protocol.Goodbye) error {
 	conn.SetDeadline(time.Now().Add(goodbyeTimeout))
@@ -65,14 +97,12 @@ func reject(conn net.Conn, goodbye *protocol.Goodbye) error {
 
 // readHello checks the mirror's token and reads its hello.
 func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate) (*protocol.Hello, *protocol.Goodbye) {
-	id, err := pki.IdentityOf(cert)
-	if err != nil || id.Role != access.Mirror {
-		return nil, goodbyef(protocol.Invalid, "the certificate is not a mirror's")
+	// A revocation is final, so it is reported without the leader, and even by a node that is behind.
+	id := s.identity
+	var behind error
+	if known, _ := readToken(f.inbox.latest(), id.Name); known.RevokedAt == 0 {
+		behind = f.CatchUp(ctx)
 	}
-	s.identity = id
-
-	// A revocation is final, so even a node that is behind reports it.
-	behind := f.CatchUp(ctx)
 	if goodbye := f.checkNode(); goodbye != nil {
 		return nil, goodbye
 	}
@@ -88,6 +118,7 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	if ok, _ := f.connects.Take(token.ID, 1, time.Now()); !ok {
 		return nil, goodbyef(protocol.Busy, "the mirrors of token %s reconnect too often", token.ID)
 	}
+	s.issuer = findIssuer(img, cert)
 
 	s.conn.SetReadDeadline(time.Now().Add(protocol.MirrorTimeout))
 	hello, err := s.decoder.Hello(func(slug string) bool {
@@ -99,7 +130,6 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	} else if err != nil {
 		return nil, goodbyef(protocol.Slow, "cannot read the mirror's hello: %v", err)
 	}
-	s.helloAt = time.Now()
 	return hello, nil
 }
 
@@ -125,6 +155,9 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 		return goodbye
 	}
 	if goodbye := f.checkPosition(s.identity, hello); goodbye != nil {
+		return goodbye
+	}
+	if goodbye := s.checkIssuer(f.cluster.CA); goodbye != nil {
 		return goodbye
 	}
 

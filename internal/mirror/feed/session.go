@@ -52,9 +52,10 @@ type session struct {
 	decoder        *protocol.Decoder
 	identity       pki.Identity
 	certificateEnd time.Time
+	issuer         string // PEM of the CA that signed the certificate
 	token          *mutation.MirrorRecord
 	signingKeys    bool
-	helloAt        time.Time
+	acceptedAt     time.Time
 	wake           chan struct{} // signals that there are items, or that the session has ended
 
 	lastBeat time.Time // guarded by Feed.mu

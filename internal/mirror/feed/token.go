@@ -18,6 +18,10 @@ import (
 // CPUs away from Raft.
 const maxSigning = 2
 
+// maxLookups limits the admissions that wait for the leader because their token is unknown. Anyone
+// can send such a request, and it occupies one of the connections for joins and logins.
+const maxLookups = 4
+
 func goodbyef(reason protocol.Reason, format string, args ...any) *protocol.Goodbye {
 	return &protocol.Goodbye{Reason: reason, Message: fmt.Sprintf(format, args...)}
 }
@@ -27,8 +31,8 @@ func goodbyef(reason protocol.Reason, format string, args ...any) *protocol.Good
 func (f *Feed) Admit(ctx context.Context, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	// Every stream catches up by itself, so only a token that may have just been created needs it here.
 	if f.inbox.latest().Get(applier.MirrorPath(req.Token)) == nil {
-		if err := f.CatchUp(ctx); err != nil {
-			return nil, goodbyef(protocol.Behind, "%v", err)
+		if goodbye := f.catchUpForToken(ctx); goodbye != nil {
+			return nil, goodbye
 		}
 	}
 	if goodbye := f.checkNode(); goodbye != nil {
@@ -51,6 +55,21 @@ func (f *Feed) Admit(ctx context.Context, req cluster.EnrolRequest) (*cluster.En
 		return nil, goodbyef(protocol.Busy, "node %s is admitting too many mirrors at once", f.Node.Name())
 	}
 	return f.Node.SignMirror(token.ID, req.CSR)
+}
+
+// catchUpForToken waits for a token that the node may not have applied yet. At the limit it returns
+// at once, and the node's own state decides. A mirror retries if its token is unknown.
+func (f *Feed) catchUpForToken(ctx context.Context) *protocol.Goodbye {
+	select {
+	case f.lookups <- struct{}{}:
+		defer func() { <-f.lookups }()
+	default:
+		return nil
+	}
+	if err := f.CatchUp(ctx); err != nil {
+		return goodbyef(protocol.Behind, "%v", err)
+	}
+	return nil
 }
 
 // checkNode returns a goodbye if the node's state must not be served. It takes precedence over the

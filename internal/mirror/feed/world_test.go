@@ -44,6 +44,8 @@ type world struct {
 	members   []cluster.Member
 	unsound   *store.Error
 	behind    error
+	lag       time.Duration // how long catching up takes
+	catchUps  int
 	auditErr  error
 	currentAt time.Time
 	events    []audit.Event
@@ -61,7 +63,7 @@ func run(t *testing.T, test func(w *world)) {
 		t.Cleanup(w.serving.Wait)
 		w.serving.Go(func() { w.feed.Run(t.Context()) })
 
-		w.must(w.tx.PutSystem(applier.ClusterPath, mutation.Found{ClusterID: "c1", Generation: 2, CA: "ca1"}))
+		w.must(w.tx.PutSystem(applier.ClusterPath, mutation.Found{ClusterID: "c1", Generation: 2, CA: string(w.ca.CertPEM())}))
 		w.putKeys(store.GlobalOwner, "global-key")
 		w.putTenant("acme", "acme-1")
 		w.putTenant("globex", "globex-1")
@@ -84,7 +86,12 @@ func (w *world) locked(f func()) {
 }
 
 func (w *world) catchUp(context.Context) (err error) {
-	w.locked(func() { err = w.behind })
+	var lag time.Duration
+	w.locked(func() {
+		err, lag = w.behind, w.lag
+		w.catchUps++
+	})
+	time.Sleep(lag) // simulated time
 	return err
 }
 

@@ -38,8 +38,20 @@ type Admission struct {
 	Err       *store.Error       `json:"err,omitempty"`
 }
 
+// AdmitError wraps an error that [Admit] encounters after it has authenticated the node.
+type AdmitError struct {
+	// ClusterID identifies the node's cluster. It is the token's cluster, which may not be the one
+	// that the mirror's state came from.
+	ClusterID string
+
+	Err error
+}
+
+func (e *AdmitError) Error() string { return e.Err.Error() }
+func (e *AdmitError) Unwrap() error { return e.Err }
+
 // Admit exchanges a mirror token for a certificate at one member. The credentials have a new private
-// key, are valid at every member, and should be kept in memory only. The error is a [*Goodbye] if an
+// key, are valid at every member, and should be kept in memory only. The error wraps a [*Goodbye] if an
 // authenticated member rejects the token.
 //
 // The token is sent only to a node whose certificate chains to a CA in bundle, or to the CA that the
@@ -66,9 +78,13 @@ func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, 
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
 
-	e, err := requestAdmission(conn, cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]})
+	node, err := pki.IdentityOf(conn.ConnectionState().PeerCertificates[0])
 	if err != nil {
 		return pki.Credentials{}, err
+	}
+	e, err := requestAdmission(conn, cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]})
+	if err != nil {
+		return pki.Credentials{}, &AdmitError{ClusterID: node.ClusterID, Err: err}
 	}
 	id, err := pki.CheckEnrolment(trusted, csr, e.CertPEM, e.CAPEM)
 	if err != nil {

@@ -121,7 +121,7 @@ type Heartbeat struct {
 	// [Stream.Next] adds the time that the heartbeat may have spent in transit or in buffers.
 	Age time.Duration
 
-	// Elapsed is the time from the node's receipt of the [Hello] until it sent the heartbeat.
+	// Elapsed is the time from the end of the node's TLS handshake until it sent the heartbeat.
 	Elapsed time.Duration
 }
 
@@ -140,7 +140,7 @@ const (
 	Revoked      Reason = "revoked"       // the node's state records that the token was revoked
 	Expired      Reason = "expired"       // the token has expired
 	UnknownToken Reason = "unknown_token" // the node has no such mirror token, possibly because it lags
-	Renew        Reason = "renew"         // the certificate has expired; call Admit again
+	Renew        Reason = "renew"         // the certificate has expired or its CA was retired; call Admit again
 	OtherCluster Reason = "other_cluster" // the mirror's state belongs to another cluster
 	Behind       Reason = "behind"        // the node's state is older than the mirror's
 	Withdrawn    Reason = "withdrawn"     // the node's state must not be served

@@ -193,6 +193,16 @@ func TestHeartbeatDelayCountsBufferingButNotDrift(t *testing.T) {
 	}
 }
 
+func TestHeartbeatAfterASuspendEndsTheStream(t *testing.T) {
+	for suspended, want := range map[time.Duration]error{0: nil, time.Hour: errSuspended} {
+		now := time.Now()
+		s := &Stream{decoder: decoderOf(AppendHeartbeat(nil, Heartbeat{})), origin: now, lastBeat: now, lastWall: now.Round(0).Add(-suspended)}
+		if _, err := s.Next(); err != want {
+			t.Errorf("suspended for %s: got %v, want %v", suspended, err, want)
+		}
+	}
+}
+
 // FuzzDecoder checks that no input causes a panic, and that accepted messages survive a round trip.
 func FuzzDecoder(f *testing.F) {
 	f.Add(AppendAck(AppendHello(nil, sampleHello), Ack{1, 2}))

@@ -15,6 +15,13 @@ import (
 // maxDrift is the assumed limit on the relative rate of two machines' clocks: one part in maxDrift.
 const maxDrift = 5000
 
+// maxClockStep is how far the wall clock may advance beyond the monotonic clock between heartbeats.
+const maxClockStep = time.Second
+
+// errSuspended ends a stream whose heartbeats can no longer be dated. The monotonic clock stops while
+// the machine is suspended, so heartbeats that were sent before would look recent.
+var errSuspended = errors.New("the machine was suspended, or its clock was set forward")
+
 // Stream is a mirror's end of a stream. Ack and Close may be called concurrently with Next.
 type Stream struct {
 	// Welcome is the node's response to the hello.
@@ -25,9 +32,10 @@ type Stream struct {
 	timeout time.Duration // for each read
 	dropped []string      // tenants in the hello that are not in the welcome, until the first update
 
-	// origin is no later than the node's receipt of the hello, on the local clock as of lastBeat.
+	// origin is no later than the end of the node's handshake, on the local clock as of lastBeat.
 	origin   time.Time
 	lastBeat time.Time
+	lastWall time.Time // lastBeat on the wall clock only
 
 	mu        sync.Mutex // guards lastAck and serializes writes
 	lastAck   Ack
@@ -46,6 +54,14 @@ func Dial(ctx context.Context, dial DialFunc, address string, credentials pki.Cr
 		return nil, err
 	}
 
+	// The node cannot finish its handshake until this side has verified it.
+	var origin time.Time
+	verify := config.VerifyConnection
+	config.VerifyConnection = func(state tls.ConnectionState) error {
+		defer func() { origin = time.Now() }()
+		return verify(state)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 	conn, err := dialTLS(ctx, dial, address, config)
@@ -54,8 +70,7 @@ func Dial(ctx context.Context, dial DialFunc, address string, credentials pki.Cr
 	}
 	defer context.AfterFunc(ctx, func() { conn.NetConn().Close() })()
 
-	now := time.Now()
-	s := &Stream{conn: conn, timeout: setupTimeout, origin: now, lastBeat: now}
+	s := &Stream{conn: conn, timeout: setupTimeout, origin: origin, lastBeat: origin, lastWall: origin.Round(0)}
 	s.decoder = NewDecoder(timeoutReader{s})
 
 	// A node may send a goodbye without reading the hello, so read even if the write fails.
@@ -106,12 +121,20 @@ func (s *Stream) Next() (Message, error) {
 		m.Reset = append(m.Reset, s.dropped...)
 		s.dropped = nil
 	case *Heartbeat:
-		if delay := s.delay(m.Elapsed, time.Now()); m.Age >= 0 {
+		now := time.Now()
+		if now.Sub(s.lastWall)-now.Sub(s.lastBeat) > maxClockStep {
+			return nil, errSuspended
+		}
+		if delay := s.delay(m.Elapsed, now); m.Age >= 0 {
 			m.Age += delay
 		}
 	}
 	return m, nil
 }
+
+// HeartbeatTime returns the time at which the last heartbeat from [Stream.Next] had its Age. Reading
+// the clock again would miss a pause in between. It must not be called concurrently with Next.
+func (s *Stream) HeartbeatTime() time.Time { return s.lastBeat }
 
 // delay returns how long ago the node sent a heartbeat. Without it, a mirror that was paused or is
 // behind a congested link would take old heartbeats for recent ones.
@@ -121,7 +144,7 @@ func (s *Stream) delay(elapsed time.Duration, now time.Time) time.Duration {
 	// Forgive what clock drift can explain, so that it does not add up over a long connection.
 	drift := min(delay, now.Sub(s.lastBeat)/maxDrift)
 	s.origin = s.origin.Add(drift)
-	s.lastBeat = now
+	s.lastBeat, s.lastWall = now, now.Round(0)
 	return delay - drift
 }
 

@@ -1,0 +1,81 @@
+package feed
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+)
+
+func TestRetiredCAEndsOnlyItsOwnStreams(t *testing.T) {
+	run(t, func(w *world) {
+		old := w.connect(w.token("acme"))
+		found := mutation.Found{ClusterID: "c1", Generation: 2}
+		found.OldCA = string(w.ca.CertPEM())
+		var err error
+		w.ca, err = pki.NewAuthority("c1", time.Now())
+		w.must(err)
+		found.CA = string(w.ca.CertPEM())
+		w.must(w.tx.PutSystem(applier.ClusterPath, found))
+		renewed := w.connect(w.token("acme"))
+		old.drain()
+
+		found.OldCA = ""
+		w.must(w.tx.PutSystem(applier.ClusterPath, found))
+		w.putKeys("acme", "replacement")
+		w.commit()
+		for err == nil {
+			var message protocol.Message
+			message, err = old.next()
+			if _, isUpdate := message.(*protocol.Update); isUpdate {
+				w.Fatal("a certificate of the retired CA received an update")
+			}
+		}
+		w.wantGoodbye(err, protocol.Renew)
+		w.wantEqual("updates for the new CA", len(renewed.drain()), 1)
+
+		// The handshake may have preceded the retirement.
+		w.wantGoodbye(old.dial(), protocol.Renew)
+	})
+}
+
+func TestUnknownTokensCauseLimitedWorkForTheLeader(t *testing.T) {
+	run(t, func(w *world) {
+		w.locked(func() { w.lag = time.Second })
+		var callers sync.WaitGroup
+		for range 10 * maxLookups {
+			callers.Go(func() {
+				if _, err := w.admit(pki.Token{ID: "0123456789abcdef"}); err == nil {
+					w.Error("an unknown token was admitted")
+				}
+			})
+		}
+		callers.Wait()
+		w.wantEqual("requests to the leader", w.catchUps, maxLookups)
+	})
+}
+
+func TestRevokedTokenCausesNoWorkForTheLeader(t *testing.T) {
+	run(t, func(w *world) {
+		token := w.token("acme")
+		w.revoke(token)
+		w.commit()
+		w.wantGoodbye(w.newMirror(token).dial(), protocol.Revoked)
+		w.locked(func() { w.wantEqual("requests to the leader", w.catchUps, 0) })
+	})
+}
+
+// A mirror takes any time that Elapsed omits for a delay in transit, and adds it to every age.
+func TestHeartbeatsCountTheTimeSpentCatchingUp(t *testing.T) {
+	run(t, func(w *world) {
+		token := w.token("acme")
+		w.locked(func() { w.lag = 2 * time.Second })
+		start := time.Now()
+		beat := await[*protocol.Heartbeat](w.connect(token))
+		w.wantEqual("elapsed", beat.Elapsed, time.Since(start))
+	})
+}

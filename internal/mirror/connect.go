@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -215,6 +216,10 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 	}
 
 	credentials, err := protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
+	if failed, ok := errors.AsType[*protocol.AdmitError](err); ok {
+		// A revocation by another cluster must not withdraw this cluster's files.
+		err = cmp.Or(q.checkCluster(failed.ClusterID), err)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -222,12 +227,20 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 	if err != nil {
 		return nil, err
 	}
-	if own := q.hello.ClusterID; own != "" && id.ClusterID != own {
-		return nil, store.Errorf(store.CodeRefused, "the token belongs to cluster %s, but this mirror has the state of cluster %s", id.ClusterID, own).
-			WithHint("to mirror the other cluster, stop the mirror and empty its --data-dir and --files-dir")
+	if err := q.checkCluster(id.ClusterID); err != nil {
+		return nil, err
 	}
 	q.admission = admission{q.token.ID, credentials}
 	return protocol.Dial(ctx, q.dial, address, credentials, q.hello)
+}
+
+// checkCluster returns an error if the mirror has the state of a cluster other than the token's.
+func (q *request) checkCluster(clusterID string) error {
+	if own := q.hello.ClusterID; own != "" && clusterID != own {
+		return store.Errorf(store.CodeRefused, "the token belongs to cluster %s, but this mirror has the state of cluster %s", clusterID, own).
+			WithHint("to mirror the other cluster, stop the mirror and empty its --data-dir and --files-dir")
+	}
+	return nil
 }
 
 // mayNeedAdmission reports whether a new certificate could fix an error from [protocol.Dial]. Expiry,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
@@ -23,11 +24,11 @@ const (
 	maxBatch = 256
 )
 
-// received is a result of [protocol.Stream.Next], and the time at which it arrived.
+// received is a result of [protocol.Stream.Next].
 type received struct {
 	message protocol.Message
 	err     error
-	at      time.Time
+	at      time.Time // to which a heartbeat's age refers
 }
 
 // A session is the state of one stream.
@@ -97,7 +98,7 @@ func receive(ctx context.Context, stream *protocol.Stream, messages chan<- recei
 	for {
 		message, err := stream.Next()
 		select {
-		case messages <- received{message, err, time.Now()}:
+		case messages <- received{message, err, stream.HeartbeatTime()}:
 		case <-ctx.Done():
 			return
 		}
@@ -168,8 +169,13 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 	if s.fatal = m.files.bind(w.ClusterID); s.fatal != nil {
 		return s.fatal
 	}
+	previous := m.dir.record.Token
+	addsTenants := previous != "" && previous != m.token.ID && slices.ContainsFunc(w.Tenants, m.lacksTenant)
 	if err := m.apply(w, u); err != nil {
 		return err
+	}
+	if addsTenants { // earlier heartbeats did not cover them, and this member may be behind
+		m.files.fresh.Clear()
 	}
 
 	m.adopt(w)
@@ -179,6 +185,20 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 		status.Connections++
 	})
 	return nil
+}
+
+// lacksTenant reports whether the state has no document of a tenant. m.mu must be held.
+func (m *Mirror) lacksTenant(slug string) bool {
+	image := m.replica.Image()
+	if image == nil {
+		return true
+	}
+	for _, prefix := range protocol.Prefixes(slug) {
+		for range image.Scan(prefix) {
+			return false
+		}
+	}
+	return true
 }
 
 func isCurrent(h *protocol.Heartbeat) bool { return h.Age >= 0 && h.Age <= maxMemberAge }

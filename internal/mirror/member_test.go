@@ -50,6 +50,7 @@ type fakeCluster struct {
 	ca      *pki.Authority
 	token   pki.Token
 	members []protocol.Member
+	tenants []string // in the welcome
 }
 
 func newCluster(t *testing.T) *fakeCluster {
@@ -60,7 +61,7 @@ func newCluster(t *testing.T) *fakeCluster {
 	check(t, err)
 	token.CA, err = pki.Fingerprint(ca.CertPEM())
 	check(t, err)
-	return &fakeCluster{t: t, ca: ca, token: token}
+	return &fakeCluster{t: t, ca: ca, token: token, tenants: []string{"acme"}}
 }
 
 // member admits every mirror unless refusal is set, and passes its streams to the test.
@@ -177,7 +178,7 @@ func (s *stream) welcome() {
 	c := s.member.cluster
 	s.conn.Write(protocol.AppendWelcome(nil, &protocol.Welcome{
 		Cluster: protocol.Cluster{ClusterID: clusterID, Generation: 1, Members: c.members, CA: string(c.ca.CertPEM())},
-		Node:    s.member.Name, Tenants: []string{"acme"}, SigningKeys: s.hello.SigningKeys,
+		Node:    s.member.Name, Tenants: c.tenants, SigningKeys: s.hello.SigningKeys,
 	}))
 }
 

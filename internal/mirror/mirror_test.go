@@ -19,6 +19,7 @@ import (
 	"github.com/cpctl/cpctl/internal/mirror/replica"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/publish"
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/crash"
 	"github.com/cpctl/cpctl/test/faultdisk"
@@ -272,6 +273,30 @@ func TestRevokedTokenIsNotOfferedToALaggingMember(t *testing.T) {
 	restarted.round(ctx, "")
 	if n.admissions.Load() != 1 || len(n.streams) != 0 {
 		t.Errorf("%d admissions and %d new streams after the revocation", n.admissions.Load(), len(n.streams))
+	}
+}
+
+func TestNewTokenKeepsTheAgeOnlyForTheSameTenants(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	s := n.accept()
+	s.confirm(1)
+	s.heartbeat(0)
+	poll.Until(t, patience, "the age is known", func() bool { return m.Status().AgeKnown })
+
+	for i, tenants := range [][]string{{"acme"}, {"acme", "beta"}} {
+		m.stop()
+		c.token.ID, c.tenants = strings.Repeat("ab"[i:i+1], 16), tenants
+		m = c.start(Config{DataDir: m.cfg.DataDir})
+		n.accept().confirm(uint64(2 + i))
+
+		r, err := reader.Open(m.cfg.DataDir)
+		check(t, err)
+		if _, err := r.Age(); (err == nil) != (len(tenants) == 1) {
+			t.Errorf("age with a token for %q: %v", tenants, err)
+		}
 	}
 }
 

@@ -122,3 +122,19 @@ func TestCARotation(t *testing.T) {
 	check(t, os.Rename(w.MirrorToken("next", "-t", "acme"), late.TokenFile))
 	late.Matches(n, "acme")
 }
+
+func TestRevokedTokenOfAnotherClusterChangesNothing(t *testing.T) {
+	t.Parallel()
+	w, _ := newWorld(t)
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	m.Stop()
+
+	other, n := newWorld(t)
+	m.TokenFile, m.Servers = other.MirrorToken("login", "-t", "acme"), other.Address(n)
+	other.revoke(m.TokenFile)
+	m.Start()
+	if got := m.Logs("the token belongs to cluster|withdrew the files"); got == "withdrew the files" {
+		t.Fatal("another cluster made the mirror withdraw")
+	}
+	check(t, lookup(m.Data(), "acme", "web"))
+}

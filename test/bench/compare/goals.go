@@ -39,6 +39,16 @@ const (
 	share     = "% of a processor"
 )
 
+// The measurements of mirrors. All but elections are ratios.
+const (
+	changeCPU      = "server CPU per change"
+	lastReceiver   = "time until the last receiver"
+	idleWriteRate  = "writes per second"
+	elections      = "elections"
+	revocationTime = "time of a revocation"
+	idleCPU        = "idle CPU"
+)
+
 var goals = map[subject]goal{
 	{"write", 1, perSecond}:    {limit: 1},
 	{"write", 64, perSecond}:   {limit: 2},
@@ -56,6 +66,13 @@ var goals = map[subject]goal{
 	{"files", 0, perSecond}:    {limit: 0.7},
 	{"cli", 0, wall}:           {most: true, limit: 0.7},
 	{"cli", 0, memory}:         {most: true, limit: 20},
+
+	{"mirrors", 0, changeCPU}:      {most: true, limit: 1},
+	{"mirrors", 0, lastReceiver}:   {most: true, limit: 1},
+	{"mirrors", 0, idleWriteRate}:  {limit: 0.9},
+	{"mirrors", 0, elections}:      {most: true, limit: 0},
+	{"mirrors", 0, revocationTime}: {most: true, limit: 5},
+	{"mirrors", 0, idleCPU}:        {most: true, limit: 0.2},
 }
 
 // judge returns the goal of a figure for the table, and notes it if it is missed.

@@ -4,7 +4,7 @@
 // turns, what processor time the servers took, and which goals are missed. Two
 // more kinds of work: the commands cpctl and etcdctl as whole processes, at least
 // 20 runs of each, and writes of cpctl alone, with its files published and by a
-// build that publishes none.
+// build that publishes none. It also compares mirror streams with etcd watchers.
 //
 //	go -C test/bench/compare run .
 //
@@ -34,7 +34,10 @@ func main() {
 	clients := flag.String("clients", "1,64,256", "numbers of callers at once")
 	flag.IntVar(&p.pairs, "pairs", 7, "turns of each")
 	flag.DurationVar(&p.turn, "turn", 2500*time.Millisecond, "how long each turn takes")
-	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same while etcd's callers do without TLS, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without")
+	only := flag.String("only", strings.Join(kinds, ","), "what is measured: writes at the leader, the same while etcd's callers do without TLS, reads there, reads over all three, clusters that do nothing, commands as processes, writes with files and without, mirrors")
+	flag.IntVar(&p.streams, "streams", 1000, "number of mirror streams and of etcd watchers; 0 skips those measurements")
+	flag.IntVar(&p.changes, "changes", 20, "number of changes that the streams and watchers receive in each turn")
+	flag.IntVar(&p.processes, "processes", 50, "number of real mirror processes; 0 skips those measurements")
 	flag.StringVar(&p.etcd, "etcd", "", "etcd `BINARY` (default: build the version of etcd/go.mod)")
 	flag.StringVar(&p.etcdctl, "etcdctl", "", "etcdctl `BINARY` (default: the same)")
 	flag.StringVar(&p.files, "files-dir", "", "have cpctl publish its files below this `DIR`, such as /dev/shm")
@@ -62,19 +65,24 @@ type plan struct {
 	turn   time.Duration
 	kinds  []string
 
+	streams, changes, processes int // for the kind "mirrors"
+
 	etcd, etcdctl, other string // binaries
 	files                string // where cpctl publishes its files, "" for the data directories
 }
 
 // kinds is all that can be measured.
-var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files"}
+var kinds = []string{"write", "clear", "read", "spread", "idle", "cli", "files", "mirrors"}
 
 // calls are those that callers of both systems make.
 func (p plan) calls() []string {
-	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool { return slices.Contains([]string{"idle", "cli", "files"}, kind) })
+	return slices.DeleteFunc(slices.Clone(p.kinds), func(kind string) bool { return slices.Contains([]string{"idle", "cli", "files", "mirrors"}, kind) })
 }
 
 func (p *plan) read(clients, only string) error {
+	if p.changes < 1 {
+		return errors.New("-changes must be at least 1")
+	}
 	for word := range strings.SplitSeq(clients, ",") {
 		n, err := strconv.Atoi(word)
 		if err != nil || n < 1 {
@@ -125,6 +133,11 @@ func run(p plan, dir, profiles string) error {
 	}
 	if slices.Contains(p.kinds, "files") {
 		if err := p.withoutFiles(r, base); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(p.kinds, "mirrors") {
+		if err := p.mirrors(r, base); err != nil {
 			return err
 		}
 	}

@@ -19,13 +19,20 @@ func build(dir, binary, pkg string) error {
 	return nil
 }
 
+// etcdBinary returns the value of -etcd, or else builds etcd in base.
+func (p plan) etcdBinary(base string) (string, error) {
+	if p.etcd != "" {
+		return p.etcd, nil
+	}
+	binary := filepath.Join(base, "etcd-binary")
+	return binary, build("etcd", binary, "go.etcd.io/etcd/server/v3")
+}
+
 // againstEtcd measures what both systems do.
 func (p plan) againstEtcd(r *report, base string) error {
-	if p.etcd == "" {
-		p.etcd = filepath.Join(base, "etcd-binary")
-		if err := build("etcd", p.etcd, "go.etcd.io/etcd/server/v3"); err != nil {
-			return err
-		}
+	binary, err := p.etcdBinary(base)
+	if err != nil {
+		return err
 	}
 	if p.etcdctl == "" && slices.Contains(p.kinds, "cli") {
 		p.etcdctl = filepath.Join(base, "etcdctl-binary")
@@ -38,7 +45,7 @@ func (p plan) againstEtcd(r *report, base string) error {
 		return fmt.Errorf("cpctl: %w", err)
 	}
 	defer ours.end()
-	theirs, err := foundEtcd(filepath.Join(base, "e"), p.etcd, ours.stored)
+	theirs, err := foundEtcd(filepath.Join(base, "e"), binary, ours.stored)
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 type report struct {
 	w      *tabwriter.Writer
 	etcd   bool // the goals are those against etcd
+	calls  bool // a table of calls was printed, whose columns need an explanation
 	goals  int
 	missed []string
 }
@@ -27,6 +28,7 @@ func (p plan) measure(r *report, ours, theirs system, kinds ...string) error {
 		return nil
 	}
 	fmt.Fprintf(r.w, "work\tclients\t%[1]s/s\t%[2]s/s\tratio\tgoal\t%[1]s p99\t%[2]s p99\tratio\tgoal\t%[1]s CPU\t%[2]s CPU\tratio\tgoal\t\n", ours.name(), theirs.name())
+	r.calls = true
 	a, b := &side{ours, 1}, &side{theirs, 1} // each began with one document
 	defer resume(ours, theirs)
 	for i, kind := range kinds {
@@ -111,7 +113,9 @@ func (r *report) ratio(s subject, figure float64) {
 
 // end says what the columns are, and which goals are missed.
 func (r *report) end() {
-	fmt.Println("CPU: seconds of all servers for 10,000 calls; ratio: the median of those of the turns, each with the one after it")
+	if r.calls {
+		fmt.Println("CPU: seconds of all servers for 10,000 calls; ratio: the median of those of the turns, each with the one after it")
+	}
 	for _, l := range r.missed {
 		fmt.Println(l)
 	}

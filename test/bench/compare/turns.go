@@ -25,7 +25,7 @@ type caller interface {
 
 // words are what can be measured, in words.
 var words = map[string]string{"write": "writes", "clear": "writes, etcd without TLS", "read": "reads at the leader", "spread": "reads over all nodes",
-	"idle": "nothing", "files": "writes with files", "cli": "get, a process"}
+	"idle": "nothing", "files": "writes with files", "cli": "get, a process", "mirrors": "mirrors"}
 
 // turn is one run of one system.
 type turn struct {
@@ -85,14 +85,19 @@ func idleShare(s system, d time.Duration) (float64, error) {
 		return 0, err
 	}
 
+	return cpuShare(d, s.servers()...)
+}
+
+// cpuShare lets processes settle, and returns the fraction of a core that they use together during d.
+func cpuShare(d time.Duration, processes ...*nodes.Process) (float64, error) {
 	time.Sleep(settled)
-	before, err := nodes.CPU(s.servers()...)
+	before, err := nodes.CPU(processes...)
 	if err != nil {
 		return 0, err
 	}
 	begun := time.Now()
 	time.Sleep(d)
-	after, err := nodes.CPU(s.servers()...)
+	after, err := nodes.CPU(processes...)
 	return float64(after-before) / float64(time.Since(begun)), err
 }
 

@@ -9,9 +9,9 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
-// idleTurns is the length of an idle measurement, in turns. The kernel reports CPU time in units of
-// 10 ms, which is a lot for an idle mirror.
-const idleTurns = 6
+// idleTurns is the length of an idle measurement, in turns. By default, it covers two of a mirror's
+// periodic acknowledgments.
+const idleTurns = 4
 
 // mirrorProcesses runs the measurements with real mirrors.
 func (p plan) mirrorProcesses(ctx context.Context, r *report, c *cpctl) error {

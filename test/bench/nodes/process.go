@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Patience is how long a process may take to start or to end, and a cluster to
@@ -73,29 +75,15 @@ func (p *Process) End() {
 	<-p.ended
 }
 
-// tick is the unit of times in /proc: 100 a second on Linux, whatever the kernel's own.
-const tick = 10 * time.Millisecond
-
-// CPU is the processor's time that the process has used, its own and the kernel's for it.
+// CPU returns the user and system time that the process has used. It reads the process's CPU clock,
+// because /proc reports units of 10 ms, which is too coarse for an idle process.
 func (p *Process) CPU() (time.Duration, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
-	if err != nil {
-		return 0, err
+	clock := int32(^p.cmd.Process.Pid<<3 | 2) // as computed by clock_getcpuclockid(3)
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0, fmt.Errorf("read the CPU time of %s: %w", p.Name, err)
 	}
-	_, after, _ := strings.Cut(string(b), ") ") // the name before may hold anything but this
-	f := strings.Fields(after)
-	if len(f) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat has %d fields", p.cmd.Process.Pid, len(f))
-	}
-	user, err := strconv.ParseInt(f[11], 10, 64)
-	if err != nil {
-		return 0, err
-	}
-	system, err := strconv.ParseInt(f[12], 10, 64)
-	if err != nil {
-		return 0, err
-	}
-	return time.Duration(user+system) * tick, nil
+	return time.Duration(used.Nano()), nil
 }
 
 // CPU is the sum of what processes have used.

@@ -6,7 +6,7 @@ maintainer: The cpctl project <cpctl@users.noreply.github.com>
 description: |
   Control plane for a multi-tenant identity platform
   A cluster of cpctl nodes replicates tenants, OAuth clients, scopes and signing keys.
-  Every node publishes them as plain files for an authorization server to read.
+  Nodes and mirrors publish them as plain files for an authorization server to read.
 license: MPL-2.0
 section: net
 priority: optional
@@ -14,6 +14,7 @@ contents:
   - {src: "${BUILD}/cpctl-linux-${ARCH}", dst: /usr/bin/cpctl, expand: true, file_info: {mode: 0755}}
   - {src: packaging/systemd/cpctl.service, dst: /usr/lib/systemd/system/cpctl.service}
   - {src: packaging/systemd/cpctl-keys.service, dst: /usr/lib/systemd/system/cpctl-keys.service}
+  - {src: packaging/systemd/cpctl-mirror.service, dst: /usr/lib/systemd/system/cpctl-mirror.service}
   - {src: "${BUILD}/man/", dst: /usr/share/man/man1/, type: tree, expand: true}
   - {src: completions/cpctl.bash, dst: /usr/share/bash-completion/completions/cpctl}
   - {src: completions/_cpctl, dst: /usr/share/zsh/vendor-completions/_cpctl}
@@ -24,6 +25,7 @@ contents:
   - {src: docs/, dst: /usr/share/doc/cpctl/docs/, type: tree}
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
+  - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}
 scripts:
   postinstall: packaging/scripts/installed
   preremove: packaging/scripts/remove

@@ -4,6 +4,8 @@
 #   docker compose up --wait
 #   docker compose exec n1 /cpctl cluster health --wait
 #   docker compose exec n1 /cpctl cluster status
+#
+# The mirror needs a token, so it does not start with the nodes; see docs/mirrors.md#docker-compose.
 x-node: &node
   image: cpctl:${CPCTL_VERSION:-latest}
   restart: unless-stopped
@@ -25,4 +27,38 @@ services:
     volumes: ["n3:/data", "n1:/n1"]
     depends_on: {n1: {condition: service_healthy}}
 
-volumes: {n1: {}, n2: {}, n3: {}}
+  # Runs one command as an admin on n1. Files that it writes to /data appear in the mirror's /token.
+  admin:
+    image: cpctl:${CPCTL_VERSION:-latest}
+    profiles: [admin]
+    command: [cluster, status]
+    environment: [CPCTL_DATA_DIR=/n1]
+    volumes: ["n1:/n1", "token:/data"]
+
+  # Your authorization server mounts "published:/run/cpctl:ro" and needs group_add: ["65532"].
+  mirror:
+    image: cpctl:${CPCTL_VERSION:-latest}
+    profiles: [mirror]
+    restart: unless-stopped
+    command:
+      - mirror
+      - --server=n1:7700,n2:7700,n3:7700
+      - --token-file=/token/mirror.token
+      - --files-dir=/run/cpctl/files
+      - --files-group=65532
+      - --keys-dir=/run/cpctl/keys
+      - --keys-group=65532
+    volumes: ["mirror:/data", "token:/token:ro", "published:/run/cpctl"]
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    healthcheck: {disable: true} # the image's check needs a node's socket; use /readyz on port 7780
+
+volumes:
+  n1: {}
+  n2: {}
+  n3: {}
+  mirror: {}
+  token: {}
+  published: # in memory, so that private keys are never written to disk
+    driver_opts: {type: tmpfs, device: tmpfs, o: "uid=65532,gid=65532,mode=0750"}

@@ -3,6 +3,7 @@ package daemon
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -75,18 +76,10 @@ func TestTheNodesOfComposeAreACluster(t *testing.T) {
 // containers reads compose.yaml and the Dockerfile.
 func containers(t *testing.T, volumes string) (all []*container) {
 	t.Helper()
-	b, err := os.ReadFile("../../packaging/container/compose.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var file struct {
-		Services map[string]struct {
-			Command []string
-			Volumes []string
-		}
-	}
-	if err := yaml.Unmarshal(b, &file); err != nil || len(file.Services) != 3 {
-		t.Fatalf("%d services, %v", len(file.Services), err)
+	services := composeServices(t)
+	maps.DeleteFunc(services, func(_ string, s composeService) bool { return len(s.Profiles) > 0 })
+	if len(services) != 3 {
+		t.Fatalf("%d services start by default", len(services))
 	}
 	image, err := os.ReadFile("../../packaging/container/Dockerfile")
 	if err != nil {
@@ -99,7 +92,7 @@ func containers(t *testing.T, volumes string) (all []*container) {
 	}
 
 	for _, name := range []string{"n1", "n2", "n3"} {
-		s := file.Services[name]
+		s := services[name]
 		if !slices.Contains(s.Volumes, name+":/data") {
 			t.Fatalf("%s has the volumes %q", name, s.Volumes)
 		}
@@ -147,5 +140,69 @@ func (c *container) kill(t *testing.T) {
 	c.process.Wait()
 	if t.Failed() {
 		t.Logf("the log of %s:\n%s", c.name, &c.log)
+	}
+}
+
+// composeService is a service in compose.yaml.
+type composeService struct {
+	Command     []string
+	Environment []string
+	Volumes     []string
+	Profiles    []string
+	Healthcheck struct{ Disable bool }
+}
+
+func composeServices(t *testing.T) map[string]composeService {
+	t.Helper()
+	var file struct{ Services map[string]composeService }
+	if err := yaml.Unmarshal([]byte(read(t, "../../packaging/container/compose.yaml")), &file); err != nil {
+		t.Fatal(err)
+	}
+	return file.Services
+}
+
+// TestComposeMirrorFeedsTheServer creates a token with the admin service, as the manual does, and
+// starts the mirror service with it.
+func TestComposeMirrorFeedsTheServer(t *testing.T) {
+	t.Parallel()
+	c := clusterForMirror(t)
+	node := c.Nodes[0]
+	services := composeServices(t)
+	prepare := func(name string, args ...string) *container {
+		mounts := map[string]string{}
+		for _, volume := range services[name].Volumes {
+			parts := strings.Split(volume, ":")
+			dir := filepath.Join(c.Dir, "volume-"+parts[0])
+			if parts[0] == "n1" {
+				dir = node.Dir
+			}
+			if err := os.MkdirAll(dir, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			mounts[parts[1]] = dir
+		}
+		environ := mapArgs(t, append([]string{"CPCTL_DATA_DIR=/data"}, services[name].Environment...), mounts)
+		args = mapArgs(t, args, mounts, "n1:7700,n2:7700,n3:7700", c.Address(node))
+		return &container{name: name, args: args, environ: live.Environ(c.Dir, environ...)}
+	}
+
+	line := regexp.MustCompile(`(?m)^docker compose run --rm admin (token create .*)$`).FindStringSubmatch(read(t, "../../docs/mirrors.md"))
+	if line == nil {
+		t.Fatal("docs/mirrors.md does not create a token with the admin service")
+	}
+	admin := prepare("admin", strings.Fields(line[1])...)
+	admin.start(t)
+	if err := admin.process.Wait(); err != nil {
+		t.Fatalf("%v\n%s", err, &admin.log)
+	}
+
+	if !services["mirror"].Healthcheck.Disable {
+		t.Error("the mirror has the image's health check, which needs a node's socket")
+	}
+	mirror := prepare("mirror", services["mirror"].Command...)
+	mirror.start(t)
+	defer mirror.kill(t)
+	if err := poll.Retry(live.Patience, func() error { return checkServerVolume(filepath.Join(c.Dir, "volume-published")) }); err != nil {
+		t.Error(err)
 	}
 }

@@ -43,7 +43,7 @@ func run(t *testing.T, dir string, command ...string) string {
 func TestTheUnitsOfSystemd(t *testing.T) {
 	analyze := need(t, "systemd-analyze")
 	dir := t.TempDir()
-	units := []string{"cpctl.service", "cpctl-keys.service"}
+	units := []string{"cpctl.service", "cpctl-keys.service", "cpctl-mirror.service"}
 	for _, name := range units {
 		// The program that it starts has to exist. Any one will do.
 		service := read(t, "../../packaging/systemd/"+name)

@@ -45,6 +45,8 @@ func TestARelease(t *testing.T) {
 	for _, name := range []string{
 		"usr/lib/systemd/system/cpctl.service",
 		"usr/lib/systemd/system/cpctl-keys.service",
+		"usr/lib/systemd/system/cpctl-mirror.service",
+		"etc/cpctl/mirror.env",
 		"usr/share/man/man1/cpctl.1.gz",
 		"usr/share/bash-completion/completions/cpctl",
 		"usr/share/doc/cpctl/copyright",

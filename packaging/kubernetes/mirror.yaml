@@ -1,0 +1,66 @@
+# An authorization server with a mirror as its sidecar. It needs Kubernetes 1.29 or later, and the
+# Secret cpctl-mirror; see docs/mirrors.md#kubernetes. Set both images before you apply this file.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: authorization-server
+spec:
+  replicas: 2
+  selector: {matchLabels: {app: authorization-server}}
+  template:
+    metadata:
+      labels: {app: authorization-server}
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532 # both containers are in this group
+        seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        - name: mirror
+          image: cpctl:latest
+          restartPolicy: Always # makes this a sidecar, which starts before the server and stops after it
+          # A memory volume is writable by all users, so the mirror creates private subdirectories.
+          args:
+            - mirror
+            - --server=cpctl:7700
+            - --token-file=/token/mirror.token
+            - --data-dir=/data/mirror
+            - --files-dir=/run/cpctl/files
+            - --files-group=65532
+            - --keys-dir=/run/cpctl/keys
+            - --keys-group=65532
+            - --http=0.0.0.0:7780
+          ports:
+            - {name: mirror-http, containerPort: 7780}
+          securityContext:
+            runAsUser: 65532
+            runAsGroup: 65532
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          # The server starts when the files and keys are in place.
+          startupProbe: {httpGet: {path: /readyz, port: mirror-http}, periodSeconds: 1, failureThreshold: 600}
+          # The pod stays ready while the cluster is unreachable, but not after its token is revoked.
+          readinessProbe: {httpGet: {path: /readyz, port: mirror-http}, periodSeconds: 5}
+          livenessProbe: {httpGet: {path: /livez, port: mirror-http}, periodSeconds: 10, failureThreshold: 6}
+          volumeMounts:
+            - {name: token, mountPath: /token, readOnly: true}
+            - {name: data, mountPath: /data}
+            - {name: published, mountPath: /run/cpctl}
+      containers:
+        - name: server
+          image: authorization-server:latest # reads /run/cpctl/files and /run/cpctl/keys
+          securityContext:
+            runAsUser: 1000
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: published, mountPath: /run/cpctl, readOnly: true}
+      volumes:
+        - name: token
+          secret: {secretName: cpctl-mirror, defaultMode: 0440}
+        - name: data
+          emptyDir: {medium: Memory}
+        - name: published
+          emptyDir: {medium: Memory}

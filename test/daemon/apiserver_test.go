@@ -1,0 +1,112 @@
+package daemon
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// TestKubernetesAcceptsTheManifests applies the manifests to a real API server, in a namespace with
+// the restricted Pod Security Standard. There is no kubelet, so no pod runs.
+func TestKubernetesAcceptsTheManifests(t *testing.T) {
+	long.Test(t)
+	kubectl := startAPIServer(t)
+	for _, args := range [][]string{
+		{"create", "namespace", "trial"},
+		{"label", "namespace", "trial", "pod-security.kubernetes.io/warn=restricted"},
+	} {
+		if err := kubectl("", args...); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	apply := []string{"apply", "--namespace=trial", "--validate=strict", "--warnings-as-errors", "--filename=-"}
+	for _, name := range []string{"cpctl.yaml", "mirror.yaml"} {
+		manifest := read(t, "../../packaging/kubernetes/"+name)
+		if err := kubectl(manifest, apply...); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+
+		// The API server must notice an unknown field and a violation of the standard.
+		for right, wrong := range map[string]string{"mountPath": "mountpath", "allowPrivilegeEscalation: false": "allowPrivilegeEscalation: true"} {
+			if kubectl(strings.ReplaceAll(manifest, right, wrong), append(apply, "--dry-run=server")...) == nil {
+				t.Errorf("%s is accepted with %s", name, wrong)
+			}
+		}
+	}
+}
+
+// startAPIServer starts etcd and kube-apiserver on the loopback interface, or skips the test. It
+// returns a function that runs kubectl against that server.
+func startAPIServer(t *testing.T) (kubectl func(stdin string, args ...string) error) {
+	t.Helper()
+	etcd, apiserver, client := need(t, "etcd"), need(t, "kube-apiserver"), need(t, "kubectl")
+	dir := t.TempDir()
+	environ := []string{"HOME=" + dir}
+	write := func(name, content string) string {
+		path := filepath.Join(dir, name)
+		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return path
+	}
+	start := func(program string, args ...string) {
+		c := &container{name: filepath.Base(program), process: exec.Command(program, args...)}
+		c.process.Env, c.process.Stderr = environ, &c.log
+		if err := c.process.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.kill(t) })
+	}
+
+	storage, peer := "http://"+freeAddress(t), "http://"+freeAddress(t)
+	start(etcd, "--data-dir="+filepath.Join(dir, "etcd"), "--listen-client-urls="+storage, "--advertise-client-urls="+storage,
+		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
+
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	der, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyFile := write("accounts.key", string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})))
+	token, address := rand.Text(), freeAddress(t)
+	host, port, _ := net.SplitHostPort(address)
+	start(apiserver, "--etcd-servers="+storage, "--cert-dir="+dir, "--bind-address="+host, "--secure-port="+port,
+		"--advertise-address="+host, "--endpoint-reconciler-type=none", "--token-auth-file="+write("tokens.csv", token+",admin,1,system:masters\n"),
+		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile, "--service-account-issuer=https://"+address)
+
+	config := write("kubeconfig", fmt.Sprintf(`
+clusters: [{name: trial, cluster: {server: "https://%s", certificate-authority: apiserver.crt}}]
+users: [{name: admin, user: {token: %q}}]
+contexts: [{name: trial, context: {cluster: trial, user: admin}}]
+current-context: trial
+`, address, token))
+	kubectl = func(stdin string, args ...string) error {
+		c := exec.Command(client, append([]string{"--kubeconfig=" + config}, args...)...)
+		c.Env, c.Stdin = environ, strings.NewReader(stdin)
+		if out, err := c.CombinedOutput(); err != nil {
+			return fmt.Errorf("kubectl %s: %w\n%s", strings.Join(args, " "), err, out)
+		}
+		return nil
+	}
+	if err := poll.Retry(5*time.Minute, func() error { return kubectl("", "get", "--raw=/readyz") }); err != nil {
+		t.Fatal(err)
+	}
+	return kubectl
+}

@@ -1,0 +1,173 @@
+package daemon
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// clusterForMirror starts a node that has the tenant acme and a signing key.
+func clusterForMirror(t *testing.T) *live.Cluster {
+	t.Helper()
+	c := live.Found(t, 1)
+	c.Must(c.Servers(0), "tenant", "create", "acme", "--set", "key_policy.alg=EdDSA")
+	c.Must(c.Servers(0), "key", "rotate", "-t", "acme")
+	return c
+}
+
+// mapArgs adapts a container's arguments or variables to this machine. mounts maps each mount point
+// to a directory, and pairs lists further replacements. A path outside the mounts fails the test.
+func mapArgs(t *testing.T, args []string, mounts map[string]string, pairs ...string) (mapped []string) {
+	t.Helper()
+	others := strings.NewReplacer(append(pairs, "65532", fmt.Sprint(os.Getgid()))...)
+	for _, arg := range args {
+		name, path, _ := strings.Cut(arg, "=")
+		if !strings.HasPrefix(path, "/") {
+			mapped = append(mapped, others.Replace(arg))
+			continue
+		}
+		mount := path
+		for mounts[mount] == "" {
+			if mount = filepath.Dir(mount); mount == "/" {
+				t.Fatalf("%s is not on a volume", arg)
+			}
+		}
+		mapped = append(mapped, name+"="+mounts[mount]+strings.TrimPrefix(path, mount))
+	}
+	return mapped
+}
+
+// checkServerVolume returns an error unless the volume that the authorization server mounts has
+// acme's files and signing key.
+func checkServerVolume(dir string) error {
+	files, err := reader.Open(filepath.Join(dir, "files"))
+	if err == nil {
+		_, err = files.Tenant("acme")
+	}
+	if err == nil {
+		_, err = os.Stat(filepath.Join(dir, "keys", "acme.jwk"))
+	}
+	return err
+}
+
+type podContainer struct {
+	Args          []string
+	RestartPolicy string `yaml:"restartPolicy"`
+	Mounts        []struct {
+		Name     string
+		Path     string `yaml:"mountPath"`
+		ReadOnly bool   `yaml:"readOnly"`
+	} `yaml:"volumeMounts"`
+	Startup   podProbe `yaml:"startupProbe"`
+	Readiness podProbe `yaml:"readinessProbe"`
+	Liveness  podProbe `yaml:"livenessProbe"`
+}
+
+type podProbe struct {
+	Get struct{ Path string } `yaml:"httpGet"`
+}
+
+// TestKubernetesSidecarFeedsTheServer runs the sidecar's command line on directories that have the
+// modes of Kubernetes volumes.
+func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
+	t.Parallel()
+	var deployment struct {
+		Spec struct {
+			Template struct {
+				Spec struct {
+					Sidecars   []podContainer `yaml:"initContainers"`
+					Containers []podContainer
+					Volumes    []struct {
+						Name     string
+						EmptyDir struct{ Medium string } `yaml:"emptyDir"`
+						Secret   struct {
+							Mode os.FileMode `yaml:"defaultMode"`
+						}
+					}
+				}
+			}
+		}
+	}
+	if err := yaml.Unmarshal([]byte(read(t, "../../packaging/kubernetes/mirror.yaml")), &deployment); err != nil {
+		t.Fatal(err)
+	}
+	pod := deployment.Spec.Template.Spec
+	sidecar, server := pod.Sidecars[0], pod.Containers[0]
+	if sidecar.RestartPolicy != "Always" {
+		t.Error("the mirror is not a sidecar, so the server would never start")
+	}
+	if len(server.Mounts) != 1 || !server.Mounts[0].ReadOnly {
+		t.Fatalf("the server mounts %+v, want one read-only volume", server.Mounts)
+	}
+
+	c := clusterForMirror(t)
+	token := c.MirrorToken("mirror", "-t", "acme", "--signing-keys")
+	for _, volume := range pod.Volumes {
+		dir := filepath.Join(c.Dir, volume.Name)
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Chmod(dir, 0o777|os.ModeSticky|os.ModeSetgid); err != nil {
+			t.Fatal(err)
+		}
+		if volume.Secret.Mode == 0 {
+			if volume.EmptyDir.Medium != "Memory" {
+				t.Errorf("volume %s is not in memory", volume.Name)
+			}
+			continue
+		}
+		// The files of a Secret are symbolic links to files that belong to root.
+		if os.Getuid() == 0 {
+			if err := os.Chmod(token, volume.Secret.Mode); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := os.Symlink(token, filepath.Join(dir, "mirror.token")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mounts := map[string]string{}
+	for _, m := range sidecar.Mounts {
+		mounts[m.Path] = filepath.Join(c.Dir, m.Name)
+	}
+
+	probeAddress := freeAddress(t)
+	mirror := &container{
+		name:    "mirror",
+		args:    mapArgs(t, sidecar.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:7780", probeAddress),
+		environ: live.Environ(c.Dir),
+	}
+	if !slices.Contains(mirror.args, "--http="+probeAddress) {
+		t.Fatalf("the mirror does not serve its probes on port 7780: %q", sidecar.Args)
+	}
+	mirror.start(t)
+	defer mirror.kill(t)
+	passes := func(probe podProbe) bool {
+		res, err := http.Get("http://" + probeAddress + probe.Get.Path)
+		if err != nil {
+			return false
+		}
+		res.Body.Close()
+		return res.StatusCode == http.StatusOK
+	}
+
+	poll.Until(t, live.Patience, "the startup probe passes", func() bool { return passes(sidecar.Startup) })
+	if err := checkServerVolume(filepath.Join(c.Dir, server.Mounts[0].Name)); err != nil {
+		t.Errorf("when the server starts: %v", err)
+	}
+
+	c.Nodes[0].Kill()
+	if !passes(sidecar.Readiness) || !passes(sidecar.Liveness) {
+		t.Error("a probe fails while the cluster is down")
+	}
+}

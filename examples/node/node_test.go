@@ -238,8 +238,8 @@ func (e *example) appliedIsHonoured(secret string) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	slot := func(sequence int, state, boot string) string {
-		text := fmt.Sprintf(`%d {"state":%q,"boot_id":%q}`, sequence, state, strings.TrimSpace(boot))
+	slot := func(sequence int, state, boot string, moreFields ...string) string {
+		text := fmt.Sprintf(`%d {"state":%q,"boot_id":%q%s}`, sequence, state, strings.TrimSpace(boot), strings.Join(moreFields, ""))
 		text += strings.Repeat(" ", 502-len(text)) + "\n"
 		return fmt.Sprintf("%08x %s", crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)), text)
 	}
@@ -252,6 +252,8 @@ func (e *example) appliedIsHonoured(secret string) {
 		{"one record", good + blank, 200},
 		{"the newer record was cut short", good + strings.Replace(slot(6, "withdrawn", ""), "withdrawn", "withdrawm", 1), 200},
 		{"withdrawn", good + slot(6, "withdrawn", ""), 503},
+		{"a change is in progress", good + slot(6, "intent", string(boot)), 200},
+		{"the directory was replaced", good + slot(6, "intent", string(boot), `,"replaced":true`), 503},
 		{"of another boot", slot(6, "done", "another") + good, 503},
 		{"nothing was written yet", blank + blank, 503},
 	} {

@@ -1,10 +1,10 @@
-// Reads a cpctl node's published files, which docs/files.md describes. It requires Node.js 20 or
-// later and has no dependencies. Copy it into your project.
+// Reads the published files of a cpctl mirror or node, which docs/files.md describes. It requires
+// Node.js 20 or later and has no dependencies. Copy it into your project.
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { closeSync, constants, openSync, readFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 
-const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim()
+const bootId = readFileSync(process.env.CPCTL_BOOT_ID_FILE || '/proc/sys/kernel/random/boot_id', 'latin1').trim()
 
 // view calls read with a consistent view of the files and returns its result. read receives a
 // function that loads one document, as in get('tenants', 'acme', 'tenant.json'), and that returns
@@ -52,8 +52,10 @@ function applied(dir) {
   } while (!before?.equals(bytes))
 
   const [newest] = [...record(bytes.subarray(0, 512)), ...record(bytes.subarray(512))].sort((a, b) => b.sequence - a.sequence)
-  if (newest?.state === 'withdrawn') throw new Error('the state of this node has diverged from the cluster')
-  if (newest?.boot_id !== bootId) throw new Error('the node has not verified its files since the machine started')
+  if (newest?.state === 'withdrawn') throw new Error('the files are withdrawn; see the log of the mirror or node')
+  if (newest?.boot_id !== bootId) throw new Error('the files have not been verified since the machine started')
+  // view retries with the new data/. If that is replaced too, the old directory is mounted here.
+  if (newest.replaced) throw new Error('data/ has been replaced; mount its parent directory instead of data/ itself')
   return newest
 }
 

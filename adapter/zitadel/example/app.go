@@ -97,8 +97,12 @@ func (s *shop) client(r *http.Request, t *seller) (*oauth2.Config, *oidc.Provide
 	if err != nil {
 		return nil, nil, err
 	}
+	endpoint := p.Endpoint()
+	if t.secret == "" { // a public client sends only its ID
+		endpoint.AuthStyle = oauth2.AuthStyleInParams
+	}
 	return &oauth2.Config{
-		ClientID: "shop", ClientSecret: t.secret, Endpoint: p.Endpoint(), RedirectURL: s.address + "/callback",
+		ClientID: "shop", ClientSecret: t.secret, Endpoint: endpoint, RedirectURL: s.address + "/callback",
 		Scopes: []string{"openid", "profile", "orders:read"},
 	}, p, nil
 }

@@ -6,6 +6,9 @@
 //
 //	go -C adapter/zitadel run ./example
 //
+// With -data-dir and -keys-dir, it starts no node and uses the files and keys of a running mirror
+// instead; see docs/mirrors.md#log-in-through-a-mirror.
+//
 // Start reading at pages.go, which contains the provider's login page. The shop is in app.go.
 package main
 
@@ -13,6 +16,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -27,10 +31,15 @@ import (
 	"github.com/cpctl/cpctl/adapter/zitadel"
 	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
 	"github.com/cpctl/cpctl/internal/gorun"
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 func main() {
 	node.Main()
+	dataDir := flag.String("data-dir", "", "read the published files of the mirror in `DIR` instead of starting a node")
+	keysDir := flag.String("keys-dir", "", "read the mirror's signing keys from `DIR`")
+	flag.Parse()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	giveBack := func() {}
@@ -38,7 +47,12 @@ func main() {
 		giveBack = gorun.TakeTerminal()
 	}
 	slog.SetLogLoggerLevel(slog.LevelError) // the library logs every rejected request
-	err := run(ctx, os.Stdout)
+	var err error
+	if *dataDir != "" || *keysDir != "" {
+		err = runOnMirror(ctx, os.Stdout, *dataDir, *keysDir)
+	} else {
+		err = run(ctx, os.Stdout)
+	}
 	giveBack()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "example:", err)
@@ -78,17 +92,15 @@ func run(ctx context.Context, out io.Writer) (err error) {
 	if err := n.FollowKeys(); err != nil {
 		return err
 	}
-	pages, err := newProvider(ctx, n)
+	files, err := n.Files(ctx)
+	if err != nil {
+		return err
+	}
+	pages, err := newProvider(files, n.KeyDir())
 	if err != nil {
 		return err
 	}
 
-	ended := make(chan error, 2)
-	for listener, handler := range map[net.Listener]http.Handler{forProvider: pages, forShop: app} {
-		web := &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second}
-		defer web.Close()
-		go func() { ended <- web.Serve(listener) }()
-	}
 	fmt.Fprintf(out, `
 Open the shop and log in:
 
@@ -102,11 +114,25 @@ Then disable the shop's client in a second terminal, and try to log in again:
 Press Ctrl-C to stop the example and remove its files.
 `, shop, n.Dir, n.Server())
 
+	if err := serve(ctx, map[net.Listener]http.Handler{forProvider: pages, forShop: app}); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "\nStopped the node and removed its files.")
+	return nil
+}
+
+// serve serves each handler on its listener until ctx is done or a server fails.
+func serve(ctx context.Context, handlers map[net.Listener]http.Handler) error {
+	ended := make(chan error, len(handlers))
+	for listener, handler := range handlers {
+		web := &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second}
+		defer web.Close()
+		go func() { ended <- web.Serve(listener) }()
+	}
 	select {
 	case err := <-ended:
 		return err
 	case <-ctx.Done():
-		fmt.Fprintln(out, "\nStopped the node and removed its files.")
 		return nil
 	}
 }
@@ -136,13 +162,9 @@ func createTenant(n *node.Node, slug, name, provider, shop string) (secret strin
 }
 
 // newProvider returns the OpenID provider for all tenants, including its login pages.
-func newProvider(ctx context.Context, n *node.Node) (http.Handler, error) {
-	files, err := n.Files(ctx)
-	if err != nil {
-		return nil, err
-	}
+func newProvider(files *reader.Reader, keyDir string) (_ http.Handler, err error) {
 	p := &pages{}
-	o := zitadel.Options{Store: zitadel.NewMemory(), KeyDir: n.KeyDir(), Claims: claims, Pages: p, Refuse: refuse}
+	o := zitadel.Options{Store: zitadel.NewMemory(), KeyDir: keyDir, Claims: claims, Pages: p, Refuse: refuse}
 	rand.Read(o.SecretKey[:])
 	p.provider, err = zitadel.New(files, o)
 	return p.provider, err

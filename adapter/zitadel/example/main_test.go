@@ -28,10 +28,11 @@ func TestMain(m *testing.M) {
 
 // example is the program, and what it has said.
 type example struct {
-	t    *testing.T
-	shop string   // address
-	dir  string   // of the node
-	env  []string // of the second terminal
+	t      *testing.T
+	tenant string   // where the shopper logs in
+	shop   string   // address
+	dir    string   // of the node
+	env    []string // of the second terminal
 }
 
 func start(t *testing.T) *example {
@@ -43,7 +44,7 @@ func start(t *testing.T) *example {
 		ended <- run(ctx, in)
 		in.Close()
 	}()
-	x := &example{t: t}
+	x := &example{t: t, tenant: "acme"}
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Press Ctrl-C") {
 		line := strings.TrimSpace(lines.Text())
@@ -103,7 +104,7 @@ func read(t *testing.T, res *http.Response, err error) page {
 
 const name = `Kim <b>&"`
 
-// login logs in at acme, as far as that goes, and returns the last page.
+// login logs in at the tenant, as far as that goes, and returns the last page.
 func (x *example) login(answer string) page {
 	x.t.Helper()
 	jar, err := cookiejar.New(nil)
@@ -119,7 +120,7 @@ func (x *example) login(answer string) page {
 		res, err := browser.PostForm(at.address, form)
 		return read(x.t, res, err)
 	}
-	p := get(x.shop + "/login?at=acme")
+	p := get(x.shop + "/login?at=" + x.tenant)
 	if p.status != http.StatusOK {
 		return p
 	}

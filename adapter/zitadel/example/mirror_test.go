@@ -1,0 +1,123 @@
+//go:build linux
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
+	"github.com/cpctl/cpctl/test/poll"
+)
+
+// manualSection returns the text of a section of docs/mirrors.md, with continuation lines joined.
+func manualSection(t *testing.T, heading string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/mirrors.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
+	if !found {
+		t.Fatalf("docs/mirrors.md has no section %q", heading)
+	}
+	section, _, _ = strings.Cut(section, "\n## ")
+	return strings.ReplaceAll(section, "\\\n", "")
+}
+
+func freeAddress(t *testing.T, host string) string {
+	t.Helper()
+	l, err := net.Listen("tcp", host+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	return l.Addr().String()
+}
+
+// TestLoginThroughAMirror follows the first and the last section of the manual's page on mirrors.
+func TestLoginThroughAMirror(t *testing.T) {
+	nodeAddress := freeAddress(t, "127.0.0.1")
+	n, err := node.Start("--listen", nodeAddress)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { n.Remove() })
+	text := strings.NewReplacer(
+		"127.0.0.1:7700", nodeAddress,
+		"127.0.0.1:8080", freeAddress(t, "127.0.0.1"),
+		"127.0.0.1:8081", freeAddress(t, "127.0.0.1"),
+		"$PWD", n.Dir,
+		"$ grep ^ready:", "$ await grep -s ^ready:",
+	).Replace(manualSection(t, "Start a mirror") + manualSection(t, "Log in through a mirror"))
+
+	script := `await() { for i in $(seq 1200); do "$@" && return; sleep 0.1; done; false; }`
+	beforeExample, _, _ := strings.Cut(text, "go -C adapter/zitadel")
+	for _, m := range regexp.MustCompile(`(?m)^\$ (.*)$`).FindAllStringSubmatch(beforeExample, -1) {
+		script += "\n" + m[1]
+	}
+	shell := exec.Command("sh", "-ec", script)
+	shell.Dir = n.Dir
+	shell.Env = []string{"PATH=" + n.Dir + ":" + os.Getenv("PATH"), "HOME=" + n.Dir, "CPCTL_SERVER=" + n.Server(), "CPCTL_TIMEOUT=2m"}
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	printed, err := shell.CombinedOutput()
+	if shell.Process != nil {
+		t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // ends the mirror
+	}
+	if err != nil {
+		t.Fatalf("%v\n%s", err, printed)
+	}
+
+	flags := regexp.MustCompile(`run \./example -data-dir "(.+)" -keys-dir "(.+)"`).FindStringSubmatch(text)
+	if flags == nil {
+		t.Fatal("the manual does not start the example")
+	}
+	poll.Until(t, time.Minute, "the mirror has the shop's client", func() bool {
+		_, err := os.Stat(filepath.Join(flags[1], "data/tenants/globex/clients/shop.json"))
+		return err == nil
+	})
+	out, in := io.Pipe()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	go func() { in.CloseWithError(runOnMirror(ctx, in, flags[1], flags[2])) }()
+	x := &example{t: t, tenant: "globex"}
+	lines := bufio.NewScanner(out)
+	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Press Ctrl-C") {
+		if !strings.Contains(text, lines.Text()+"\n") {
+			t.Errorf("the manual does not show the line %q", lines.Text())
+		}
+		if address := strings.TrimSpace(lines.Text()); strings.HasPrefix(address, "http://") {
+			x.shop = address
+		}
+	}
+	if x.shop == "" {
+		t.Fatalf("the example did not start: %v", lines.Err())
+	}
+
+	if p := x.login("yes"); !strings.Contains(p.text, "Hello") {
+		t.Errorf("after the login: %+v", p)
+	}
+	n.Stop()
+	if p := x.login("yes"); !strings.Contains(p.text, "Hello") {
+		t.Errorf("without the node: %+v", p)
+	}
+}
+
+func TestListenAtAcceptsOnlyLoopbackAddresses(t *testing.T) {
+	for _, address := range []string{"", "https://id.acme.example", "http://127.0.0.1/acme", "http://0.0.0.0:0", "https://127.0.0.1:0"} {
+		if l, err := listenAt(address); err == nil {
+			l.Close()
+			t.Errorf("listenAt(%q) succeeded", address)
+		}
+	}
+}

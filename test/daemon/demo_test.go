@@ -61,12 +61,12 @@ func (d *runningDemo) readTo(pattern string) (read []string) {
 	return nil
 }
 
-// arrivals reads until a change has arrived on all nodes.
+// arrivals reads until a change has arrived on all nodes and the mirror.
 func (d *runningDemo) arrivals(line string) {
 	d.t.Helper()
 	arrived := map[string]bool{}
-	for len(arrived) < 3 {
-		read := d.readTo(`^  n\d +\d+ ms   ` + regexp.QuoteMeta(line) + `$`)
+	for len(arrived) < 4 {
+		read := d.readTo(`^  (n\d|mirror) +\d+ ms   ` + regexp.QuoteMeta(line) + `$`)
 		arrived[strings.Fields(read[len(read)-1])[0]] = true
 	}
 }
@@ -104,7 +104,7 @@ func TestTheDemoRunsAndGoesAway(t *testing.T) {
 	home := t.TempDir()
 	mine := filepath.Join(home, "mine")
 	d := startDemo(t, home, []string{"CPCTL_CONTEXT=production", "CPCTL_SERVER=unix:" + mine, "CPCTL_OUTPUT=json", "CPCTL_TENANT=mine",
-		"CPCTL_DATA_DIR=" + mine, "CPCTL_FILES_DIR=" + mine, "CPCTL_BACKUP_DIR=" + mine, "CPCTL_ADVERTISE=192.0.2.1:1"},
+		"CPCTL_DATA_DIR=" + mine, "CPCTL_FILES_DIR=" + mine, "CPCTL_BACKUP_DIR=" + mine, "CPCTL_KEYS_GROUP=no-such-group", "CPCTL_ADVERTISE=192.0.2.1:1"},
 		"--kill-leader-every", "1s")
 	d.arrivals(`"https://acme.example/new"`)
 
@@ -119,13 +119,18 @@ func TestTheDemoRunsAndGoesAway(t *testing.T) {
 	if err := os.Symlink(live.Self(), filepath.Join(bin, "cpctl")); err != nil {
 		t.Fatal(err)
 	}
-	terminal := exec.Command("sh", "-ec", strings.Join(typed, "\n"))
+	if len(typed) != 4 || !strings.Contains(typed[3], "/mirror/data/") {
+		t.Fatalf("the demo suggests %q, want four commands that end with reading the mirror's file", typed)
+	}
+	terminal := exec.Command("sh", "-ec", strings.Join(typed[:3], "\n"))
 	terminal.Env = append(d.env, "PATH="+bin+":"+os.Getenv("PATH"), "CPCTL_TIMEOUT="+live.Patience.String())
-	out, err := terminal.CombinedOutput()
-	if err != nil || len(typed) != 4 || !strings.Contains(string(out), `"https://acme.example/mine"`) {
+	if out, err := terminal.CombinedOutput(); err != nil {
 		t.Errorf("typed: %q\nprinted: %s%v", typed, out, err)
 	}
 	d.arrivals(`"https://acme.example/mine"`)
+	if out := run(t, "", "sh", "-c", typed[3]); !strings.Contains(out, `"https://acme.example/mine"`) {
+		t.Errorf("%s printed:\n%s", typed[3], out)
+	}
 
 	if err := d.Process.Signal(syscall.SIGINT); err != nil {
 		t.Fatal(err)

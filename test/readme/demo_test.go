@@ -41,7 +41,7 @@ func TestTheDemoPrintsWhatTheReadmeShows(t *testing.T) {
 
 // scrubDemo takes out the times, and where lines end: that depends on the path of the directory.
 func scrubDemo(s string) string {
-	return strings.Join(strings.Fields(regexp.MustCompile(`\bn\d +\d+ ms`).ReplaceAllString(s, "NODE TIME")), " ")
+	return strings.Join(strings.Fields(regexp.MustCompile(`\b(n\d|mirror) +\d+ ms`).ReplaceAllString(s, "NODE TIME")), " ")
 }
 
 // printedByDemo starts a demo and returns what it prints before it waits for the user.
@@ -92,6 +92,8 @@ func TestTheDemoWithGoRun(t *testing.T) {
 	for _, c := range commands[1:] {
 		typed = append(typed, c[1])
 	}
+	// The last command reads the mirror's file, which may lag behind the write.
+	typed[3] = waitUntil(typed[3] + " | grep /mine")
 	terminal := exec.Command("sh", "-ec", strings.Join(typed, "\n"))
 	terminal.Dir = root
 	if out, err := terminal.CombinedOutput(); err != nil || !strings.Contains(string(out), `"https://acme.example/mine"`) {

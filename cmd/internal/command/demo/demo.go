@@ -25,9 +25,9 @@ import (
 func NewDemo(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "demo", Short: "Run a local three-node demo cluster",
-		Long: "Run three nodes with two sample tenants in a temporary directory, change a client, and show\n" +
-			"the change as it reaches each node's published files. Press Ctrl-C to stop the nodes and\n" +
-			"remove the directory.",
+		Long: "Run three nodes and a mirror in a temporary directory, with two sample tenants. Change a\n" +
+			"client, and show the change as it reaches the published files of each node and of the mirror.\n" +
+			"Press Ctrl-C to stop the demo and remove the directory.",
 		Example: "  cpctl demo --kill-leader-every 5s",
 		Args:    cli.ExactArgs(),
 	}
@@ -76,7 +76,7 @@ type demo struct {
 	revision uint64 // revision of the last arrival printed
 }
 
-// arrival is a change that has appeared in a node's published file.
+// arrival is a change that has appeared in the published file of a node or the mirror.
 type arrival struct {
 	node     string
 	revision uint64
@@ -89,7 +89,7 @@ func (d *demo) show(ctx context.Context, every time.Duration) error {
 	if err := d.cluster.makeDir(); err != nil {
 		return err
 	}
-	if err := d.text("Starting three nodes in %s, as if on three machines.", d.cluster.dir); err != nil {
+	if err := d.text("Starting three nodes and a mirror in %s, as if on four machines.", d.cluster.dir); err != nil {
 		return err
 	}
 	if err := d.cluster.start(ctx); err != nil {
@@ -108,13 +108,14 @@ func (d *demo) show(ctx context.Context, every time.Duration) error {
 	return d.follow(ctx, every)
 }
 
-// change changes a client and shows the change in the files of all nodes.
+// change changes a client and shows the change in the files of all nodes and the mirror.
 func (d *demo) change(ctx context.Context) error {
 	args := []string{"client", "update", "web", "-t", "acme", "--redirect-uri", "https://acme.example/new"}
 	if err := errors.Join(
 		d.text("The cluster has two tenants, acme and globex. This command updates a client of acme:"),
 		d.commands(d.typed+" "+strings.Join(args, " ")),
-		d.text("Each node publishes the change to a file that an authorization server can read:")); err != nil {
+		d.text("The nodes replicate the change. The mirror, which runs next to your authorization server and receives only acme, "+
+			"publishes it as a file for that server:")); err != nil {
 		return err
 	}
 
@@ -122,7 +123,7 @@ func (d *demo) change(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for arrived := 0; arrived < demoNodes; {
+	for arrived := 0; arrived < demoProcesses; {
 		select {
 		case err := <-done:
 			if err != nil {
@@ -149,7 +150,7 @@ func (d *demo) printNextSteps(killing bool) error {
 			"export CPCTL_SERVER="+store.ShellWord(last.socket()),
 			d.typed+" client update web -t acme --redirect-uri https://acme.example/mine",
 			d.typed+" cluster status",
-			"cat "+store.ShellWord(last.clientFile())),
+			"cat "+store.ShellWord(d.cluster.mirror.clientFile())),
 		d.text("Your change will appear here too."))
 	if !killing {
 		err = errors.Join(err,
@@ -208,7 +209,7 @@ func (d *demo) arrived(a arrival) error {
 		}
 	}
 	d.revision = a.revision
-	return d.printLines(fmt.Sprintf("  %s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
+	return d.printLines(fmt.Sprintf("  %-6s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
 }
 
 // text prints a paragraph in lines that fit the terminal.

@@ -25,20 +25,23 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// demoCluster manages the demo's node processes and directory. The processes are killed when the
+// demoCluster manages the demo's processes and directory. The processes are killed when the
 // OS thread that started them exits.
 type demoCluster struct {
 	dir     string
 	nodes   []*demoNode
-	running sync.WaitGroup // the processes of the nodes
+	mirror  *demoNode
+	running sync.WaitGroup // the processes of the nodes and the mirror
 	ended   chan demoEnd
 
 	remover *exec.Cmd // removes dir if this process is killed
 	alive   *os.File  // pipe held open by this process and the nodes; remover waits for EOF
 }
 
+// demoNode is a node or the mirror.
 type demoNode struct {
 	name, dir string
+	args      []string // command line
 	process   *exec.Cmd
 }
 
@@ -51,6 +54,9 @@ type demoEnd struct {
 // demoNodes is the number of nodes.
 const demoNodes = 3
 
+// demoProcesses counts the nodes and the mirror.
+const demoProcesses = demoNodes + 1
+
 func (n *demoNode) socket() string { return "unix:" + filepath.Join(n.dir, "cpctl.sock") }
 
 func (n *demoNode) log() string { return n.dir + ".log" }
@@ -58,6 +64,14 @@ func (n *demoNode) log() string { return n.dir + ".log" }
 // clientFile returns the path of the client that the demo changes.
 func (n *demoNode) clientFile() string {
 	return filepath.Join(n.dir, "data", "tenants", "acme", "clients", "web.json")
+}
+
+// processes returns the nodes and the mirror, as far as they have been created.
+func (d *demoCluster) processes() []*demoNode {
+	if d.mirror == nil {
+		return d.nodes
+	}
+	return append(slices.Clip(d.nodes), d.mirror)
 }
 
 func (d *demoCluster) servers() []string {
@@ -85,7 +99,7 @@ func (d *demoCluster) makeDir() error {
 		}
 		err := os.Mkdir(dir, 0o700)
 		if err == nil {
-			d.dir, d.ended = dir, make(chan demoEnd, demoNodes)
+			d.dir, d.ended = dir, make(chan demoEnd, demoProcesses)
 			return d.startRemover()
 		}
 		if !errors.Is(err, fs.ErrExist) {
@@ -121,7 +135,7 @@ func (d *demoCluster) end() error {
 	if d.dir == "" {
 		return nil
 	}
-	for _, n := range d.nodes {
+	for _, n := range d.processes() {
 		if n.process != nil {
 			n.process.Process.Kill()
 		}
@@ -147,7 +161,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 	c.Args[0] = "cpctl"
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // only this process receives Ctrl-C
 	c.Env = os.Environ()
-	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames) {
+	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")
 	}
 	c.Env = append(c.Env, "CPCTL_SERVER="+strings.Join(d.servers(), ","), "CPCTL_CONFIG="+filepath.Join(d.dir, "config.yaml"), "CPCTL_TIMEOUT=2m")
@@ -177,21 +191,22 @@ func (d *demoCluster) begin(ctx context.Context, args ...string) (<-chan error, 
 	return done, nil
 }
 
-// start starts the nodes and creates the tenants.
+// start starts the nodes, creates the tenants, and starts a mirror of acme.
 func (d *demoCluster) start(ctx context.Context) error {
 	for i := range demoNodes {
 		name := fmt.Sprintf("n%d", i+1)
 		n := &demoNode{name: name, dir: filepath.Join(d.dir, name)}
-		d.nodes = append(d.nodes, n)
-		ready, err := d.launch(ctx, n)
-		if err != nil {
-			return err
+		n.args = []string{"node", "--data-dir", n.dir, "--name", n.name, "--listen", "127.0.0.1:0"}
+		if i > 0 {
+			n.args = append(n.args, "--join", d.nodes[0].socket())
 		}
-		if !<-ready {
-			return n.notStarted()
+		d.nodes = append(d.nodes, n)
+		if err := d.launchAndWait(ctx, n); err != nil {
+			return err
 		}
 	}
 
+	tokenFile := filepath.Join(d.dir, "mirror.token")
 	for _, args := range [][]string{
 		{"cluster", "health", "--wait"},
 		{"tenant", "create", "acme", "--display-name", "Acme Inc."},
@@ -199,6 +214,7 @@ func (d *demoCluster) start(ctx context.Context) error {
 		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb"},
 		{"client", "create", "batch", "-t", "globex", "--grant-type", "client_credentials", "-o", "name"},
 		{"key", "rotate", "-t", "acme"},
+		{"token", "create", "--role", "mirror", "--name", "demo", "-t", "acme", "--signing-keys", "--out", tokenFile},
 	} {
 		done, err := d.begin(ctx, args...)
 		if err == nil {
@@ -208,16 +224,42 @@ func (d *demoCluster) start(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return d.startMirror(ctx, tokenFile)
 }
 
-// launch starts a node and returns a channel that reports whether it became ready.
-func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, error) {
-	args := []string{"node", "--data-dir", n.dir, "--name", n.name, "--listen", "127.0.0.1:0"}
-	if n != d.nodes[0] {
-		args = append(args, "--join", d.nodes[0].socket())
+func (d *demoCluster) startMirror(ctx context.Context, tokenFile string) error {
+	c := rpc.NewClient(rpc.Options{Servers: d.servers()})
+	defer c.Close()
+	status, err := c.Status(ctx)
+	if err != nil {
+		return err
 	}
-	c, err := d.command(ctx, args...)
+	var addresses []string
+	for _, member := range status.Nodes {
+		addresses = append(addresses, member.Address)
+	}
+
+	m := &demoNode{name: "mirror", dir: filepath.Join(d.dir, "mirror")}
+	m.args = []string{
+		"mirror", "--data-dir", m.dir, "--name", m.name, "--keys-dir", filepath.Join(d.dir, "keys"),
+		"--server", strings.Join(addresses, ","), "--token-file", tokenFile,
+	}
+	d.mirror = m
+	return d.launchAndWait(ctx, m)
+}
+
+// launchAndWait starts a process and waits until it is ready.
+func (d *demoCluster) launchAndWait(ctx context.Context, n *demoNode) error {
+	ready, err := d.launch(ctx, n)
+	if err == nil && !<-ready {
+		err = n.notStarted()
+	}
+	return err
+}
+
+// launch starts a process and returns a channel that reports whether it became ready.
+func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, error) {
+	c, err := d.command(ctx, n.args...)
 	if err != nil {
 		return nil, err
 	}
@@ -252,19 +294,20 @@ func (d *demoCluster) launch(ctx context.Context, n *demoNode) (<-chan bool, err
 // notStarted returns an error that includes the node's log, which is about to be removed.
 func (n *demoNode) notStarted() error {
 	out, _ := os.ReadFile(n.log())
-	return store.Errorf(store.CodeInternal, "node %s did not start", n.name).WithHint("%s", bytes.TrimSpace(out))
+	return store.Errorf(store.CodeInternal, "%s did not start", n.name).WithHint("%s", bytes.TrimSpace(out))
 }
 
 // demoPollInterval is the delay between checks of the published files. Polling faster costs too much CPU.
 const demoPollInterval = 5 * time.Millisecond
 
-// watch waits until every node has published the client's file. It then polls those files in the
+// watch waits until every process has published the client's file. It then polls those files in the
 // background and sends each change on arrivals.
 func (d *demoCluster) watch(ctx context.Context, arrivals chan<- arrival) error {
 	tick := time.NewTicker(demoPollInterval)
-	seen := make([][]byte, demoNodes)
+	processes := d.processes()
+	seen := make([][]byte, len(processes))
 	for slices.ContainsFunc(seen, func(b []byte) bool { return b == nil }) {
-		for i, n := range d.nodes {
+		for i, n := range processes {
 			seen[i], _ = os.ReadFile(n.clientFile()) // the file may not exist yet
 		}
 		select {
@@ -277,7 +320,7 @@ func (d *demoCluster) watch(ctx context.Context, arrivals chan<- arrival) error 
 	go func() {
 		defer tick.Stop()
 		for ctx.Err() == nil {
-			for i, n := range d.nodes {
+			for i, n := range processes {
 				text, err := os.ReadFile(n.clientFile())
 				if err != nil || bytes.Equal(text, seen[i]) {
 					continue // unchanged, or deleted
@@ -323,6 +366,11 @@ const demoElection = 10 * time.Second
 // replace waits for the remaining nodes to have a leader and then restarts a killed node. It returns
 // a message that reports how long the wait took.
 func (d *demoCluster) replace(ctx context.Context, c *rpc.Client, n *demoNode) (string, error) {
+	if n == d.mirror {
+		_, err := d.launch(ctx, n)
+		return "The mirror was killed, and its files are still readable. Restarting it.", err
+	}
+
 	began := time.Now()
 	waiting, cancel := context.WithTimeout(ctx, demoElection)
 	defer cancel()

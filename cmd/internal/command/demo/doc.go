@@ -1,5 +1,6 @@
 // Package demo implements the commands for trying out cpctl: "cpctl demo" runs a local
-// three-node cluster, and "cpctl bench" measures the latency and throughput of a cluster.
+// three-node cluster with a mirror, and "cpctl bench" measures the latency and throughput of a
+// cluster.
 //
-// Start reading at demo.go or bench.go. democluster.go manages the demo's node processes.
+// Start reading at demo.go or bench.go. democluster.go manages the demo's processes.
 package demo

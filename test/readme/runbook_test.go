@@ -1,6 +1,7 @@
 package readme_test
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -139,6 +140,24 @@ func TestIncidentsPage(t *testing.T) {
 			},
 		},
 		{
+			heading: "A mirror was stolen",
+			stage: []string{
+				"cpctl tenant create acme",
+				"cpctl key rotate -t acme",
+				"cpctl key list -A --no-headers --columns kid >old.kids",
+				"cpctl token create --role mirror --name login -t acme --signing-keys --out old.token",
+				"cpctl mirror --server " + defaultAddress + " --token-file old.token --data-dir old --keys-dir old-keys >old.log 2>&1 &",
+				waitUntil("test -s old-keys/acme.jwk"),
+			},
+			verify: []string{
+				waitUntil("grep -q withdrawn old/data/.applied && ! test -e old-keys/acme.jwk"),
+				"cpctl mirror --server " + defaultAddress + " --token-file new.token --data-dir new --keys-dir new-keys >new.log 2>&1 &",
+				waitUntil("grep -q ^ready: new.log"),
+				"data=new/data", noOldKeyIsPublished,
+				"test -s new-keys/acme.jwk",
+			},
+		},
+		{
 			heading:    "A node was stolen",
 			threeNodes: true,
 			stage: slices.Concat(login("admin", "ana", addressN1), []string{
@@ -221,6 +240,25 @@ func TestClusterPage(t *testing.T) {
 	for _, b := range blocks(t, "docs/cluster.md", "console") {
 		w.block(b)
 	}
+}
+
+// TestMirrorsPage starts where the README ends. The tests of adapter/zitadel/example do the login.
+func TestMirrorsPage(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	w.serve()
+	for _, b := range blocks(t, "README.md", "console") {
+		w.block(b)
+	}
+	all := blocks(t, "docs/mirrors.md", "console")
+	last := len(all) - 1 // this block stops the mirror
+	for _, b := range all[:last] {
+		w.block(b)
+	}
+	// The shop's client was created after the first token was revoked.
+	w.must(waitUntil("test -e tour/mirror/data/tenants/globex/clients/shop.json"), "test -s tour/mirror-keys/globex.jwk")
+	w.block(all[last])
+	wantIgnored(t, filepath.Join(w.home, "work"))
 }
 
 func TestSecurityPage(t *testing.T) {

@@ -23,6 +23,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
 	{regexp.MustCompile(`\bunix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`\btoken/[0-9a-f]{16}\b`), "token/ID"},
+	{regexp.MustCompile(`^[0-9a-f]{16} mirror `), "ID mirror "},
 	{regexp.MustCompile(`\brevoke [0-9a-f]{32}$`), "revoke SERIAL"},
 	{regexp.MustCompile(` in /\S+/config\.yaml$`), " in FILE"},
 	{regexp.MustCompile(` /\S+/cluster\.key$`), " FILE"},

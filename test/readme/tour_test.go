@@ -53,6 +53,20 @@ type terminal struct {
 	env  []string // of what is typed
 	in   io.Writer
 	out  *bufio.Scanner
+
+	// ids has pairs of a token ID that a page shows and the ID that the command really printed.
+	// Later commands are typed with the real ID.
+	ids []string
+}
+
+var tokenID = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
+
+// rememberIDs pairs the token IDs in the expected output with those in the real output.
+func (w *terminal) rememberIDs(want, got []string) {
+	shown, printed := tokenID.FindAllString(strings.Join(want, " "), -1), tokenID.FindAllString(strings.Join(got, " "), -1)
+	for i := range min(len(shown), len(printed)) {
+		w.ids = append(w.ids, shown[i], printed[i])
+	}
 }
 
 // endOfCommand is printed after the output of a command.
@@ -142,7 +156,9 @@ func look(command string) bool {
 	if command == "cpctl cluster rotate-ca --retire" {
 		return true
 	}
-	return strings.HasPrefix(command, "cpctl cluster status") || strings.HasPrefix(command, "diff ")
+	return slices.ContainsFunc([]string{"cpctl cluster status", "cpctl cluster mirrors", "diff ", "grep ^ready:"}, func(prefix string) bool {
+		return strings.HasPrefix(command, prefix)
+	})
 }
 
 // check types a command of a page and compares what it prints.
@@ -150,11 +166,12 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
-		got, err := w.run(command)
+		got, err := w.run(strings.NewReplacer(w.ids...).Replace(command))
 		if err != nil {
 			w.t.Fatal(err)
 		}
 		if scrub(got) == scrub(want) {
+			w.rememberIDs(want, got)
 			return
 		}
 		if !look(command) || time.Now().After(deadline) {

@@ -1,10 +1,16 @@
 package mirror
 
 import (
+	"bytes"
+	"crypto/tls"
+	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -121,6 +127,40 @@ func TestCARotation(t *testing.T) {
 	check(t, lookup(late.Data(), "acme", "web"))
 	check(t, os.Rename(w.MirrorToken("next", "-t", "acme"), late.TokenFile))
 	late.Matches(n, "acme")
+}
+
+func TestRejectedConnectionsAreAuditedOncePerToken(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	address, dial := w.Address(n), new(net.Dialer).DialContext
+	var last pki.Token
+	for name, attempts := range map[string]int{"first": 5, "second": 1} {
+		var err error
+		last, err = pki.ParseToken(bytes.TrimSpace(read(t, w.MirrorToken(name, "-t", "acme"))))
+		check(t, err)
+		for range attempts {
+			credentials, err := protocol.Admit(t.Context(), dial, address, last, nil)
+			check(t, err)
+			id, err := credentials.Identity()
+			check(t, err)
+			config, err := pki.ClientTLS(credentials, id.ClusterID, id.Generation, nil, "cpctl-rpc/1", "")
+			check(t, err)
+			conn, err := tls.Dial("tcp", address, config)
+			check(t, err)
+			io.Copy(io.Discard, conn) // until the node closes it
+			conn.Close()
+		}
+	}
+
+	var lines int
+	until(t, "both tokens are in the audit log", func() bool {
+		log := w.run("audit -o json").Stdout
+		lines = bytes.Count(log, []byte("may not use protocol"))
+		return lines >= 2 && bytes.Contains(log, []byte("mirror/"+last.ID))
+	})
+	if lines != 2 {
+		t.Errorf("%d audit lines for two tokens", lines)
+	}
 }
 
 func TestRevokedTokenOfAnotherClusterChangesNothing(t *testing.T) {

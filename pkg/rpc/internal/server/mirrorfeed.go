@@ -48,9 +48,7 @@ func (s *Server) serveMirror(conn net.Conn) {
 
 	s.log.Debug("rejected a mirror", "from", conn.RemoteAddr().String(), "reason", goodbye.Reason, "error", goodbye)
 	if id, err := pki.IdentityOf(cert); err == nil && deniesToken(goodbye) {
-		by := id.Actor(conn.RemoteAddr().String())
-		by.Serial = "" // repeated lines are suppressed per token, not per certificate
-		s.Refused(by, protocol.ALPN, store.Errorf(store.CodeDenied, "%v", goodbye))
+		s.Refused(id.Actor(conn.RemoteAddr().String()), protocol.ALPN, store.Errorf(store.CodeDenied, "%v", goodbye))
 	}
 }
 

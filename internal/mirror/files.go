@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -20,6 +21,9 @@ type files struct {
 
 	// foundCluster is the cluster of the files that existed at startup, if any.
 	foundCluster string
+
+	// rebooted is set if those files are from an earlier boot.
+	rebooted bool
 
 	publisher *publish.Publisher // nil until the cluster is known
 	started   bool
@@ -71,7 +75,9 @@ func openFiles(cfg Config, owned bool) (*files, error) {
 
 	config := publishConfig(cfg, dir)
 	fresh := freshness.NewWriter(freshness.Config{Dir: dir, Group: config.Group, BootID: cfg.BootID, Log: cfg.Log})
-	return &files{config: config, lock: lock, fresh: fresh, foundCluster: applied.ClusterID, index: applied.Index}, nil
+	boot, _ := freshness.CurrentBoot() // the publisher logs the error
+	rebooted := applied.BootID != cmp.Or(cfg.BootID, boot.ID)
+	return &files{config: config, lock: lock, fresh: fresh, foundCluster: applied.ClusterID, rebooted: rebooted, index: applied.Index}, nil
 }
 
 // lockFilesDir takes the same lock as a node does on its --files-dir.

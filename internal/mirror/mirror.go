@@ -163,6 +163,10 @@ func (m *Mirror) loadCopy() (err error) {
 			m.log.Error("cannot use the stored copy of the state; fetching it again", "error", err)
 		}
 	}
+	if at := m.replica.Position(); m.files.rebooted && at.Generation > 1 {
+		// The files are not synced, so their index may be from before the recovery.
+		m.files.index = min(m.files.index, at.Index)
+	}
 	if r.ClusterID == "" {
 		return nil
 	}

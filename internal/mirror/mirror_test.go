@@ -111,6 +111,31 @@ func TestPowerFailureLosesNothingThatWasPublishedOrConfirmed(t *testing.T) {
 	}
 }
 
+func TestPowerFailureAfterARecoveryServesTheCopy(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	n := c.addMember()
+	m := c.start(Config{})
+	n.accept().confirm(9)
+	m.stop()
+	marker := filepath.Join(m.cfg.DataDir, "data", ".applied")
+	unsynced, err := os.ReadFile(marker)
+	check(t, err)
+
+	m = c.start(Config{DataDir: m.cfg.DataDir})
+	s := await(t, "a stream", n.streams)
+	s.conn.Write(protocol.AppendWelcome(nil, &protocol.Welcome{Cluster: protocol.Cluster{ClusterID: clusterID, Generation: 2}, Tenants: c.tenants}))
+	s.confirm(5)
+	m.stop()
+	check(t, os.WriteFile(marker, unsynced, 0o600))
+
+	m = c.start(Config{DataDir: m.cfg.DataDir, BootID: "next-boot"})
+	if hello := await(t, "a stream", n.streams).hello; hello.Generation != 2 || hello.Index != 5 {
+		t.Errorf("the hello has generation %d and index %d", hello.Generation, hello.Index)
+	}
+	m.wantServes(t, 5)
+}
+
 func TestFullDiskPublishesButDoesNotConfirm(t *testing.T) {
 	t.Parallel()
 	c, fs := newCluster(t), new(faultdisk.Disk)

@@ -12,10 +12,11 @@ func TestWaitWithOlderMembers(t *testing.T) {
 	old := build(t, "f6ae4c1f")
 	p := foundPair(t, []version{today, old, old})
 	for _, n := range p.Nodes[:2] { // a node of each version
-		for command, want := range map[string]string{
-			"tenant create " + n.Name:                                   "tenant/" + n.Name + " created\nin effect on 3 of 3 nodes\n",
-			"key rotate --global --alg EdDSA --emergency --reason test": "keyset/global rotated\n",
+		for _, step := range [][2]string{
+			{"tenant create " + n.Name, "tenant/" + n.Name + " created\nin effect on 3 of 3 nodes\n"},
+			{"key rotate --alg EdDSA -t " + n.Name, "keyset/" + n.Name + " rotated\n"},
 		} {
+			command, want := step[0], step[1]
 			if got := p.Must(n.Server(), append(strings.Fields(command), "--wait")...).Stdout; string(got) != want {
 				t.Errorf("%s through %s printed %q, want %q", command, n.Name, got, want)
 			}

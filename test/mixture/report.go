@@ -88,13 +88,18 @@ func (m *Mixture) Report() {
 // Logged counts words in the logs of all nodes.
 func (m *Mixture) Logged(words string) (n int) {
 	for _, node := range m.Nodes {
-		log, err := os.ReadFile(node.Log)
-		if err != nil {
-			m.t.Error(err)
-		}
-		n += strings.Count(string(log), words)
+		n += m.loggedBy(node, words)
 	}
 	return n
+}
+
+// loggedBy counts the occurrences of text in the log of one node.
+func (m *Mixture) loggedBy(node *live.Node, text string) int {
+	log, err := os.ReadFile(node.Log)
+	if err != nil {
+		m.t.Error(err)
+	}
+	return strings.Count(string(log), text)
 }
 
 // counted lists counts, the highest first.

@@ -19,6 +19,7 @@ var timedFaults = append([]*fault{
 // earlyFaults are the timed faults that need a healthy cluster, and so begin early in a part.
 var earlyFaults = []*fault{
 	{"interrupted transfer", 6, 500 * time.Millisecond, 4 * time.Second, interruptTransfer},
+	{"two leaders", 3, 200 * time.Millisecond, time.Second, overlapLeaders},
 	{"deposed", 4, 2 * time.Second, 5 * time.Second, deposeWithBacklog},
 }
 
@@ -30,6 +31,44 @@ func (m *Mixture) waitBetween(p plan, least, most time.Duration) {
 // isolate cuts all links of a node.
 func (m *Mixture) isolate(n *live.Node) (end func()) {
 	return m.trouble(&trouble{cut: func(from, to *live.Node) bool { return from == n || to == n }})
+}
+
+// startTransfer requests a leadership transfer in the background.
+func (m *Mixture) startTransfer(from, to *live.Node) {
+	m.present.busy.Go(func() {
+		conn := m.conn(from)
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		_, _ = conn.Transfer(ctx, cluster.TransferRequest{From: from.Name, Name: to.Name}) // any outcome is valid
+	})
+}
+
+// overlapLeaders transfers leadership while everything that reaches the old leader is delayed.
+// For a moment both nodes believe that they lead. A client uses that moment to write through
+// the new leader and read from the old one.
+func overlapLeaders(m *Mixture, p plan) (string, func()) {
+	from, to := m.leads(), m.follower(p.pick)
+	if from == nil || to == nil {
+		return "", nil
+	}
+	end := m.trouble(&trouble{slow: func(_, receiver *live.Node) (time.Duration, int) {
+		if receiver == from {
+			return 80 * time.Millisecond, 0
+		}
+		return 0, 0
+	}})
+
+	// A request for the leader's name would itself be delayed, so watch the log.
+	const elected = "this node leads"
+	before := m.loggedBy(to, elected)
+	m.startTransfer(from, to)
+	for deadline := m.now() + time.Second; m.now() < deadline && m.loggedBy(to, elected) == before; {
+		m.wait(m.now() + 10*time.Millisecond)
+	}
+	c := newCaller(m.present, fmt.Sprintf("prober at %.3fs", m.now().Seconds()), 1<<21|p.pick.Uint64N(1<<16))
+	m.present.busy.Go(func() { c.writeAndReadBack(to, from) })
+	return fmt.Sprintf("%s and %s", from.Name, to.Name), end
 }
 
 // interruptTransfer starts a leadership transfer, and isolates the old or the new leader in
@@ -50,14 +89,7 @@ func interruptTransfer(m *Mixture, p plan) (string, func()) {
 	}})
 	defer endDelay()
 
-	m.present.busy.Go(func() {
-		conn := m.conn(from)
-		defer conn.Close()
-		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-		defer cancel()
-		_, _ = conn.Transfer(ctx, cluster.TransferRequest{From: from.Name, Name: to.Name}) // any outcome is valid
-	})
-
+	m.startTransfer(from, to)
 	m.waitBetween(p, 4*delay, 7*delay)
 
 	victim := from

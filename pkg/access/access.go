@@ -22,8 +22,9 @@ type Role string
 // A registrar registers clients over HTTP. It is always bound to one tenant, and has a token
 // instead of a certificate.
 //
-// A mirror receives the documents of its token's tenants over the mirror stream. The table grants it
-// nothing, and a node's port accepts its certificate for no other protocol.
+// A mirror receives the documents of the tenants that its token covers, over the mirror stream. The
+// permission table grants a mirror nothing, and nodes accept a mirror's certificate only for the
+// mirror protocol.
 const (
 	Node     Role = "node"
 	Admin    Role = "admin"

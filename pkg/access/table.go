@@ -36,9 +36,9 @@ type Row struct {
 	Action Action
 	Words  string // description that completes the sentence "the actor may ..."
 	Roles  []Role // roles that may perform the action
-	Bound  bool   // actors bound to a tenant may also perform it, within that tenant
+	Bound  bool   // whether actors that are bound to a tenant may also perform the action, within that tenant
 
-	onlyBound []Role // roles that may perform it only when bound to a tenant, within that tenant
+	onlyBound []Role // roles that may perform the action only if they are bound to a tenant, and only within it
 }
 
 // Allows reports whether an actor with the role may perform the action when it is not bound to a

@@ -51,8 +51,8 @@ type change struct {
 	names    []string // names of the changed objects
 	unnamed  int      // number of changed objects that are not listed in names
 
-	// checkOnly marks a dry run. The resulting documents are discarded, so their bytes need not
-	// be updated.
+	// checkOnly marks a dry run. A dry run discards the documents that it produces, so the new
+	// revisions need not be written into their JSON.
 	checkOnly bool
 
 	// revoked and removedTenants collect the credentials and tenants that the current mutation

@@ -10,9 +10,10 @@ import (
 // bindingLevel is the first cluster level at which certificate and token records store their
 // tenant's UID.
 //
-// It is compared with the state's level rather than the command's, so that a command proposed just
-// before the cluster level was raised does not create a record without a UID. This is safe because
-// nodes of older versions never apply entries to a state at this level.
+// bindingLevel is compared with the cluster level in the state, not with the level recorded in the
+// command. Otherwise a command that was proposed just before the cluster level was raised would
+// create a record without a UID. This is safe because older versions of cpctl never apply entries
+// to a state that has reached bindingLevel.
 const bindingLevel = 4
 
 // bindingUID returns the tenant UID to store in a new record that is bound to slug. It returns ""

@@ -18,9 +18,10 @@ func (ch *change) recordCertificate(c mutation.Certificate) error {
 	return ch.storeCertificate(c)
 }
 
-// checkCertificate returns an error if c may not be issued. Its name must not belong to another
-// node with an unrevoked certificate, and its node must not have been removed. If c is a renewal,
-// its renewal chain (c.Line) must be known and contain no revoked certificate.
+// checkCertificate returns an error if the certificate c may not be issued. The name in c must not
+// belong to another node that has an unrevoked certificate, and the node in c must not have been
+// removed. If c renews an earlier certificate, the chain of renewals (c.Line) must be known and
+// must contain no revoked certificate.
 func (ch *change) checkCertificate(c mutation.Certificate) error {
 	if ch.Get(CertPath(c.Serial)) != nil {
 		return store.Errorf(store.CodeExists, "certificate %s already exists", c.Serial)
@@ -70,9 +71,9 @@ func (ch *change) storeCertificate(c mutation.Certificate) error {
 // expiredCertificateRetention ago. Each node's newest record is kept forever, because it identifies
 // the node or shows that the node was removed.
 //
-// now must come from the clock that is used to sign certificates. Command time is unsuitable
-// because it never decreases: after a leader whose clock was far ahead, it would be later than the
-// expiry of certificates that are still valid.
+// The parameter now must come from the clock that is used to sign certificates, not from the
+// command's timestamp. Command timestamps never decrease, so a leader whose clock was far ahead
+// leaves them in the future. Certificates that are still valid would then appear to have expired.
 func (ch *change) deleteExpiredCertificates(now store.Time) {
 	newest := map[string]mutation.Certificate{} // by node ID
 	var old []mutation.Certificate
@@ -119,8 +120,8 @@ func (ch *change) revokeCertificates(r mutation.Revoke) error {
 	return ch.revoke(found, r.Line != "", r.Why)
 }
 
-// revoke marks certificates as revoked. If line is true, only the certificates are revoked and
-// their nodes remain members. Otherwise their nodes count as removed.
+// revoke marks certificates as revoked. If the parameter line is true, the nodes that hold the
+// certificates remain members. If it is false, those nodes also count as removed from the cluster.
 func (ch *change) revoke(certificates []mutation.Certificate, line bool, why string) error {
 	for _, c := range certificates {
 		c.Revoked = true

@@ -173,7 +173,7 @@ func (ch *change) putAll(replaced []replacement) error {
 // baseline holds the information that validation needs about the state before a change.
 type baseline struct {
 	counts  map[string]tenantCounts // by tenant
-	issuers map[string]string       // issuer used in the change -> slug of its previous tenant
+	issuers map[string]string       // for each issuer that the change assigns, the slug of the tenant that had it before
 }
 
 type tenantCounts struct{ clients, registered, scopes int }
@@ -204,7 +204,7 @@ type validator struct {
 	before      baseline
 	fieldErrors []store.Field
 	refused     int // number of errors for input that is well formed but not allowed
-	total       int // number of errors, including those omitted from fieldErrors
+	total       int // number of all errors, including those that did not fit into fieldErrors
 	cycles      cycleFinder
 }
 
@@ -300,8 +300,9 @@ func (v *validator) checkIssuer(r replacement, t *store.Tenant) {
 		return
 	}
 
-	// The tenant that had the issuer before may have given it up in this change. If the change
-	// assigns the issuer to several tenants, the issuer index holds only the tenant that was written
+	// Check two tenants for a conflict. One is the tenant that had the issuer before the change,
+	// although the change may have given it another issuer. The other is the tenant that the issuer
+	// index lists now. If the change assigns the issuer to several tenants, that is the one written
 	// last.
 	for _, slug := range []string{v.before.issuers[t.Issuer], v.currentIssuerOwner(t.Issuer)} {
 		other := v.Get(store.TenantPath(slug))
@@ -420,7 +421,7 @@ func (v *validator) checkTenantLimits(slug string, before tenantCounts) error {
 		return nil
 	}
 
-	// 1. Quotas apply only to counts that grow.
+	// 1. Check each quota, but only if the change increases the number of objects that it limits.
 	t := d.Head.(*store.Tenant)
 	ref := store.Ref{Kind: "tenant", Tenant: slug}
 	if clients > before.clients && clients > t.Quotas.MaxClients {

@@ -15,8 +15,8 @@ type cycleFinder struct {
 type scopeVisit struct {
 	pending  []string // dependencies not yet followed
 	order    int      // position in visiting order
-	low      int      // lowest order of any open scope reachable from this scope
-	complete bool     // whether the scope's component is known
+	low      int      // lowest order value among the scopes in cycleFinder.open that this scope can reach
+	complete bool     // whether the scope's strongly connected component has been found
 	onCycle  bool
 }
 
@@ -41,12 +41,12 @@ func (f *cycleFinder) isOnCycle(slug, name string) bool {
 
 		path := store.ScopePath(slug, s.pending[0])
 		next := f.scopes[path]
-		if next == nil { // the dependency stays pending and is examined again after the visit
+		if next == nil { // visit the dependency first; it stays in s.pending and is examined again afterward
 			stack = append(stack, f.visit(path))
 			continue
 		}
 		s.pending = s.pending[1:]
-		if !next.complete { // s is also reachable from next
+		if !next.complete { // next can also reach s, so both are on a cycle
 			s.low = min(s.low, next.low)
 			s.onCycle, next.onCycle = true, true
 		}

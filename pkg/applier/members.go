@@ -20,7 +20,7 @@ func (ch *change) recordLeave(l mutation.Leave) error {
 		return err
 	}
 
-	ch.names = append(ch.names, "node/"+l.NodeID) // needed for the response to a retry
+	ch.names = append(ch.names, "node/"+l.NodeID) // the response to a retry is built from these names
 	var all mutation.LeavingNodes
 	ch.System(LeavingPath, &all)
 	if all.Of(l.NodeID) != nil {

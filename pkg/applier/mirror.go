@@ -13,7 +13,8 @@ const MirrorsPrefix = "system/mirrors/"
 func MirrorPath(id string) string { return MirrorsPrefix + id + ".json" }
 
 // createMirrorToken applies sys.token.mirror. It is idempotent, so a caller whose response was lost
-// can retry. Names need not be unique, which lets a token overlap with its replacement.
+// can retry. Token names need not be unique, so a token and its replacement can be valid at the
+// same time under one name.
 func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 	var existing mutation.MirrorRecord
 	exists := ch.System(MirrorPath(t.ID), &existing)
@@ -53,7 +54,8 @@ func (ch *change) createMirrorToken(t mutation.MirrorToken) error {
 }
 
 // revokeMirrorToken applies sys.token.revoke to a mirror token. An expired token can be revoked
-// too, because only a revocation makes its mirrors withdraw their files.
+// too, because mirrors withdraw their published files when their token is revoked, but not when it
+// merely expires.
 func (ch *change) revokeMirrorToken(record mutation.MirrorRecord) error {
 	if record.RevokedAt != 0 {
 		return nil

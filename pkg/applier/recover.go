@@ -41,7 +41,7 @@ func (ch *change) recoverCluster(r mutation.Recover) error {
 			c.LineRevoked = false
 			// The reason is stored in the replicated state, so its wording must not change.
 			c.Why = fmt.Sprintf("the cluster was recovered from node %s as generation %d at %s", r.Certificate.Name, r.Generation, ch.Time)
-		case c.NodeID == r.Certificate.NodeID && c.Removed(): // the node rejoins with a new certificate
+		case c.NodeID == r.Certificate.NodeID && c.Removed(): // the survivor had been removed, and becomes a member again
 			c.LineRevoked = true
 		default:
 			continue

@@ -133,10 +133,10 @@ func findSealedUnder(tx *store.Tx, keyID string) string {
 	return ""
 }
 
-// unknownSealKey checks that every encrypted value in doc uses a cluster key that is still in use.
-// It returns the ID of the first key that is not, or "". This prevents a command that was prepared
-// before a rotation step from reintroducing the old key. The check is skipped if the cluster key
-// has never been rotated, because only one key exists.
+// unknownSealKey looks for a value in doc that is encrypted with a cluster key that is no longer in
+// use. It returns the ID of that key, or "" if there is no such value. The check keeps a command
+// that was prepared before a step of a key rotation from reintroducing the old key. It is skipped
+// if the cluster key has never been rotated, because then only one key exists.
 func (ch *change) unknownSealKey(path string, doc []byte) (keyID string) {
 	sealed := store.SealedIn(path, doc)
 	if len(sealed) == 0 {

@@ -68,7 +68,7 @@ func (ch *change) createScope(m *mutation.Mutation) error {
 // returns "" if there would be none. It avoids recursion because a dependency chain can be as long
 // as the tenant's scope quota.
 func (ch *change) findCycle(slug, name string, depends []string) string {
-	from := map[string]string{} // scope -> the dependent scope from which it was first reached
+	from := map[string]string{} // maps each visited scope to the scope through which the search first reached it
 	stack := make([]string, 0, len(depends))
 	visit := func(scopes []string, by string) {
 		for _, s := range scopes {
@@ -214,9 +214,9 @@ func (ch *change) setUpdated(m *store.Meta) {
 	m.UpdatedBy = ch.Actor
 }
 
-// timeOfUpdate returns the update time for a document. At cluster level 3 and above it is never
-// earlier than the creation time, which can be in the future after the cluster time has been set
-// back.
+// timeOfUpdate returns the update time to store in a document. At cluster level 3 and above, the
+// result is never earlier than the document's creation time. The creation time can lie in the
+// future if the cluster time has since been set back.
 func (ch *change) timeOfUpdate(m *store.Meta) store.Time {
 	if ch.Level < 3 {
 		return ch.Time

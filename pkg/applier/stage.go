@@ -38,7 +38,7 @@ func (ch *change) stagePut(p mutation.StagePut) error {
 	for i, d := range docs {
 		size += int64(len(d.Bytes))
 		switch {
-		case p.Complete && d.Bytes != nil: // decoded later, when its revisions are set
+		case p.Complete && d.Bytes != nil: // the leader validated it; decode it when its revisions are set
 			staged[i] = store.Staged{Path: d.Path, Doc: &store.Doc{Path: d.Path, Bytes: d.Bytes}}
 			_, err = store.ParsePath(d.Path)
 		case p.Packed != nil:
@@ -169,15 +169,15 @@ func (ch *change) stageCommit(c mutation.StageCommit) error {
 	}
 
 	counters := ch.Counters()
-	counters.Revision = max(counters.Revision, c.Revision) // applying this command then increments the revision
+	counters.Revision = max(counters.Revision, c.Revision) // the restore then gets the next revision after this one
 	ch.SetCounters(counters)
 	ch.modified = true
-	ch.unnamed = docs // there may be too many names to list in the result
+	ch.unnamed = docs // report only the count, because there may be too many names to list
 	return nil
 }
 
-// Expected returns a conflict error if the current revision, now, is not the revision that the
-// caller of a restore expects.
+// Expected compares the current revision (the parameter now) with the revision that the caller of a
+// restore expects (want). It returns a conflict error if they differ.
 func Expected(now, want uint64) error {
 	if now == want {
 		return nil

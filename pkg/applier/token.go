@@ -28,7 +28,7 @@ func TokenPath(id string) string { return TokensPrefix + id + ".json" }
 func (ch *change) createToken(t mutation.Token) error {
 	var known mutation.TokenRecord
 	if ch.System(TokenPath(t.ID), &known) {
-		t.ExpiresAt = known.ExpiresAt // the first attempt determines the expiry
+		t.ExpiresAt = known.ExpiresAt // a retry may compute a later expiry; keep the original one
 		if known.Token == t && known.CreatedBy == ch.Actor {
 			return nil
 		}
@@ -138,8 +138,9 @@ func UnknownToken(id string) *store.Error {
 		WithHint("used and expired tokens are deleted after one day; create a new token: cpctl token create")
 }
 
-// Usable returns an error unless the token may be exchanged for a certificate for publicKey. again
-// is true if the token was already used with the same key, which means that the request is a retry.
+// Usable returns an error unless the token may be exchanged for a certificate for publicKey. The
+// result again is true if the token was already used with the same public key, which means that the
+// request is a retry.
 func Usable(t *mutation.TokenRecord, publicKey string, now store.Time) (again bool, err error) {
 	const another = "create a new token: cpctl token create"
 	state, since := t.State(now)

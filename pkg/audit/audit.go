@@ -40,7 +40,7 @@ type Options struct {
 	Now  func() time.Time // defaults to time.Now
 	Log  *slog.Logger     // defaults to discarding messages
 
-	fileBytes, totalBytes int64 // if nonzero, override the constants of the same name in tests
+	fileBytes, totalBytes int64 // set by tests to override the constants of the same names; 0 means no override
 }
 
 // withDefaults returns the options with defaults for missing values.
@@ -94,7 +94,7 @@ func (l *Log) Recordable() error {
 		if err := l.ready(); err != nil {
 			return struct{}{}, err
 		}
-		return struct{}{}, l.failure // cleared when a background retry succeeds
+		return struct{}{}, l.failure // l.failure is cleared when a background retry succeeds
 	})
 	if err != nil {
 		return l.unavailableError(err)

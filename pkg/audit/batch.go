@@ -28,8 +28,8 @@ type waitingLine struct {
 	at    time.Time
 }
 
-// add queues an audit record and returns its batch, or nil if the queue is full. If first is true,
-// the caller must write the batch.
+// add queues an audit record and returns its batch, or nil if the queue is full. The result first
+// is true if the record is the first in its batch, in which case the caller must write the batch.
 func (w *waitingLines) add(line waitingLine) (group *lineGroup, first bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -39,13 +39,13 @@ type copyInfo struct {
 	Name     string `json:"name"`
 	Complete bool   `json:"complete"`
 
-	// Last and Hash identify the last audit record that was stored. The hash chain alone does not
-	// reveal that its end was cut off.
+	// Last and Hash identify the last audit record that was stored. They reveal records that are
+	// missing from the end of the copy, which the hash chain alone cannot do.
 	Last uint64 `json:"last,omitempty"`
 	Hash string `json:"hash,omitempty"`
 
-	// Sizes has the size of each file by name, which reveals missing audit records without reading
-	// the files.
+	// Sizes maps each file name to the file's size. Comparing the sizes reveals missing audit records
+	// without reading the files.
 	Sizes map[string]int64 `json:"sizes,omitempty"`
 }
 
@@ -119,7 +119,8 @@ func (l *Log) Copies() ([]Copy, error) {
 	})
 }
 
-// loadCopy describes a copy. Last is 0 if it has no files. The caller holds copyMu.
+// loadCopy describes this node's copy of the audit log of the member with the given ID. If the copy
+// has no files, the result's Last field is 0. The caller must hold copyMu.
 func (l *Log) loadCopy(id string) (*storedCopy, error) {
 	dir, err := l.copyDir(id)
 	if err != nil {
@@ -259,8 +260,9 @@ func (l *Log) saveCopyInfo(dir string, info copyInfo) error {
 	return disk.Save(l.opts.Disk, filepath.Join(dir, copyInfoFile), append(b, '\n'))
 }
 
-// trimCopies deletes the oldest files of all copies, except keep, until they fit into maxBytes.
-// It deletes from the beginning of each copy, so the remaining chains have no gaps.
+// trimCopies deletes the oldest files of the copied logs until their total size is at most
+// maxBytes. It never deletes the file named by the parameter keep. Files are deleted from the
+// beginning of each copy, so the remaining hash chains have no gaps.
 func (l *Log) trimCopies(maxBytes int64, keep string) error {
 	type copyFile struct {
 		path     string
@@ -276,11 +278,12 @@ func (l *Log) trimCopies(maxBytes int64, keep string) error {
 	var all []copyFile
 	var total int64
 	for _, entry := range entries {
-		files, _ := listOld(filepath.Join(root, entry.Name())) // skips stray files
+		files, _ := listOld(filepath.Join(root, entry.Name())) // ignore entries that are not readable directories
 		var modified time.Time
 		for _, f := range files {
 			path := filepath.Join(root, entry.Name(), oldName(f.firstSeq))
-			if st, err := os.Stat(path); err == nil && st.ModTime().After(modified) { // clocks can go back
+			// Never treat a file as older than the file before it, even if the clock was set back.
+			if st, err := os.Stat(path); err == nil && st.ModTime().After(modified) {
 				modified = st.ModTime()
 			}
 			all = append(all, copyFile{path, f.size, modified})

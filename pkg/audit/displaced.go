@@ -110,8 +110,9 @@ func (l *Log) endsWithLastLineLocked(last *Line) bool {
 	return last.Seq == l.lastSeq+1 && last.Prev == l.lastHash
 }
 
-// resumeLocked continues the in-memory hash chain in an empty file. size is the size of the file
-// found at the current path, which is renamed first unless it is empty.
+// resumeLocked continues the log in an empty file, from the last sequence number and hash that are
+// in memory. size is the size of the file that was found at the log's path. If that file is not
+// empty, it is renamed first.
 func (l *Log) resumeLocked(size int64) error {
 	text := l.displacement
 	if text == "" {

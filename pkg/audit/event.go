@@ -11,12 +11,12 @@ import "time"
 // Event holds the fields of a line that the caller supplies. It contains only names, numbers and
 // codes, which keeps documents and secrets out of the log.
 type Event struct {
-	Actor     string // unix/0, operator/ana@acme, node/n1, system
+	Actor     string // such as unix/0, operator/ana@acme, node/n1 or system
 	Serial    string // serial of the actor's certificate; empty on the Unix socket
 	Source    string // "unix", the caller's address, or "log" for a line that lists the objects changed by a bulk command
 	RequestID string
-	Type      string // client.create, restore, key.export
-	Target    string // client/acme/web, node/n2
+	Type      string // such as client.create, restore or key.export
+	Target    string // the affected object or node, such as client/acme/web or node/n2
 	Index     uint64 // Raft log index of the change, or 0
 	Revision  uint64 // revision after the change
 	Result    string // one of the result constants, or an error code
@@ -35,7 +35,7 @@ const (
 	Replayed  = "replayed"  // a retry that received the response to the original request
 	Unchanged = "unchanged" // nothing to change
 	DryRun    = "dry_run"   // validated but not applied
-	Asked     = "asked"     // logged before execution; see --audit-required
+	Asked     = "asked"     // the change was requested but not made yet; logged only with --audit-required
 )
 
 // Types of events that concern the node or the log itself.

@@ -164,7 +164,7 @@ func (o *Options) limits(diskSize uint64) (perFile, total int64) {
 // gap in the hash chain.
 func (l *Log) rotate(maxOldBytes int64) error {
 	err := l.opts.Disk.Datasync(l.file)
-	if err != nil && !l.mustRotate { // with mustRotate, syncing this file has already failed
+	if err != nil && !l.mustRotate { // if mustRotate is set, an earlier sync failed too; rotate anyway
 		return fmt.Errorf("rotate file: %w", err)
 	}
 
@@ -180,7 +180,7 @@ func (l *Log) rotate(maxOldBytes int64) error {
 	l.size = 0
 	l.mustRotate = false
 	if err := l.createFile(); err != nil {
-		l.closeFiles() // the next write retries
+		l.closeFiles() // the next write opens the log again
 		return fmt.Errorf("create file: %w", err)
 	}
 

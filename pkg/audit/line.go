@@ -39,7 +39,7 @@ const (
 	maxActor   = 192 // a role, a 64-byte name and a 63-byte tenant
 	maxTarget  = 384 // a kind, a 63-byte tenant and a 255-byte name
 	maxMessage = 256
-	maxNames   = 60 << 10 // list of changed objects, whose names are already validated
+	maxNames   = 60 << 10 // the list of changed objects; their names are already validated
 	maxLine    = 64 << 10 // a whole line; readers treat longer lines as damaged
 )
 
@@ -110,7 +110,7 @@ func appendQuoted(b []byte, s string, maxLen int) []byte {
 		for len(s) > 0 && !utf8.RuneStart(s[len(s)-1]) {
 			s = s[:len(s)-1]
 		}
-		if len(s) > 0 && s[len(s)-1] >= utf8.RuneSelf { // first byte of an incomplete character
+		if len(s) > 0 && s[len(s)-1] >= utf8.RuneSelf { // the string now ends with the first byte of a multibyte character
 			s = s[:len(s)-1]
 		}
 		s += ellipsis

@@ -292,7 +292,7 @@ func (l *Log) Wait(ctx context.Context, seq uint64) {
 }
 
 // lineAfter returns a channel that is closed when the next audit record is written. It returns nil
-// if there already is a record after seq, or if the log is closed.
+// if the log already has a record with a sequence number above seq, or if the log is closed.
 func (l *Log) lineAfter(seq uint64) chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()

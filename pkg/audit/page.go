@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// Cursor is a reader's position in the log. The zero value is the beginning. Seq determines the
-// position; File and Offset are hints that speed up finding it.
+// Cursor is a reader's position in the log. The zero value is the beginning of the log. Seq alone
+// determines the position. File and Offset are only hints that make the position faster to find.
 type Cursor struct {
 	Seq    uint64 `json:"seq"`    // sequence number of the last audit record read
-	File   uint64 `json:"file"`   // sequence number of the first audit record in that file
+	File   uint64 `json:"file"`   // sequence number of the first audit record in the file that holds record Seq
 	Offset int64  `json:"offset"` // byte offset just past the last audit record read
 }
 
@@ -46,7 +46,7 @@ func openPart(dir, name string, p *logFile) (_ *logFile, err error) {
 // addLines adds the audit records of a file to a page and reports whether the page is full.
 func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int) (full bool, err error) {
 	if st, err := from.f.Stat(); err == nil && !from.newest && st.ModTime().Before(since) {
-		return false, nil // all its audit records are older
+		return false, nil // the file was last written before the requested start time
 	}
 
 	at, useOffset := int64(0), p.Next.File == from.firstSeq && p.Next.Offset > 0 && p.Next.Offset <= from.size

@@ -9,8 +9,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Read returns the audit records after a cursor that are not older than since. It stops after the
-// record that exceeds maxBytes.
+// Read returns the audit records that follow the cursor c, skipping those older than the time
+// since. It stops after the record that brings the total size above maxBytes.
 func (l *Log) Read(c Cursor, since time.Time, maxBytes int) (*Page, error) {
 	p := &Page{Lines: []string{}, Next: c}
 	for size := 0; ; {

@@ -16,8 +16,9 @@ type syncRound struct {
 
 func newRound() *syncRound { return &syncRound{done: make(chan struct{})} }
 
-// waitSync requests an immediate sync and waits for round r to finish. A sync starts only after the
-// audit records of its round are written, so callers that write during a sync share the next round.
+// waitSync requests an immediate sync and waits for round r to finish. A sync covers only the audit
+// records that were written before it started, so callers that write during a sync wait together
+// for the next one.
 func (l *Log) waitSync(ctx context.Context, r *syncRound) error {
 	notify(l.syncNow)
 	select {
@@ -57,9 +58,9 @@ func (l *Log) syncLoop() {
 	}
 }
 
-// retry checks whether the current file was displaced and whether failed writes succeed again.
-// Running it periodically lets a node recover soon after its disk does, instead of at the next
-// event, which may be much later.
+// retry checks whether another program has moved or changed the current file, and whether writing
+// works again after a failure. It runs periodically, so that a node recovers soon after its disk
+// does. Otherwise the node would recover only at the next audit event, which may be much later.
 func (l *Log) retry() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

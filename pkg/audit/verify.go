@@ -75,8 +75,8 @@ func openFiles(dir string, old []oldFile, newest *logFile) (parts []*logFile, er
 	return append(parts, p), nil
 }
 
-// verifyFiles verifies the files in order and closes them. If err, the error from opening them, is
-// not nil, it only closes the files and returns err.
+// verifyFiles verifies the files in order and closes them. The parameter err is the error from
+// opening the files. If it is not nil, verifyFiles only closes the files and returns err.
 func verifyFiles(parts []*logFile, err error) (*Report, error) {
 	defer func() {
 		for _, p := range parts {

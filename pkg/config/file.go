@@ -99,8 +99,8 @@ func withLock(ctx context.Context, path string, work func(path string) error) er
 	return work(path)
 }
 
-// Alone calls work unless another process is inside Alone for the same path, in which case it
-// returns nil immediately.
+// Alone calls work in at most one process at a time for the given path. If another process is
+// already running Alone for that path, Alone returns nil immediately without calling work.
 func Alone(path string, work func() error) error {
 	path, err := resolveLink(path)
 	if err != nil {

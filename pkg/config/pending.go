@@ -14,9 +14,9 @@ import (
 // maxPendingAge is how long an unfinished login is kept. It exceeds the maximum token lifetime.
 const maxPendingAge = 30 * 24 * time.Hour
 
-// Pending returns the saved data of the unfinished login with the given ID. If there is none, it
-// calls begin and saves the result next to the config file at path. Saving also confirms that the
-// directory is writable.
+// Pending returns the saved data of the unfinished login with the given ID. If there is no such
+// login, it calls the function begin and saves the result next to the config file at path. Saving
+// also confirms that the directory is writable.
 func Pending(ctx context.Context, path, id string, begin func() ([]byte, error)) (kept []byte, err error) {
 	err = withLock(ctx, path, func(path string) error {
 		removeOldPending(path)

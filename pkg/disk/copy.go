@@ -11,11 +11,11 @@ import (
 )
 
 // copyAndRemove implements [Move] for a directory that the file system cannot rename. The source is
-// removed only after the copy is complete, synced and under its final name. After a crash both may
-// exist, in which case the source must no longer be used.
+// removed only after the copy is complete, synced and under its final name. A crash may leave both
+// the source and the copy. In that case, only the copy may be used.
 func copyAndRemove(fs FS, from, to string) error {
 	scratch := filepath.Join(filepath.Dir(to), Unsaved+filepath.Base(to))
-	if err := Remove(fs, scratch); err != nil { // left by an interrupted attempt
+	if err := Remove(fs, scratch); err != nil { // an interrupted attempt may have left this directory
 		return err
 	}
 	if err := copyTree(fs, from, scratch); err != nil {

@@ -35,7 +35,7 @@ type Files interface {
 // Config is the configuration of a state machine.
 type Config struct {
 	Image     *store.Image                  // the initial state
-	ClusterID func() string                 // for archives and markers
+	ClusterID func() string                 // returns the cluster ID to record in archives and marker files
 	Commit    func(publish.Committed) error // durably records the applied index; called before readers see the state
 	Files     Files
 	Hold      func() error // returns an error if no snapshot may be taken now; may be nil
@@ -47,13 +47,14 @@ type Config struct {
 	// until Changed returns.
 	Changed func(*history.Effect)
 
-	// Observe, if not nil, is called with each new image just before it becomes visible. changed
-	// lists the published paths that differ from the previous image, unless replaced is true. Observe
-	// must not block or keep changed.
+	// Observe, if not nil, is called with each new image just before it becomes visible. If replaced
+	// is true, the whole state was replaced. Otherwise the slice changed lists the published paths
+	// that differ from the previous image. Observe must not block or retain the slice.
 	Observe func(img *store.Image, changed []string, replaced bool)
 
-	// Replayed is the number of document changes that a restart may have to replay before a Raft
-	// snapshot is due. If it is zero, the threshold depends on the size of the state.
+	// Replayed is the threshold for Raft snapshots: a snapshot is due once a restart would have to
+	// replay more than this many document changes. If it is zero, the threshold depends on the size
+	// of the state.
 	Replayed int64
 }
 
@@ -76,7 +77,7 @@ type FSM struct {
 	tx           *store.Tx        // used only by the goroutine that applies entries
 	entries      mutation.Decoder // used only by the goroutine that applies entries
 	image        atomic.Pointer[store.Image]
-	delivered    atomic.Uint64 // last index that Raft delivered; trails the image after a restart
+	delivered    atomic.Uint64 // last index that Raft delivered; may be below the image's index after a restart
 	stopped      bool
 	trustChanged bool     // entries since the last image may have changed the trusted certificates
 	changed      []string // changed paths that trackChanges has already taken from tx; kept for the next image

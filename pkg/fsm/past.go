@@ -22,8 +22,8 @@ type indexedState struct {
 	sum   store.StateSum
 }
 
-// record stores the state's sum after an entry. It runs for every entry, so it only copies the sum
-// and leaves hashing to [FSM.DigestAt].
+// record stores the [store.StateSum] of the state after the entry at index. It runs for every
+// entry, so it only copies the sum. [FSM.DigestAt] hashes the sum into a digest when one is needed.
 func (p *recentStates) record(index uint64, sum store.StateSum) {
 	p.mu.Lock()
 	p.states[index%recentLength] = indexedState{index, sum}

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	minReplayed   = 50_000 // document changes that take a few seconds to replay
-	quietReplayed = 1_000  // lower threshold for an idle log, when a snapshot delays no writes
+	minReplayed   = 50_000 // base threshold, in document changes; replaying that many takes a few seconds
+	quietReplayed = 1_000  // the threshold while the log is idle, when a snapshot delays no writes
 )
 
 // SnapshotDue reports whether a new Raft snapshot would make a restart several times faster. Raft's
@@ -26,7 +26,7 @@ func (f *FSM) SnapshotDue(quiet bool) bool {
 	threshold := f.cfg.Replayed
 	if threshold == 0 {
 		n := f.Image().Counts()
-		threshold = minReplayed + 2*int64(n.Clients+n.Scopes) // a larger state also takes longer to load
+		threshold = minReplayed + 2*int64(n.Clients+n.Scopes) // a larger state takes longer to load, so a snapshot saves less time
 	}
 	if quiet {
 		threshold = min(threshold, quietReplayed)

@@ -10,8 +10,8 @@ type Change struct {
 	// taken when the change was computed. If the digest differs when the command is applied, the
 	// change is computed again.
 	Before string     `json:"before"`
-	Docs   []StageDoc `json:"docs,omitempty"`  // create_revision and revision are 0 in each document
-	Stage  string     `json:"stage,omitempty"` // ID of the open stage
+	Docs   []StageDoc `json:"docs,omitempty"`  // the documents, each with create_revision and revision set to 0
+	Stage  string     `json:"stage,omitempty"` // ID of the stage that holds the documents, if they are not in Docs
 }
 
 // Settings is the payload of sys.settings: cluster-wide settings by name. A null value removes the

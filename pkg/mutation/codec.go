@@ -268,8 +268,9 @@ func (d *decoder) bytes(n int) []byte {
 // string decodes a string of at most limit bytes.
 func (d *decoder) string(limit int) string { return string(d.bytes(d.count(limit))) }
 
-// internedString decodes a string, reusing *last if the two are equal. The commands in an entry
-// tend to repeat their strings, and the state retains some of them.
+// internedString decodes a string. If it equals *last, the string from the previous command,
+// internedString returns *last instead of allocating a copy. This saves memory, because the
+// commands in an entry tend to repeat their strings and the state retains some of them.
 func (d *decoder) internedString(last *string, limit int) string {
 	if b := d.bytes(d.count(limit)); string(b) != *last {
 		*last = string(b)

@@ -46,8 +46,9 @@ func (r *MirrorRecord) State(now store.Time) string {
 // Covers reports whether the token grants access to the documents of a tenant in img. A token for
 // all tenants also covers [store.GlobalOwner].
 //
-// Any other token covers a tenant only while it has the recorded UID. It therefore never covers a
-// new tenant with the same slug, but covers a deleted tenant again once it is restored.
+// A token for specific tenants covers a tenant only while the tenant has the UID recorded in
+// TenantUIDs. It therefore never covers a new tenant with the same slug. If a deleted tenant is
+// restored, the token covers it again.
 func (r *MirrorRecord) Covers(img *store.Image, slug string) bool {
 	if r.AllTenants {
 		return true

@@ -19,7 +19,7 @@ const (
 	ClientCreate Kind = "client.create"
 	ClientUpdate Kind = "client.update"
 	ClientDelete Kind = "client.delete"
-	ScopeCreate  Kind = "scope.create" // with Replace: updates a scope
+	ScopeCreate  Kind = "scope.create" // also updates a scope, if the Replace flag is set
 	ScopeDelete  Kind = "scope.delete"
 	KeyRotate    Kind = "key.rotate" // replaces the whole keyset, for a rotation, revocation or expiry
 )
@@ -78,7 +78,7 @@ type Flags uint8
 const (
 	Replace  Flags = 1 << iota // scope.create: update the scope, which must exist
 	Detach                     // scope.delete: also remove the scope from the documents that use it
-	Expected                   // the caller required the Base revision: report a conflict instead of recomputing the mutation
+	Expected                   // the caller required revision Base, so a mismatch is a conflict and is not retried
 )
 
 // Feature levels. Each command records the level at which it was created, and is always applied

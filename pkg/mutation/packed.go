@@ -90,8 +90,8 @@ func (p *StagePut) Documents() ([]StageDoc, error) {
 
 var errPackedTruncated = errors.New("packed documents are truncated")
 
-// cutLengthPrefixed splits a length-prefixed byte string off the front of b. The uvarint prefix
-// holds the length plus extra.
+// cutLengthPrefixed splits a length-prefixed byte string off the front of b. The prefix is a
+// uvarint. Subtracting the parameter extra from it gives the length of the string.
 func cutLengthPrefixed(b []byte, extra uint64) (counted, rest []byte, ok bool) {
 	n, size := binary.Uvarint(b)
 	if size <= 0 || n < extra || n-extra > uint64(len(b)-size) {

@@ -13,8 +13,8 @@ type KeyName struct {
 	Check string `json:"check"`
 }
 
-// Steps of a cluster key rotation, in order. RekeyKeep replaces the begin and switch steps when a
-// cluster is founded with both keys of an unfinished rotation.
+// Steps of a cluster key rotation, in order. A cluster that is created with both keys of an
+// unfinished rotation skips the steps RekeyBegin and RekeySwitch, and performs RekeyKeep instead.
 const (
 	RekeyBegin  = "begin"  // a new key exists, and nodes fetch it
 	RekeyKeep   = "keep"   // an older key is kept for decryption
@@ -28,20 +28,20 @@ var rekeySteps = []string{RekeyBegin, RekeyKeep, RekeySwitch, RekeyRetire}
 type Rekey struct {
 	Step string `json:"step"`
 	Roll string `json:"roll"` // ID of the rotation
-	// Key is the new key in the steps begin and switch, and the old one in keep and
-	// retire.
+	// Key identifies the new key if the step is "begin" or "switch", and the old key if the step is
+	// "keep" or "retire".
 	Key        KeyName       `json:"key"`
-	Replaces   string        `json:"replaces,omitempty"`    // begin: ID of the new key of an abandoned rotation
+	Replaces   string        `json:"replaces,omitempty"`    // in the begin step, the ID of an abandoned new key that Key replaces
 	RequestKey *store.Sealed `json:"request_key,omitempty"` // in the begin step, the new request digest key if the cluster has none yet
 }
 
 // Rollover is the document system/rekey.json, which is created by the first cluster key rotation.
 // It identifies every cluster key except the current encryption key.
 type Rollover struct {
-	Phase  string     `json:"phase"` // "", begun, switched
+	Phase  string     `json:"phase"` // "begun" or "switched"; empty if no rotation is in progress
 	Roll   string     `json:"roll,omitempty"`
-	Next   KeyName    `json:"next"` // in phase begun: the future encryption key
-	Old    KeyName    `json:"old"`  // in phase switched: the previous encryption key
+	Next   KeyName    `json:"next"` // the key that will encrypt after the switch; set in phase "begun"
+	Old    KeyName    `json:"old"`  // the key that encrypted before the switch; set in phase "switched"
 	Since  store.Time `json:"since"`
 	Actor  string     `json:"actor,omitempty"`
 	Values int        `json:"values"` // number of values re-encrypted so far

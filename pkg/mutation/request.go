@@ -42,10 +42,10 @@ type Request struct {
 
 	Op     Op     `json:"op"`
 	Tenant string `json:"tenant,omitempty"` // slug, or "global" for the platform's own keys
-	Name   string `json:"name,omitempty"`   // tenant slug, client ID or scope name; an empty client ID is generated
+	Name   string `json:"name,omitempty"`   // tenant slug, client ID or scope name; if a new client has none, its ID is generated
 
 	Patch  json.RawMessage `json:"patch,omitempty"`  // merge patch (RFC 7396)
-	Set    []store.Element `json:"set,omitempty"`    // single fields by path
+	Set    []store.Element `json:"set,omitempty"`    // individual fields to set, each identified by its path
 	Add    []store.Element `json:"add,omitempty"`    // elements to add to lists
 	Remove []store.Element `json:"remove,omitempty"` // elements to remove from lists
 
@@ -54,13 +54,13 @@ type Request struct {
 	IgnoreNotFound bool    `json:"ignore_not_found,omitempty"` // delete: do nothing if the object does not exist
 	Detach         bool    `json:"detach,omitempty"`           // scope.delete: remove the scope from the documents that use it
 
-	Secret   *string         `json:"secret,omitempty"`    // client.create, client.secret.rotate: imported instead of generated
+	Secret   *string         `json:"secret,omitempty"`    // client.create, client.secret.rotate: a secret to use instead of a generated one
 	Overlap  *store.Duration `json:"overlap,omitempty"`   // client.secret.rotate: how long the old secret stays valid
-	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke
+	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke: the secret to revoke
 	Alg      string          `json:"alg,omitempty"`       // key.rotate: algorithm of the new key; defaults to the tenant's policy
-	KID      string          `json:"kid,omitempty"`       // key.revoke
+	KID      string          `json:"kid,omitempty"`       // key.revoke: the key to revoke
 	Reason   string          `json:"reason,omitempty"`    // key.revoke, emergency key.rotate: reason for the audit log
-	Key      *ImportedKey    `json:"key,omitempty"`       // key.import
+	Key      *ImportedKey    `json:"key,omitempty"`       // key.import: the key to import
 	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties have had time to fetch the new key
 
 	Registration *Registration `json:"registration,omitempty"` // client.create, client.update, client.delete: set for self-registration
@@ -117,7 +117,7 @@ func OutcomeOf(op Op) Outcome {
 // Saved is the location of an archive that the leader wrote before a change.
 type Saved struct {
 	Node string `json:"node"`
-	Path string `json:"path"` // on that node's machine
+	Path string `json:"path"` // path of the archive on the node that wrote it
 }
 
 // MaxListed limits the number of names in an Answer, which must fit in one message.
@@ -129,7 +129,7 @@ type Answer struct {
 	Name         string          `json:"name"`                    // name of the object, such as client/acme/web
 	Deleted      []string        `json:"deleted,omitempty"`       // names of all deleted objects, the requested one first; at most MaxListed
 	DeletedTotal int             `json:"deleted_total,omitempty"` // number of deleted objects
-	Document     json.RawMessage `json:"document,omitempty"`      // redacted by store.View; nil after a delete
+	Document     json.RawMessage `json:"document,omitempty"`      // the object without its secrets (see store.View); nil after a delete
 	Secret       string          `json:"secret,omitempty"`        // the generated secret, which is never shown again
 	Note         string          `json:"note,omitempty"`          // additional message for the user
 	Index        uint64          `json:"index"`                   // index of the log entry that holds the change
@@ -137,14 +137,14 @@ type Answer struct {
 	Replayed     bool            `json:"replayed"`                // the request was a duplicate, and this is the original response
 	Published    bool            `json:"published"`               // the responding node's published files include the change
 	DryRun       bool            `json:"dry_run,omitempty"`       // validated but not committed
-	Changed      bool            `json:"changed,omitempty"`       // if Replayed: the document was changed or deleted since
+	Changed      bool            `json:"changed,omitempty"`       // the object was changed or deleted after the original request; set only if Replayed is true
 
 	Difference []store.FieldDifference `json:"difference,omitempty"` // set if Request.Differ is true
 
 	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key starts signing
 
-	// Saved is the archive of the state before a tenant.delete. NotSaved is the reason why none
-	// could be written. Earlier versions set neither.
+	// Saved is the location of the archive that was written before a tenant.delete. If no archive
+	// could be written, NotSaved gives the reason. Earlier versions set neither field.
 	Saved    *Saved `json:"saved,omitempty"`
 	NotSaved string `json:"not_saved,omitempty"`
 }

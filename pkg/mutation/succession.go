@@ -20,8 +20,8 @@ const (
 
 var caSteps = []string{CAAnnounce, CASwitch, CARetire}
 
-// Succession is the payload of sys.ca: one step of a CA rotation. CA is the certificate that the
-// step applies to, which makes repeating a step harmless.
+// Succession is the payload of sys.ca: one step of a CA rotation. The field CA names the CA
+// certificate that the step applies to, so repeating a step is harmless.
 type Succession struct {
 	Step  string        `json:"step"`
 	CA    string        `json:"ca"`

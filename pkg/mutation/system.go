@@ -60,8 +60,9 @@ type Certificate struct {
 	Revoked  bool       `json:"revoked"`
 	Why      string     `json:"why,omitempty"`
 
-	// LineRevoked means that only this certificate and its renewals are revoked.
-	// Without it, a revoked certificate belongs to a node that was removed.
+	// LineRevoked is the scope of a revocation. If Revoked and LineRevoked are both set, only this
+	// certificate and its renewals are revoked. If only Revoked is set, the certificate's node was
+	// removed from the cluster.
 	LineRevoked bool `json:"line_revoked,omitempty"`
 
 	Tenant    string `json:"tenant,omitempty"`    // tenant that an operator, reader or verifier is bound to
@@ -154,8 +155,8 @@ type StagePut struct {
 	Packed []byte     `json:"packed,omitempty"` // output of PackDocs, instead of Docs; requires PackedLevel
 	Size   int        `json:"size,omitempty"`   // approximate unpacked size of Packed in bytes; 0 if unknown
 
-	// Complete means that the leader built and validated the documents, as it does for
-	// client.create. Other documents, such as those from an archive, are validated by every node.
+	// Complete is true if the leader built and validated the documents, as it does for client.create.
+	// If it is false, as for documents from an archive, every node validates them.
 	Complete bool `json:"complete,omitempty"`
 }
 
@@ -168,7 +169,7 @@ type StageDoc struct {
 // StageCommit is the payload of sys.stage.commit.
 type StageCommit struct {
 	Stage    string  `json:"stage"`
-	Base     uint64  `json:"base"`             // revision of the state that the archive was compared with
+	Base     uint64  `json:"base"`             // revision of the cluster's state when the leader compared it with the archive
 	Digest   string  `json:"digest"`           // expected digest of tenants/ and keys/ after the commit
 	Revision uint64  `json:"revision"`         // the archive's revision; the commit gets a revision above both this and the current one
 	Expect   *uint64 `json:"expect,omitempty"` // if set, commit only if the state is at this revision

@@ -25,8 +25,8 @@ func (n *Node) recovery() string {
 	return recovery.Advice(name, n.dir.Path, n.others())
 }
 
-// others counts the nodes in the state that are not revoked, excluding this node. It returns -1 if
-// the state is not fully loaded, because nodes may have joined since the last snapshot.
+// others returns the number of other nodes whose certificates are not revoked. It returns -1 if the
+// state is not fully loaded, because nodes may have joined since the last snapshot.
 func (n *Node) others() (count int) {
 	if !n.loaded {
 		return -1

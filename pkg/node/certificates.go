@@ -83,8 +83,8 @@ func (n *Node) Revoked(serial string) bool {
 // Farewell returns an error if this node's state shows that a certificate was revoked or its node
 // was removed. nodeID is empty for a user's certificate.
 //
-// A node whose state has diverged from the majority always returns removed as false, because a
-// single false report of a removal can stop the peer permanently.
+// If this node's state has diverged from the majority, the result removed is always false. A single
+// false report of a removal could stop the peer permanently.
 func (n *Node) Farewell(serial, nodeID string) (why *store.Error, removed bool) {
 	why, removed = certs.Refusal(host{n}.Image(), serial, nodeID)
 	return why, removed && n.Drifted() == nil

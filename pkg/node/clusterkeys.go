@@ -34,8 +34,9 @@ func (n *Node) newKeys() *clusterkeys.Keys {
 // pollSoon makes watch poll the members without waiting for its next tick.
 func (n *Node) pollSoon() { core.Wake(n.look) }
 
-// onDisk waits until the published files have reached a log index and a power failure cannot roll
-// this node back before it. It reports false if the files cannot be written.
+// onDisk waits until the published files have reached the given log index. It then syncs
+// raft/committed, so that a power failure cannot roll this node back to an earlier index. It
+// returns false if the published files cannot be written.
 func (n *Node) onDisk(ctx context.Context, index uint64) (bool, error) {
 	if n.files.Wait(ctx, index) != nil {
 		return false, nil // this is logged elsewhere

@@ -30,9 +30,11 @@ func (n *Node) confirmIndex() (uint64, error) {
 	r, l := n.running.Load(), n.lead.Load()
 	term := r.raft.CurrentTerm()
 	if l == nil || r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
-		return 0, ErrNotLeader // past this check, this node is known to have led in term
+		return 0, ErrNotLeader // rereading the term above proves that the leader state belongs to that term
 	}
-	if n.Image().Term != term { // reelected but not ready: the commit index may miss another leader's entries
+	if n.Image().Term != term {
+		// This node was reelected and has not applied an entry of its new term yet. Its commit index
+		// may not include the entries of the previous leader.
 		return 0, store.Errorf(store.CodeUnavailable, "node %s has not applied an entry of term %d yet", n.self.Name, term)
 	}
 

@@ -16,7 +16,8 @@ func (n *Node) Drifted() *cluster.Drift { return n.drift.Drift() }
 // Sound returns an error if this node's state has diverged and must not be served.
 func (n *Node) Sound() *store.Error { return n.drift.Refusal() }
 
-// sound is like Sound, but returns a plain error that is safe to compare with nil.
+// sound is like Sound, but its result has type error. Converting Sound's nil pointer to an error
+// directly would produce a non-nil error.
 func (n *Node) sound() error {
 	if why := n.Sound(); why != nil {
 		return why
@@ -28,8 +29,8 @@ func (n *Node) sound() error {
 // failure. The node keeps retrying in the background.
 func (n *Node) RepairDrift(ctx context.Context) error { return n.drift.Repair(ctx) }
 
-// DigestAt waits for a log index and returns this node's state digest at that index. theirs is the
-// requesting node's digest, or "".
+// DigestAt waits until this node has applied a log index and returns its state digest at that
+// index. The parameter theirs is the requesting node's digest at the same index, or "".
 func (n *Node) DigestAt(ctx context.Context, index uint64, theirs string) (string, error) {
 	return n.drift.DigestAt(ctx, index, theirs)
 }

@@ -10,18 +10,20 @@ import (
 // after a majority has confirmed its leadership, so the files then contain everything that was
 // committed at the noted time.
 //
-// Raft's own messages would be free, but they prove less. A heartbeat carries no commit index. A
-// request with entries may be a retry, may have waited in a buffer while the process was paused, or
-// may come from a deposed leader. None of this can make a read index look newer than it is.
+// Relying on Raft's own messages would need no extra requests, but they do not prove that a node is
+// current. A heartbeat carries no commit index. A request with entries may be a retry, may have
+// waited in a buffer while the process was paused, or may come from a deposed leader. A read index
+// has none of these problems.
 
 const (
-	// freshnessInterval is the delay between proofs, and so the usual maximum age of a healthy node.
+	// freshnessInterval is the delay between checks that this node is current. [Node.Age] normally
+	// stays below it on a healthy node.
 	freshnessInterval = time.Second
 
-	// freshnessRetry is the delay after a failed proof.
+	// freshnessRetry is the delay after a failed check that this node is current.
 	freshnessRetry = 200 * time.Millisecond
 
-	// readIndexTimeout limits a proof's request to the leader.
+	// readIndexTimeout is the timeout for requesting the read index from the leader.
 	readIndexTimeout = 5 * time.Second
 )
 
@@ -30,7 +32,8 @@ const (
 // a healthy node stays below about a second. It grows while the node has no leader, lags behind, or
 // cannot write its files.
 //
-// known is false from startup until the first contact with a leader, and while the node is withdrawn.
+// The result known is false from startup until the first contact with a leader, and while the node
+// has withdrawn its published files.
 func (n *Node) Age() (age time.Duration, known bool) {
 	if n.Sound() != nil {
 		return 0, false
@@ -77,6 +80,7 @@ func (n *Node) catchUp(ctx context.Context) error {
 		return err
 	}
 
-	// This wait has no timeout, because a later read index would be no easier to reach.
+	// This wait has no timeout. Starting over would not help, because the next read index would be at
+	// least as high.
 	return n.files.Wait(ctx, index)
 }

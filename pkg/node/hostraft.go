@@ -89,7 +89,8 @@ func (h host) RemoveMember(m cluster.Member, index uint64) error {
 	})
 }
 
-// reconfigure makes a membership change. A stale configuration index is reported as "not proposed".
+// reconfigure makes a membership change. If the change was based on an outdated Raft configuration,
+// it returns a [propose.NotProposed] error.
 func (h host) reconfigure(ask func(*raft.Raft) raft.IndexFuture) error {
 	err := h.change(func(r *raft.Raft) raft.Future { return ask(r) })
 	if isStaleConfiguration(err) {

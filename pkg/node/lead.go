@@ -78,7 +78,8 @@ func (n *Node) trackLeadership(birth *founding.Record) {
 		select {
 		case leads = <-n.notes:
 		case <-n.deposed:
-			if _, _, elected := n.running.Load().transport.Successor(); !elected { // Raft has caught up and sent its own notification
+			if _, _, elected := n.running.Load().transport.Successor(); !elected {
+				// Raft has learned about the new leader in the meantime, and reports it through n.notes.
 				continue
 			}
 		case <-n.closing:
@@ -145,7 +146,9 @@ func (n *Node) epoch(birth *founding.Record) error {
 
 	clock := n.clock.ForCommand()
 	c := &mutation.Command{Op: string(mutation.SysEpoch), Actor: core.System, Level: n.level(),
-		Time:      max(clock, complete.Real(n.Image().Counters().Time+1, clock)), // an unapplied earlier entry may set the time back
+		// Do not use a state time that is far ahead of the clock: an earlier entry that is not applied
+		// yet may set the time back.
+		Time:      max(clock, complete.Real(n.Image().Counters().Time+1, clock)),
 		Mutations: []mutation.Mutation{{Kind: mutation.SysEpoch, Payload: payload}}}
 	founds := birth != nil && n.Image().Get(applier.ClusterPath) == nil
 	if founds {

@@ -15,7 +15,7 @@ import (
 
 // checkConfig validates the configuration before any file is created.
 func checkConfig(c Config) error {
-	if !c.hostName { // the host name is validated only if it becomes a new node's name
+	if !c.hostName { // a name that defaults to the host name is validated later, and only for a new node
 		if err := records.CheckNodeName(c.Name); err != nil {
 			return err
 		}

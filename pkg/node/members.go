@@ -153,9 +153,9 @@ type RemoveRequest struct {
 	AgeUS   int64      // microseconds since the first attempt
 	NoTime  bool       // the request's age is unknown
 	Again   bool       // an earlier attempt may still be in flight
-	Members uint64     // index of the configuration that the caller saw; 0 matches any
+	Members uint64     // index of the Raft configuration that the caller saw; 0 accepts any configuration
 	Decided store.Time // commit time of the newest unfinished removal that the caller knew about
-	Left    bool       // the node itself was asked to leave
+	Left    bool       // the node is leaving on request, as opposed to being removed
 }
 
 // Remove removes a member from the cluster and revokes its certificates. It fails if the remaining
@@ -179,9 +179,10 @@ const MinAutoremove = members.MinAutoremove
 // Autoremove returns the setting for removing lost members, or nil if it is off.
 func (n *Node) Autoremove() *mutation.Autoremove { return n.members.Autoremove() }
 
-// SetAutoremove changes the autoremove setting to a. A zero delay turns it off. seen, if not nil,
-// is the setting that the caller last read: the call fails if the current setting is neither seen
-// nor a. It runs only on the leader.
+// SetAutoremove changes the autoremove setting to the value a. A zero delay turns automatic removal
+// off. The parameter seen is the setting that the caller last read, or nil. If it is not nil, the
+// call fails unless the current setting equals *seen or already has the new value. SetAutoremove
+// runs only on the leader.
 func (n *Node) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	return n.members.SetAutoremove(ctx, a, seen, by)
 }

@@ -24,8 +24,9 @@ func (w *imageWatch) notify(img *store.Image, changed []string, replaced bool) {
 }
 
 // WatchImages calls observe with the current image, and then with each new image before it becomes
-// visible. changed lists the published paths that differ from the previous image, unless replaced
-// is true. observe must not block or keep changed. It replaces any function registered earlier.
+// visible. If replaced is true, the whole state was replaced. Otherwise the slice changed lists the
+// published paths that differ from the previous image. observe must not block or retain the slice.
+// WatchImages replaces any function that was registered earlier.
 func (n *Node) WatchImages(observe func(img *store.Image, changed []string, replaced bool)) {
 	w := &n.images
 	w.mu.Lock()

@@ -58,7 +58,7 @@ type Mux = port.Mux
 type Config struct {
 	Dir       string // the data directory; created if it does not exist
 	Name      string // unique in the cluster; the host name if empty
-	Listen    string // host:port; 127.0.0.1:7700 if empty, port 0 picks one once and keeps it
+	Listen    string // host:port; 127.0.0.1:7700 if empty; with port 0, the node picks a free port and reuses it after restarts
 	Advertise string // host:port by which the others reach this node; Listen if empty
 	NonVoter  bool   // join as a non-voter
 	Group     int    // group that may read data/; 0 for none
@@ -66,9 +66,9 @@ type Config struct {
 	Version   string // program version, shown in status
 	MaxLevel  uint32 // highest cluster level allowed while this node is a member; mutation.Level if zero
 
-	SnapshotInterval  time.Duration // how often to check whether a Raft snapshot is due; if zero, 10 min, or 30 s with a SnapshotThreshold
+	SnapshotInterval  time.Duration // how often to check whether a Raft snapshot is due; 10 min if zero, or 30 s if SnapshotThreshold is set
 	SnapshotThreshold uint64        // new entries that make a snapshot due; 1024 if zero
-	TrailingLogs      uint64        // entries kept behind a snapshot; 4096 if zero, at least 1024
+	TrailingLogs      uint64        // log entries that are kept after a snapshot covers them; 4096 if zero, at least 1024
 	HeartbeatTimeout  time.Duration // 500 ms if zero
 	ElectionTimeout   time.Duration // 500 ms if zero, or HeartbeatTimeout if that is longer
 	CertTTL           time.Duration // lifetime of the certificates that this node signs as leader; 90 days if zero, at least MinCertTTL
@@ -190,7 +190,7 @@ type Node struct {
 	writer   *write.Writer
 	look     chan struct{} // wakes the watch goroutine
 	clock    *clustertime.Clock
-	settling sync.Mutex        // held while settled changes
+	settling sync.Mutex        // held while the settled field is changed
 	unnoted  publish.Committed // value to write to raft/committed once settled is true
 	settled  atomic.Bool       // the state is at least as recent as any served before the restart
 

@@ -25,7 +25,7 @@ const (
 func (n *Node) askRestart(why string) {
 	select {
 	case n.restart <- why:
-	default: // one restart is enough for all reasons
+	default: // a restart is already pending
 	}
 }
 

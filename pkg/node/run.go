@@ -36,7 +36,7 @@ var errStuck = errors.New("some raft goroutines have not exited")
 
 // stop shuts Raft down. A process that is exiting can ignore errStuck.
 func (r *running) stop() error {
-	defer r.once.Do(func() { close(r.stopped) }) // also closes a node that failed to start
+	defer r.once.Do(func() { close(r.stopped) }) // stop may be called more than once
 	shutdown := r.raft.Shutdown()
 	closed := r.transport.Close() // otherwise Raft would wait for an incoming snapshot to finish
 
@@ -140,7 +140,8 @@ func (n *Node) startRaft() error {
 		machine = n.cfg.between(machine)
 	}
 	kept := &raftsnap.Limited{SnapshotStore: stores.Snapshots(snaps), HasRoom: n.disk.HasRoom, MayOpen: func() error {
-		// A diverged leader must not send snapshots. Check Raft's state, which changes before n.lead.
+		// A leader whose state has diverged must not send snapshots. Ask Raft whether this node is the
+		// leader, because n.lead is updated only later.
 		if r := n.running.Load(); r != nil && r.raft.State() == raft.Leader {
 			return n.drift.AllowSnapshot()
 		}

@@ -45,8 +45,9 @@ func (n *Node) checkTime(ctx context.Context, repair bool, result *cluster.SelfC
 }
 
 // setTimeBack resets the cluster time to the nodes' clocks. This clears the request table, whose
-// timestamps would otherwise lie in the future, so retries of earlier requests are rejected from
-// then on. setTimeBack returns once new requests get later timestamps than those earlier requests.
+// timestamps would otherwise lie in the future. From then on, retries of earlier requests are
+// rejected. setTimeBack returns once enough time has passed that a new request cannot be mistaken
+// for such a retry.
 func (n *Node) setTimeBack(ctx context.Context) error {
 	// 1. Check that the clocks are correct.
 	if _, err := n.leading(ctx); err != nil {
@@ -86,7 +87,7 @@ func (n *Node) setTimeBack(ctx context.Context) error {
 	n.cfg.Record(audit.Event{Actor: core.System, Type: string(mutation.SysTime), Target: "cluster", Index: outcome.Index, Revision: outcome.Result.Revision, Result: audit.OK,
 		Message: fmt.Sprintf("from %s to %s", was, set.Time)})
 
-	// 3. Wait until new requests are later than the discarded ones.
+	// 3. Wait until new requests get later timestamps than the requests whose records were discarded.
 	horizon := n.Image().Counters().Horizon
 	for n.clock.ForCommand() <= horizon {
 		select {

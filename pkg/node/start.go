@@ -69,7 +69,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	cfg.Record = n.withTenantUID(cfg.Record)
 	n.cfg.Record = cfg.Record
 	n.alive, n.stop = context.WithCancel(context.Background())
-	opened := n // returning an error sets n to nil
+	opened := n // keep a reference for cleanup, because returning an error sets n to nil
 	defer func() {
 		if err != nil {
 			err = opened.advise(err)
@@ -179,7 +179,7 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 		Kept:     cfg.keptLog,
 		Snapshot: n.snapshotNow,
 		Due:      n.fsm.SnapshotDue,
-		Paused:   func() bool { return n.Image().OpenStage() != nil }, // the snapshot would hold the staged documents, too
+		Paused:   func() bool { return n.Image().OpenStage() != nil }, // a snapshot taken now would include the staged documents
 		Log:      cfg.Log,
 	}.Run)
 	n.done.Go(func() { n.holder.KeepValid(n.alive, n.issuer.RenewOwn) })
@@ -227,7 +227,7 @@ func (c Config) withDefaults() Config {
 	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, 1024)
 	c.TrailingLogs = max(cmp.Or(c.TrailingLogs, 4096), testhook.MinTrailingLogs) // with fewer entries, a slow follower could need one snapshot after another
 	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, transport.DefaultTimeout)
-	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects a shorter one
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, max(transport.DefaultTimeout, c.HeartbeatTimeout)) // Raft rejects an election timeout below the heartbeat timeout
 	c.standstill = cmp.Or(c.standstill, standstillPatience)
 	c.behind = cmp.Or(c.behind, members.DefaultLagPatience)
 	c.CertTTL = cmp.Or(c.CertTTL, founding.DefaultCertTTL)
@@ -256,7 +256,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 			WithHint("run it again, which also cleans up the partial restore: cpctl restore FILE --offline --data-dir %s", store.ShellWord(n.dir.Path))
 	}
 
-	id, err := n.dir.Load() // before any cleanup, in case this is not a data directory
+	id, err := n.dir.Load() // load before any cleanup, in case this is not a data directory
 	if err != nil {
 		return nil, err
 	}
@@ -269,7 +269,7 @@ func (n *Node) become(ctx context.Context) (*founding.Record, error) {
 	if err := members.CheckNotGone(n.dir, id); err != nil {
 		return nil, err
 	}
-	if id != nil && id.Phase != home.PhaseFounding { // a crash right after initialization leaves this file behind
+	if id != nil && id.Phase != home.PhaseFounding { // a crash right after initialization may have left founding.json behind
 		if err := disk.Remove(n.cfg.disk, n.dir.File(founding.File)); err != nil {
 			return nil, err
 		}

@@ -112,7 +112,9 @@ func (n *Node) openState() error {
 			"log", logged.Sub(begun), "snapshot", loaded.Sub(logged), "replay", time.Since(loaded)))
 	}
 	n.loaded = true
-	if known && !n.committed.Damaged() { // otherwise clusterkeys.Keys.Watch checks once the state has caught up
+	// If raft/committed is missing or damaged, the state may be outdated. In that case,
+	// clusterkeys.Keys.Watch checks the cluster key later, once the state has caught up.
+	if known && !n.committed.Damaged() {
 		if err := n.keys.Check(n.fsm.Image()); err != nil {
 			return err
 		}
@@ -143,7 +145,7 @@ func (n *Node) checkLostLog() error {
 	}
 
 	had := n.self.Phase == home.PhaseMember
-	for _, name := range []string{"committed", "tail"} { // created after the log
+	for _, name := range []string{"committed", "tail"} { // these files are created after the log, so they prove that it existed
 		_, err := os.Lstat(n.dir.File("raft", name))
 		had = had || err == nil
 	}
@@ -153,9 +155,10 @@ func (n *Node) checkLostLog() error {
 	return nil
 }
 
-// note writes raft/committed before the corresponding state becomes visible. Until [Node.settle]
-// has run, it defers the write. The node may have served a higher index before it restarted, and
-// the next start would mistake the lower index for the highest one ever served.
+// note writes a log index to raft/committed before the state at that index becomes visible. Until
+// [Node.settle] has run, note only remembers the value, because the node may have served a higher
+// index before it restarted. If the lower index were written, the next start would mistake it for
+// the highest one ever served.
 func (n *Node) note(c publish.Committed) error {
 	n.settling.Lock()
 	defer n.settling.Unlock()

@@ -60,7 +60,7 @@ func NewAuthority(clusterID string, now time.Time) (*Authority, error) {
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
 		IsCA:                  true,
-		MaxPathLen:            1, // allows cross-signing the next CA; see Introduce
+		MaxPathLen:            1, // allows this CA to cross-sign the next one; see Authority.Introduce
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {

@@ -88,7 +88,7 @@ func (k ClusterKey) MarshalText() ([]byte, error) { return fmt.Appendf(nil, "%v"
 func (k ClusterKey) derive(label string) []byte {
 	key, err := hkdf.Key(sha256.New, k[:], nil, label, 32)
 	if err != nil {
-		panic(err) // impossible: only a length of more than 255 hashes fails
+		panic(err) // impossible: HKDF fails only for outputs longer than 255 hashes
 	}
 	return key
 }

@@ -20,7 +20,8 @@ import (
 // cpctl://<cluster>/2.<recovery>/node/...
 //
 // User certificates survive a recovery: a node accepts users from earlier generations, and a user
-// accepts nodes from later generations. The reverse is rejected.
+// accepts nodes from later generations. A node rejects users from later generations, and a user
+// rejects nodes from earlier generations.
 
 var recoveryPattern = lazy.Regexp(`^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 

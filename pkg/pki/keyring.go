@@ -18,7 +18,8 @@ type Keyring struct {
 
 const maxKeys = 2
 
-// NewKeyring returns a keyring that contains first and at most one different key from other.
+// NewKeyring returns a keyring with one or two keys. Its first key is the first argument. Its
+// second key, if any, is one of the remaining arguments that differs from the first.
 func NewKeyring(first ClusterKey, other ...ClusterKey) Keyring {
 	r := Keyring{keys: [maxKeys]ClusterKey{first}, n: 1}
 	for _, k := range other {

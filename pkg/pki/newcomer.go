@@ -204,7 +204,7 @@ func CSRKey(csrDER []byte) (string, error) {
 
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err == nil {
-		err = checkMemberKey(csr.PublicKey) // first, because verifying a signature is slow for a huge key
+		err = checkMemberKey(csr.PublicKey) // check the key type first, because verifying a signature is slow for a huge key
 	}
 	if err == nil {
 		err = csr.CheckSignature()

@@ -40,10 +40,10 @@ func ParseRequestKey(b []byte) (k RequestKey, err error) {
 	return RequestKey(b), nil
 }
 
-// Write returns the digest of a write.
+// Write returns the keyed digest of a write request. It does not implement [io.Writer].
 func (k RequestKey) Write(request []byte) [32]byte { return mac(k[:32], request) }
 
-// Restore returns the digest of a restore.
+// Restore returns the keyed digest of a restore request.
 func (k RequestKey) Restore(archive []byte) [32]byte { return mac(k[32:], archive) }
 
 // SecretMark returns a keyed fingerprint, 16 bytes in base64url, that identifies a client secret

@@ -51,8 +51,8 @@ func BundleID(bundle []byte) string { return fmt.Sprintf("%x", sha256.Sum256(bun
 // ID returns the [AuthorityID] of the CA.
 func (a *Authority) ID() string { return AuthorityID(a.CertPEM()) }
 
-// Introduce cross-signs the cluster's next CA and returns the certificate in PEM. It lets a client
-// that trusts only this CA verify certificates issued by next.
+// Introduce cross-signs the cluster's next CA and returns the certificate in PEM. With that
+// certificate, a client that trusts only this CA can verify certificates issued by the next CA.
 func (a *Authority) Introduce(next *Authority, now time.Time) ([]byte, error) {
 	if next.id != a.id {
 		return nil, fmt.Errorf("the CA of cluster %s cannot cross-sign a CA of cluster %s", a.id, next.id)

@@ -83,7 +83,7 @@ func ClientTLS(c Credentials, clusterID string, generation uint64, revoked func(
 		MinVersion:             tls.VersionTLS13,
 		Certificates:           []tls.Certificate{own},
 		NextProtos:             expect.alpn,
-		SessionTicketsDisabled: true, // and no ClientSessionCache
+		SessionTicketsDisabled: true, // never resume a session; ClientSessionCache is left nil too
 		// The standard verification checks the host name. VerifyConnection, which is
 		// always called, checks the cluster and the node instead.
 		InsecureSkipVerify: true,

@@ -12,7 +12,7 @@ import (
 // Archived holds additional information about a document that is being restored from an archive.
 type Archived struct {
 	TenantUID string `json:"tenant_uid"`        // UID of the document's tenant in the archive
-	IfGone    bool   `json:"if_gone,omitempty"` // a dependency of another document; restore it only if missing
+	IfGone    bool   `json:"if_gone,omitempty"` // restore the document only if it is missing; set for dependencies of other documents
 }
 
 // planRestore plans the restore of one archived document.

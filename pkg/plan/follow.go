@@ -184,8 +184,8 @@ func (p *planner) buildDocument(ref store.Ref, doc *store.Doc, patch *store.Patc
 	return &document{value: s, uid: &s.UID, applied: &s.Applied, meta: &s.Meta}, nil
 }
 
-// add adds next to the plan if it differs from the current document. named lists the fields that
-// the manifest sets.
+// add adds the document next to the plan if it differs from the current document, doc. The
+// parameter named lists the fields that the manifest sets.
 func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document, applied *store.Applied, named []string) error {
 	o := Object{Name: ref.String(), path: path, NeedsSecret: next.needsSecret}
 	exists := doc != nil && doc.Revision > 0

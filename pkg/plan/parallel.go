@@ -13,8 +13,8 @@ const (
 	minSecretsPerWorker = 4
 )
 
-// planParallel is like planEach, but spreads large inputs over all CPUs. paths must not contain
-// tenants.
+// planParallel plans the documents at the given paths, spreading large inputs over all CPUs. The
+// paths must not include tenant documents.
 func (p *planner) planParallel(paths []string) error {
 	share := minDocsPerWorker
 	if slices.ContainsFunc(paths, func(path string) bool { return p.wanted[path].Secret != nil }) {

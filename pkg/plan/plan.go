@@ -122,7 +122,7 @@ type Object struct {
 
 	path    string
 	payload []byte // new document, with both revisions set to 0; nil for a deletion
-	implied bool   // a system scope of a new tenant that has no manifest of its own
+	implied bool   // the object is a new tenant's system scope, and no manifest describes it
 }
 
 // Plan is the set of changes that an apply would make.
@@ -130,9 +130,9 @@ type Plan struct {
 	Objects   []Object // sorted by path
 	Unchanged int      // number of objects that already match their manifests
 
-	// Left lists the owner's objects that are no longer in the manifests but are kept because
-	// pruning is off: clients and scopes first, then tenants. The list may be truncated; LeftTotal is
-	// the full count.
+	// Left lists the owner's objects that are no longer in the manifests but are kept because pruning
+	// is off. Clients and scopes come first, then tenants. The list may be truncated, and LeftTotal
+	// is the full count.
 	Left      []string
 	LeftTotal int
 
@@ -195,9 +195,10 @@ const (
 	maxFieldErrorBytes = 512 << 10
 )
 
-// New computes the plan that makes img match wanted. If any manifests are invalid, it returns a
-// CodeInvalid error that lists the problems in all of them, together with a plan for the valid ones,
-// so that the caller can validate those as well.
+// New computes the plan that makes the state img match the manifests in wanted. If any manifests
+// are invalid, it returns a CodeInvalid error that lists the problems in all of them. Along with
+// that error, it returns a plan for the valid manifests, so that the caller can validate those as
+// well.
 func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, error) {
 	p := &planner{Options: o, img: img, source: source, plan: &Plan{}, wanted: make(map[string]*Wanted, len(wanted))}
 	p.revoked = revocation.In(img, source.Meta().UpdatedAt)

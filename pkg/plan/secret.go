@@ -9,7 +9,7 @@ import (
 // planSecret gives the client the secret from its manifest, unless that secret is already active.
 func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wanted) error {
 	if !c.UsesSecret() {
-		c.Secrets = []store.Secret{} // the client could not use them
+		c.Secrets = []store.Secret{} // the client's authentication method does not use secrets
 		if w.NamesSecret() {
 			return store.Errorf(store.CodeInvalid, "authentication method %s does not use a secret", c.TokenEndpointAuthMethod)
 		}
@@ -42,8 +42,8 @@ func (p *planner) planSecret(ref store.Ref, c *store.Client, d *document, w *Wan
 	return nil
 }
 
-// activate makes a secret the client's active secret. matches identifies the secret among the
-// stored ones, and create builds it if the client does not have it yet.
+// activate makes a secret the client's active secret. The function matches identifies the secret
+// among the stored ones. If the client does not have the secret yet, the function create builds it.
 func (p *planner) activate(ref store.Ref, c *store.Client, d *document, matches func(store.Secret) bool, create func() (store.Secret, error)) error {
 	// If the secret matches a stored one that is retiring, reactivate it, because it would otherwise
 	// expire soon.

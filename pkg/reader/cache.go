@@ -24,10 +24,10 @@ type Cache struct {
 
 	mu    sync.RWMutex
 	docs  map[Ref]any
-	at    appliedRecord     // record of the files from which docs were read
+	at    appliedRecord     // the marker file's record at the time the cached documents were read
 	mark  *mark             // memory-mapped marker file; nil if it cannot be used
-	seen  [appliedSize]byte // content of the mapped marker file when the field at was set
-	until time.Time         // when to reopen data/, in case it was moved, removed or has become too old
+	seen  [appliedSize]byte // raw bytes of the mapped marker file, saved when the at field was set
+	until time.Time         // when to reopen data/, to detect that it was moved or removed, or exceeds MaxAge
 
 	signers map[string]*signer // by file name
 }
@@ -183,7 +183,7 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 			break
 		}
 	}
-	if errors.Is(err, ErrStale) { // the entries stay, for when the files are confirmed again
+	if errors.Is(err, ErrStale) { // keep the cached entries, which are usable again once the files are current
 		return appliedRecord{}, nil, err
 	}
 	if err != nil {
@@ -191,14 +191,14 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 		c.at, c.mark = appliedRecord{}, nil
 		return c.at, nil, err
 	}
-	if c.at.State != stateDone { // during an update, files may be newer than their entries
+	if c.at.State != stateDone { // during an update, the files may be newer than the cached entries
 		return c.at, nil, nil
 	}
 	return c.at, c.docs[ref], nil
 }
 
-// advanceTo moves the cache to the record now, evicting the entries that have changed. It returns
-// errSwappedOut if now is no longer the current record.
+// advanceTo updates the cache to the given marker record, evicting the entries that have changed.
+// It returns errSwappedOut if that record is no longer the current one.
 func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	m := c.mark
 	switch {

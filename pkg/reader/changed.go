@@ -11,9 +11,9 @@ import (
 // update that takes longer is probably stuck, for example because the disk is full.
 const maxUnsettled = 5
 
-// Changed waits until the files are ready and differ from the marker since, and returns their new
-// marker. With a zero Marker, it returns as soon as the files are ready. It compares states instead
-// of collecting events, so the latest change is never missed:
+// Changed waits until the files are ready and have changed since the given marker was taken, and
+// returns their new marker. With a zero Marker, it returns as soon as the files are ready. It
+// compares states instead of collecting events, so the latest change is never missed:
 //
 //	for m, err := r.View(load); ; m, err = r.View(load) {
 //		...

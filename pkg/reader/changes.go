@@ -44,8 +44,9 @@ func (r *Reader) Changes(since Marker) ([]Ref, Marker, error) {
 // per line. The nth byte ever written is stored at offset n % changesSize.
 const changesSize = 64 << 10
 
-// changes returns the documents that changed between an earlier record, given by its inode and its
-// ring offset from, and the record now. ok is false if that information is no longer available.
+// changes returns the documents that changed between two records of the marker file. The earlier
+// record is given by its inode and by its position in the ring buffer (from). The later record is
+// the parameter now. ok is false if the list of changes is no longer available.
 func (r *Reader) changes(d dir, inode, from uint64, now appliedRecord) (all []Ref, ok bool) {
 	if inode != now.inode || from == 0 || from > now.Changes || now.Changes-from > changesSize/2 {
 		return nil, false

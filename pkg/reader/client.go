@@ -18,7 +18,7 @@ type Client struct {
 	ClientName              string                     `json:"client_name"`
 	Enabled                 bool                       `json:"enabled"`
 	FirstParty              bool                       `json:"first_party"`
-	ApplicationType         string                     `json:"application_type"` // web, native
+	ApplicationType         string                     `json:"application_type"` // "web" or "native"
 	RedirectURIs            []string                   `json:"redirect_uris"`
 	PostLogoutRedirectURIs  []string                   `json:"post_logout_redirect_uris"`
 	AllowedCORSOrigins      []string                   `json:"allowed_cors_origins"`
@@ -65,7 +65,7 @@ type Client struct {
 // Secret is a hashed client secret. See [Client.CheckSecret].
 type Secret struct {
 	ID        string    `json:"id"`
-	State     string    `json:"state"` // active, retiring
+	State     string    `json:"state"` // "active" or "retiring"
 	Hash      string    `json:"hash"`
 	ExpiresAt time.Time `json:"expires_at"` // zero if it does not expire
 }

@@ -16,8 +16,9 @@ type head struct {
 
 func (h *head) header() *head { return h }
 
-// readDocument reads and decodes the document at path. It returns an [ErrDamaged] error if the
-// document has a different kind or if matches, which checks the document's name, returns false.
+// readDocument reads and decodes the document at path. The function matches checks that the
+// document has the expected name. readDocument returns an [ErrDamaged] error if the kind or the
+// name is wrong.
 func readDocument[T any, P interface {
 	*T
 	header() *head

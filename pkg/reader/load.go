@@ -43,8 +43,8 @@ func (l *Loaded[T]) Get() (T, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := at.toMarker()
-	// On a full disk, an update can stay unfinished for minutes. Comparing the markers ensures that
-	// the value is loaded only once for each of the node's attempts.
+	// On a full disk, an update of the files can stay unfinished for minutes. Reuse the value while
+	// the marker is unchanged, so that it is loaded only once each time the node retries the update.
 	if l.of == now || (l.of.Settled && l.of.version() == now.version()) {
 		return l.value, nil
 	}

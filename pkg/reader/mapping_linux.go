@@ -37,9 +37,9 @@ func mappingIsCoherent(fsType uint32, written bool) bool {
 // mmap is replaced in tests.
 var mmap = syscall.Mmap
 
-// mapApplied maps data/.applied into memory, provided that it still has the given inode. written
-// means that the file has been seen to change. If the file cannot be mapped reliably, mapApplied
-// returns neither a mapping nor an error.
+// mapApplied maps data/.applied into memory, provided that it still has the given inode. The
+// parameter written is true if the caller has seen the file change. If the file cannot be mapped
+// reliably, mapApplied returns nil, nil.
 func (d dir) mapApplied(inode uint64, written bool) (*mark, error) {
 	fd, err := d.open(appliedName, 0)
 	if err != nil {

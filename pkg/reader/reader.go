@@ -43,9 +43,10 @@ type Reader struct {
 	Interval time.Duration
 
 	// MaxAge, if positive, makes reads fail with [ErrStale] while [Reader.Age] exceeds it or is
-	// unknown. This includes reads through a [Cache] or [Load]. It limits how long a revoked secret
-	// is accepted, but also turns a longer outage of the cluster into an outage of the server. It
-	// should be at least 10 seconds, to allow for elections. Set it before the first call.
+	// unknown. This includes reads through a [Cache] or [Load]. MaxAge limits how long a revoked
+	// secret is accepted. The drawback is that a cluster outage longer than MaxAge also stops the
+	// authorization server. It should be at least 10 seconds, to allow for elections. Set it before
+	// the first call.
 	MaxAge time.Duration
 
 	parent string // parent directory of data/
@@ -85,8 +86,8 @@ func Open(dataDir string) (*Reader, error) {
 
 // open opens the current data/ and checks that its files may be used.
 func (r *Reader) open() (dir, appliedRecord, error) {
-	// The age applies only to files that are opened after it was read, but it is the least specific
-	// of the errors.
+	// Check the age before opening the files, because the result applies only to files opened
+	// afterward. Report an age error last, because any other error is more specific.
 	ageErr := r.checkAge()
 	d, rec, err := r.openAnyAge()
 	if err == nil && ageErr != nil {

@@ -14,10 +14,10 @@ type signer struct {
 	key  *SigningKey
 }
 
-// SigningKey returns the private key in file, which "cpctl key export" keeps up to date, provided
-// that the key may currently sign tokens for the tenant. The file is read again when it changes.
-// SigningKey returns [ErrNotReady] if the file does not exist yet, or if its key has been revoked or
-// rotated out and the file has not been updated yet.
+// SigningKey returns the private key in the given file, which "cpctl key export" keeps up to date.
+// It first checks that the key may currently sign tokens for the tenant. The file is read again
+// when it changes. SigningKey returns [ErrNotReady] if the file does not exist yet, or if it still
+// holds a key that has been revoked or rotated out.
 func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 	key, err := c.readExportedKey(file)
 	if err != nil {

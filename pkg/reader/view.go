@@ -63,7 +63,7 @@ func (r *Reader) View(fn func(*View) error) (m Marker, err error) {
 			return m, err
 		}
 
-		// An attempt that failed because data/ was replaced has its own, higher limit.
+		// Attempts that fail because data/ was replaced are counted separately, up to maxSwaps.
 		if errors.Is(err, errSwappedOut) {
 			swapped++
 		} else {

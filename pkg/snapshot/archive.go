@@ -9,9 +9,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// archiveWriter writes tar entries to the tar stream. It stores the checksums of streamed tar
-// entries, of which there are at most two. To save memory, it recomputes the other checksums at the
-// end.
+// archiveWriter writes the entries of an archive to a tar stream. It needs every entry's checksum
+// for SHA256SUMS at the end. To save memory, it stores only the checksums of the entries that are
+// streamed (at most two), and recomputes the others at the end.
 type archiveWriter struct {
 	blockWriter
 	header      []byte

@@ -63,7 +63,7 @@ func (rd *reader) readHead(b []byte) error {
 		if json.Unmarshal(b, &version) != nil || version.Kind != kind || !rd.newerMajor(version.FormatVersion) {
 			return err
 		}
-		return nil // a newer major version may change every field except these two
+		return nil // a newer major version may change every field except format_version and kind
 	}
 
 	if m.Kind != kind {

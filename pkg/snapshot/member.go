@@ -106,7 +106,7 @@ func localName(name string) bool {
 	return true
 }
 
-// plainByte reports whether c is allowed in a tar entry's name.
+// plainByte reports whether the character c is allowed in the name of a tar entry.
 func plainByte(c byte) bool {
 	alphanumeric := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9')
 	return alphanumeric || strings.IndexByte("._-~%", c) >= 0

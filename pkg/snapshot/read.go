@@ -79,7 +79,7 @@ type reader struct {
 	section       section
 	name          string // name of the current tar entry
 	sums          []memberSum
-	lowerNames    map[string]string // lowercased name -> name, for system documents
+	lowerNames    map[string]string // names of the system documents, keyed by their lowercase form
 	docs          parallelLoader[*pendingDoc]
 	records       parallelLoader[*pendingRecord]
 	nextSequence  uint64       // minimum sequence number of the next request record

@@ -79,8 +79,8 @@ func write(w io.Writer, img *store.Image, manifest Manifest) error {
 	return nil
 }
 
-// member is one file in an archive. Its content comes from either bytes or stream. stream may be
-// called more than once and must write the same output each time.
+// member is one file in an archive. Its content comes from either the bytes field or the stream
+// function. The function may be called more than once and must write the same output each time.
 type member struct {
 	name   string
 	bytes  []byte

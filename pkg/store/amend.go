@@ -76,7 +76,7 @@ type patchEditor struct {
 	*patchDecoder
 	current *jsontree.Node // the stored document; nil on create
 
-	members map[*jsontree.Node]map[string]int // positions by name, for large objects
+	members map[*jsontree.Node]map[string]int // for each large JSON object, the positions of its fields by name
 	lists   []*editedList
 	listOf  map[*jsontree.Node]*editedList
 }

@@ -24,7 +24,7 @@ const (
 	maxLabels      = 32
 	maxLabel       = 63 // characters in a key or value
 	maxAnnotations = 64
-	maxAnnotation  = 4096 // characters in a value; a key may have 128
+	maxAnnotation  = 4096 // characters in an annotation's value; its key may have up to 128
 )
 
 var (

@@ -95,7 +95,7 @@ const (
 	maxAudienceItem      = 255 // characters
 	maxIdentityProviders = 50
 	maxClientKeys        = 20
-	maxSecrets           = 10 // at most two are valid; the rest have expired and await removal
+	maxSecrets           = 10 // at most two secrets are valid; the rest have expired and await removal
 	maxEndedSecrets      = 10
 	maxHint              = 16 // characters
 	secretMarkBytes      = 16
@@ -368,8 +368,9 @@ func CheckClientPolicy(c *Client, t *Tenant) error {
 	return errs.asError(Ref{"client", c.Tenant, c.ClientID}.String())
 }
 
-// limitFieldName returns the name of the token policy field that limits a lifetime: max_<name> if
-// the policy sets a maximum, and otherwise name.
+// limitFieldName returns the name of the token policy field that limits a token lifetime. If the
+// policy sets an explicit maximum, that is the given name with the prefix "max_". Otherwise it is
+// the given name itself.
 func limitFieldName(name string, longest Duration) string {
 	if longest != 0 {
 		return "max_" + name

@@ -66,8 +66,8 @@ func changedSettingSecrets(old, updated []byte) (fields []FieldDifference) {
 	return fields
 }
 
-// DifferenceOf is like [Difference] for a document that a manifest manages. For a new document it
-// reports only the fields in named, which are the fields that the manifest sets.
+// DifferenceOf is like [Difference] for a document that a manifest manages. The parameter named
+// lists the fields that the manifest sets. For a new document, only those fields are reported.
 func DifferenceOf(old, updated []byte, named []string) ([]FieldDifference, error) {
 	if old != nil {
 		return Difference(old, updated)
@@ -196,7 +196,7 @@ func differenceOf(path string, old, updated json.RawMessage) FieldDifference {
 	return f
 }
 
-// missingItems returns the items of list that are not in from.
+// missingItems returns the items of the first list that the second list does not contain.
 func missingItems(list, from []json.RawMessage) (items []json.RawMessage) {
 	has := make(map[string]bool, len(from))
 	for _, item := range from {

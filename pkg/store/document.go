@@ -154,8 +154,9 @@ func (d *Doc) Stamped(create, revision uint64) (*Doc, error) {
 	return stamped, nil
 }
 
-// At is a cheaper [Doc.Stamped] for a document that will only be validated. It does not write the
-// revisions into Bytes, and Sum may be unset.
+// At returns a copy of d with the given revisions, for a document that will only be validated. It
+// is cheaper than [Doc.Stamped] because it does not write the revisions into Bytes, and may leave
+// Sum unset.
 func (d *Doc) At(create, revision uint64) (*Doc, error) {
 	if _, _, err := cutRevisions(d.Bytes); err != nil {
 		return nil, err
@@ -174,8 +175,9 @@ func (d *Doc) At(create, revision uint64) (*Doc, error) {
 	return &at, nil
 }
 
-// fillHead sets the same fields as [readClient]. It copies the strings, because the strings in c
-// may be slices of a larger buffer that would otherwise stay in memory.
+// fillHead copies the client's fields into h, with the same result as decoding its JSON with
+// [readClient]. It copies the strings, because the strings in c may be slices of a larger buffer
+// that would otherwise stay in memory.
 func (c *Client) fillHead(h *ClientHead, ref Ref) {
 	h.Tenant = ref.Tenant
 	h.ClientID = ref.Name

@@ -7,7 +7,7 @@ import (
 )
 
 const (
-	maxFieldErrors = 100 // per Error
+	maxFieldErrors = 100 // maximum number of field errors that one Error lists
 
 	maxValueText = 64 // maximum bytes in a time or duration; valid values are much shorter
 )
@@ -46,7 +46,8 @@ func parse(b []byte, limit int, errs *fieldErrors) *jsontree.Node {
 	return parseIn(nil, b, limit, errs)
 }
 
-// parseIn is like [parse] but allocates the first nodes from room, which may be nil.
+// parseIn is like [parse], but saves allocations by taking the first JSON nodes from the
+// preallocated space in room, which may be nil.
 func parseIn(room *jsontree.Room, b []byte, limit int, errs *fieldErrors) *jsontree.Node {
 	if len(b) > limit {
 		errs.add("", "is %d bytes long; at most %d are allowed", len(b), limit)

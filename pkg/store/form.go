@@ -22,7 +22,7 @@ type field struct {
 	name     string
 	index    []int
 	optional bool
-	level    uint32 // level that introduced an optional field: its level tag, or 2 by default
+	level    uint32 // for an optional field, the cluster level that introduced it: its "level" tag, or else 2
 }
 
 // absent reports whether an optional field with this value is omitted from the encoding.

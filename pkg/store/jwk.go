@@ -155,9 +155,9 @@ func (s *JWKS) checkStored(errs *fieldErrors) {
 }
 
 // checkSigningJWK validates a published signing key and returns its kid. The key may contain only
-// the parameters in jwkOrder, and its use must be "sig". Its algorithm must be alg. An empty alg,
-// which is passed for keys in a JWKS, allows any supported algorithm and also x5c. Unless the key
-// was imported, its kid must be its thumbprint.
+// the parameters in jwkOrder, and its use must be "sig". Its algorithm must equal the parameter
+// alg. For keys in a JWKS, alg is empty, which allows any supported algorithm and an x5c parameter.
+// Unless the key was imported, its kid must be its thumbprint.
 func checkSigningJWK(path string, raw []byte, alg string, imported bool, errs *fieldErrors) string {
 	n, k, err := readJWK(raw)
 	if err != nil {

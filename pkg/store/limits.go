@@ -22,10 +22,10 @@ type Limits struct {
 // Form describes the syntax of a string. Its regular expressions use only the syntax that RE2 and
 // ECMA-262 have in common.
 type Form struct {
-	Name    string // unique
+	Name    string // unique name of the form, such as "duration"
 	Words   string // description that completes the sentence "must be ..."
-	Pattern string // matches every valid value
-	Unlike  string // matches no valid value; may be empty
+	Pattern string // regular expression that matches every valid value
+	Unlike  string // regular expression that matches only invalid values; may be empty
 	Or      *Form  // an alternative syntax; may be nil
 }
 

@@ -17,10 +17,10 @@ var identityMembers = []string{"format_version", "kind", "tenant", "slug", "clie
 
 // ManifestPatch returns the merge patch that applies a manifest to a document, and the sorted paths
 // of the fields that the manifest sets. current is the canonical document, or nil if it does not
-// exist. before lists the fields that the previous manifest set.
+// exist. The parameter before lists the fields that the previous manifest set.
 //
-// Fields in the manifest get the manifest's values. Fields in before that the manifest omits are
-// reset to their defaults. All other fields are left unchanged.
+// Fields in the manifest get the manifest's values. Fields that the previous manifest set and this
+// one omits are reset to their defaults. All other fields are left unchanged.
 func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, named []string, err error) {
 	p := ReadPatch(manifest)
 	if err := p.asError("document"); err != nil {
@@ -34,8 +34,9 @@ func ManifestPatch(current, manifest []byte, before []string) (patch *Patch, nam
 
 	named = namedFields(p.root)
 	if on := p.root.Get("enabled"); on != nil && on.Kind == jsontree.Bool && on.Text == "true" && !contains(before, "enabled") {
-		// True is the default, so do not track the field. Otherwise, removing it from the manifest
-		// later would re-enable a client that was disabled in an emergency.
+		// Do not track "enabled": true as a field that the manifest sets. It is the default, so
+		// removing it from the manifest later would reset the field to true, and re-enable a client
+		// that was disabled in an emergency.
 		named = slices.DeleteFunc(named, func(field string) bool { return field == "enabled" })
 	}
 	replaceSettings(stored.Get("settings"), p.root.Get("settings"))

@@ -249,7 +249,7 @@ type patchDecoder struct {
 	decoder
 	root       *jsontree.Node // an object; empty if the patch cannot be parsed
 	unreadable bool           // the patch is not a JSON object, so only parse errors are reported
-	room       *jsontree.Room // backs the first nodes of root; may be nil
+	room       *jsontree.Room // preallocated space for the first JSON nodes of root; may be nil
 }
 
 // parsePatch parses a merge patch. An empty patch changes nothing.
@@ -276,10 +276,10 @@ func parsePatchIn(room *jsontree.Room, patch []byte) *patchDecoder {
 // remove deletes a top-level field from the patch.
 func (p *patchDecoder) remove(name string) { p.root.Remove(name) }
 
-// merge applies the patch to doc. It first checks that the patch does not change the uid or any
-// field in fixed, and drops those fields and the server-set fields from the patch. It then decodes
-// the remaining fields into doc; a null resets a field to its value in def. The patch is empty
-// afterward.
+// merge applies the patch to doc. It first checks that the patch changes neither the uid nor any
+// field listed in the parameter fixed, and drops those fields and the server-set fields from the
+// patch. It then decodes the remaining fields into doc. A null resets a field to its value in the
+// default document, def. The patch is empty afterward.
 func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 	for _, x := range fixed {
 		v := p.root.Get(x.name)
@@ -314,9 +314,9 @@ func (p *patchDecoder) merge(doc, def any, uid string, fixed []fixedMember) {
 // validate runs check on the completed document and returns all errors, including those from
 // decoding. current is nil for a new document.
 //
-// An error from check is dropped in two cases. If decoding already failed at the same path, the
-// value being checked is not the caller's. If current has the same error, the rule is newer than
-// the document and must not block unrelated changes.
+// An error from check is dropped in two cases. If decoding already failed for the same field, check
+// saw a leftover value and not the caller's input. If the current document has the same error, the
+// rule is newer than the document and must not block unrelated changes.
 func validate[T any](p *patchDecoder, name string, doc, current *T, check func(*T, *fieldErrors), size func(*T) int) error {
 	if p.unreadable {
 		return p.asError(name)

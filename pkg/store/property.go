@@ -14,7 +14,7 @@ type Property struct {
 	Type      string          // one of the Type constants
 	List      bool            // the field is a list of Type
 	Default   json.RawMessage // value in a new document that omits the field; nil if there is none
-	ServerSet bool            // input may include the field, because output does, but cannot change it
+	ServerSet bool            // the server sets the field; input may include it but cannot change it
 	Limits
 }
 
@@ -108,7 +108,7 @@ func (w *propertyWalk) addStruct(v reflect.Value, prefix string, server, default
 
 		if p.Type == TypeObject {
 			below := value
-			if value.Type() != t { // a list, or an object that may be missing
+			if value.Type() != t { // the field is a list or an optional object, so walk a zero value of its element type
 				below = reflect.New(t).Elem()
 			}
 			w.addStruct(below, path+".", p.ServerSet, defaults && value.Type() == t)

@@ -121,7 +121,8 @@ type lineCutter struct {
 	ok   bool
 }
 
-// until returns the text before the delimiter mark, and advances past mark.
+// until returns the text before the next occurrence of the given delimiter, and advances past the
+// delimiter.
 func (c *lineCutter) until(mark string) []byte {
 	part, rest, found := bytes.Cut(c.rest, []byte(mark))
 	c.ok = c.ok && found
@@ -132,7 +133,7 @@ func (c *lineCutter) until(mark string) []byte {
 	return part
 }
 
-// number returns the number between the delimiters before and mark, and advances past mark.
+// number returns the number between the two given delimiters, and advances past the second one.
 func (c *lineCutter) number(before, mark string) uint64 {
 	rest, found := bytes.CutPrefix(c.rest, []byte(before))
 	c.rest = rest

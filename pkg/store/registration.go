@@ -46,7 +46,8 @@ func (c *Client) TakenOver() bool {
 }
 
 // RecordOperatorChange limits the client's registration access token after an operator has changed
-// the client from before to c. Every code path that lets an operator change a client must call it.
+// the client. The parameter before is the client's previous version. Every code path that lets an
+// operator change a client must call RecordOperatorChange.
 //
 // Adopting the client or changing its secrets revokes the token. Otherwise the changed fields that
 // the token could overwrite are added to LockedFields. That needs cluster level 4; if canLock is

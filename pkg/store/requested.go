@@ -6,8 +6,8 @@ import (
 )
 
 // checkRequested validates dependencies between fields. These rules apply only to requests, so a
-// stored client that breaks one stays readable. A rule is skipped if the request leaves its fields
-// as they are in current, which may be nil.
+// stored client that breaks one stays readable. current is the stored client, or nil. A rule is
+// skipped if the request does not change the fields that the rule covers.
 func (c *Client) checkRequested(current *Client, errs *fieldErrors) {
 	before := current
 	if before == nil {

@@ -44,8 +44,9 @@ func snakeCase(name string) string {
 	return b.String()
 }
 
-// checkRequestedSettings rejects plaintext secrets that a request adds or changes. Values that are
-// unchanged from before are accepted, so that an existing manifest can be applied again.
+// checkRequestedSettings rejects plaintext secrets that a request adds or changes. The parameter
+// before holds the stored settings. Unchanged values are accepted, so that an existing manifest can
+// be applied again.
 func checkRequestedSettings(settings, before map[string]json.RawMessage, errs *fieldErrors) {
 	path := jsontree.PathTo("settings")
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
@@ -97,7 +98,7 @@ func hasPassword(text string) bool {
 	endsURL := func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'<>", r) }
 	afterScheme := false
 	for word := range strings.FieldsFuncSeq(text, endsURL) {
-		if afterScheme { // a quote or space separates the scheme from the rest
+		if afterScheme { // the previous word ended in "://", so this word continues that URL
 			word = "://" + word
 		}
 		if hasUserPassword(word) || hasSecretParameter(word) {

@@ -22,8 +22,9 @@ func SealedIn(path string, doc []byte) []Sealed {
 	return findSealed(root, system, system, nil)
 }
 
-// findSealed appends the encrypted values in n to found. mayBeSealed says whether n itself can be
-// one, childrenMayBeSealed whether any value below n can.
+// findSealed appends the encrypted values in the JSON value n to the slice found. n itself is
+// considered only if mayBeSealed is true. If childrenMayBeSealed is true, every value nested in n
+// is considered, regardless of its field name.
 func findSealed(n *jsontree.Node, mayBeSealed, childrenMayBeSealed bool, found []Sealed) []Sealed {
 	if n == nil {
 		return found

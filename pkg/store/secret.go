@@ -66,8 +66,9 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	return nil
 }
 
-// RememberEnded adds every secret in before that the client no longer has to EndedSecrets, so that
-// it cannot be reused. now and by record when the secrets were removed, and by whom.
+// RememberEnded adds the secrets that were removed from the client to EndedSecrets, so that they
+// cannot be reused. The parameter before lists the secrets that the client had earlier. The other
+// parameters record when the secrets were removed, and by whom.
 func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 	for _, old := range before {
 		same := func(s Secret) bool {
@@ -114,7 +115,7 @@ func (c *Client) CheckSecretUsable(t *Tenant, s *Secret, now Time) error {
 var ErrClientDisabled = errors.New("the client is disabled")
 
 // CheckEnded returns an error if a proposed secret is one of the client's revoked or expired
-// secrets. matches reports whether a stored secret is the proposed secret.
+// secrets. The function matches reports whether a stored secret is the proposed secret.
 func (c *Client) CheckEnded(now Time, matches func(Secret) bool) error {
 	ended := slices.Clone(c.EndedSecrets)
 	for _, s := range c.Secrets {

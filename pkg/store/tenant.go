@@ -190,7 +190,7 @@ func defaultTenant() *Tenant {
 }
 
 // adjustDurations makes a new tenant's default durations consistent with the durations that the
-// request sets. given holds the paths of the fields that the request sets, which are never changed.
+// request sets. The map given holds the paths of those fields, which are never changed.
 func (t *Tenant) adjustDurations(given map[string]bool) {
 	tp := &t.TokenPolicy
 	kp := &t.KeyPolicy

@@ -59,8 +59,8 @@ func (s *state) Violates(t *Tenant) bool {
 		s.longestTTL(t.Slug, traitRefresh) > t.TokenPolicy.longestRefreshToken()
 }
 
-// usesForbidden reports whether any of the tenant's clients has the trait with a value that is not
-// in allowed.
+// usesForbidden reports whether any of the tenant's clients has a value for the trait that is
+// missing from the list of allowed values.
 func (s *state) usesForbidden(slug, trait string, allowed []string) bool {
 	prefix, outside := indexKey(slug, trait), false
 	treesOf(s).traits.Ascend(prefix, func(k string, _ int) bool {
@@ -86,8 +86,8 @@ func (s *state) longestTTL(slug, trait string) Duration {
 	return Duration(longest)
 }
 
-// addToCount adds by to the count at k. It deletes a count that reaches zero, so that equal states
-// have equal trees.
+// addToCount adds the given amount to the count stored under the key k. It deletes a count that
+// reaches zero, so that equal states have equal trees.
 func addToCount(m *btree.Map[string, int], k string, by int) {
 	n, _ := m.Get(k)
 	n += by

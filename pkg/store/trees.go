@@ -2,15 +2,16 @@ package store
 
 import "github.com/tidwall/btree"
 
-// trees holds the documents of a state and the indexes over them. In the keys, 0 is a NUL byte.
+// trees holds the documents of a state and the indexes over them. A key written as (a, b) below
+// consists of both parts, separated by a NUL byte.
 type trees struct {
 	docs      btree.Map[string, *Doc]    // path -> document
-	scopeUses btree.Map[string, int]     // tenant 0 scope -> number of clients and scopes that refer to it
-	traits    btree.Map[string, int]     // tenant 0 trait -> number of clients with that trait
+	scopeUses btree.Map[string, int]     // (tenant, scope) -> number of clients and scopes that refer to the scope
+	traits    btree.Map[string, int]     // (tenant, trait) -> number of clients with that trait
 	issuers   btree.Map[string, string]  // issuer -> slug
-	addresses btree.Map[string, string]  // IssuerAddress 0 slug -> slug
-	expiries  btree.Map[string, string]  // expiry of the tenant's first retiring key, slug -> slug
-	counts    btree.Map[string, int]     // tenant 0 kind -> number of documents
+	addresses btree.Map[string, string]  // (normalized issuer, slug) -> slug; see IssuerAddress
+	expiries  btree.Map[string, string]  // earliest expiry of the tenant's retiring keys (8 bytes), then slug -> slug
+	counts    btree.Map[string, int]     // (tenant, kind) -> number of documents
 	staged    btree.Map[string, *Staged] // path -> its change in the open stage
 }
 

@@ -12,7 +12,7 @@ import (
 type Tx struct {
 	state
 	changed []string // published paths changed since the last Freeze; may contain duplicates
-	discard bool     // documents and records are checked but not kept, see Image.Trial
+	discard bool     // documents and records are validated but not stored; see Image.Trial
 	line    []byte   // reusable buffer for encoding request records
 
 	observer func(old, next *Doc)
@@ -170,7 +170,8 @@ func (t *Tx) index(d *Doc, by int) {
 	}
 }
 
-// count changes the number of documents of a kind; slug is "" for the total.
+// count adds the given amount to a tenant's number of documents of one kind. An empty slug selects
+// the total across all tenants.
 func (t *Tx) count(slug, kind string, by int) {
 	addToCount(&treesOf(&t.state).counts, indexKey(slug, kind), by)
 }

@@ -22,8 +22,9 @@ type Credentials struct {
 
 	cross string // the active CA, cross-signed by its predecessor; empty unless the CA was rotated
 
-	// Server configurations by protocol. Raft rejects revoked certificates in the handshake. RPC
-	// accepts them so that it can return the reason. Enrollment needs no client certificate.
+	// These are the TLS server configurations for each protocol. The one for Raft rejects revoked
+	// certificates in the handshake. The one for RPC accepts them, so that the server can tell the
+	// caller why it is rejected. The one for enrollment needs no client certificate.
 	raftTLS      *tls.Config
 	callsTLS     *tls.Config
 	newcomersTLS *tls.Config

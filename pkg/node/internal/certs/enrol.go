@@ -65,8 +65,8 @@ func (i *Issuer) checkLevel(name string, known uint32) error {
 	return level.CheckNewcomer(i.Node.Image(), name, known, self.Version)
 }
 
-// checkNewID rejects a new node that uses a member's ID. It would vote as that member without
-// having the log entries that the member has acknowledged.
+// checkNewID rejects a new node that uses an existing member's ID. The new node would vote in that
+// member's name without having the log entries that the member has acknowledged.
 func (i *Issuer) checkNewID(nodeID string) error {
 	for _, m := range i.Node.Members() {
 		if nodeID != "" && m.ID == nodeID {
@@ -197,7 +197,7 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 		return nil
 	}
 
-	// The state may be older than the request.
+	// The rejection may be based on an outdated state, so catch up and check again.
 	if err := i.Node.ConfirmLeadership(ctx); err != nil {
 		return err
 	}
@@ -208,8 +208,8 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 }
 
 // checkTokenUse checks that a token exists, has the given secret, suits the request and is still
-// valid. again reports that the token was already used for this public key, in which case t holds
-// the certificate.
+// valid. The result again is true if the token was already used for this public key. In that case
+// the returned record holds the certificate that was issued.
 func checkTokenUse(img *store.Image, req cluster.EnrolRequest, key string, now store.Time) (t mutation.TokenRecord, again bool, err error) {
 	var mirror mutation.MirrorRecord
 	if img.System(applier.MirrorPath(req.Token), &mirror) && pki.TokenMatches(mirror.Hash, req.Secret) {

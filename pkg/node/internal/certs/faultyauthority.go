@@ -67,10 +67,10 @@ func (h *Holder) logInvalidCA() {
 	h.Log.Error("logins and joins are unavailable: "+fault.Error(), "clock", h.Clock(), "hint", authorityAdvice)
 }
 
-// replacesAuthority reports whether this node replaces an invalid CA automatically, which it does
-// only if it is the only member. If the clock is so far behind that a new CA would expire before
-// the current CA becomes valid, the clock is assumed to be unset and the CA is kept. This happens
-// on machines without a clock battery.
+// replacesAuthority reports whether this node replaces an invalid CA automatically. A node does so
+// only if it is the only member. It also keeps the CA if its clock is so far behind that a new CA
+// would expire before the current CA becomes valid. Such a clock has probably never been set, which
+// happens on machines without a clock battery.
 func (h *Holder) replacesAuthority(fault *invalidCA) bool {
 	if len(h.Node.Members()) != 1 || records.Found(h.Node.Image()).OldCA != "" {
 		return false
@@ -96,8 +96,8 @@ func (i *Issuer) CheckSigning() error {
 	return store.Errorf(store.CodeRefused, "logins and joins are unavailable: %v", fault).WithHint(authorityAdvice)
 }
 
-// replaceInvalidCA starts rotating an invalid CA in a single-node cluster, and switchAuthority
-// continues the rotation. A later call retires the old CA once this node has a new certificate.
+// replaceInvalidCA starts a CA rotation if a single-node cluster has an invalid CA. It is called
+// repeatedly: once this node has a certificate from the new CA, a later call retires the old CA.
 func (i *Issuer) replaceInvalidCA(ctx context.Context) {
 	now := i.Clock()
 	f := records.Found(i.Node.Image())

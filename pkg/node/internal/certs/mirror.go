@@ -84,7 +84,7 @@ func mirrorTokenAnswer(img *store.Image, id string, index uint64) *cluster.Token
 
 	f := records.Found(img)
 	a := &cluster.TokenAnswer{Index: index, Mirror: record, CA: f.CA}
-	if f.OldCA != "" && pki.AuthorityID([]byte(f.OldCA)) == record.Authority { // the CAs have just switched
+	if f.OldCA != "" && pki.AuthorityID([]byte(f.OldCA)) == record.Authority { // the token pins the previous CA, so return that CA
 		a.CA = f.OldCA
 	}
 	return a

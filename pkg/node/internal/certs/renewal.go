@@ -71,7 +71,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 		return nil, err
 	}
 
-	// 2. Apply the rate limit. Only users can send concurrent requests.
+	// 2. Apply the rate limit. Lock only for users, because a node never sends concurrent requests.
 	if by.Role != access.Node {
 		i.renewals.Lock()
 		defer i.renewals.Unlock()
@@ -109,7 +109,7 @@ func (i *Issuer) Renew(ctx context.Context, csr []byte, by access.Actor) (*clust
 // renewable returns the record of an actor's certificate, or an error if it cannot be renewed.
 func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 	old := records.Certificate(i.Node.Image(), by.Serial)
-	if old.Serial == "" && by.Role == access.Node { // the node has signed it itself
+	if old.Serial == "" && by.Role == access.Node { // a self-signed node certificate has no record
 		for _, record := range records.Nodes(i.Node.Image()) {
 			if record.Name == by.Name && !record.Revoked {
 				return record, nil
@@ -124,7 +124,8 @@ func (i *Issuer) renewable(by access.Actor) (mutation.Certificate, error) {
 		return old, store.Errorf(store.CodeDenied, "certificate %s %s", by.Serial, old.Fate())
 	case old.Role != string(by.Role) || old.Name != by.Name || old.Tenant != by.Tenant:
 		return old, store.Errorf(store.CodeDenied, "certificate %s does not belong to %s", by.Serial, by)
-	case old.NotAfter <= store.TimeOf(i.Clock()) && by.Role != access.Node: // a node may use a connection opened before expiry
+	// A node may renew an expired certificate over a connection that it opened before the expiry.
+	case old.NotAfter <= store.TimeOf(i.Clock()) && by.Role != access.Node:
 		return old, store.Errorf(store.CodeDenied, "certificate %s expired at %s", by.Serial, old.NotAfter)
 	}
 

@@ -192,8 +192,8 @@ func joinSome(names []string) string {
 }
 
 // oldCAHolders returns the sorted names of the nodes and users that still hold a certificate from
-// the previous CA. It checks the newest certificate of each renewal chain, if valid, and the
-// certificate that each member reports using.
+// the previous CA. It looks at the newest certificate of each renewal chain, unless that is expired
+// or revoked. It also looks at the certificate that each member reports using.
 func (i *Issuer) oldCAHolders(f mutation.Found) (holders []string) {
 	add := func(role, name, tenant string) {
 		holder := access.Actor{Role: access.Role(role), Name: name, Tenant: tenant}.String()

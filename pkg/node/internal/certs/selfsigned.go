@@ -14,8 +14,8 @@ import (
 // find a leader and obtain a recorded certificate.
 const selfSignedTTL = time.Hour
 
-// SignOwn signs a temporary certificate for this node if its certificate expired while the node was
-// down or had no leader.
+// SignOwn signs a temporary certificate for this node if its certificate has expired. That happens
+// when the node is down, or has no leader, for too long to renew it.
 //
 // Self-signing gives the node no new privileges, because every node already has the CA's encrypted
 // key and the cluster key that decrypts it. It lets a cluster restart after months of downtime. A
@@ -28,7 +28,9 @@ func (h *Holder) SignOwn() error {
 	c := h.current.Load()
 	now := h.Clock()
 	expired := !now.Before(c.Ends)
-	early := now.Before(c.Begins) && h.ClockOffset() >= 0 // with a slow clock, the replacement would be wrong too
+	// If this node's own clock is behind, the certificate only appears to be not yet valid, and a
+	// replacement would get wrong dates.
+	early := now.Before(c.Begins) && h.ClockOffset() >= 0
 	if !expired && !early {
 		return nil
 	}
@@ -43,7 +45,9 @@ func (h *Holder) SignOwn() error {
 	}
 
 	ttl := min(h.TTL, selfSignedTTL)
-	if early { // keep it valid for the other members in case this node's clock is wrong
+	if early {
+		// Keep the original expiry. If this node's clock is the wrong one, the other members would
+		// consider a short-lived certificate expired.
 		ttl = c.Ends.Sub(now)
 	}
 	next, err := h.signFor(ttl, now)

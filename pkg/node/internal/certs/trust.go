@@ -7,12 +7,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckCluster verifies that this node's credentials belong to the cluster in img. One CA in common
-// is enough, because the credentials may be behind or ahead of img during a CA rotation.
+// CheckCluster verifies that this node's credentials belong to the cluster in img. It is enough
+// that the credentials and img trust one CA in common, because during a CA rotation either of them
+// may be updated first.
 func (h *Holder) CheckCluster(img *store.Image) error {
 	f := records.Found(img)
 	if f.ClusterID == "" {
-		return nil // not known yet
+		return nil // the state does not identify a cluster yet
 	}
 
 	c := h.current.Load()

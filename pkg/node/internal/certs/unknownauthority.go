@@ -14,12 +14,12 @@ import (
 // Such certificates cannot be verified, so they justify a log message but not stopping the node.
 type unknownAuthority struct {
 	mu      sync.Mutex      // guards the fields below
-	members map[string]bool // by node ID: the CA was unknown at the latest connection attempt
+	members map[string]bool // by node ID, whether the member's CA was unknown at the latest connection attempt
 	logged  bool
 }
 
-// note records whether a member's CA is unknown. It returns true only once, when that first holds
-// for all members.
+// note records whether a member presented a certificate from an unknown CA. It returns true if the
+// caller should log a message, which is the first time that all members have done so.
 func (u *unknownAuthority) note(nodeID string, unknown bool) (log bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

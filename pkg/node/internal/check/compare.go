@@ -35,9 +35,9 @@ type answer struct {
 	digest string
 }
 
-// majority returns the digest shared by more than half of all voters, or "" if there is none.
-// others names the voters whose digest differs from the majority's. If there is no majority, it
-// names those whose digest differs from own.
+// majority returns the digest shared by more than half of all voters, or "" if there is none. The
+// result others names the voters whose digest differs from the majority's. If there is no majority,
+// it names the voters whose digest differs from this node's digest, which is passed as own.
 func majority(voters int, own string, answers []answer) (right string, others []string) {
 	count := map[string]int{}
 	for _, a := range answers {
@@ -57,8 +57,8 @@ func majority(voters int, own string, answers []answer) (right string, others []
 	return right, others
 }
 
-// compare polls the voters for their digests if there is any sign of divergence. asked means that
-// another node has detected a mismatch.
+// compare polls the voters for their digests if there is any sign of divergence. The parameter
+// asked is true if another node has reported a mismatch.
 func (w *Watcher) compare(ctx context.Context, asked bool) {
 	if w.options.DigestAt == nil || w.Drift() != nil {
 		return
@@ -148,8 +148,8 @@ func (w *Watcher) noteSplit(index uint64, own string, others []string) {
 	}
 }
 
-// digests requests every voter's state digest at index. Each request includes own, which is this
-// node's digest. If this node is a voter, own is also one of the results.
+// digests requests every voter's state digest at index. The parameter own is this node's digest,
+// which is sent with each request. If this node is a voter, its digest is also one of the results.
 func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters int, answers []answer) {
 	var mu sync.Mutex // guards answers
 	var asked sync.WaitGroup
@@ -182,9 +182,9 @@ func (w *Watcher) digests(ctx context.Context, index uint64, own string) (voters
 	return voters, answers
 }
 
-// DigestAt waits until this node has applied index and returns its state digest at that index.
-// theirs is the caller's digest, or "". If the digests differ, this node also compares its state
-// with the voters.
+// DigestAt waits until this node has applied index and returns its state digest at that index. The
+// parameter theirs is the caller's digest, or "". If the two digests differ, this node also
+// compares its state with the voters' states.
 func (w *Watcher) DigestAt(ctx context.Context, index uint64, theirs string) (string, error) {
 	if err := w.stores.State.Wait(ctx, index); err != nil {
 		return "", store.Errorf(store.CodeUnavailable, "node %s is at index %d and has not applied index %d yet", w.host.Name(), w.host.Image().Index, index)

@@ -40,8 +40,8 @@ func (c *check) checkContent(name string, want []byte) {
 }
 
 // checkCommitted checks raft/committed, which stores the last log index exposed to readers. The
-// file holds two records. If one is damaged, it may have been the newer one, so the file is
-// rewritten only after the node has caught up again (see Checker.Settled).
+// file holds two records, and a damaged record may have been the newer one. A repair therefore
+// rewrites the file only after the node has caught up again (see Checker.Settled).
 func (c *check) checkCommitted() {
 	fault, repaired := c.Stores.Shown.Check(c.repair && c.Settled())
 	if fault != "" {
@@ -85,7 +85,8 @@ func (c *check) checkSnapshots() {
 		repaired := false
 		if c.repair && err == nil {
 			aside := snapshots.PutAside(d.ID, d.Err)
-			repaired = aside == nil || errors.Is(aside, os.ErrNotExist) // already pruned by the new snapshot
+			// Taking the new snapshot may already have deleted the damaged one.
+			repaired = aside == nil || errors.Is(aside, os.ErrNotExist)
 		}
 		c.result.Add(path.Join(snapshotsPath, d.ID), repaired, "%v", d.Err)
 	}

@@ -104,7 +104,7 @@ func (w *Watcher) RunRepairs(ctx context.Context) {
 			continue
 		}
 		if !d.Repair {
-			continue // the request for a repair wakes this loop again
+			continue // no repair was requested; a request will wake this loop again
 		}
 
 		err := w.repairOnce(ctx)

@@ -37,8 +37,8 @@ func (w *Watcher) membersAt(index uint64) (raftlog.Membership, error) {
 		return m, nil
 	}
 
-	// The configuration was in a snapshot that is damaged. Raft still knows it, but not
-	// its index.
+	// The configuration was stored only in a snapshot that is damaged. Raft still has the
+	// configuration in memory, but does not report its log index.
 	configuration, err := w.host.Configuration()
 	return raftlog.Membership{Index: index, Configuration: configuration}, err
 }

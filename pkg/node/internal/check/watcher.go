@@ -52,8 +52,9 @@ type Options struct {
 	Record    func(audit.Event)
 	Stopping  <-chan struct{} // closed when the node stops
 
-	// DigestAt requests a member's state digest at a log index. own is this node's digest, or "" if
-	// the member should not compare. If DigestAt is nil, states are not compared.
+	// DigestAt requests a member's state digest at a log index. The parameter own is this node's
+	// digest for the member to compare with, or "" to skip that comparison. If DigestAt is nil,
+	// states are not compared.
 	DigestAt func(ctx context.Context, m cluster.Member, index uint64, own string) (string, error)
 
 	// FetchState requests a member's state at minIndex or later and calls take with the archive's
@@ -80,8 +81,8 @@ type Watcher struct {
 	drift atomic.Pointer[cluster.Drift] // nil unless drift was detected
 	split atomic.Bool                   // states differ and none has a majority
 
-	marking sync.Mutex     // guards File and saved
-	saved   *cluster.Drift // contents of File
+	marking sync.Mutex     // guards the drift marker file and the saved field
+	saved   *cluster.Drift // the drift that was last written to the marker file
 
 	doubts  chan struct{} // signals that another node detected a digest mismatch
 	wanted  chan struct{} // wakes RunRepairs

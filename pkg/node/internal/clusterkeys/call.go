@@ -17,7 +17,7 @@ import (
 
 const (
 	callTime      = 2 * time.Second       // time budget of a call, after which it returns its progress
-	pollInterval  = 50 * time.Millisecond // between checks while a call waits
+	pollInterval  = 50 * time.Millisecond // delay between checks while a call waits
 	voterlessTime = 5 * time.Second       // how long to wait for responsive non-voters to fetch the new cluster key
 )
 
@@ -73,8 +73,9 @@ func (c *Call) run(ctx context.Context, roll string) (*cluster.Rekeyed, error) {
 			return c.ended(ctx, &past)
 		}
 		if state.Phase != "" && state.Roll != roll {
-			// Return the ID of the running rotation before any step. Otherwise a caller that lost
-			// the response to the last step would retry with its own ID and start a second rotation.
+			// Another rotation is running. Return its ID before performing any step, so that the caller
+			// uses that ID from now on. Otherwise a caller that lost the response to the last step would
+			// retry with its own ID and start a second rotation.
 			return c.Progress(state.Roll, nil), nil
 		}
 		waiting, err := c.next(ctx, img, &state, roll)

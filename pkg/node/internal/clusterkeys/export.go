@@ -22,7 +22,7 @@ func (k *Keys) PrivateJWK(img *store.Image, tenant, kid string) ([]byte, error) 
 	}
 
 	key, err := applier.Exportable(ks, kid)
-	if errors.Is(err, store.ErrRefused) { // the private key existed when the export was recorded
+	if errors.Is(err, store.ErrRefused) { // the private key was erased after the export was recorded
 		return nil, store.Errorf(store.CodeUnavailable, "key %q of tenant %q was retired or revoked in the meantime", kid, tenant)
 	}
 	if err != nil {

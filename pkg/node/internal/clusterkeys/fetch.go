@@ -11,7 +11,8 @@ import (
 // fetchTimeout limits one attempt to fetch a cluster key from the other members.
 const fetchTimeout = time.Second
 
-// fetchLocked asks the members for a key that this node lacks. seals is true for the active key.
+// fetchLocked asks the members for a cluster key that this node lacks. The parameter seals is true
+// if it is the active key, which encrypts new values.
 func (k *Keys) fetchLocked(want mutation.KeyName, seals bool) (key pki.ClusterKey, ok bool) {
 	if k.options.Fetch == nil || time.Since(k.asked) < askEvery {
 		return key, false

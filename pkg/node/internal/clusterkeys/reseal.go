@@ -19,8 +19,8 @@ import (
 // resealBytes limits the encoded size of a batch of re-encrypted values.
 const resealBytes = mutation.MaxCommand / 3 * 2
 
-// resealOrRetire re-encrypts the values that use the old key, or retires the key if there are none.
-// waiting describes anything that blocks it.
+// resealOrRetire re-encrypts the values that use the old cluster key, or retires the key if there
+// are no such values. If the step cannot proceed yet, the result waiting describes why.
 func (c *Call) resealOrRetire(ctx context.Context, img *store.Image, state *mutation.Rollover) (waiting []string, err error) {
 	k := c.Keys
 	sealingKey, err := k.SealingKey(img)
@@ -70,7 +70,8 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 		return []string{"a restore is in progress"}, nil
 	}
 
-	// Reseal and the applier check only the known locations, so scan the whole state as a safeguard.
+	// Reseal and the applier look only at the fields that are known to hold encrypted values. As a
+	// safeguard, search the whole state for the old key.
 	if slices.Contains(snapshot.SealKeyIDs(img), state.Old.ID) {
 		return nil, store.Errorf(store.CodeInternal, "this version cannot re-encrypt a value that is encrypted with cluster key %s", state.Old.ID)
 	}

@@ -12,7 +12,8 @@ import (
 )
 
 // Begin generates a new cluster key and commits its ID. It saves the key first, because no other
-// node has a copy. replaces is the ID of a lost key from an earlier attempt, or "".
+// node has a copy. If the key of an earlier attempt was lost, the parameter replaces is the ID of
+// that key. Otherwise it is "".
 func (c *Call) Begin(ctx context.Context, img *store.Image, roll, replaces string) error {
 	k := c.Keys
 	if err := k.options.Changeable(); err != nil {
@@ -101,7 +102,7 @@ func (c *Call) HandOut(ctx context.Context, img *store.Image, state *mutation.Ro
 func (c *Call) findOrReplace(ctx context.Context, img *store.Image, state *mutation.Rollover) error {
 	k := c.Keys
 	k.mu.Lock()
-	k.asked = time.Time{} // ask at once
+	k.asked = time.Time{} // skip the usual delay between requests for a key
 	k.mu.Unlock()
 	if _, err := k.Update(img); err != nil {
 		return store.Errorf(store.CodeUnavailable, "nothing was changed: cannot save the new cluster key: %v", err)
@@ -114,8 +115,9 @@ func (c *Call) findOrReplace(ctx context.Context, img *store.Image, state *mutat
 	return c.Begin(ctx, img, state.Roll, state.Next.ID)
 }
 
-// WaitingFor describes the members that lack a key and block the switch: all such voters and, for a
-// short time, responsive non-voters. An offline non-voter fetches the key when it returns.
+// WaitingFor describes the members that delay the switch to a new cluster key because they do not
+// have it yet. The switch waits for every voter, and for a short time also for non-voters that
+// respond. An offline non-voter fetches the key when it returns.
 func (c *Call) WaitingFor(key mutation.KeyName) (waiting []string) {
 	k := c.Keys
 	for _, m := range k.node.Members() {

@@ -79,7 +79,9 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 		}
 
 		done = false
-		if seals { // an old key shows that this node belongs to the cluster
+		if seals {
+			// This node lacks the active key. Keep its old keys, which show that it belongs to the
+			// cluster.
 			keep = append(keep, had.Keys()...)
 		}
 	}
@@ -88,7 +90,7 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 		return true, nil // the cluster is not initialized yet
 	}
 
-	// 2. Keep the keys that the state may list soon.
+	// 2. Keep any key that may still become the new key of a rotation.
 	for _, key := range had.Keys() {
 		if k.maybeNextLocked(img, key) {
 			keep = append(keep, key)
@@ -115,7 +117,8 @@ func (k *Keys) Update(img *store.Image) (done bool, err error) {
 	return done, nil
 }
 
-// losesKey reports whether the keyring had contains a key that is missing from next.
+// losesKey reports whether replacing the old keyring (had) with the new one (next) would drop a
+// key.
 func losesKey(had, next pki.Keyring) bool {
 	return slices.ContainsFunc(had.Keys(), func(key pki.ClusterKey) bool {
 		_, kept := next.Key(key.ID(), key.Check())

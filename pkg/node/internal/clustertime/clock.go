@@ -48,8 +48,8 @@ type reading struct {
 // now extrapolates the reading to the present.
 func (r reading) now() time.Time { return r.shown.Add(time.Since(r.at)) }
 
-// read records the time, in Unix microseconds, that a member returned for a request sent at asked.
-// It assumes that the response is half a round trip old.
+// read records a member's clock reading. shownUS is the member's time in Unix microseconds, and
+// asked is when the request was sent. The reading is assumed to be half a round trip old.
 func (c *clocks) read(id string, shownUS int64, asked time.Time) {
 	round := time.Since(asked)
 	if shownUS == 0 || round > maxRound { // older versions do not report their time
@@ -77,7 +77,7 @@ type Options struct {
 	Now     func() time.Time        // reads the local clock
 	Members func() []cluster.Member // returns the cluster's members
 	Leads   func() bool             // reports whether this node is the leader
-	Asks    bool                    // whether this node polls other members
+	Asks    bool                    // whether this node polls the other members for their time
 	Go      func(func())            // runs a function in a goroutine
 	Log     *slog.Logger
 }
@@ -87,14 +87,15 @@ type Clock struct {
 	options Options
 	others  clocks
 	median  atomic.Pointer[reading] // the time of the cluster; nil while it is not known
-	off     atomic.Bool             // clock_skew has been logged and still applies
-	ahead   atomic.Bool             // time_ahead has been logged and still applies
+	off     atomic.Bool             // a clock_skew warning was logged, and the clock is still skewed
+	ahead   atomic.Bool             // a time_ahead warning was logged, and the state's time is still ahead
 }
 
 // New returns a Clock without any readings from other members.
 func New(o Options) *Clock { return &Clock{options: o} }
 
-// Heard records the time, in Unix microseconds, that a member returned for a request sent at asked.
+// Heard records a member's clock reading. shownUS is the member's time in Unix microseconds, and
+// asked is when the request was sent.
 func (c *Clock) Heard(nodeID string, shownUS int64, asked time.Time) {
 	c.others.read(nodeID, shownUS, asked)
 }
@@ -148,8 +149,9 @@ func (c *Clock) Skew() time.Duration {
 	return off
 }
 
-// Time returns the time for a command that this node proposes as leader. That is the local time or,
-// if the skew exceeds [MaxSkew], the cluster time. off is the skew in that case, and 0 otherwise.
+// Time returns the time for a command that this node proposes as leader. Normally it returns the
+// local time and 0. If the local clock is skewed by more than [MaxSkew], it returns the cluster
+// time and the skew.
 func (c *Clock) Time() (now time.Time, off time.Duration) {
 	now = c.options.Now()
 	if median := c.median.Load(); median != nil {
@@ -205,10 +207,11 @@ func (c *Clock) Unjudged() bool {
 const awaitTimeout = 2 * time.Second
 
 // AwaitOthers polls the voters' clocks before a new leader proposes its first command. It returns
-// when a majority of the clocks has been read, awaitTimeout passes, or over is closed. The check
-// matters because command timestamps never decrease, so one that is years ahead would affect all
-// later commands. The timeout covers voters that replicate the log but do not report their status.
-// ask runs in the background, because it waits for all members and a majority is enough.
+// when a majority of the clocks has been read, awaitTimeout passes, or the channel over is closed.
+// The check matters because command timestamps never decrease, so one that is years ahead would
+// affect all later commands. The timeout covers voters that replicate the log but do not report
+// their status. The function ask polls the members. It runs in the background, because it waits for
+// all members and a majority is enough.
 func (c *Clock) AwaitOthers(ask func(), over <-chan struct{}) {
 	var asking atomic.Bool
 	for until := time.Now().Add(awaitTimeout); c.Unjudged() && time.Now().Before(until); c.Look() {
@@ -262,7 +265,8 @@ func (c *Clock) Look() {
 	}
 }
 
-// LookAhead logs once when the state's time gets ahead of the clocks and once when it no longer is.
+// LookAhead logs a message when the time recorded in the state gets ahead of the nodes' clocks, and
+// another when that is no longer the case.
 func (c *Clock) LookAhead(state store.Time) {
 	ahead := c.Ahead(state)
 	switch before := c.ahead.Swap(ahead != 0); {

@@ -71,8 +71,8 @@ type Need struct {
 	Ends string
 }
 
-// add raises the required cluster level, if necessary, to the level that document b needs. was is
-// the stored version of the document, or nil. decoded is nil if b is invalid.
+// add raises n, if necessary, to the cluster level that document b needs. The parameter was is the
+// stored version of the document, or nil. decoded is the decoded form of b, or nil if b is invalid.
 func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	if n.Level == mutation.Level {
 		return
@@ -95,7 +95,8 @@ func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 	}
 }
 
-// endsSecret reports whether the update from was to next removes one of a client's secrets.
+// endsSecret reports whether the updated client (next) lacks a secret that the stored client (was)
+// has.
 func endsSecret(was *store.Doc, next store.Client) bool {
 	current, err := store.Stored[store.Client](was)
 	if err != nil || slices.EqualFunc(current.Secrets, next.Secrets, func(a, b store.Secret) bool { return a.ID == b.ID }) {
@@ -121,11 +122,11 @@ func Stored(ref store.Ref, b []byte) (any, error) {
 	return store.Stored[store.Keyset](doc)
 }
 
-// checkCount returns an error if creating docs would bring the number of documents in the state
-// above the limit most.
+// checkCount returns an error if creating docs would leave the state with too many documents. The
+// parameter most is the limit.
 func checkCount(img *store.Image, docs []mutation.StageDoc, most int) error {
 	n := img.Counts()
-	total := 3*n.Tenants + n.Clients + n.Scopes // the keys of a tenant are two files
+	total := 3*n.Tenants + n.Clients + n.Scopes // each tenant has three documents: tenant.json, keyset.json and jwks.json
 	created := 0
 	for _, d := range docs {
 		if d.Bytes != nil && img.Get(d.Path) == nil {

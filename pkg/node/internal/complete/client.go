@@ -52,7 +52,7 @@ func (r *PendingRequest) client(img *store.Image, now store.Time) (*Completion, 
 	// 3. Secrets are changed by separate commands, not by the patch.
 	switch {
 	case !next.UsesSecret():
-		next.Secrets = []store.Secret{} // the client can no longer use them
+		next.Secrets = []store.Secret{} // the new authentication method does not use secrets
 		r.rememberEnded(next, current.Secrets, now)
 	case len(next.Secrets) == 0:
 		c.note = fmt.Sprintf("client %q has no secret; create one: cpctl client secret rotate %s -t %s", id, id, r.Request.Tenant)
@@ -85,7 +85,7 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 	client.UID = r.generated.uid(0)
 	switch {
 	case client.UsesSecret():
-		if existing == nil { // otherwise the error is that the client exists
+		if existing == nil { // if the client exists, report that error instead
 			if err := r.checkImportedSecret(img, c.Ref, now); err != nil {
 				return nil, err
 			}
@@ -181,7 +181,8 @@ func withStateErrors(img *store.Image, ref store.Ref, patch []byte, err error) e
 
 	// 2. Check them against the tenant's policy and scopes.
 	tenant := *img.Get(store.TenantPath(ref.Tenant)).Head.(*store.Tenant)
-	tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed = []string{c.TokenEndpointAuthMethod} // not decoded above, so skip this check
+	// The authentication method was not decoded above, so make the policy allow it.
+	tenant.OAuthPolicy.TokenEndpointAuthMethodsAllowed = []string{c.TokenEndpointAuthMethod}
 	all := *form
 	all.Fields = slices.Clone(form.Fields)
 	policy, ok := store.CheckClientPolicy(c, &tenant).(*store.Error)

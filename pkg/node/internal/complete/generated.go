@@ -21,7 +21,7 @@ type generated struct {
 
 // clientSecret is a new secret of a client.
 type clientSecret struct {
-	plain string // "" if it was imported
+	plain string // the plaintext; empty if the secret was imported
 	hint  string
 	hash  string
 	mark  string // keyed digest of the secret, for fast comparison; "" if the hash itself is fast to verify
@@ -55,7 +55,7 @@ func (g *generated) uid(i int) string {
 // newClientID generates a client ID with 100 random bits. It is lowercase and omits look-alike
 // characters, so that it is easy to type.
 func (g *generated) newClientID() string {
-	const letters = "abcdefghijkmnpqrstuvwxyz23456789" // 32, without l o 0 1
+	const letters = "abcdefghijkmnpqrstuvwxyz23456789" // 32 characters; omits l, o, 0 and 1
 	if g.clientID == "" {
 		id := make([]byte, 20)
 		rand.Read(id) // never fails

@@ -84,8 +84,10 @@ func (i Issuers) Check(img *store.Image) error {
 	return store.Invalid("the change", errs)
 }
 
-// collision looks among the candidate tenants for one whose issuer, after the change, is a
-// different spelling of the issuer of tenant slug. It returns the first such tenant and its issuer.
+// collision looks among the candidates for a tenant whose issuer collides with the issuer of the
+// tenant with the given slug. Two issuers collide if they differ in text but have the same
+// normalized address. It compares the issuers as they will be after the change, and returns the
+// first such tenant and its issuer.
 func (i Issuers) collision(img *store.Image, slug string, candidates []string) (other, theirs string) {
 	issuer := i.bySlug[slug]
 	for _, other := range candidates {
@@ -94,7 +96,7 @@ func (i Issuers) collision(img *store.Image, slug string, candidates []string) (
 			theirs = storedIssuer(img, other)
 		}
 		if theirs == issuer && other != slug {
-			break // the applier reports it
+			break // the applier reports exact duplicates
 		}
 		if theirs != issuer && store.IssuerAddress(theirs) == store.IssuerAddress(issuer) {
 			return other, theirs

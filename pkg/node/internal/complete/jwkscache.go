@@ -22,8 +22,8 @@ const (
 	anyTenant = "*"
 )
 
-// CachedKeySets records, by tenant slug, key sets that were served with a longer jwks_max_age than
-// the tenant has now and that relying parties may still have cached.
+// CachedKeySets records the tenants whose jwks_max_age was lowered recently, by slug. Relying
+// parties may still have those tenants' key sets cached for the earlier, longer time.
 //
 // It is a cluster setting and not a field of the tenant, so that undo and restore cannot revert it,
 // and so that it does not need level 4: earlier versions replicate settings that they do not know.
@@ -52,7 +52,7 @@ func CachedKeySetsOf(img *store.Image) CachedKeySets {
 
 // For returns the entry that applies to a tenant.
 func (c CachedKeySets) For(slug string) CachedKeySet {
-	if slug == store.GlobalOwner { // its max-age never changes
+	if slug == store.GlobalOwner { // the platform's key set has a fixed max-age
 		return CachedKeySet{}
 	}
 	return c[slug].merge(c[anyTenant])

@@ -86,7 +86,9 @@ func (r *PendingRequest) keyset(img *store.Image, now store.Time) (*Completion, 
 		return nil, err
 	}
 
-	for _, k := range ks.All() { // earlier versions kept unrelated certificates, which made jwks.json unusable
+	// Remove unrelated certificates from each chain. Earlier versions kept them, which made jwks.json
+	// unusable.
+	for _, k := range ks.All() {
 		k.X5C = chainOf(k.PublicJWK, k.X5C)
 	}
 	settleRotation(ks, policy, cached)

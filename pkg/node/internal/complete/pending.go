@@ -16,8 +16,8 @@ import (
 type PendingRequest struct {
 	Request *mutation.Request
 
-	// Denied is returned if the request would change anything. A caller without write access may
-	// still learn that no change is needed.
+	// Denied, if not nil, is the error to return if the request would change anything. A caller
+	// without write access may still learn that no change is needed.
 	Denied error
 
 	// BoundSlug and BoundUID identify the tenant to which the caller is bound, if any. The request
@@ -40,9 +40,9 @@ type PendingRequest struct {
 	actor     string
 	digest    store.RequestDigest
 	asked     store.Time // time of the first attempt; 0 if unknown
-	timeSet   *store.Doc // the record of the most recent cluster time reset, as of when the asked field was computed
+	timeSet   *store.Doc // record of the latest reset of the cluster time, used to detect another reset
 	generated generated
-	automatic bool // the leader made this request to rotate keys that are due, see Tend
+	automatic bool // the leader created this request to rotate keys that are due; see Completer.Tend
 
 	// The remaining fields depend on the state that is passed to Complete.
 	level      uint32
@@ -191,7 +191,9 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 		m.Flags |= mutation.Expected
 	}
 	if r.Request.Registration != nil {
-		m.Flags |= mutation.Expected // an operator may be revoking the token right now
+		// Fail if the client changes concurrently, because an operator may be revoking its registration
+		// access token.
+		m.Flags |= mutation.Expected
 	}
 	if r.Request.Detach {
 		m.Flags |= mutation.Detach
@@ -267,9 +269,9 @@ func (r *PendingRequest) newMeta(now store.Time) store.Meta {
 	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: r.actor}
 }
 
-// keepExisting handles --if-not-exists. If the document exists, it changes nothing and returns done
-// as true. It also calls patched to try the patch, and adds a note to the response if the patch
-// would have changed the document.
+// keepExisting handles --if-not-exists. If the document exists, keepExisting changes nothing and
+// returns true. It also tries the patch by calling the function patched, and adds a note to the
+// response if the patch would have changed the document.
 func (r *PendingRequest) keepExisting(c *Completion, doc *store.Doc, patch []byte, patched func(*store.Doc, store.Ref, []byte) (any, error)) (done bool, err error) {
 	revision, given, err := r.expectedRevision()
 	if err != nil {

@@ -8,9 +8,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// NeedsRecord checks whether a change has to be stored in the revocation record while the cluster
-// level is still too low to have that record. If so, it returns the name of an affected object, and
-// otherwise "". An entry of docs without bytes stands for a deletion.
+// NeedsRecord finds out whether a change requires raising the cluster level so that its revocations
+// can be recorded. If so, it returns the name of an affected object. It returns "" if the change
+// has nothing to record, or if the level is already high enough. An entry of docs without bytes
+// stands for a deletion.
 func NeedsRecord(img *store.Image, docs []mutation.StageDoc, by revocation.Change) string {
 	if Level(img) >= revocation.Level {
 		return ""

@@ -98,7 +98,7 @@ func (r *PendingRequest) tendKeys(ks *store.Keyset, policy store.KeyPolicy, cach
 	case ks.Rotation != nil && ks.Rotation.EffectiveAt <= now:
 		alg = ks.Rotation.Alg
 	case !rotationDue(policy, cached, keyIn(ks.Keys, store.KeyActive).ActivatedAt, keyIn(ks.Keys, store.KeyNext).PublishedAt, now),
-		knownFrom(ks, policy, cached) > now: // the next key of another algorithm may be newer
+		knownFrom(ks, policy, cached) > now: // an additional algorithm may have a key in state "next" that was published later
 		return nil
 	}
 	return r.rotateNow(ks, policy, alg, now)

@@ -5,8 +5,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// amend returns the request's changes as a merge patch of base, with secret settings encrypted. doc
-// is the stored document, or nil. fields are applied before the request's own.
+// amend returns the request's changes as a merge patch for the document base, with secret settings
+// encrypted. doc is the stored document, or nil. The elements in fields are set before those that
+// the request itself sets.
 func (r *PendingRequest) amend(img *store.Image, ref store.Ref, doc *store.Doc, base []byte, fields ...store.Element) ([]byte, error) {
 	patch, err := store.Amend(base, r.patch(), append(fields, r.Request.Set...), r.Request.Add, r.Request.Remove)
 	if err != nil || len(store.SecretTexts(patch)) == 0 {

@@ -35,8 +35,9 @@ type Node interface {
 	// Members returns the members of the cluster, sorted by name.
 	Members() []cluster.Member
 
-	// Lead waits until this leader has applied everything that earlier leaders committed. over is
-	// closed when it loses leadership. On any other node, Lead returns [ErrNotLeader].
+	// Lead waits until this leader has applied everything that earlier leaders committed. The
+	// returned channel is closed when the node loses leadership. If this node is not the leader, Lead
+	// returns [ErrNotLeader].
 	Lead(ctx context.Context) (over <-chan struct{}, err error)
 
 	// ConfirmLeadership waits until a majority has confirmed that this node leads, and
@@ -67,16 +68,16 @@ type Node interface {
 
 // Levels raises the cluster's feature level.
 type Levels interface {
-	// Raise raises the cluster to at least the given level, or returns an error that lists the
-	// nodes that do not support it. because names the feature that needs the level.
+	// Raise raises the cluster to at least the given level, or returns an error that lists the nodes
+	// that do not support it. The parameter because names the feature that needs the level.
 	Raise(ctx context.Context, to uint32, because string) error
 
 	// Check returns the error that Raise would return, without changing anything.
 	Check(ctx context.Context, to uint32, because string) error
 }
 
-// Reach raises the cluster's feature level to at least to. A dry run only checks that this is
-// possible.
+// Reach raises the cluster's feature level to at least the given level. A dry run only checks that
+// this is possible.
 func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
 	if dryRun {
 		return levels.Check(ctx, to, because)

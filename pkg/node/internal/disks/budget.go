@@ -20,7 +20,7 @@ const OpRetire mutation.Op = "key.retire"
 type Options struct {
 	Name     string                                // this node's name
 	Dir      string                                // the log directory, raft/
-	Usage    func(dir string) (free, total uint64) // size in bytes of the disk that holds dir
+	Usage    func(dir string) (free, total uint64) // returns the free and total bytes of the disk that holds dir
 	PageSize func() int64                          // page size of raft.db in bytes
 	Unmoved  func() uint64                         // bytes needed to flush the journal to raft.db; may be nil
 }
@@ -85,7 +85,7 @@ func (b *Budget) Released() uint64 { return b.released.Load() }
 // The caller must pass the returned cost to [Budget.Release].
 func (b *Budget) Charge(c *mutation.Command, size int) (uint64, error) {
 	sum := cost(size, b.options.PageSize())
-	b.charged.Add(sum) // before the check, so that concurrent callers see each other's cost
+	b.charged.Add(sum) // add the cost before checking, so that concurrent callers see each other's cost
 
 	if full := b.check(useOf(c)); full != nil {
 		b.Release(sum)

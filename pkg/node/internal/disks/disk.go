@@ -23,9 +23,9 @@ func Reserve(total uint64) uint64 { return min(minFreeBytes, total/100*minFreePe
 
 // Disk describes the disk that holds a node's log.
 type Disk struct {
-	Dir   string // raft/
-	Free  uint64 // bytes
-	Total uint64 // bytes; 0 means unknown, and then no space is reserved
+	Dir   string // path of the log directory, raft/
+	Free  uint64 // free space in bytes
+	Total uint64 // size in bytes; 0 if unknown, in which case no space is reserved
 }
 
 // Use is a class of writes. Its value says how much of the disk reserve such writes must leave
@@ -36,7 +36,7 @@ const (
 	Changes Use = 4 // ordinary changes requested by users
 	Relief  Use = 2 // deletions, revocations, system commands, and other files on the log's disk
 	Entries Use = 1 // any log entry received from the leader
-	Members Use = 0 // votes, a new leader's first entries and node removals; leaves only neverUsed
+	Members Use = 0 // votes, a new leader's first entries and node removals; these leave only neverUsed bytes free
 )
 
 // Left returns the bytes available to u. The result is negative if the disk is too full.
@@ -53,7 +53,8 @@ func (d Disk) Left(u Use) int64 {
 func (b *Budget) LogDisk() Disk {
 	unmoved := uint64(0)
 	if b.options.Unmoved != nil {
-		unmoved = b.options.Unmoved() // read before the disk, which may change in between
+		// Read this before measuring the disk, because the journal may be flushed in between.
+		unmoved = b.options.Unmoved()
 	}
 	free, total := b.options.Usage(b.options.Dir)
 	free -= min(free, unmoved)

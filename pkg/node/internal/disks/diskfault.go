@@ -51,7 +51,7 @@ func ExplainDir(err error, path string) error {
 		return err
 	}
 
-	log := filepath.Join(path, "raft") // may be another file system
+	log := filepath.Join(path, "raft") // raft/ may be on a different file system
 	if _, statErr := os.Stat(log); statErr != nil {
 		log = path
 	}

@@ -53,10 +53,11 @@ func unlock(dir *os.File) {
 // A node's published files exist in only one directory at a time. Otherwise readers of the old
 // directory would mistake its files for the current state.
 //
-// The publisher deletes unknown files in data/, so a node only starts publishing in a data/ that is
-// empty or whose marker names its cluster. From then on the node owns that directory. The synced
-// file files-dir records its path; without that file, it is the data directory. The marker in data/
-// cannot serve this purpose, because it is not synced and may be missing after a power failure.
+// The publisher deletes unknown files in data/. A node therefore starts publishing in a data/ only
+// if it is empty, or if its .applied marker names the node's cluster. From then on the node owns
+// that directory, and records its path in the synced file files-dir. If files-dir does not exist,
+// the node publishes in its data directory. The .applied marker cannot record ownership, because it
+// is not synced and may be missing after a power failure.
 
 // ChooseFilesDir selects the directory for the published files and fills in config accordingly. It
 // removes the published files from the previously used directory.
@@ -92,7 +93,7 @@ func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (
 	if !isSame(before, config.Dir) {
 		var known []string
 		if isSame(config.Dir, o.DataDir) {
-			known = published // may have been written by an older version that ignores files-dir
+			known = published // an older version, which ignores files-dir, may have published here
 		}
 		if err := checkUnused(config.Dir, o.DataDir, config.ClusterID, known); err != nil {
 			return place, err
@@ -102,7 +103,7 @@ func ChooseFilesDir(o FilesOptions, config publish.Config, state *store.Image) (
 	if err := switchFilesDir(disk.Or(config.Disk), o.DataDir, before, config.Dir); err != nil {
 		return place, err
 	}
-	if o.Budget.SharesDisk(config.Dir) { // leave the log its part of the reserve
+	if o.Budget.SharesDisk(config.Dir) { // published files must not use the space reserved for the log
 		config.Spare = o.Budget.HasRoom
 	}
 	place.Config = config
@@ -188,7 +189,9 @@ func CheckNewFilesDir(dataDir, wanted string) error {
 		}
 	}
 
-	if !exists(dataDir, "lock") { // with a lock file, these are left over from an interrupted first start
+	// If there is a lock file, the directories below were left by an interrupted first start and need
+	// not be empty.
+	if !exists(dataDir, "lock") {
 		for _, name := range []string{"raft", "raft.new", "tls", "tls.new", "tls.next"} {
 			if err := checkEmpty(filepath.Join(dataDir, name), []string{"lost+found"}); err != nil {
 				return err
@@ -206,9 +209,10 @@ func exists(dir, name string) bool {
 	return err == nil
 }
 
-// checkUnused returns an error if dir's data/ or restore.tmp/ has contents that the publisher would
-// delete, other than the known names in data/. It accepts files published by the same cluster,
-// since the directory may have been moved or mounted at another path.
+// checkUnused returns an error if publishing in dir would delete existing files in its data/ or
+// restore.tmp/. Entries of data/ that are listed in the parameter known do not count. Neither do
+// files published by the same cluster, because the directory may have been moved or mounted at
+// another path.
 func checkUnused(dir, dataDir, clusterID string, known []string) error {
 	if exists(dir, "node.json") && !isSame(dir, dataDir) {
 		return store.Errorf(store.CodeRefused, "--files-dir %s is the data directory of another node", dir).
@@ -224,7 +228,8 @@ func checkUnused(dir, dataDir, clusterID string, known []string) error {
 	return checkEmpty(filepath.Join(dir, "restore.tmp"), nil)
 }
 
-// checkEmpty returns an error if the directory at path has any entry that is not in known.
+// checkEmpty returns an error if the directory at path has any entry other than the names listed in
+// the parameter known.
 func checkEmpty(path string, known []string) error {
 	if _, err := os.Lstat(path); err != nil { // problems with the parent are reported when it is opened
 		return nil

@@ -96,8 +96,9 @@ func (d *Dir) Close() error {
 	return errors.Join(unix.Flock(int(d.lock.Fd()), unix.LOCK_UN), d.lock.Close())
 }
 
-// Tidy cleans up after a crash. It completes an interrupted replacement of the credentials, and
-// removes temporary files and the entries named in unfinished.
+// Tidy cleans up after a crash. It completes an interrupted replacement of the credentials and
+// removes temporary files. It also removes the files and directories whose names are passed as
+// arguments.
 func (d *Dir) Tidy(unfinished ...string) error {
 	if err := d.finishTLS(); err != nil {
 		return err

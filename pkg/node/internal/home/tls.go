@@ -37,7 +37,7 @@ func (d *Dir) ReplaceTLS(c pki.Credentials) error {
 		return err
 	}
 
-	// 2. Exchange the two directories.
+	// 2. Swap tls.new/ with tls/.
 	top, err := disk.Open(d.Path)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (d *Dir) finishTLS() error {
 	var c pki.Credentials
 	for name, to := range map[string]*[]byte{"node.key": &c.KeyPEM, "node.crt": &c.CertPEM, "ca.crt": &c.CAPEM} {
 		b, err := os.ReadFile(d.File(tlsNext, name))
-		if errors.Is(err, os.ErrNotExist) { // they are in tls/ already
+		if errors.Is(err, os.ErrNotExist) { // the new credentials were already copied to tls/
 			return disk.Remove(d.Disk, d.File(tlsNext))
 		}
 		if err != nil {
@@ -92,7 +92,9 @@ func (d *Dir) finishTLS() error {
 	if err := disk.Remove(d.Disk, d.File(tlsNext)); err != nil {
 		return err
 	}
-	return disk.SyncDir(d.Disk, d.Path) // otherwise a restart could repeat this over newer credentials
+	// Make the removal durable. If tls.next reappeared after a crash, the next start could copy it
+	// over newer credentials.
+	return disk.SyncDir(d.Disk, d.Path)
 }
 
 // saveTLS writes the three files of the credentials.

@@ -44,7 +44,7 @@ func (l *leaderTracker) look(leader string, now time.Time) (changed, leaderless 
 // Reporter logs leadership changes.
 type Reporter struct {
 	Self   string                        // this node's ID; its own leadership is logged elsewhere
-	Leader func() (cluster.Member, bool) // as far as this node knows
+	Leader func() (cluster.Member, bool) // returns the current leader, if this node knows it
 	NameOf func(nodeID string) string
 	Term   func() uint64
 	Log    *slog.Logger

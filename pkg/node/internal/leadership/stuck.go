@@ -13,7 +13,7 @@ import (
 // HandTo avoids such transfers where it can, and WatchTransfers detects the rest.
 const (
 	defaultStuckAfter = 5 * time.Second // a normal transfer ends within two election timeouts
-	restartPause      = time.Minute     // between two restarts
+	restartPause      = time.Minute     // minimum time between two restarts of Raft
 )
 
 // WatchTransfers restarts Raft when it is stuck in a leadership transfer that has already ended. It

@@ -16,7 +16,7 @@ type successor struct {
 	cluster.Member
 	applied     uint64
 	answers     bool
-	clockOffset time.Duration // ahead of the cluster's clock
+	clockOffset time.Duration // how far the voter's clock is ahead of the cluster time
 	unfit       string        // why it should not lead; "" if it may
 }
 

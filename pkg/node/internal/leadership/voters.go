@@ -38,13 +38,14 @@ type Voters struct {
 	Ask func(s raft.Server, term uint64) error // returns nil if the voter is a follower in term
 
 	mu     sync.Mutex
-	rounds map[raft.ServerID]*Rounds // one call to a voter at a time
+	rounds map[raft.ServerID]*Rounds // ensures that only one call to each voter runs at a time
 }
 
 // Confirm returns nil once a majority of voters, including this node, has confirmed that this node
 // is the leader. It fails if so many voters are in a later term that no majority is possible. It
-// also fails when over is closed, which happens soon after a leader loses its quorum. If changed is
-// not nil, Confirm polls it to detect a membership change, because a removed voter never responds.
+// also fails when the channel over is closed, which happens soon after a leader loses its quorum.
+// If the function changed is not nil, Confirm polls it to detect a membership change, because a
+// removed voter never responds.
 func (e *Voters) Confirm(self raft.ServerID, servers []raft.Server, term uint64, over <-chan struct{}, changed func() bool) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

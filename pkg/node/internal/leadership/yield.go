@@ -18,7 +18,7 @@ func (h *Handover) Yield(backoff *Backoff) {
 	}
 	if reason == ClockSkew {
 		h.Peers.AskAll()
-		if h.Unfit() != ClockSkew { // the skew is gone, because all clocks were changed at about the same time
+		if h.Unfit() != ClockSkew { // fresh readings show no skew, for example if all clocks were changed at once
 			return
 		}
 	}
@@ -31,7 +31,8 @@ func (h *Handover) Yield(backoff *Backoff) {
 		if to.unfit != "" {
 			return
 		}
-		if reason == ClockSkew && to.clockOffset.Abs() > h.MaxSkew/2 { // it might detect skew too, and transfer leadership back
+		// Skip a voter whose clock is also off. It might detect skew too and transfer leadership back.
+		if reason == ClockSkew && to.clockOffset.Abs() > h.MaxSkew/2 {
 			continue
 		}
 
@@ -55,8 +56,8 @@ func (h *Handover) Yield(backoff *Backoff) {
 	}
 }
 
-// reasonToYield returns the reason why this node should not lead, or "". It ignores clock skew for
-// clockPause after a transfer for that reason.
+// reasonToYield returns the reason why this node should not lead, or "". After a transfer that was
+// caused by clock skew, it ignores clock skew until clockPause has passed.
 func (h *Handover) reasonToYield() string {
 	reason := h.Unfit()
 	last := h.clockYielded.Load()

@@ -6,9 +6,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// CheckNewcomer rejects a joining node that does not support the cluster level, because it would
-// stop at the first entry of that level. known is the highest level that the node reports, or 0 if
-// it reports none. version is the leader's version, which the hint recommends.
+// CheckNewcomer rejects a joining node that does not support the cluster level, because the node
+// would stop at the first entry of that level. The parameter known is the highest level that the
+// node reports, or 0 if it reports none. version is the leader's cpctl version, which the error's
+// hint recommends installing.
 func CheckNewcomer(img *store.Image, name string, known uint32, version string) error {
 	known = max(known, mutation.FoundingLevel) // versions that support only level 1 report nothing
 	level := complete.Level(img)

@@ -11,13 +11,14 @@ import (
 
 // obstacles lists the names of the members that prevent raising the cluster level.
 type obstacles struct {
-	old    []string // run a version that does not support the level
-	held   []string // support the level but are limited by --max-level
-	silent []string // have not responded
+	old    []string // members whose version does not support the level
+	held   []string // members that support the level but are limited by --max-level
+	silent []string // members that have not responded
 }
 
-// findObstacles returns the members that are not ready for level to. It ignores responses from
-// before since, because the member may have restarted with another version.
+// findObstacles returns the members that are not ready for the given cluster level. It ignores
+// responses that are older than the parameter since, because the member may have restarted with
+// another version.
 func (r *Raiser) findObstacles(to uint32, since time.Time) (found obstacles, err error) {
 	all, _, err := r.Members.Configuration()
 	if err != nil {

@@ -110,7 +110,7 @@ func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 	}
 
 	_, index, err := r.Node.ProposeOwn(ctx, "", core.System, change)
-	if errors.Is(err, store.ErrUnknown) { // only the raise is uncertain; the caller's change was not proposed
+	if errors.Is(err, store.ErrUnknown) { // the raise may have taken effect, but the caller's change was never proposed
 		return propose.NotProposed("it is not known yet whether the cluster level was raised")
 	}
 	if err != nil {
@@ -124,7 +124,7 @@ func (r *Raiser) Raise(ctx context.Context, to uint32, because string) error {
 
 // Check is a dry run of [Raiser.Raise].
 func (r *Raiser) Check(ctx context.Context, to uint32, because string) error {
-	if err := r.Node.ConfirmLeadership(ctx); err != nil { // decide on the latest members and state
+	if err := r.Node.ConfirmLeadership(ctx); err != nil { // make sure that the member list and the state are current
 		return err
 	}
 	if complete.Level(r.Node.Image()) >= to {

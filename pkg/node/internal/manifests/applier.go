@@ -54,7 +54,7 @@ type Options struct {
 	Turn    *staging.Turn       // grants exclusive use of the staging area
 	Levels  core.Levels
 	Clock   func() store.Time                          // cluster time; command time may be ahead of it
-	HasRoom func() error                               // whether a majority has disk space for a change
+	HasRoom func() error                               // returns an error unless a majority has disk space for a change
 	Save    func(*store.Image) (*cluster.Saved, error) // archives the state before a restore
 	Log     *slog.Logger
 
@@ -86,7 +86,7 @@ type request struct {
 	// effects accumulates the request's changes to the cluster level across all its plans.
 	effects cluster.SideEffects
 
-	timeSet *store.Doc // the record of the most recent cluster time reset, as of when the request arrived
+	timeSet *store.Doc // record of the latest reset of the cluster time, used to detect another reset
 
 	boundUID string          // UID of the caller's tenant when the request arrived
 	tenants  tenantUIDs      // UIDs of the tenants that the latest plan affects
@@ -112,7 +112,9 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 			return nil, err
 		}
 	}
-	boundUID := a.Node.Image().TenantUID(by.Tenant) // read before authorizing, so that the authorization applies to this UID
+	// Read the tenant's UID before authorizing. Read afterward, it could belong to a new tenant with
+	// the same slug.
+	boundUID := a.Node.Image().TenantUID(by.Tenant)
 	if err := a.authorizeRequest(mode, wanted, req.PruneTenants, by); err != nil {
 		return nil, err
 	}
@@ -155,8 +157,8 @@ func (a *Applier) Apply(ctx context.Context, req *cluster.ApplyRequest, wanted [
 // errTimeSet means that a time reset has invalidated the request's age.
 var errTimeSet = propose.NotProposed("the cluster time was set back in the meantime")
 
-// try plans the change against the latest state and commits it. stale reports that nothing changed
-// and the caller should retry, usually because of a concurrent write.
+// try plans the change against the latest state and commits it. If the result stale is true,
+// nothing was changed and the caller should retry. The usual cause is a concurrent write.
 func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied, stale bool, err error) {
 	// 1. Check whether the request was already executed.
 	img := a.Node.Image()
@@ -175,7 +177,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 
 	// 2. Compute and validate the plan.
 	r.made.now = complete.Real(now, a.Clock())
-	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() // the caller has already seen the diff
+	r.Brief = r.Fingerprint != "" && !r.mode.dryRun() // a caller that sends a fingerprint has already seen the diff
 	r.KeepTenants = keepsTenants(r.by)
 	wanted, err := a.sealed(img, r)
 	if err != nil {

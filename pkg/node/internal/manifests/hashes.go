@@ -45,7 +45,7 @@ func newHashes() *hashes {
 func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err error) {
 	salt := complete.SaltOf(mark)
 	if pki.IsGenerated(secret) {
-		return pki.HashImported(secret, salt), nil // fast
+		return pki.HashImported(secret, salt), nil // this hash is fast to compute, so skip the cache
 	}
 
 	if known, ok := h.made.get(mark); ok {
@@ -58,9 +58,10 @@ func (h *hashes) of(ctx context.Context, secret, mark string) (hash string, err 
 	return hash, err
 }
 
-// is reports whether hash matches secret.
+// is reports whether hash is a hash of secret. mark is the secret's keyed digest, under which the
+// result is cached.
 func (h *hashes) is(ctx context.Context, hash, secret, mark string) (is bool, err error) {
-	if strings.HasPrefix(hash, "sha256$") { // fast
+	if strings.HasPrefix(hash, "sha256$") { // this hash is fast to verify, so skip the cache
 		return pki.VerifySecret(hash, secret), nil
 	}
 

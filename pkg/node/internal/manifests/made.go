@@ -18,10 +18,10 @@ import (
 type made struct {
 	ctx     context.Context // the request's context; hashing stops when it is done
 	hashes  *hashes
-	hasRoom func() error // asked before the first slow hash
+	hasRoom func() error // checks for disk space; called before the first slow hash
 	key     pki.RequestKey
 	by      access.Actor
-	dry     bool // the values will not be stored
+	dry     bool // this is a dry run, so the generated values will not be stored
 	now     store.Time
 
 	mu      sync.Mutex // guards the fields below
@@ -57,7 +57,9 @@ func (m *made) UID(ref store.Ref) (string, error) {
 
 // Secret hashes a secret.
 func (m *made) Secret(ref store.Ref, plain string) (store.Secret, error) {
-	if err := outOfTime(m.ctx); err != nil { // HasSecret may have returned false without checking
+	// Stop if the context is done. HasSecret then returns false without comparing, so this secret may
+	// not be new.
+	if err := outOfTime(m.ctx); err != nil {
 		return store.Secret{}, err
 	}
 

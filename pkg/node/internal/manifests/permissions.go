@@ -18,7 +18,7 @@ func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants
 	switch {
 	case archived != mode.restores():
 		return store.Errorf(store.CodeInvalid, "wrong kind of input: a restore request must contain objects from an archive, and an apply request must contain manifests")
-	case archived: // archived documents set every field, including server-managed ones
+	case archived: // archived documents set even server-managed fields, so require the restore permission
 		return a.Node.Authorize(by, access.Restore, "")
 	case !secrets && !needsWriteAccess(mode, by):
 		action = access.Read
@@ -41,18 +41,19 @@ func (a *Applier) authorizeRequest(mode mode, wanted []plan.Wanted, pruneTenants
 	return nil
 }
 
-// needsWriteAccess reports whether a request requires write permission. A check (actionCheck)
-// requires it too, unless the caller has the reader role and is checking on behalf of an operator.
+// needsWriteAccess reports whether a request requires write permission. A request that commits its
+// changes always does. A check (actionCheck) requires it only from callers that have a writing
+// role, so that a reader can check manifests that an operator will apply later.
 func needsWriteAccess(mode mode, by access.Actor) bool {
 	return mode.action == actionCommit || (mode.action == actionCheck && !onlyReads(by))
 }
 
-// onlyReads reports whether a caller has no write access. The permissions of the operator who will
-// apply the manifests are then unknown.
+// onlyReads reports whether a caller has no write access. Such a caller can only preview manifests
+// that someone else will apply.
 func onlyReads(by access.Actor) bool { return access.Check(by, access.Write, by.Tenant) != nil }
 
-// keepsTenants reports whether the request is not allowed to change tenants. For a caller with the
-// reader role, it considers the operator who would apply the manifests.
+// keepsTenants reports whether the caller is not allowed to change tenants. A caller without write
+// access is treated as an operator, because an operator would apply the manifests that it previews.
 func keepsTenants(by access.Actor) bool {
 	if onlyReads(by) {
 		by.Role = access.Operator

@@ -2,8 +2,9 @@ package manifests
 
 import "sync"
 
-// recent is a cache that keeps the most recently used keys. Once full, it holds between one and two
-// times the number of entries set in the field most. It is safe for concurrent use.
+// recent is a cache that keeps the most recently used keys. The field most sets its capacity: a
+// full cache holds at least that many entries and at most twice as many. It is safe for concurrent
+// use.
 type recent[K comparable, V any] struct {
 	most int
 

@@ -34,7 +34,7 @@ func (a *Applier) check(img *store.Image, r *request, p *plan.Plan, command *mut
 		}
 	}
 
-	if r.Brief { // the preview validated the change, and the applier validates it again
+	if r.Brief { // the preview already validated the change, and the applier will validate it again
 		return nil
 	}
 	if refusal := refusalOf(img, p, command); refusal != nil {
@@ -110,7 +110,9 @@ func (r *request) accept(img *store.Image, p *plan.Plan) error {
 	if need.Level < level {
 		need = complete.Need{Level: level, Because: "applying manifests"}
 	}
-	if r.mode.restores() { // a restore keeps a client's secrets, or replaces the whole client
+	// A restore either keeps a client's secrets or replaces the whole client, so there are no removed
+	// secrets to track.
+	if r.mode.restores() {
 		need.Ends = ""
 	}
 	if level, because := r.revokedAccess(img, r.made.now).Level(); level > need.Level {

@@ -11,7 +11,7 @@ import (
 
 const (
 	moveWait  = 3 * time.Second // timeout for one attempt to notify the leader
-	movePause = time.Second     // between attempts
+	movePause = time.Second     // delay between attempts to notify the leader
 )
 
 // KeepAddress notifies the leader if this node's address differs from the one in the Raft

@@ -107,7 +107,7 @@ func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err erro
 		return wanted, csr, err
 	}
 
-	if found && err != nil { // no member knows that identity yet
+	if found && err != nil { // a new identity is safe, because no member knows the old one yet
 		a.Log.Warn("cannot read the previous join attempt; joining with a new identity", "error", err)
 	}
 

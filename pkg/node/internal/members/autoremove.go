@@ -29,9 +29,10 @@ func (m *Members) Autoremove() *mutation.Autoremove {
 	return &a
 }
 
-// SetAutoremove changes the autoremove setting to a and returns the log index of the change. A zero
-// delay turns it off. seen, if not nil, is the setting that the caller last read: the call fails if
-// the current setting is neither seen nor a.
+// SetAutoremove changes the autoremove setting to the value a, and returns the log index of the
+// change. A zero delay turns automatic removal off. The parameter seen is the setting that the
+// caller last read, or nil. If it is not nil, the call fails unless the current setting equals
+// *seen or already has the new value.
 func (m *Members) SetAutoremove(ctx context.Context, a mutation.Autoremove, seen *mutation.Autoremove, by access.Actor) (uint64, error) {
 	if _, err := m.mayChange(ctx, by); err != nil {
 		return 0, err
@@ -77,8 +78,9 @@ func checkAutoremove(a mutation.Autoremove) error {
 }
 
 // RemoveLost removes at most one member that has been unresponsive for the configured time. Only
-// time in the current leadership term counts; over is closed when that term ends. A voter is
-// removed only if the remaining responsive voters are a majority and meet the configured minimum.
+// time in the current leadership term counts. The channel over is closed when that term ends. A
+// voter is removed only if the remaining responsive voters are a majority and meet the configured
+// minimum.
 func (m *Members) RemoveLost(over <-chan struct{}) {
 	a := m.Autoremove()
 	if a == nil {
@@ -102,7 +104,7 @@ func (m *Members) RemoveLost(over <-chan struct{}) {
 			m.Log.Warn("automatically removed an unreachable member", "name", member.Name, "lost", lost.Round(time.Second))
 			m.Record(audit.Event{Actor: core.System, Type: "member.remove", Target: "node/" + nameOf(member), Result: audit.OK,
 				Message: fmt.Sprintf("lost for %s", lost.Round(time.Second))})
-			return // index is stale after a configuration change
+			return // the configuration has changed, so its index is outdated
 		}
 		if m.unremoved.Changed(err) {
 			m.Log.Warn("cannot automatically remove an unreachable member", "name", member.Name, "lost", lost.Round(time.Second), "error", err)

@@ -95,7 +95,8 @@ func (m *Membership) knowsRemoved() bool {
 }
 
 // answeredBy returns the name of a member that has responded since the given time, or "" if there
-// is none. It skips the member that reported this node's removal (dismisses).
+// is none. The parameter dismisses is the member that reported this node's removal, which is
+// skipped.
 func (m *Membership) answeredBy(dismisses cluster.Member, since time.Time) string {
 	for _, member := range m.Node.Members() {
 		if member.ID == dismisses.ID || member.ID == m.Identity.NodeID {

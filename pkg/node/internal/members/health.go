@@ -24,8 +24,8 @@ type healthSince struct {
 	silent time.Time // since when the member has been unresponsive
 }
 
-// NoteHealth records the result of a poll. answered and well hold the IDs of the members that
-// responded and of those that are caught up.
+// NoteHealth records the result of a poll. The map answered holds the IDs of the members that
+// responded, and the map well holds the IDs of those that are caught up.
 func (h *memberHealth) NoteHealth(term <-chan struct{}, now time.Time, all []cluster.Member, answered, well map[string]bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -53,7 +53,8 @@ func (h *memberHealth) NoteHealth(term <-chan struct{}, now time.Time, all []clu
 	h.members = next
 }
 
-// firstOf returns begun, or now if begun is zero.
+// firstOf returns the start of a period: begun if it is already set, and otherwise the current
+// time.
 func firstOf(begun, now time.Time) time.Time {
 	if begun.IsZero() {
 		return now
@@ -76,7 +77,8 @@ func (h *memberHealth) watched(term <-chan struct{}) time.Duration {
 	return h.span(term, func() time.Time { return h.began })
 }
 
-// span returns the time from begun to the latest poll. It calls begun with the lock held.
+// span returns the time between the result of the function begun and the latest poll. It calls the
+// function with the lock held.
 func (h *memberHealth) span(term <-chan struct{}, begun func() time.Time) time.Duration {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -30,9 +30,9 @@ type lagMark struct {
 }
 
 // stays records a member's progress and reports whether the member is persistently behind. A member
-// counts as catching up if its lag has decreased, or if it has reached the index that was the
-// cluster's highest at its last [lagMark]. The second condition is needed because a healthy
-// member's lag fluctuates under load.
+// counts as catching up if its lag has decreased. Because a healthy member's lag fluctuates under
+// load, it also counts as catching up if it has reached the index that the most advanced member had
+// when progress was last recorded.
 func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) bool {
 	lag := max(highest, applied) - applied
 
@@ -42,7 +42,8 @@ func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) 
 		w.marks = map[string]lagMark{}
 	}
 	mark, known := w.marks[nodeID]
-	seen := known && now.Sub(mark.looked) <= 2*LostAfter // otherwise it was down and is just starting to catch up
+	// A member that has not been seen recently was down, and is only starting to catch up.
+	seen := known && now.Sub(mark.looked) <= 2*LostAfter
 	if !seen || lag < mark.lag || applied >= mark.highest {
 		mark = lagMark{at: now, highest: highest, lag: lag}
 	}

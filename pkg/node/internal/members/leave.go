@@ -31,7 +31,7 @@ func (m *Membership) end(reason error) {
 	if wasToldToLeave(reason) {
 		phase = home.PhaseLeft
 		text = strings.TrimPrefix(text, ErrLeft.Error()+": ")
-		if who, ok := errtext.CutNodeLeft(text); ok { // the rest repeats ErrLeft
+		if who, ok := errtext.CutNodeLeft(text); ok { // keep only who asked; ErrLeft already says that the node left
 			text = "as " + who
 		}
 		reason = fmt.Errorf("%w: %s", ErrLeft, text)

@@ -58,7 +58,7 @@ type Membership struct {
 	MembershipOptions
 
 	// These fields are used when this node's address has changed.
-	telling atomic.Bool // a goroutine is notifying the leader, and owns the next two fields
+	telling atomic.Bool // a goroutine is notifying the leader; only that goroutine may use movedAt and untold
 	movedAt time.Time   // time of the first attempt; zero once the leader has the address
 	untold  limit.Once  // suppresses repeated log lines
 

@@ -26,7 +26,7 @@ type MovedMembers struct {
 
 // newAddress is the address at which a moved member was found.
 type newAddress struct {
-	outdated string // the configured address; the entry is obsolete once that changes
+	outdated string // the member's address in the Raft configuration; this entry applies only until that changes
 	address  string
 }
 

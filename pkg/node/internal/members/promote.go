@@ -22,7 +22,7 @@ const (
 )
 
 // PromoteReady promotes at most one non-voter that should be a voter and has caught up. The leader
-// calls it periodically. over is closed at the end of the leadership term.
+// calls it periodically. The channel over is closed at the end of the leadership term.
 func (m *Members) PromoteReady(over <-chan struct{}) {
 	all, index, err := m.Raft.Configuration()
 	if err != nil {
@@ -44,7 +44,7 @@ func (m *Members) PromoteReady(over <-chan struct{}) {
 
 		m.Log.Info("promoted a member that has caught up", "name", member.Name)
 		m.Record(audit.Event{Actor: core.System, Type: "member.promote", Target: "node/" + member.Name, Result: audit.OK})
-		return // index is stale after a configuration change
+		return // the configuration has changed, so its index is outdated
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 // quorum describes the voters that would remain after a removal.
 type quorum struct {
 	without   string // name of the member to remove
-	answers   bool   // whether that member responds
+	answers   bool   // whether the member to remove responds
 	voters    int    // number of voters before the removal
 	answering []string
-	full      []string // responsive, but without disk space for changes
+	full      []string // remaining voters that respond but have no disk space for changes
 	silent    []string
 
 	helps   bool // the member to remove responds and has disk space
-	storing int  // number of full voters with enough space for the removal itself
+	storing int  // number of voters in the full list that can still store the removal itself
 }
 
 // left returns the number of remaining voters.
@@ -28,8 +28,9 @@ func (q *quorum) left() int { return len(q.answering) + len(q.full) + len(q.sile
 // needed returns the size of a majority of the remaining voters.
 func (q *quorum) needed() int { return q.left()/2 + 1 }
 
-// holds reports whether the remaining voters would have a quorum. Voters with full disks count if
-// the cluster is no worse off without the removed member.
+// holds reports whether the remaining voters would have a quorum. Voters with full disks normally
+// do not count. They do count if the member to remove is itself unresponsive or full, because the
+// removal then makes nothing worse.
 func (q *quorum) holds() bool {
 	able := len(q.answering)
 	if !q.helps {
@@ -70,8 +71,9 @@ func countOf(n int, one, many string) string {
 	return fmt.Sprintf(many, n)
 }
 
-// quorumWithout counts the voters that would remain without gone, which may be the zero value. It
-// polls all members, because a new leader has no status yet and a recent status may be outdated.
+// quorumWithout counts the voters that would remain after removing the member gone. If that is the
+// zero Member, it counts all voters. It polls all members, because a new leader has no status yet
+// and a recent status may be outdated.
 func (m *Members) quorumWithout(all []cluster.Member, gone cluster.Member) *quorum {
 	answered := m.pollResponsive(all, gone)
 

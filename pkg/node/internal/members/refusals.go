@@ -21,7 +21,7 @@ var (
 func (m *Membership) HandleRefusal(by cluster.Member, err error) {
 	switch {
 	case errors.Is(err, ErrRemoved) && wasToldToLeave(err) && m.departing.Load() > 0:
-		// Respond to the leave request before stopping.
+		// Do not stop yet: the caller that asked this node to leave is still waiting for its response.
 	case errors.Is(err, ErrRemoved):
 		m.handleDismissal(by, err)
 	case errors.Is(err, ErrRevoked):

@@ -40,7 +40,7 @@ func (m *Members) Remove(ctx context.Context, req cluster.RemoveRequest, by acce
 		return nil, err
 	}
 	defer m.Unlock()
-	if err := m.Node.ConfirmLeadership(ctx); err != nil { // rejections must be based on the latest state too
+	if err := m.Node.ConfirmLeadership(ctx); err != nil { // even a rejection must be based on the latest state
 		return nil, err
 	}
 

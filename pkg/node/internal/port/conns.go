@@ -38,7 +38,7 @@ type Conn struct {
 	Cert *x509.Certificate // the peer's certificate
 
 	conns *Conns
-	turn  chan struct{} // the pacer's semaphore while the handshake holds it; otherwise nil
+	turn  chan struct{} // the pacer's semaphore, while this connection's handshake holds a slot in it; otherwise nil
 }
 
 // DialTCP connects to an address, without TLS.

@@ -13,12 +13,13 @@ const (
 	// takes a few milliseconds.
 	maxHandshakes = 256
 
-	// maxPacedHandshakes limits the handshakes of mirrors and enrollments, most of which only wait
-	// for their turn. See [pacer].
+	// maxPacedHandshakes limits the concurrent handshakes of mirrors and enrolling clients. Only a
+	// few of these run at a time, and the rest wait for their turn. See [pacer].
 	maxPacedHandshakes = 1024
 
-	// maxTurnWait is how long such a handshake waits. It leaves enough of HandshakeTimeout to finish,
-	// so that an overloaded node spends no time on handshakes that are about to time out.
+	// maxTurnWait is how long the handshake of a mirror or enrolling client waits for its turn. It
+	// leaves enough of HandshakeTimeout to finish, so that an overloaded node spends no time on
+	// handshakes that are about to time out.
 	maxTurnWait = 2 * time.Second
 
 	// acceptBacklog limits the connections per protocol that wait to be accepted. It exceeds the

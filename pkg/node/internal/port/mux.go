@@ -169,8 +169,8 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	err := conn.HandshakeContext(ctx)
 	protocol := conn.ConnectionState().NegotiatedProtocol
 
-	// 2. Check that the certificate is still valid. Only Raft connections are rejected here.
-	// Package rpc rejects the others and sends them the reason (see Goodbye there).
+	// 2. Check that the certificate is still valid. Only Raft connections are rejected here. Package
+	// rpc rejects the other connections itself, so that it can send the peer the reason.
 	if err == nil {
 		protocol = cmp.Or(protocol, ProtocolHTTP)
 		certErr := m.config.Conns.add(tracked, conn.ConnectionState())
@@ -217,9 +217,10 @@ func (m *Mux) handshake(raw net.Conn, done func()) {
 	}
 }
 
-// checkMirror returns an error unless a mirror uses the mirror protocol, or another peer uses another
-// protocol. This is the only place that keeps mirrors out of calls, streams and the HTTP API, whose
-// handlers assume that a certificate has a record through which it can be revoked.
+// checkMirror returns an error if a mirror uses any protocol other than the mirror protocol, or if
+// a peer that is not a mirror uses the mirror protocol. This is the only check that keeps mirrors
+// out of calls, streams and the HTTP API. Those handlers assume that every certificate has a record
+// through which it can be revoked, and a mirror's certificate has none.
 func checkMirror(peer pki.Identity, protocol string) error {
 	if (peer.Role == access.Mirror) != (protocol == ProtocolMirror) {
 		return fmt.Errorf("%s may not use protocol %s", peer, protocol)

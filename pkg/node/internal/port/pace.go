@@ -14,18 +14,20 @@ import (
 // connect to the others at once. Go's scheduler has no priorities, so Raft's heartbeats would wait
 // behind hundreds of handshakes. The pacer lets only a few of them compute at a time.
 //
-// It also covers enrollment, which new mirrors use first.
+// The pacer also limits enrollment handshakes, because a new mirror enrolls before it connects.
 type pacer struct {
-	turns      chan struct{} // semaphore for computing a handshake
-	handshakes limit.Conns   // counted separately, so that they evict no other handshake
+	turns      chan struct{} // semaphore that limits how many handshakes compute at once
+	handshakes limit.Conns   // paced handshakes have their own limit, so that they never evict other handshakes
 }
 
 func newPacer() *pacer {
 	return &pacer{turns: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4)), handshakes: limit.Conns{Most: maxPacedHandshakes}}
 }
 
-// config returns the TLS configuration for one connection. If the client turns out to need pacing,
-// the handshake calls *done and replaces it with a function that releases what the pacer holds.
+// config returns the TLS configuration for one connection. *done is the function that the caller
+// runs after the handshake to release its slot. If the client is a mirror or is enrolling, the
+// handshake releases that slot early, and sets *done to a function that releases the pacer's slot
+// instead.
 func (p *pacer) config(base *tls.Config, conn *Conn, done *func()) *tls.Config {
 	config := base.Clone()
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -37,7 +39,7 @@ func (p *pacer) config(base *tls.Config, conn *Conn, done *func()) *tls.Config {
 				remove()
 			}
 			if !p.awaitTurn(hello, conn) {
-				conn.Close() // without a TLS alert, which a client would take for a permanent rejection
+				conn.Close() // send no TLS alert, because the client would treat it as a permanent rejection
 				return nil, net.ErrClosed
 			}
 		}

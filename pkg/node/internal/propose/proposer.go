@@ -33,7 +33,7 @@ const maxLateRetries = 2
 type proposal struct {
 	command []byte // borrowed from commandBuffers until it is copied into an entry
 	time    store.Time
-	charged uint64       // the cost from Options.Charge
+	charged uint64       // disk space reserved for the command by Options.Charge
 	done    chan Outcome // receives one value
 }
 
@@ -86,8 +86,8 @@ func New(o Options) *Proposer {
 func (p *Proposer) Suspend() { p.refuse(p.hold(), errNotLeading) }
 
 // SetBack commits a command that sets the cluster time back. Other commands are rejected meanwhile,
-// because their later timestamps would undo the change. Afterward, timestamps continue from the
-// time returned by newest, which is the time of the latest state.
+// because their later timestamps would undo the change. The function newest returns the time of the
+// latest state, from which timestamps continue afterward.
 func (p *Proposer) SetBack(ctx context.Context, c *mutation.Command, newest func() store.Time) Outcome {
 	waited, hold, idle, err := p.drain()
 	if err != nil {
@@ -153,7 +153,9 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 			return store.Errorf(store.CodeInternal, "the command requires cluster level %d, but the cluster is at level %d", c.Level, p.options.Level())
 		}
 		pr.time = c.Time
-		if c.ID == "" { // without a request record, c.Time may be earlier: see complete.Real
+		if c.ID == "" {
+			// A command without a request ID may carry a time that is earlier than its queue timestamp
+			// (see complete.Real), so order it by the queue timestamp.
 			pr.time = now
 		}
 		return pr.encode(c)
@@ -175,7 +177,7 @@ func (p *Proposer) enqueue(ctx context.Context, pr *proposal, build func(store.T
 	}
 	queued := false
 	defer func() {
-		if !queued { // also after a panic
+		if !queued { // free the slot in the queue, even after a panic
 			<-p.room
 		}
 	}()

@@ -59,8 +59,8 @@ func (q *queue) resume(t store.Time) {
 	q.left = t
 }
 
-// resumeAfter calls Resume unless the queue has been suspended again in the meantime. hold is the
-// suspension count that drain returned.
+// resumeAfter calls Resume unless the queue has been suspended again in the meantime. The parameter
+// hold is the suspension count that drain returned.
 func (q *queue) resumeAfter(hold int, t store.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -69,8 +69,8 @@ func (q *queue) resumeAfter(hold int, t store.Time) {
 	}
 }
 
-// drain is like hold, for a node that remains the leader. idle is closed when every dequeued
-// command has its outcome.
+// drain suspends the queue on a node that remains the leader, and removes and returns the waiting
+// commands. The channel idle is closed when every dequeued command has its outcome.
 func (q *queue) drain() (waited []*proposal, hold int, idle <-chan struct{}, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -112,8 +112,8 @@ func (q *queue) holdBack() []*proposal {
 }
 
 // put enqueues a command. The caller must hold a token from q.room. If the command's timestamp is
-// too old, or was issued before the cluster time was set back, put returns late as true and does
-// not enqueue it. admit is called in enqueue order and may reject the command.
+// too old, or was issued before the cluster time was set back, put does not enqueue the command and
+// returns true. The function admit is called in enqueue order and may reject the command.
 func (q *queue) put(pr *proposal, admit func() error) (late bool, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -37,7 +37,7 @@ func (s *Store) Check() (faults []error, err error) {
 	var before *entryLink
 	for i := first; i > 0 && i <= last && len(faults) < maxFaults; i++ {
 		at, err := s.link(i)
-		if errors.Is(err, raft.ErrLogNotFound) { // deleted concurrently, or a gap
+		if errors.Is(err, raft.ErrLogNotFound) { // the entry was deleted concurrently, or the log has a gap
 			f, l, ends := s.Bounds()
 			switch {
 			case ends != nil:
@@ -50,7 +50,7 @@ func (s *Store) Check() (faults []error, err error) {
 			}
 
 			at, err = s.link(i)
-			if errors.Is(err, raft.ErrLogNotFound) { // still missing, so it was not just being replaced
+			if errors.Is(err, raft.ErrLogNotFound) { // still missing, so this is a real gap
 				err = damageError(s.path, "entry %d is missing, but the log continues to entry %d", i, l)
 			}
 		}

@@ -48,12 +48,12 @@ type journal struct {
 type half struct {
 	size  int    // bytes used by records, which is the offset of the next write
 	grown int    // bytes allocated in the file so far
-	first uint64 // index of the first entry that read would return, or 0
+	first uint64 // index of the first entry stored in this half, or 0 if there is none
 }
 
 const (
 	recordHead  = 16
-	journalStep = 64 << 10 // bytes allocated at a time, because a sync is slower after the file grows
+	journalStep = 64 << 10 // the file grows by this many bytes at a time, because each growth slows down the next sync
 )
 
 func newJournal(fs disk.FS, dir string) *journal {

@@ -121,7 +121,7 @@ func (s *Store) move(entries []*raft.Log, journaled int) error {
 	if err := s.callBolt(func() error { return s.db.StoreLogs(entries) }); err != nil {
 		return fmt.Errorf("write entries %d to %d: %w", entries[0].Index, entries[len(entries)-1].Index, err)
 	}
-	s.newest.drop(journaled) // after the write, so that readers always find the entries somewhere
+	s.newest.drop(journaled) // drop them only now, so that readers find each entry in memory or in raft.db
 	s.noteWrite()
 	return nil
 }
@@ -139,7 +139,8 @@ func (s *Store) flushJournal() error {
 	return nil
 }
 
-// flushJournalLocked writes all journaled entries to raft.db, followed by more.
+// flushJournalLocked writes all journaled entries to raft.db, followed by the entries passed as
+// arguments.
 func (s *Store) flushJournalLocked(more ...*raft.Log) error {
 	s.moving.Wait()
 	if err := s.failed.Load(); err != nil {
@@ -166,8 +167,8 @@ func (s *Store) prepareDeleteLocked(max uint64) error {
 	return err
 }
 
-// recoverJournal loads the entries that a crash left in the journal. It skips those up to index
-// last, which are already in raft.db.
+// recoverJournal loads the entries that a crash left in the journal. The parameter last is the
+// index of the last entry in raft.db. Entries up to that index are skipped.
 func (s *Store) recoverJournal(last uint64) error {
 	entries, err := s.journal.read()
 	if err != nil {

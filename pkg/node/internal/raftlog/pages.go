@@ -44,7 +44,7 @@ const (
 	boltBucket  = 16 // size of a bucket header, which precedes an inline page
 	boltNoList  = ^uint64(0)
 	maxPage     = 64 << 10
-	maxDepth    = 20 // a page has at least two children
+	maxDepth    = 20 // limit on the depth of the tree; ample, because each branch page has at least two children
 
 	pageBranch   = 1
 	pageLeaf     = 2
@@ -157,8 +157,8 @@ func (p *pageFile) buckets(root uint64) error {
 	return err
 }
 
-// readTree reads a page and all pages below it. Their keys must be at least low and
-// below high.
+// readTree reads a page and all pages below it in the tree. Every key in them must satisfy low <=
+// key < high.
 func (p *pageFile) readTree(id uint64, low, high []byte, depth int, each func(key, value []byte) error) error {
 	b, err := p.read(id)
 	if err != nil {

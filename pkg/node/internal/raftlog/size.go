@@ -57,9 +57,9 @@ func (l *entrySizes) at(index uint64) int {
 	return int(min(index-l.first, uint64(len(l.each))))
 }
 
-// within selects the newest entries whose total size does not exceed bytes, but at least MinEntries
-// entries. It returns the index of the first selected entry and the total size of all older
-// entries.
+// within selects the newest entries that fit into the given number of bytes, but at least
+// MinEntries entries. It returns the index of the first selected entry and the total size of all
+// older entries.
 func (l *entrySizes) within(bytes int64) (from uint64, before int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -93,15 +93,16 @@ func (s *Store) deleteLocked(min, max uint64) error {
 	return s.forgetMembershipLocked()
 }
 
-// BytesBefore returns how many bytes [Store.Trim] would delete if it were called with the size
-// limit kept and a snapshot that covers all entries.
+// BytesBefore returns the total size of the old entries that [Store.Trim] could delete if a
+// snapshot covered the whole log. The parameter kept is the size in bytes to which the log would be
+// trimmed.
 func (s *Store) BytesBefore(kept int64) int64 {
 	_, before := s.sizes.within(kept)
 	return before
 }
 
-// Trim deletes the oldest entries until the log's size does not exceed bytes. It never deletes
-// entries after the given snapshot index, and it keeps at least [MinEntries] entries.
+// Trim deletes the oldest entries until the log fits into the given number of bytes. It never
+// deletes entries after the given snapshot index, and it keeps at least [MinEntries] entries.
 //
 // Raft trims by entry count (TrailingLogs), which does not bound the size: a restore writes
 // entries of 240 KiB. The two kinds of trimming may run concurrently.

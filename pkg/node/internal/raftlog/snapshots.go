@@ -33,8 +33,8 @@ type SnapshotMark struct {
 // FollowSnapshots connects the log to the snapshot store. It must be called after damaged
 // snapshots have been moved aside and before the log is passed to Raft.
 //
-// stale is called when Raft must be restarted on the same stores. It runs on a Raft goroutine and
-// must not block or restart Raft itself.
+// The function stale is called when Raft must be restarted on the same stores. It runs on a Raft
+// goroutine and must not block or restart Raft itself.
 func (s *Store) FollowSnapshots(snaps raft.SnapshotStore, stale func()) error {
 	s.stale, s.snaps = stale, snaps
 	return s.BeginBehindSnapshot()
@@ -93,9 +93,10 @@ func (s *Store) SnapshotRewritten() error {
 // IsMonotonic tells Raft that the log has no gaps.
 func (s *Store) IsMonotonic() bool { return true }
 
-// DeleteRange deletes the entries from min to max, inclusive. It does nothing if Raft is deleting
-// the whole log after installing a snapshot that the log continues. It keeps the last entry of the
-// newest snapshot if later entries remain.
+// DeleteRange deletes the entries from min to max, inclusive, with two exceptions. When Raft asks
+// to delete the whole log after installing a snapshot, nothing is deleted if the log continues that
+// snapshot. When Raft compacts the log, the last entry of the newest snapshot is kept if later
+// entries remain.
 func (s *Store) DeleteRange(min, max uint64) error {
 	if err := s.usable(); err != nil {
 		return err
@@ -210,8 +211,8 @@ func (s *Store) classifyDeletionLocked(min, max uint64) (keep, stale bool, err e
 		return false, false, nil // Raft continues from the snapshot's last entry
 	}
 	if first > mark.Index {
-		// The whole log comes after this snapshot. Installing the snapshot again must not delete
-		// the log, but a new leader's entries may replace it.
+		// The whole log comes after this snapshot. Keep the log if Raft has just installed the snapshot
+		// again. Otherwise a new leader's entries are replacing the log, so allow the deletion.
 		return installed, false, nil
 	}
 
@@ -260,7 +261,8 @@ func (s *Store) checkContinuesLocked(entries []*raft.Log) error {
 		if s.snaps == nil {
 			last = entries[0].Index - 1
 		} else {
-			// An empty log is not notified when a snapshot is installed.
+			// While the log is empty, Raft can install a snapshot without calling this store, so look up
+			// the newest snapshot.
 			mark, err := s.NewestSnapshot()
 			if err != nil {
 				return err

@@ -90,7 +90,7 @@ func (s *Store) Close() error {
 			return errors.Join(s.journal.close(), s.tailFile.Close())
 		}
 	} else if err = s.flushJournalLocked(); err == nil {
-		err = s.journal.remove() // older versions do not know about the journal
+		err = s.journal.remove() // older versions of cpctl would ignore a journal, so leave none behind
 	}
 	return errors.Join(s.closeBolt(err), s.journal.close(), s.tailFile.Close())
 }
@@ -106,7 +106,7 @@ func (s *Store) closeBolt(err error) error {
 
 // FirstIndex is the index of the oldest entry, 0 if there is none.
 func (s *Store) FirstIndex() (uint64, error) {
-	s.newest.mu.RLock() // entries are written to raft.db before they leave newest
+	s.newest.mu.RLock() // an entry stays in s.newest until it is in raft.db, so none is missed
 	defer s.newest.mu.RUnlock()
 	first, err := value(s, func() (uint64, error) { return s.db.FirstIndex() })
 	if err == nil && first == 0 && len(s.newest.entries) > 0 {
@@ -188,7 +188,7 @@ func (s *Store) StoreLogs(entries []*raft.Log) error {
 	defer s.appending.end()
 	s.writing.Lock()
 	defer s.writing.Unlock()
-	if err := s.usable(); err != nil { // it was closed in the meantime
+	if err := s.usable(); err != nil { // the store may have been closed while this call waited for the lock
 		return err
 	}
 	if err := s.checkContinuesLocked(entries); err != nil {

@@ -34,9 +34,10 @@ func (s *Store) Load(m *raft.SnapshotMeta, clusterID string) (*snapshot.Contents
 // It moves damaged snapshots out of the store, because Raft would use them without validation.
 // aside lists the original paths of the moved snapshots that are newer than the returned state.
 //
-// first is the index of the oldest log entry, or 0 if the log is empty. If there is a gap between
-// the loaded state and the log, LoadNewest retries the newer snapshots that earlier starts moved
-// aside. Those starts may have run a version that could not read them.
+// The parameter first is the index of the oldest log entry, or 0 if the log is empty. If there is a
+// gap between the loaded state and the log, LoadNewest also tries the newer snapshots that were
+// moved aside at earlier starts. They may be intact, and only have been unreadable to the version
+// that ran then.
 func (s *Store) LoadNewest(clusterID string, first uint64) (img *store.Image, aside []string, err error) {
 	earlier, err := s.listAside()
 	if err != nil {

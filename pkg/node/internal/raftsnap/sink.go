@@ -86,7 +86,7 @@ func (k *snapshotSink) begin() (err error) {
 		return err
 	}
 
-	k.name = name // after an error the directory must be removed
+	k.name = name // set now, so that the directory is removed if a later step fails
 	k.dir, err = disk.OpenDir(k.parent, name)
 	if err != nil {
 		return err
@@ -146,7 +146,7 @@ func (k *snapshotSink) Close() error {
 
 	k.ended = true
 	k.closeFiles()
-	if err := k.store.removeOld(); err != nil { // the next snapshot tries again
+	if err := k.store.removeOld(); err != nil { // not fatal; old snapshots are removed again after the next snapshot
 		k.store.log.Warn("failed to remove an old snapshot", "error", err)
 	}
 	return nil

@@ -41,7 +41,7 @@ const maxSnapshots = 3
 
 const (
 	tmpSuffix      = ".tmp"
-	deletingSuffix = ".gone" + tmpSuffix // being deleted
+	deletingSuffix = ".gone" + tmpSuffix // suffix of a snapshot directory that is being deleted
 )
 
 // Open opens the store at path, or creates it.
@@ -135,7 +135,7 @@ func (s *Store) pathAside(id string) string {
 func (s *Store) PutAside(id string, why error) error {
 	to := s.pathAside(id)
 	s.log.Error("moving an unreadable snapshot aside", "snapshot", id, "moved", to, "error", why)
-	if _, err := os.Lstat(to); err == nil { // an earlier attempt has already copied it
+	if _, err := os.Lstat(to); err == nil { // an earlier attempt has already copied the snapshot
 		return disk.Remove(s.disk, filepath.Join(s.path, id))
 	}
 	return disk.Move(s.disk, filepath.Join(s.path, id), to)

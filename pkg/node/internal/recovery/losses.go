@@ -8,7 +8,7 @@ import (
 // Loss is a range of log entries that a recovery would discard.
 type Loss struct {
 	Of           *Survivor
-	From, To     uint64 // log indexes
+	From, To     uint64 // first and last log index of the range
 	Acknowledged bool   // these changes were acknowledged
 	Never        bool   // these changes were never committed; if Acknowledged is also false, their status is unknown
 }
@@ -65,15 +65,16 @@ func (o *Outlook) compare(s *Survivor) {
 		loseShown(from.LastIndex+1, shown)
 	case s.Shown > 0 && from.raft.has(s.Shown, s.raft.shown.Term):
 		from.committed = max(from.committed, s.Shown)
-	case s.Shown > 0: // the chosen log has another entry there
+	case s.Shown > 0: // the chosen log has a different entry at index s.Shown
 		loseShown(s.Shown, s.Shown)
 	}
 
 	from.committed = max(from.committed, min(s.Snapshot, from.LastIndex))
 	o.Unsure = from.unsure(from.committed)
 
-	// 2. Later entries may have been committed. However, a more up-to-date log contains every
-	// committed entry of this log, so entries that it lacks were never committed.
+	// 2. Entries that the node had not exposed to readers may or may not have been committed. If the
+	// chosen log is more up to date, it contains every committed entry of s, so the entries that it
+	// lacks were never committed.
 	if !isMissing {
 		return
 	}

@@ -23,10 +23,10 @@ type Outlook struct {
 	Why      string    // why Best was selected
 	Voters   int       // number of voters in the last known configuration
 	Missing  []cluster.Member
-	Majority bool // a majority of the voters could start as they are: nothing needs to be recovered
+	Majority bool // a majority of the voters could start unchanged, so no recovery is needed
 	Lost     []Loss
 	Unsure   int            // number of kept changes that may never have been acknowledged
-	Differ   [][2]*Survivor // intact pairs with the same last entry but different states; one of each is wrong
+	Differ   [][2]*Survivor // pairs of intact directories with the same last entry but different states
 	Answers  []Answer       // running nodes found by Ask
 }
 

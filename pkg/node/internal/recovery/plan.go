@@ -97,8 +97,9 @@ func (p *plan) finish(d *home.Dir) error {
 	return disk.SyncDir(d.Disk, d.Path)
 }
 
-// keepRaft renames the old raft/ to name. If the file system cannot rename it, disk.Move copies it
-// and names the copy only when complete. So if name exists, what remains of raft/ can be deleted.
+// keepRaft renames the old raft/ to the given name. If the file system cannot rename it, disk.Move
+// copies it, and the copy gets that name only when it is complete. Therefore, if a directory with
+// that name exists, any remains of raft/ can be deleted.
 func keepRaft(d *home.Dir, name string) error {
 	if _, err := os.Lstat(d.File("raft")); err != nil {
 		return nil // already moved

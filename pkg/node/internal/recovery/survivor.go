@@ -107,7 +107,7 @@ func (s *Survivor) read() error {
 		return err
 	}
 	if s.begun != nil {
-		return nil // raft/ may be partially moved
+		return nil // a recovery was interrupted, so raft/ may be incomplete
 	}
 
 	// 3. Read the log and the snapshots.

@@ -16,7 +16,7 @@ import (
 
 // difference is what a restore changes.
 type difference struct {
-	result *cluster.Restored // for the caller
+	result *cluster.Restored // the summary that is returned to the caller
 	need   room
 	*goal
 }
@@ -25,10 +25,11 @@ type difference struct {
 // were revoked after the archive was saved, and optionally with the cluster's current signing keys.
 type goal struct {
 	archived *store.Image
-	kept     *keptKeys // nil if the keys of the archive are restored
+	kept     *keptKeys // set with --without-keys; nil if the archive's keys are restored
 	revoked  *revokedFilter
 
-	// target is the result of the three fields above. update recomputes it.
+	// target is the archived state after the changes in kept and revoked are applied. The update
+	// method recomputes it.
 	target *store.Image
 }
 

@@ -78,13 +78,14 @@ func (d *Deletions) keep(img *store.Image, requestID, label string) (path string
 	d.mu.Lock()
 	defer d.mu.Unlock()
 
-	sameState := img.Revision() == d.last.before // happens with concurrent requests
+	sameState := img.Revision() == d.last.before // concurrent requests can start from the same revision
 	if sameState || d.last.isOnlyChange(img) {
 		if path, err := d.Keeper.link(d.last.archived, d.last.label, label); err == nil {
 			d.last = keptDeletion{requestID: requestID, before: img.Revision(), archived: d.last.archived, label: label}
 			return path, nil
 		}
-		// The file is gone, or the file system has no hard links.
+		// Linking failed because the archive is gone or the file system has no hard links, so write a
+		// new archive.
 	}
 
 	path, err = d.Keeper.save(img, label, keptDeletions)
@@ -109,7 +110,7 @@ func (d *Deletions) Find(requestID string) *cluster.Saved {
 		return nil
 	}
 
-	archives, _ := d.List(requestID) // the deletion has succeeded either way
+	archives, _ := d.List(requestID) // ignore errors, because the deletion itself has succeeded
 	if len(archives) == 0 {
 		return nil
 	}

@@ -206,7 +206,9 @@ func (k *keptKeys) adoptChange(path string, live *store.Image) (bool, error) {
 
 	now := live.Get(path)
 	if now == nil || !k.hasOwner(ref.Tenant) {
-		return false, nil // the restore removes the keyset, or restores its tenant with the earlier keys
+		// Either the keyset was deleted in the meantime, or its tenant will not exist after the
+		// restore. The target state needs no update in either case.
+		return false, nil
 	}
 	return true, k.target.Load(path, now.Bytes)
 }

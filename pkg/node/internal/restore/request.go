@@ -20,8 +20,9 @@ type Request struct {
 	ReinstateRevoked bool
 }
 
-// change returns the input of the request digest, which tells a retry from a different restore
-// with the same request ID. archive is the archive's checksum. The text must not be reworded.
+// change returns the text from which the request digest is computed. The digest distinguishes a
+// retry from a different restore with the same request ID. archive is the archive's checksum. The
+// text must not be reworded.
 func (r Request) change(archive string) []byte {
 	if r.Expect != nil {
 		archive += fmt.Sprintf(" over revision %d", *r.Expect)

@@ -15,7 +15,7 @@ import (
 type revokedFilter struct {
 	now store.Time
 
-	// exact disables the filter, except that it still lists the revoked credentials.
+	// If exact is set, revoked credentials are restored too. The filter then only lists them.
 	exact bool
 
 	// edits has the archived documents that must change, by path.

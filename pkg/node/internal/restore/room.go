@@ -12,8 +12,9 @@ type room struct {
 	files   int64 // growth of data/ on disk
 }
 
-// count adds the space needed for one changed document. was is nil for a created document, and is
-// is nil for a deleted one.
+// count adds the space needed for one changed document. Its arguments are the old and the new
+// version. The old version is nil for a created document, and the new version is nil for a deleted
+// one.
 func (r *room) count(was, is *store.Doc) {
 	if is != nil {
 		r.staged += int64(len(is.Bytes))

@@ -47,7 +47,7 @@ type Keeper struct {
 // retention limits the archives in a directory. The newest one always stays.
 type retention struct {
 	count int
-	bytes int64 // of all archives together; 0 means no limit
+	bytes int64 // maximum total size of all archives; 0 means no limit
 }
 
 // Save writes an archive of the state before a restore and returns its path. It keeps only the
@@ -213,7 +213,7 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 
 	var count int
 	var size int64
-	counted := map[uint64]bool{} // by revision
+	counted := map[uint64]bool{} // revisions already counted; hard links to one archive count once
 	for _, f := range files {
 		if (f.label == "") != (label == "") { // not created by this Keeper, such as revision-9-copy.tgz
 			continue

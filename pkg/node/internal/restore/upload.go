@@ -19,8 +19,9 @@ import (
 )
 
 const (
-	// An upload stages concurrent changes for up to catchUps rounds before it blocks writers. It
-	// blocks them as soon as a round has fewer than fewChanges changes.
+	// While writers are still running, an upload stages their changes in up to catchUps rounds. It
+	// blocks the writers after the last round, or as soon as a round has fewer than fewChanges
+	// changes.
 	catchUps   = 3
 	fewChanges = 64
 
@@ -142,7 +143,8 @@ func (u *upload) stageAndCommit(ctx context.Context, live *store.Image) (propose
 	return none, propose.NotProposed(fmt.Sprintf("the state changed %d times while the restore was trying to commit", maxComparisons))
 }
 
-// commit proposes the commit of the stage, which succeeds only if the state still equals live.
+// commit proposes the command that commits the staged documents. The command succeeds only if the
+// state has not changed since the image live was taken.
 func (u *upload) commit(ctx context.Context, live *store.Image) (propose.Outcome, error) {
 	level := complete.Level(live) // a revocation may have raised the cluster level during the upload
 	change, err := records.Change(mutation.SysStageCommit, mutation.StageCommit{
@@ -180,11 +182,11 @@ func (u *upload) stageAll(ctx context.Context, live *store.Image) error {
 	return u.stage.Flush(ctx)
 }
 
-// stageChanges brings the staged documents up to date with concurrent writes. They were computed
-// against the earlier state was, and live is the current state. It returns the number of documents
-// that changed in between.
+// stageChanges brings the staged documents up to date with concurrent writes. The parameter was is
+// the state against which they were computed, and live is the current state. It returns the number
+// of documents that changed in between.
 func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (changes int, err error) {
-	// 1. Stage what now differs from the target.
+	// 1. Stage the documents that matched the target state until a concurrent write changed them.
 	var changed []string
 	for change := range snapshot.Diff(was, live) {
 		changed = append(changed, change.Path)
@@ -195,7 +197,7 @@ func (u *upload) stageChanges(ctx context.Context, was, live *store.Image) (chan
 		want := u.target.Get(change.Path)
 		staged := !same(was.Get(change.Path), want)
 		if adopted || staged || same(live.Get(change.Path), want) {
-			continue // step 2 handles adopted keysets
+			continue // keysets that were copied into the target state are handled in step 2
 		}
 		if err := u.put(ctx, change.Path); err != nil {
 			return 0, err

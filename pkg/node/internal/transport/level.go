@@ -37,7 +37,7 @@ var routineLines = map[string]bool{
 	"rejecting pre-vote request since our last index is greater":                                                     true,
 	"rejecting pre-vote request since node is not in configuration":                                                  true,
 	"rejecting pre-vote request since node is not a voter":                                                           true,
-	"no known peers, aborting election":                                                                              true, // by a node that is not a member yet
+	"no known peers, aborting election":                                                                              true, // logged by a node that is not a member yet
 	"not part of stable configuration, aborting election":                                                            true,
 	"heartbeat timeout reached, not part of a stable configuration or a non-voter, not triggering a leader election": true,
 
@@ -47,12 +47,12 @@ var routineLines = map[string]bool{
 	"added peer, starting replication":   true,
 	"updating peer":                      true,
 	"removed peer, stopping replication": true,
-	"failed to contact":                  true, // only for a moment; see unreachedLines for longer absences
+	"failed to contact":                  true, // a brief failure; unreachedLines covers longer outages
 
 	// A follower that catches up.
 	"appendEntries rejected, sending older logs": true,
 	"previous log term mis-match":                true,
-	"clearing log suffix":                        true, // entries that were not committed
+	"clearing log suffix":                        true, // the cleared entries were never committed
 
 	// Snapshots.
 	"starting snapshot up to":              true,

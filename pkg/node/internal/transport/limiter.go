@@ -46,8 +46,8 @@ type rateLimiter struct {
 type absence struct {
 	began       time.Time
 	lastAttempt time.Time // time of the last failed attempt
-	logged      time.Time // time of the last line, zero if there was none
-	leftOut     int       // lines suppressed since then
+	logged      time.Time // when the peer was last logged as unreachable; zero if never
+	leftOut     int       // number of log lines suppressed since the last one was written
 }
 
 func newRateLimiter() *rateLimiter {

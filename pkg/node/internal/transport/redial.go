@@ -60,9 +60,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, arg
 	return t.NetworkTransport.InstallSnapshot(id, at, args, resp, data)
 }
 
-// untilAnswered retries call until it succeeds. It gives up and returns the last error if wanted
-// returns false. It also gives up when a leadership transfer begins, because the transfer waits for
-// the calling goroutine.
+// untilAnswered retries the function call until it succeeds. It gives up and returns the last error
+// if the function wanted returns false. It also gives up when a leadership transfer begins, because
+// the transfer waits for the calling goroutine.
 func (t *Transport) untilAnswered(at raft.ServerAddress, call func() error, wanted func() bool) error {
 	transfers := t.transfers.Load()
 	for pause := firstRedial; ; pause = min(2*pause, maxRedial) {

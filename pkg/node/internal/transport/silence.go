@@ -28,7 +28,7 @@ const (
 type silence struct {
 	pickTimeout func() time.Duration
 	heard       time.Time     // last contact with the leader
-	timeout     time.Duration // silence after which the check is triggered; 0 once it has been
+	timeout     time.Duration // how long the leader may be silent before Raft's check is triggered; 0 after the trigger
 }
 
 // timedOut reports whether to trigger Raft's check. It returns true once per period of silence.

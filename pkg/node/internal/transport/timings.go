@@ -25,11 +25,11 @@ const (
 
 // Timings holds a node's Raft timeouts and snapshot settings.
 type Timings struct {
-	Heartbeat, Election time.Duration // timeouts
+	Heartbeat, Election time.Duration // Raft's heartbeat and election timeouts
 
 	SnapshotInterval  time.Duration
-	SnapshotThreshold uint64 // entries
-	TrailingLogs      uint64 // entries
+	SnapshotThreshold uint64 // number of new log entries that make a snapshot due
+	TrailingLogs      uint64 // number of log entries that are kept after a snapshot covers them
 }
 
 // minHeartbeat is the shortest heartbeat timeout. The leader lease is half of it, and Raft

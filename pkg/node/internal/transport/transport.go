@@ -90,7 +90,8 @@ type Config struct {
 	HasRoom        func([]*raft.Log) bool
 	HasRoomForVote func() bool
 
-	// Deposed, if not nil, is called when [Transport.Successor] has a new leader. It must not block.
+	// Deposed, if not nil, is called when a heartbeat arrives from a new leader whose term Raft has
+	// not seen yet; see [Transport.Successor]. It must not block.
 	Deposed func()
 
 	// ElectionTimeout is how long followers wait for a leader. It is also the timeout of

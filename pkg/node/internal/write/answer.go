@@ -47,7 +47,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 	if result.Refusal != nil && !result.Stale {
 		return nil, pending.Advise(img, completed, result.Refusal)
 	}
-	if !pending.Request.DryRun { // the reason for not proposing it no longer applies
+	if !pending.Request.DryRun { // the request would succeed in the current state, so the caller must retry
 		return nil, propose.NotProposed("the state changed while the request was being validated")
 	}
 

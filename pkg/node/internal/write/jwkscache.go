@@ -15,8 +15,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxAgeMargin is how long the old jwks_max_age is assumed to be served after it was recorded: the
-// change has yet to be committed and to reach every node.
+// maxAgeMargin is how long nodes are assumed to keep serving the old jwks_max_age after it was
+// recorded. In that time, the change that lowers it has to be committed and reach every node.
 const maxAgeMargin = store.Duration(30 * time.Second)
 
 // tenantFile is the suffix of the path of a tenant's document.
@@ -51,7 +51,7 @@ func (w *Writer) ProposeRecordingMaxAge(ctx context.Context, proposer *propose.P
 		}
 
 		err := w.recordMaxAges(ctx, unrecorded)
-		if errors.Is(err, store.ErrUnknown) { // only the record is in doubt; the change was not proposed
+		if errors.Is(err, store.ErrUnknown) { // the old value may have been recorded, but the change was never proposed
 			err = propose.NotProposed("the current jwks_max_age could not be recorded")
 		}
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // reachLevel raises the cluster to the feature level that a request needs or benefits from. A dry
-// run only checks that this is possible. again is true if the request's command must be rebuilt,
-// either for the new level or without the default values that needed it.
+// run only checks that this is possible. The result again is true if the request's command must be
+// rebuilt, either for the new level or without the default values that needed that level.
 func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingRequest, completed *complete.Completion, img *store.Image) (again bool, err error) {
 	dryRun := pending.Request.DryRun
 

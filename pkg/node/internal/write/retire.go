@@ -14,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// RetireKeys proposes the removal of expired retiring keys until none is left or over is closed.
-// Expiry needs a command because the applier never reads a clock. A leader with a wrong clock
-// proposes nothing. ok is false if a command failed.
+// RetireKeys proposes the removal of retiring keys that have expired, until none is left or the
+// channel over is closed. Expiry needs a command because the applier never reads a clock. A leader
+// with a wrong clock proposes nothing. RetireKeys returns false if a command failed.
 func (w *Writer) RetireKeys(over <-chan struct{}) (ok bool) {
 	for {
 		select {

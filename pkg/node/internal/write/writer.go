@@ -36,7 +36,7 @@ type Options struct {
 	Clock   *clustertime.Clock
 	Gate    *propose.WriterGate // shut while a restore commits
 	Levels  core.Levels
-	HasRoom func() error // whether a majority has disk space for a change
+	HasRoom func() error // returns an error unless a majority has disk space for a change
 	Log     *slog.Logger
 	Record  func(audit.Event) // records the leader's own changes
 
@@ -66,7 +66,7 @@ func (w *Writer) Write(ctx context.Context, req *mutation.Request, by access.Act
 	if _, err := w.Node.Lead(ctx); err != nil {
 		return nil, err
 	}
-	if err := w.quota.take(by, costOf(req), time.Now()); err != nil { // first, so that rejected requests count too
+	if err := w.quota.take(by, costOf(req), time.Now()); err != nil { // charge first, so that rejected requests count too
 		return nil, err
 	}
 
@@ -86,8 +86,8 @@ func (w *Writer) Write(ctx context.Context, req *mutation.Request, by access.Act
 		WithHint("this request changed nothing; try again"))
 }
 
-// tryWrite builds a request's command from the latest state and proposes it. stale reports that
-// nothing changed and the caller should retry, usually because of a concurrent write.
+// tryWrite builds a request's command from the latest state and proposes it. If the result stale is
+// true, nothing was changed and the caller should retry. The usual cause is a concurrent write.
 func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest) (answer *mutation.Answer, stale bool, err error) {
 	// 1. Check whether the request was already executed.
 	img := w.Node.Image()
@@ -127,13 +127,13 @@ func (w *Writer) tryWrite(ctx context.Context, pending *complete.PendingRequest)
 	checked, slug := completed.Command, completed.Ref.Tenant
 	addresses := completed.Issuers().Addresses()
 	if len(addresses) > 0 {
-		checked = nil // check the issuer again once its address is reserved
+		checked = nil // rebuild the command, so that its issuer is checked again after being reserved
 	}
 	var refused error // set if rebuilding the command fails
 	build := func(now store.Time) (*mutation.Command, error) {
 		newest := w.Node.Image()
 		if newest.TenantUID(slug) != img.TenantUID(slug) {
-			checked = nil // a restore replaced the tenant while the request waited at the gate
+			checked = nil // a restore replaced the tenant while this request waited, so rebuild the command
 		}
 		if checked != nil {
 			command := checked
@@ -197,7 +197,9 @@ func wouldRefuse(img *store.Image, command *mutation.Command) bool {
 
 // newRequest authorizes a request and runs the checks that precede building its command.
 func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.PendingRequest, error) {
-	boundUID := w.Node.Image().TenantUID(by.Tenant) // read before authorizing, so that the authorization applies to this UID
+	// Read the tenant's UID before authorizing. Read afterward, it could belong to a new tenant with
+	// the same slug.
+	boundUID := w.Node.Image().TenantUID(by.Tenant)
 	action, tenant := access.OfRequest(req)
 	denied := w.Node.Authorize(by, action, tenant)
 	if denied != nil && !w.mayBeUnchanged(req, by) {
@@ -211,7 +213,9 @@ func (w *Writer) newRequest(req *mutation.Request, by access.Actor) (*complete.P
 	}
 	pending.Denied = denied
 	pending.BoundSlug, pending.BoundUID = by.Tenant, boundUID
-	if denied == nil { // Denied still lets the retry of an earlier request get its result
+	if denied == nil {
+		// Store a policy violation instead of returning it, so that a retry of a request that has
+		// already succeeded still gets its result.
 		pending.Denied = checkPolicy(w.Node.Image(), req, by)
 	}
 	return pending, nil

@@ -63,7 +63,8 @@ func convertHelpToMarkdown(cmd *cobra.Command) {
 	cmd.Long = strings.Join(paragraphs, "\n\n")
 	cmd.Short = escapeMarkdown(cmd.Short)
 
-	// cobra/doc prints --flag=DEFAULT. Show the placeholder there, and the default in the text.
+	// cobra/doc prints each flag as --flag=DEFAULT. Replace DEFAULT with the flag's placeholder, and
+	// mention the default in the description instead.
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		placeholder, usage := pflag.UnquoteUsage(f)
 		f.Usage = escapeMarkdown(usage + shownDefault(f))

@@ -57,7 +57,7 @@ there is no context. "cpctl help roles" lists the permissions of each role.`,
 	root.SetErr(env.Err)
 	root.SetFlagErrorFunc(env.FlagError)
 	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 { // nosuch --help
+		if words := cmd.Flags().Args(); cmd.HasSubCommands() && len(words) > 0 { // an unknown command, as in "cpctl nosuch --help"
 			env.HelpError = env.UnknownCommand(cmd, words[0])
 			return
 		}
@@ -85,8 +85,8 @@ type topCommand struct {
 	build       func(*cli.Env) *cobra.Command
 }
 
-// commandsFor returns the command that args begins with, or all commands if there is no match.
-// Building them all would take an eighth of the run time of a short command.
+// commandsFor returns the command that args begins with, or all commands if there is no match. It
+// avoids building every command, which would take an eighth of the run time of a short command.
 func commandsFor(args []string) []topCommand {
 	all := []topCommand{
 		{"tenant", "objects", documents.NewTenant},

@@ -19,11 +19,11 @@ var version string
 // build is the JSON output of "cpctl version".
 type build struct {
 	FormatVersion string `json:"format_version"`
-	Kind          string `json:"kind"` // version
+	Kind          string `json:"kind"` // always "version"
 	Version       string `json:"version"`
 	Commit        string `json:"commit"`
 	Go            string `json:"go"`
-	Level         uint32 `json:"level"` // highest feature level supported
+	Level         uint32 `json:"level"` // highest cluster feature level that this build supports
 }
 
 func thisBuild() build {

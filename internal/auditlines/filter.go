@@ -101,7 +101,8 @@ func isType(eventType, pattern string) bool {
 }
 
 // BelongsTo reports whether a record that mentions t's slug belongs to t, and not to another tenant
-// that had the slug at the time. For records without a tenant UID, it consults the baseline.
+// that had the slug at the time. Records from earlier versions have no tenant UID, so for those it
+// uses baseline, the list of tenants at the time of the upgrade.
 func BelongsTo(l *audit.Line, t *store.Tenant, baseline *history.Baseline) bool {
 	if l.TenantUID != "" {
 		return l.TenantUID == t.UID

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// ErrClock is wrapped by certificate errors that a wrong clock may have caused. It does not cross
-// the wire.
+// ErrClock is wrapped by certificate errors that a wrong clock may have caused. It can be detected
+// only in the process that created the error, because it is not sent over the network.
 var ErrClock = errors.New("a clock may be wrong")
 
 // IsNoLeader reports whether message is from a node that has no leader.
 func IsNoLeader(message string) bool { return strings.Contains(message, NoLeader) }
 
-// IsTooLittleSpace reports whether message blames full disks for the lack of a leader.
+// IsTooLittleSpace reports whether message says that there is no leader because disks are full.
 func IsTooLittleSpace(message string) bool { return strings.Contains(message, TooLittleSpace) }
 
 // IsAboutLeadership reports whether message is from a node that has no leader or is waiting for a
@@ -54,8 +54,8 @@ func NeedsFieldSuggestion(message string) bool {
 	return strings.HasPrefix(message, UnknownField) && !strings.Contains(message, DidYouMean)
 }
 
-// IsUndoUnsupported reports whether message, the response to an undo, is from a leader that
-// predates undo.
+// IsUndoUnsupported reports whether message is the error with which a leader rejects an undo because
+// its version does not support undo.
 func IsUndoUnsupported(message string) bool { return strings.Contains(message, EmptyOwner) }
 
 // IsForeignArchive reports whether hint belongs to the error for an archive whose secrets the

@@ -64,7 +64,8 @@ var clientSecret = object{
 // schemaBuilder builds a schema and collects the string formats that go in its $defs.
 type schemaBuilder struct{ forms object }
 
-// members returns the schema of the object whose fields have the path prefix below.
+// members returns the schema of a JSON object. The object's fields are those whose paths start with
+// the given prefix (the parameter below).
 func (b schemaBuilder) members(all []Field, below string) object {
 	properties := object{}
 	for _, f := range all {

@@ -22,7 +22,8 @@ func SuggestNames(kind string, err error) error {
 		if !errtext.NeedsFieldSuggestion(f.Message) {
 			continue
 		}
-		if near := Suggest(kind, f.Path); near != "" && near != f.Path { // an older server may not have the field yet
+		// Do not suggest the same name: the field may be valid here but unknown to an older server.
+		if near := Suggest(kind, f.Path); near != "" && near != f.Path {
 			fieldErrors[i].Message = fmt.Sprintf("%s (%s %q?)", errtext.UnknownField, errtext.DidYouMean, near)
 		}
 	}

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// BootIDEnv is the environment variable that names a file to read instead of the kernel's boot ID.
-// It is for containers that have their own boot ID, and must lead to the same ID in the publisher
-// and in its readers.
+// BootIDEnv is the environment variable that names a file to read the boot ID from, instead of asking
+// the kernel. It is for containers that have their own boot ID. The process that publishes the files
+// and the processes that read them must all get the same ID.
 const BootIDEnv = "CPCTL_BOOT_ID_FILE"
 
 // maxBootID is the maximum length of a boot ID, which must fit into fixed-size records.
@@ -20,8 +20,8 @@ type Boot struct {
 	// ID is empty on systems that have no boot ID.
 	ID string
 
-	// Borrowed is true if the ID is not the kernel's. The process may then have its own boot clock
-	// too, as under gVisor, so ages are measured on the wall clock.
+	// Borrowed is true if the ID comes from [BootIDEnv] and not from the kernel. The process may then
+	// have its own boot clock too, as under gVisor, so ages are measured on the wall clock.
 	Borrowed bool
 }
 

@@ -27,8 +27,8 @@ const (
 	fileSize = 2 * lineSize
 )
 
-// maxReads is how often Read tries to find a valid line. A slow read can overlap with the writes of
-// both lines.
+// maxReads is how many times Read tries to find a valid line. One attempt is not enough, because a
+// slow read can overlap with the writes of both lines.
 const maxReads = 3
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -38,7 +38,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type record struct {
 	BootID string `json:"boot_id,omitempty"`
 
-	// UptimeMS is the time on the host's boot clock. A writer with a borrowed boot ID omits it.
+	// UptimeMS is the time on the host's boot clock. It is omitted if the writer's boot ID does not
+	// come from the kernel.
 	UptimeMS int64 `json:"uptime_ms,omitempty"`
 
 	// UnixMS is the same time on the wall clock.

@@ -29,7 +29,8 @@ type Config struct {
 // Writer keeps track of when the published files were last current, in memory and in data.fresh.
 // It is safe for concurrent use, starts no goroutine, and does not need to be closed.
 //
-// Write errors are logged and not returned. They are safe, because readers then see the files age.
+// Write errors are logged and not returned. A failed write is safe, because it only makes the files
+// look older to readers.
 type Writer struct {
 	cfg  Config
 	boot Boot
@@ -44,9 +45,9 @@ type Writer struct {
 	failing  bool
 }
 
-// NewWriter returns a Writer. Call it before the publisher is started. The time that an earlier
-// process wrote stays in the file, so that readers do not notice a quick restart, unless the
-// published files that it refers to are gone.
+// NewWriter returns a Writer. Call it before the publisher is started. It keeps the time that an
+// earlier process recorded, so that readers do not notice a quick restart. If the published files are
+// gone, it clears that time.
 func NewWriter(cfg Config) *Writer {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -63,7 +64,7 @@ func NewWriter(cfg Config) *Writer {
 	return w
 }
 
-// Confirm records that the published files contain every change that was committed by the time at,
+// Confirm records that the published files contain every change that was committed by the given time,
 // which must be derived from [time.Now]. It ignores a time before the one already recorded.
 func (w *Writer) Confirm(at time.Time) {
 	w.mu.Lock()
@@ -73,7 +74,8 @@ func (w *Writer) Confirm(at time.Time) {
 	}
 	w.current.Store(&at)
 
-	// Read the clocks before the age, so that a delay in between makes the files look older.
+	// Read the clocks before computing the age. A delay between the two steps then makes the files look
+	// older than they are, never newer.
 	up, now := uptime(), time.Now()
 	age := Since(at)
 	r := record{BootID: w.boot.ID, UnixMS: now.Add(-age).UnixMilli()}

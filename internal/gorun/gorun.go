@@ -20,7 +20,7 @@ import (
 func Command() (words []string, byGoRun bool) {
 	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", os.Getppid()))
 	words = strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
-	words = words[:max(0, len(words)-len(os.Args)+1)] // without the arguments of this program
+	words = words[:max(0, len(words)-len(os.Args)+1)] // drop this program's own arguments
 	if err != nil || len(words) < 3 || filepath.Base(words[0]) != "go" || !slices.Contains(words, "run") {
 		return os.Args[:1:1], false
 	}

@@ -84,7 +84,8 @@ func (c *Change) Difference() ([]store.FieldDifference, error) {
 	return store.Difference(c.Before, c.After)
 }
 
-// Effect describes the documents that a command changed. A [Record] does not retain Command.
+// Effect describes the documents that a command changed. [Record.Add] does not keep a reference to
+// the Command field.
 type Effect struct {
 	Command       *mutation.Command
 	Index         uint64
@@ -98,7 +99,8 @@ type Document struct {
 	Path     string
 	Old, New *store.Doc
 
-	// TenantUID and FormerTenantUID are as in [Change].
+	// TenantUID and FormerTenantUID identify the document's tenant after and before a restore replaced
+	// it; see [Change].
 	TenantUID, FormerTenantUID string
 }
 
@@ -119,7 +121,8 @@ var (
 	afterKey  = []byte(`,"after":`)
 )
 
-// appendLine appends the JSON line for c. old and now are the stored documents, which it redacts.
+// appendLine appends the JSON line for c. The last two arguments are the stored documents before and
+// after the change. Their secrets are not written.
 func appendLine(b []byte, c *Change, old, now *store.Doc) ([]byte, error) {
 	head, err := json.Marshal(c)
 	if err != nil {
@@ -155,7 +158,7 @@ func readPoint(line []byte) (at Point, more, ok bool) {
 // readHead parses a line but skips its documents, which make up most of its size.
 func readHead(line []byte) (*Change, error) {
 	head := line
-	for _, key := range [][]byte{beforeKey, afterKey} { // cannot match inside a string, where quotes are escaped
+	for _, key := range [][]byte{beforeKey, afterKey} { // these cannot occur inside a string, where quotes are escaped
 		if at := bytes.Index(line, key); at >= 0 {
 			head = append(line[:at:at], '}')
 			break

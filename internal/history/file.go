@@ -43,7 +43,8 @@ const (
 	newSuffix      = ".new"
 	fillSuffix     = ".fill" // a file that is being fetched from another node
 
-	// maxLine allows for two documents per line. A document from an archive can be up to 4 MiB.
+	// maxLine is the maximum length of a line, in bytes. A line holds two documents, and a document
+	// from an archive can be up to 4 MiB.
 	maxLine = 16 << 20
 )
 
@@ -120,7 +121,7 @@ func Forget(dir string) error {
 
 // findEnd sets f.to and f.last from the last complete command in an unfinished file.
 func (f *file) findEnd() {
-	_ = f.read(0, func(line []byte) bool { // stop at the first error: a crash may have torn the tail
+	_ = f.read(0, func(line []byte) bool { // ignore errors: after a crash the file may end in a partial write
 		c, err := readHead(line)
 		if err == nil && !c.More {
 			f.to = c.Point

@@ -66,7 +66,8 @@ type backfill struct {
 	from   Point   // where the next file begins
 }
 
-// get fetches the longest unbroken run of changes that ends at h.To.
+// get fetches changes from another node to fill the hole h. It keeps only the last unbroken sequence
+// of changes, which must reach the end of the hole.
 func (p *backfill) get(ctx context.Context, h Hole, fetch Fetch) error {
 	q := Query{After: h.From, Last: h.To.Revision}
 	for {
@@ -74,7 +75,7 @@ func (p *backfill) get(ctx context.Context, h Hole, fetch Fetch) error {
 		if err != nil {
 			return err
 		}
-		if q.After == h.From || len(page.Holes) > 0 { // changes before a hole do not connect to h.To
+		if q.After == h.From || len(page.Holes) > 0 { // start over after a gap: earlier changes do not connect to h.To
 			if err := p.drop(); err != nil {
 				return err
 			}

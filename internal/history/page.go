@@ -21,7 +21,7 @@ type Query struct {
 // Page is the result of a [Query].
 type Page struct {
 	Changes []Change `json:"changes"`
-	From    Point    `json:"from"` // the point after the last hole, from which Changes is contiguous
+	From    Point    `json:"from"` // the state at which the last unbroken run of Changes starts
 
 	// To get the next page, pass Next as Query.After and Skip as Query.Skip. More reports whether
 	// that page is already available.
@@ -29,8 +29,8 @@ type Page struct {
 	Skip int   `json:"skip,omitempty"`
 	More bool  `json:"more,omitempty"`
 
-	// Holes lists the ranges between the query's After and Next that this node has not recorded. It
-	// also has an entry if After is not on the timeline of the current state.
+	// Holes lists the gaps in this node's history between Query.After and Next. It also has an entry if
+	// Query.After is not an ancestor of the current state, as can happen after a disaster recovery.
 	Holes  []Hole `json:"holes,omitempty"`
 	Oldest uint64 `json:"oldest,omitempty"` // oldest recorded revision, or 0
 }
@@ -68,7 +68,7 @@ type pageReader struct {
 	size       int
 	end        uint64 // last revision of the current file; later lines are leftovers from a crash
 	previous   Point  // the state before the next line
-	placed     bool   // previous has been checked against Next for the current file
+	placed     bool   // the reader has checked that the current file continues from Next
 	position   int    // number of changes read from the current command
 	done       bool   // the reader is past Query.Last
 }
@@ -121,7 +121,7 @@ func pageOf(ctx context.Context, files []file, q Query) (*Page, error) {
 
 // goTo moves the reader to p, and records a hole if the reader is not already there.
 func (r *pageReader) goTo(p Point) {
-	if r.Next.Digest == "" && p.Revision <= r.Next.Revision { // without a digest, any timeline matches
+	if r.Next.Digest == "" && p.Revision <= r.Next.Revision { // a query without a digest matches any state with that revision
 		r.Next = p
 	}
 	if !r.Next.is(p) {

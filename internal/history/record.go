@@ -65,7 +65,7 @@ type Record struct {
 type entry struct {
 	Change    // the fields shared by all changes of the command
 	before    Point
-	again     bool // see Effect.Again
+	again     bool // the command is being replayed after a restart
 	documents []Document
 	written   chan struct{} // if not nil, closed once the entry is written or dropped
 }
@@ -115,7 +115,8 @@ func (r *Record) Add(e *Effect) {
 
 func (r *Record) add(e *entry) {
 	r.mu.Lock()
-	full := len(e.documents) > 0 && r.queued > 0 && r.queued+len(e.documents) > maxQueued // never drop an entry from Reach, which waits for it
+	// Entries without documents are never dropped, because Reach queues such an entry and waits for it.
+	full := len(e.documents) > 0 && r.queued > 0 && r.queued+len(e.documents) > maxQueued
 	if !full {
 		r.queue = append(r.queue, e)
 		r.queued += len(e.documents)
@@ -136,8 +137,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Reach waits until all changes up to p have been written or dropped. Changes before p that were
-// never passed to Add, because they arrived in a Raft snapshot, become a hole.
+// Reach waits until all changes up to p have been written or dropped. Changes that arrived in a Raft
+// snapshot were never passed to Add, so they become a gap in the history.
 func (r *Record) Reach(ctx context.Context, p Point) {
 	e := &entry{Change: Change{Point: p}, before: p, written: make(chan struct{})}
 	r.add(e)

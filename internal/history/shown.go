@@ -6,10 +6,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// appendShown appends a stored document as one line, with secrets removed. The result equals that of
-// store.View followed by store.AppendCompact. Canonical JSON has one field per line, so a single
-// pass over the lines suffices for most documents. This is four times as fast, which matters because
-// every node does it for every change.
+// appendShown appends a stored document as one line, with secrets removed. It produces the same
+// result as store.View followed by store.AppendCompact, but four times as fast, which matters because
+// every node does this for every change. The speedup comes from making a single pass over the lines:
+// canonical JSON has one field per line.
 func appendShown(b, doc []byte) ([]byte, error) {
 	begin := len(b)
 	inSecrets := false

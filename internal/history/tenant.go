@@ -18,11 +18,11 @@ type Baseline struct {
 	Tenants map[string]string `json:"tenants"` // uid by slug
 }
 
-// Inherits reports whether a change or audit record that has the slug of tenant t, but no tenant
-// UID, can belong to t. It can if t had the slug when the node was upgraded to record UIDs. It also
-// can if t was created after the upgrade but before the record was written, because the node may
-// have been downgraded temporarily. A tenant that was deleted before the upgrade and restored later
-// inherits nothing. A nil Baseline returns true.
+// Inherits reports whether an old change or audit record, which has the slug of tenant t but no
+// tenant UID, can belong to t. That is true in two cases. Either t had the slug when the node was
+// upgraded to record UIDs, or t was created after the upgrade and before the record was written,
+// which happens if the node was downgraded temporarily. It is false for a tenant that was deleted
+// before the upgrade and restored later. A nil Baseline always returns true.
 func (b *Baseline) Inherits(t *store.Tenant, written time.Time) bool {
 	if b == nil {
 		return true

@@ -14,10 +14,12 @@ import (
 )
 
 const (
-	retryTime    = time.Second // delay before writing again after a disk error
-	fileParts    = 256         // each file is 1/256 of Options.Size; queries read files from the start, so they must be small
-	minFile      = 16 << 10    // bytes
-	totalPercent = 10          // maximum share of the disk, which caps Options.Size
+	retryTime = time.Second // delay before writing again after a disk error
+	// fileParts is the number of files into which Options.Size is divided. Files must be small, because
+	// a query reads each file from its start.
+	fileParts    = 256
+	minFile      = 16 << 10 // minimum file size, in bytes
+	totalPercent = 10       // the history never uses more than this percentage of the disk
 	fileTime     = 24 * time.Hour
 )
 
@@ -99,16 +101,17 @@ func countCommands(queue []*entry) (n int) {
 	return n
 }
 
-// advanceTo reports whether e needs to be written. If e does not continue from the end of the
-// history, advanceTo starts a new file after a hole and deletes the files of other timelines.
+// advanceTo prepares the history for the entry e and reports whether e needs to be written. If e does
+// not directly follow the last recorded change, advanceTo leaves a gap and starts a new file. It also
+// deletes files that describe states the cluster has abandoned.
 func (r *Record) advanceTo(e *entry) bool {
 	end, ok := r.end()
 	switch {
 	case ok && e.before.is(end):
 		return e.before != e.Point
 	case ok && e.Revision <= end.Revision && (e.again || e.before == e.Point || r.contains(e.Point)):
-		// The command is already recorded. An old revision that matches none of these conditions
-		// means that the node installed an older state, as after a repair.
+		// The command is already recorded. If the revision is old but this case does not match, the node
+		// has gone back to an older state, as after a repair, and the code below handles that.
 		return false
 	}
 
@@ -144,7 +147,7 @@ func (r *Record) append(e *entry) error {
 	}
 
 	documents := slices.DeleteFunc(e.documents, func(d Document) bool {
-		return !d.Changed() || strings.HasSuffix(d.Path, "/jwks.json") // derived from the keyset
+		return !d.Changed() || strings.HasSuffix(d.Path, "/jwks.json") // jwks.json is derived from the keyset
 	})
 	if len(documents) == 0 { // such as a restore that changes nothing
 		documents = []Document{{}}
@@ -255,7 +258,8 @@ func (r *Record) remove(match func(f file) bool) {
 	}
 }
 
-// removeOtherTimelines deletes the files that cannot be part of the history leading to p.
+// removeOtherTimelines deletes the files whose changes did not lead to the state p, such as changes
+// that a disaster recovery discarded.
 func (r *Record) removeOtherTimelines(p Point) {
 	r.remove(func(f file) bool {
 		diverged := f.to.Revision == p.Revision && !f.to.is(p)

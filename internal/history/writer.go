@@ -15,7 +15,7 @@ import (
 
 const (
 	blockBytes = 256 << 10 // size of a compression block
-	markBytes  = 16 << 10  // minimum distance between marks
+	markBytes  = 16 << 10  // minimum distance between the offsets that readers can seek to
 )
 
 // writer writes one history file. The embedded file describes only the flushed commands, which are
@@ -67,7 +67,7 @@ func (w *writer) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// add appends a change. old and now are the stored documents.
+// add appends a change. The last two arguments are the stored documents before and after it.
 func (w *writer) add(c *Change, old, now *store.Doc) (err error) {
 	w.text, err = appendLine(w.text, c, old, now)
 	if err != nil {

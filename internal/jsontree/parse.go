@@ -23,7 +23,8 @@ const maxFaults = 101
 // [MaxDepth]. The node is nil if the text cannot be parsed at all.
 func Parse(b []byte) (*Node, []Fault) { return ParseIn(nil, b) }
 
-// ParseIn is like [Parse] but allocates the first nodes from room, which may be nil.
+// ParseIn is like [Parse], but takes nodes from the given arena until the arena is used up. The arena
+// may be nil.
 func ParseIn(room *Room, b []byte) (*Node, []Fault) {
 	p := parser{b: string(b)}
 	if room != nil {

@@ -157,10 +157,10 @@ func (p *parser) object() *Node {
 	if p.depth == 1 {
 		n.Members = p.freeMembers
 		if n.Members == nil {
-			n.Members = make([]Member, 0, 32) // most documents have fewer
+			n.Members = make([]Member, 0, 32) // most documents have fewer than 32 fields
 		}
 	}
-	var seen map[string]bool // created once a linear search would be slow
+	var seen map[string]bool // detects duplicate names; created only for large objects
 	p.i++
 	for first := true; p.skipSpace() != '}' && !p.invalid; first = false {
 		if !first {

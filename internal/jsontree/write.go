@@ -29,12 +29,13 @@ func (n *Node) Append(b []byte, depth int) []byte {
 	return append(b, n.Text...)
 }
 
-// Compact is a depth for [Node.Append] that disables white space. It stays negative at any nesting
-// depth.
+// Compact can be passed as the depth to [Node.Append] to disable white space. Any negative depth has
+// that effect, and this one stays negative however deeply the values are nested.
 const Compact = -1 << 20
 
-// AppendBlock appends a list or object with n elements, one per line, between the brackets first
-// and last. An empty block is "[]" or "{}". part appends the element with the given index.
+// AppendBlock appends a list or object with n elements, one per line. The parameters first and last
+// are the opening and closing brackets. An empty block is "[]" or "{}". The function part appends the
+// element with the given index.
 func AppendBlock(b []byte, first, last byte, n, depth int, part func([]byte, int) []byte) []byte {
 	b = append(b, first)
 	for i := range n {

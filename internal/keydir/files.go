@@ -17,7 +17,8 @@ import (
 // maxKeyFile is the size of the largest file that is read as a key.
 const maxKeyFile = 256 << 10
 
-// checkedFile caches a successful key comparison: the file's metadata at that time, and the key ID.
+// checkedFile remembers that a file was found to hold the expected key. It stores the key ID and the
+// file's metadata at that time.
 type checkedFile struct {
 	file fs.FileInfo
 	kid  string

@@ -66,12 +66,13 @@ type State struct {
 	// Keys has each tenant's keys in all states, with those of the default algorithm first.
 	Keys map[string][]Key
 
-	// Complete means that tenants that are not in Keys have no keys. Otherwise their files are left
-	// alone, and a deleted tenant needs an empty entry.
+	// Complete is true if Keys covers all tenants, so that the files of any other tenant are removed.
+	// If it is false, those files are left alone, and the caller must add an empty entry to Keys for a
+	// deleted tenant.
 	Complete bool
 }
 
-// covers reports whether the state has the keys of the tenant that a file belongs to.
+// covers reports whether s is authoritative for the tenant that the named file belongs to.
 func (s State) covers(name string) bool {
 	tenant, _, _ := strings.Cut(name, ".")
 	_, listed := s.Keys[tenant]
@@ -92,7 +93,8 @@ type Plan struct {
 	// Missing are the files that the caller must write, sorted by name.
 	Missing []File
 
-	// Blocked are the files whose names are taken by somebody else's files.
+	// Blocked are the files that cannot be written, because a file that cpctl did not write has the
+	// same name.
 	Blocked []File
 
 	// Modified reports whether Prepare has removed or renamed a file. It is valid after an error too.
@@ -154,9 +156,9 @@ func (d *Dir) Discard() {
 	}
 }
 
-// Prepare removes the files of keys that may no longer sign, and returns the files to write. It
-// records those files first, so that a later run can always remove them. If the directory has been
-// removed, Prepare creates it again.
+// Prepare removes the files of keys that may no longer sign, and returns the files that the caller
+// must write. It lists the new files in .cpctl-keys before they are written, so that a later run can
+// always remove them. If the directory has been removed, Prepare creates it again.
 func (d *Dir) Prepare(s State) (plan Plan, err error) {
 	if d.checked == nil {
 		d.expected, d.checked = map[string]Key{}, map[string]checkedFile{}
@@ -205,7 +207,8 @@ func (d *Dir) Prepare(s State) (plan Plan, err error) {
 	return plan, d.saveRecord(stored, next)
 }
 
-// clean removes the files in own whose keys may no longer sign, and returns the remaining names.
+// clean goes through this cluster's files, removes those whose keys may no longer sign, and returns
+// the names of the rest.
 func (d *Dir) clean(own []string, wanted map[string]Key, s State) (kept []string, err error) {
 	for _, name := range own {
 		tenant, _, _ := strings.Cut(name, ".")
@@ -220,8 +223,8 @@ func (d *Dir) clean(own []string, wanted map[string]Key, s State) (kept []string
 	return kept, nil
 }
 
-// vacate frees a name that is taken by a file of another cluster. It refuses to touch a file that is
-// not in the record.
+// vacate renames another cluster's file so that this cluster can use its name. It refuses to touch a
+// file that is not listed in .cpctl-keys.
 func (d *Dir) vacate(name string, record keyRecord) error {
 	if _, recorded := record[name]; !recorded {
 		return store.Errorf(store.CodeExists, "%s contains a different key and was not written by this command", d.file(name)).
@@ -238,9 +241,9 @@ func (d *Dir) Write(file File, jwk []byte) error {
 	return d.replace(file.Name, jwk, d.share)
 }
 
-// Damaged returns the sorted tenants that have a file that does not hold the key that the latest
-// [Dir.Prepare] expected, for example because it was removed or emptied. An unchanged file costs one
-// system call.
+// Damaged returns, in sorted order, the tenants whose key files need to be written again. Such a file
+// does not hold the key that the latest [Dir.Prepare] expected, for example because it was removed or
+// emptied. Checking an unchanged file costs one system call.
 func (d *Dir) Damaged() (tenants []string) {
 	for name, key := range d.expected {
 		if !d.holdsKey(name, key) {

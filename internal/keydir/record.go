@@ -43,10 +43,10 @@ func (d *Dir) readRecord() (keyRecord, error) {
 // cluster.
 const unknownCluster = "unknown"
 
-// assignUnmarked returns a copy of the record in which entries written by earlier versions have a
-// cluster ID. Those versions exported only one cluster into a directory. The entries are assigned to
-// the current cluster, unless some file must have come from another cluster and no file holds a key
-// of the current cluster.
+// assignUnmarked returns a copy of the record in which every entry has a cluster ID. Earlier versions
+// recorded no ID, but exported only one cluster into a directory. Their entries are normally assigned
+// to the current cluster. They are assigned to unknownCluster if no file holds a key of the current
+// cluster and at least one file must have come from another cluster.
 func (d *Dir) assignUnmarked(record keyRecord, wanted map[string]Key, keys map[string][]Key) keyRecord {
 	var unmarked []string
 	for name, from := range record {
@@ -103,7 +103,7 @@ func (d *Dir) hasKeyOf(name string, keys map[string][]Key) bool {
 
 	tenant, _, _ := strings.Cut(name, ".")
 	return slices.ContainsFunc(keys[tenant], func(k Key) bool {
-		if k.State == store.KeyRevoked { // its public part is gone, but a generated kid equals the thumbprint
+		if k.State == store.KeyRevoked { // a revoked key has no public part, but a generated key's kid is its thumbprint
 			return k.KID == thumbprint
 		}
 		other, err := store.Thumbprint(k.PublicJWK)

@@ -103,7 +103,7 @@ func (b *Bucket) levelLocked(now time.Time) float64 {
 	return max(b.level-since*b.Rate.PerSecond, 0)
 }
 
-// fullLocked reports whether there is no room for a cost of one.
+// fullLocked reports whether the bucket lacks the capacity for one more request of cost 1.
 func (b *Bucket) fullLocked(now time.Time) bool {
 	return b.levelLocked(now)+1 > b.Rate.AtOnce
 }

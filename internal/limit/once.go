@@ -32,9 +32,9 @@ type event struct {
 	skipped int // repeats suppressed since then
 }
 
-// First reports whether an event should be logged: either no event with this key was logged in the
-// last minute, or the last one had a different kind. If so, it also returns the number of repeats
-// that were suppressed in between.
+// First reports whether an event should be logged. It returns true if no event with this key was
+// logged in the last minute, or if the last one had a different kind. It then also returns the number
+// of repeats that were suppressed since the last logged event.
 func (o *Once) First(key, kind string) (first bool, skipped int) {
 	id := digest(sha256.Sum256([]byte(key)))
 	now := time.Now()

@@ -97,7 +97,7 @@ func IsGiven(doc []byte) bool {
 		return true
 	}
 	if !bytes.Contains(doc, []byte(`"system"`)) {
-		return false // most documents
+		return false // fast path: only built-in scopes have this field
 	}
 
 	d, err := read(doc)
@@ -112,14 +112,15 @@ func IsGiven(doc []byte) bool {
 // IsRegistered reports whether a document or manifest is marked as a self-registered client.
 func IsRegistered(doc []byte) bool {
 	if !bytes.Contains(doc, []byte(`"registered"`)) {
-		return false // most documents
+		return false // fast path that avoids decoding most documents
 	}
 	var fields map[string]json.RawMessage
 	return json.Unmarshal(doc, &fields) == nil && string(fields["registered"]) == "true"
 }
 
-// LooksExported reports whether a manifest has the shape of a result of [Of]: it has its kind, its
-// name and, for a tenant, all policies; its fields are in document order; and none is set by the server.
+// LooksExported reports whether a manifest with the given fields could have been produced by [Of].
+// Such a manifest has a kind, a name and, for a tenant, all policies. Its fields are in document
+// order, and none of them is a server-set field.
 func LooksExported(kind string, fields []string) bool {
 	order := []string{}
 	for _, p := range store.Properties(kind) {

@@ -81,13 +81,13 @@ func documents(img *store.Image, a cluster.ListRequest) func(yield func(*store.D
 	}
 }
 
-// Tenants yields the document and slug of each tenant whose slug sorts after the given one. It
-// skips the clients, scopes and keysets stored between them.
+// Tenants yields the document and slug of each tenant whose slug sorts after the given one. It skips
+// over each tenant's clients, scopes and keysets without reading them.
 func Tenants(img *store.Image, after string) iter.Seq2[*store.Doc, string] {
 	const prefix = "tenants/"
 	start := prefix
 	if after != "" {
-		start = prefix + after + "0" // '0' follows '/'
+		start = prefix + after + "0" // '0' sorts right after '/', so this skips that tenant's documents
 	}
 	return func(yield func(*store.Doc, string) bool) {
 		for start := start; ; {

@@ -20,7 +20,7 @@ import (
 //
 // A copy made with [Table.Fork] may be read while the original is modified.
 type Table struct {
-	trees   any   // a *trees, or nil in an empty table; see [treesOf]
+	trees   any   // holds a *trees, or nil in an empty table; [treesOf] explains the type
 	last    *page // the page that receives new records; nil if there is none
 	removed int   // number of removed records at the start of the first page
 	count   int   // records in the table
@@ -28,8 +28,8 @@ type Table struct {
 
 // trees holds the copy-on-write maps of a table.
 type trees struct {
-	pages  btree.Map[uint64, *page]  // first sequence -> closed page
-	newest btree.Map[uint64, uint64] // key of an ID (see keyOf) -> sequence of the newest record with that key
+	pages  btree.Map[uint64, *page]  // full pages, keyed by their first sequence number
+	newest btree.Map[uint64, uint64] // maps the hash of a request ID to the sequence number of its newest record
 }
 
 // treesOf returns the trees of a table. They are kept in an interface so that the packages that

@@ -30,8 +30,8 @@ type Entry struct {
 	// to this tenant only, because anyone can import the public key of another tenant.
 	VerifyOnly bool `json:"verify_only,omitempty"`
 
-	// Mark (a keyed digest) and Hash identify a client secret; a match of either is enough. A
-	// registration access token has only a hash.
+	// Mark and Hash identify a client secret, and a match of either one is enough. Mark is a keyed
+	// digest of the secret. A registration access token has only a Hash.
 	Mark string `json:"mark,omitempty"`
 	Hash string `json:"hash,omitempty"`
 
@@ -51,9 +51,10 @@ type Change struct {
 	Restore bool
 }
 
-// Ended returns the entries to add to the revocation record when the document next replaces the
-// document old. There is an entry for each credential that the change revokes, and for each earlier
-// revocation that old lists but next does not. Either document may be nil. next.Head is not used.
+// Ended compares the old and the new version of a document, and returns the entries to add to the
+// revocation record. There is one entry for each credential that the change revokes. There is also
+// one for each earlier revocation that only the old version lists, so that it is not forgotten.
+// Either document may be nil. next.Head is not used.
 func Ended(old, next *store.Doc, by Change) ([]Entry, error) {
 	if old == nil {
 		return nil, nil
@@ -120,7 +121,8 @@ func endedInClient(old, next *store.Client, by Change) []Entry {
 		}
 	}
 
-	// Earlier versions kept the token's hash after an operator took over the client.
+	// A client that an operator has taken over may still have its token's hash, because earlier
+	// versions kept it. That token counts as revoked too.
 	if hash := old.RegistrationTokenHash; hash != "" && hash != next.RegistrationTokenHash {
 		token := Entry{Kind: kindToken, Tenant: old.Tenant, Client: old.ClientID, Hash: hash, At: old.UpdatedAt}
 		if isUpdate {

@@ -15,11 +15,12 @@ type Known struct {
 	img *store.Image
 	now store.Time
 
-	// listedKeys returns the revoked keys that the keysets list, by subject.
+	// listedKeys returns the revoked keys that the keysets list, indexed by the digest that identifies
+	// each key.
 	listedKeys func() map[string][]Entry
 }
 
-// In returns a [Known] for the state img. now determines which secrets have expired.
+// In returns a [Known] for the state img. The given time determines which secrets have expired.
 func In(img *store.Image, now store.Time) *Known {
 	k := &Known{img: img, now: now}
 	k.listedKeys = sync.OnceValue(func() map[string][]Entry {
@@ -84,14 +85,13 @@ func (k *Known) client(tenant, id string) (*store.Client, []Entry, error) {
 	return current, entries, nil
 }
 
-// maxRehashed limits how many of a client's newest revoked secrets are compared with a proposed
-// secret by their slow hash, which can take 50 ms each. Comparing the fast keyed digest (the mark)
-// is not always enough: for a secret restored from another cluster, that digest was computed with a
-// different key.
+// maxRehashed is how many of a client's most recently revoked secrets are compared with a proposed
+// secret by their slow hashes, which can take 50 ms each. The fast keyed digest is not always enough,
+// because a secret restored from another cluster has a digest that was computed with a different key.
 const maxRehashed = 10
 
-// CheckSecret returns an error if a secret proposed for a client was revoked or has expired.
-// matches reports whether a stored secret is the proposed secret.
+// CheckSecret returns an error if a secret proposed for a client was revoked or has expired. The
+// function matches reports whether a stored secret is the proposed secret.
 func (k *Known) CheckSecret(ref store.Ref, matches func(store.Secret) bool) error {
 	_, entries, err := k.client(ref.Tenant, ref.Name)
 	if err != nil {

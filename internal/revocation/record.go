@@ -29,13 +29,14 @@ const (
 	sizePath      = Prefix + ".json"
 )
 
-// size is the document at sizePath.
+// size holds the counters of the revocation record: how many entries it has, and how many were
+// evicted. It is stored as system/revoked.json.
 type size struct {
 	Entries int `json:"entries"`
 	Evicted int `json:"evicted"`
 }
 
-// State is a *store.Image or a *store.Tx.
+// State is a readable cluster state: either a *store.Image or a *store.Tx.
 type State interface {
 	Get(path string) *store.Doc
 	Scan(prefix string) iter.Seq[*store.Doc]
@@ -159,8 +160,8 @@ func byImportance(entries []Entry) []Entry {
 	return entries
 }
 
-// Check returns an error if replacing old with next would make a revoked credential valid again.
-// old may be nil. next.Head is not used.
+// Check returns an error if replacing a document would make a revoked credential valid again. The
+// parameters old and next are the current and the new version. old may be nil. next.Head is not used.
 func Check(state State, old, next *store.Doc, now store.Time) error {
 	found, err := revived(state, old, next, now)
 	if err != nil || len(found) == 0 {
@@ -172,7 +173,8 @@ func Check(state State, old, next *store.Doc, now store.Time) error {
 		ref, strings.ReplaceAll(found[0].Kind, "_", " "), Entry{Expired: found[0].Expired, At: found[0].At}.describe())
 }
 
-// Reinstate deletes the entries that would make [Check] reject next.
+// Reinstate deletes the recorded revocations of the credentials that the new version of a document
+// makes valid again, so that [Check] accepts that version.
 func Reinstate(tx *store.Tx, old, next *store.Doc, now store.Time) error {
 	found, err := revived(tx, old, next, now)
 	if err != nil || len(found) == 0 {
@@ -190,8 +192,8 @@ func Reinstate(tx *store.Tx, old, next *store.Doc, now store.Time) error {
 	return tx.PutSystem(sizePath, s)
 }
 
-// revived returns the recorded revocations of credentials that are valid in the document next but
-// not in the document old.
+// revived returns the recorded revocations of credentials that are valid in the new version of a
+// document but were not valid in the old version.
 func revived(state State, old, next *store.Doc, now store.Time) ([]Entry, error) {
 	if next == nil || state.Get(sizePath) == nil {
 		return nil, nil

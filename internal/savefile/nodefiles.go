@@ -18,11 +18,12 @@ var nodeEntries = []string{
 	"tls", "tls.new", "tls.next", "raft", "raft.new", "audit", "history", "before", "deleted",
 }
 
-// publishedEntries are created in the data directory too, or in the --files-dir.
+// publishedEntries are the published files and directories. A node creates them in its data
+// directory, or in --files-dir if that flag is set.
 var publishedEntries = []string{"data", "data.changes", "data.fresh", "restore.tmp"}
 
 // mirrorEntries are the files that a mirror creates in its data directory, besides the published
-// ones. The first identifies such a directory.
+// files. A directory that contains mirror.json is recognized as a mirror's.
 var mirrorEntries = []string{"mirror.json", "mirror.state", "lock"}
 
 // nodePrefixes are the prefixes of other reserved names, such as raft.before-2.
@@ -111,7 +112,8 @@ func isNodeEntry(dir, name string) bool {
 		return true
 	}
 
-	// Require two markers: any single one may be missing, or may be an unrelated file or a backup.
+	// Otherwise, treat dir as a node's directory only if it has two of a node's typical files. A single
+	// one may be an unrelated file or a backup, and no particular one is always present.
 	markers := 0
 	for _, marker := range []string{"node.json", "cluster.key", "raft"} {
 		if exists(marker) {

@@ -48,8 +48,8 @@ func parse(hash string) (verifier, error) {
 	return nil, errors.New("has an unknown format")
 }
 
-// Check returns an error if hash cannot be used to verify secrets. The message has no subject, so
-// that the caller can prefix it with one.
+// Check returns an error if hash cannot be used to verify secrets. The message is the rest of a
+// sentence, which the caller starts with a name for the hash.
 func Check(hash string) error {
 	_, err := parse(hash)
 	return err

@@ -63,7 +63,8 @@ func IsRandom(secret string) bool {
 	}
 	isHex := strings.Trim(string(text), "0123456789abcdef") == "" || strings.Trim(string(text), "0123456789ABCDEF") == ""
 
-	// 3. Compare with random strings. The bounds are the percentage of pairs that change class.
+	// 3. Compare the statistics with those of random strings. minChanges and maxChanges bound the
+	// percentage of adjacent characters that are in different character classes.
 	length, minChanges, maxChanges := 40, 30, 70
 	switch {
 	case isHex:
@@ -136,7 +137,8 @@ func letterOf(c byte) byte {
 }
 
 // followers maps each letter to the letters that commonly follow it in English, French, German and
-// Spanish. These pairs cover three quarters of the pairs in words, but one quarter in random text.
+// Spanish. These pairs make up three quarters of the adjacent letters in words, but only one quarter
+// in random text.
 var followers = [256]string{
 	'a': "bcdgilmnprstu", 'b': "aeilor", 'c': "aehiko", 'd': "aeio", 'e': "acdegilmnrstz",
 	'f': "aei", 'g': "aer", 'h': "aeio", 'i': "acdeglmnorst", 'k': "e",

@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 )
 
-// Errors of Decode. They complete a sentence that begins with the file's name.
+// Errors returned by [Decode]. Each message is worded to follow the file's name.
 var (
 	ErrNotUTF8 = errors.New("is not valid UTF-8")
 	ErrUTF32   = errors.New("is encoded in UTF-32")

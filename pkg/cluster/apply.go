@@ -10,16 +10,17 @@ import (
 type ApplyRequest struct {
 	RequestID string `json:"request_id"`
 	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the first attempt
-	NoTime    bool   `json:"no_time,omitempty"` // RequestID does not encode the time of the request
+	NoTime    bool   `json:"no_time,omitempty"` // set if RequestID contains no timestamp
 	Again     bool   `json:"again,omitempty"`   // an earlier attempt may still be in flight
 	DryRun    bool   `json:"dry_run,omitempty"` // return the diff without changing anything
 
-	// HashSecrets, with DryRun, makes the leader hash new secrets and cache the hashes for the
-	// subsequent apply.
+	// If DryRun and HashSecrets are both set, the leader hashes new secrets and caches the hashes for
+	// the subsequent apply.
 	HashSecrets bool `json:"hash_secrets,omitempty"`
 
-	// Check, with DryRun, runs all the validation of a real apply and returns any errors in
-	// [Applied.Refused] along with the diff. Permissions are not checked if the caller is a reader.
+	// If DryRun and Check are both set, the leader runs all the validation of a real apply and returns
+	// any errors in [Applied.Refused] along with the diff. Permissions are not checked if the caller
+	// has the reader role.
 	Check bool `json:"check,omitempty"`
 
 	// Restore indicates that the documents come from an archive. [Applied.Saved] then names an
@@ -37,7 +38,8 @@ type ApplyRequest struct {
 	MaxDeletes int `json:"max_deletes"`
 
 	// Fingerprint, if set, identifies the diff that the caller has reviewed. If the current diff is
-	// different, nothing is changed. The response then lists the objects without their fields.
+	// different, nothing is changed. When Fingerprint is set, the response lists the changed objects
+	// without their fields.
 	Fingerprint string `json:"fingerprint,omitempty"`
 
 	// Planned, if set, is called with the changes as soon as they are planned. The leader may end up
@@ -55,7 +57,7 @@ type Applied struct {
 
 	Revision  uint64 `json:"revision"`
 	Index     uint64 `json:"index"`
-	Replayed  bool   `json:"replayed,omitempty"` // an earlier attempt succeeded; only Total is known, not the counts above
+	Replayed  bool   `json:"replayed,omitempty"` // an earlier attempt succeeded; Total is set instead of the counts above
 	Total     int    `json:"total,omitempty"`    // number of changed objects, if Replayed
 	Published bool   `json:"published,omitempty"`
 	DryRun    bool   `json:"dry_run,omitempty"`
@@ -63,7 +65,7 @@ type Applied struct {
 
 	NotSaved string `json:"not_saved,omitempty"` // why no archive was kept although tenants were deleted
 
-	Fingerprint string `json:"fingerprint,omitempty"` // see [plan.Plan.Fingerprint]
+	Fingerprint string `json:"fingerprint,omitempty"` // identifies this diff; see [ApplyRequest.Fingerprint]
 
 	Checked bool         `json:"checked,omitempty"` // [ApplyRequest.Check] was honored; earlier versions ignore it
 	Refused *store.Error `json:"refused,omitempty"` // why a real apply would be rejected

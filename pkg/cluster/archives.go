@@ -5,7 +5,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Origin is the result of checking a [snapshot.Proof].
+// Origin reports whether an archive is authentic. It is the result of checking the archive's
+// [snapshot.Proof].
 type Origin struct {
 	Authenticity snapshot.Authenticity `json:"authenticity"`
 	Reason       string                `json:"reason,omitempty"` // why the archive is unauthenticated
@@ -23,7 +24,7 @@ const MaxArchives = 1000
 
 // ArchivesRequest asks for the archives that the nodes keep.
 type ArchivesRequest struct {
-	// RequestID selects only the archives that were kept for this deletion of tenants.
+	// RequestID, if set, selects only the archives that were saved before that request deleted tenants.
 	RequestID string `json:"request_id,omitempty"`
 }
 

@@ -11,23 +11,23 @@ import (
 type AuditRequest struct {
 	Node   string       `json:"node,omitempty"` // node ID; defaults to the receiving node
 	Behind audit.Cursor `json:"behind"`         // return the audit records after this position
-	Since  time.Time    `json:"since"`          // omit older audit records
+	Since  time.Time    `json:"since"`          // omit audit records from before this time
 	End    bool         `json:"end,omitempty"`  // return only the position of the end of the log
 	WaitMS int64        `json:"wait_ms,omitempty"`
 
 	// Find selects the audit records to return. Earlier versions ignore it.
 	Find *auditlines.Filter `json:"find,omitempty"`
 
-	// Holder is set if Node is a former member. It is the ID of a current member that has a copy of
-	// Node's audit log.
+	// Holder is set if the Node field names a former member. It is the ID of a current member that has
+	// a copy of the former member's audit log.
 	Holder string `json:"holder,omitempty"`
 
-	// AllCopies, together with End, makes [FormerMember.Holders] list every reachable member that has
-	// a copy of the former member's audit log.
+	// If End and AllCopies are both set, [FormerMember.Holders] in the response lists every reachable
+	// member that has a copy of the former member's audit log.
 	AllCopies bool `json:"all_copies,omitempty"`
 
-	// Removals, together with End, asks for the removal times of former members; see
-	// [AuditAnswer.Removals].
+	// If End and Removals are both set, the response includes the times at which former members were
+	// removed; see [AuditAnswer.Removals].
 	Removals bool `json:"removals,omitempty"`
 }
 
@@ -36,15 +36,15 @@ type AuditAnswer struct {
 	audit.Page
 	Silent string `json:"silent,omitempty"` // why the member did not respond
 
-	// Members lists the members whose logs can be requested, without addresses. It is set if the
-	// request has End and no Node.
+	// Members lists the members whose audit logs can be requested. Their addresses are omitted. It is
+	// set only if the request sets End and leaves Node empty.
 	Members []MemberName `json:"members,omitempty"`
 
-	// Former lists the former members, the most recent first. It accompanies Members.
+	// Former lists the former members, the most recent first. It is set only when Members is set.
 	Former []FormerMember `json:"former,omitempty"`
 
 	// Copies lists the responding node's copies of other members' audit logs. It is sent only between
-	// nodes, in response to a request with End set.
+	// nodes, and only if [AuditRequest.End] is set.
 	Copies []audit.Copy `json:"copies,omitempty"`
 
 	// Removals maps the node ID of each former member to the time of its removal, if the responding
@@ -59,11 +59,13 @@ type FormerMember struct {
 	Name string `json:"name"`
 	Why  string `json:"why,omitempty"` // for example "removed by unix/0"
 
-	// Expires is when the node's last certificate expires. The node cannot have been a member later.
+	// Expires is when the node's last certificate expires, which is the latest time at which the node
+	// can have been a member.
 	Expires time.Time `json:"expires,omitzero"`
 
 	// Removed is when the node was removed. It is zero if no reachable member has logged the removal.
-	// It may also be zero if a complete copy of the node's audit log exists.
+	// It may also be zero if a complete copy of the node's audit log exists, because the time is then
+	// not looked up.
 	Removed time.Time `json:"removed,omitzero"`
 
 	// Holders lists the members that are known to have a copy of the node's audit log, even a damaged
@@ -84,13 +86,13 @@ type FormerMember struct {
 
 // AuditCopyRequest tells a member to copy the audit log of a member that is about to be removed.
 type AuditCopyRequest struct {
-	Node string `json:"node"` // id
+	Node string `json:"node"` // ID of the member to be removed
 }
 
 // AuditCheckRequest asks a member to verify the hash chain of an audit log.
 type AuditCheckRequest struct {
 	Node   string `json:"node,omitempty"`   // node ID; defaults to the receiving node
-	Holder string `json:"holder,omitempty"` // see [AuditRequest.Holder]
+	Holder string `json:"holder,omitempty"` // ID of the member with a copy of the log, if Node is a former member
 }
 
 // AuditCheckAnswer is the response to an [AuditCheckRequest].

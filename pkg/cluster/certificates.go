@@ -43,12 +43,12 @@ type Authorities struct {
 	Phase   string   `json:"phase"`   // CAOne, CAAnnounced or CASwitched
 	Signs   string   `json:"signs"`   // ID of the CA that signs certificates
 	Other   string   `json:"other"`   // ID of the other CA during a rotation, or empty
-	Waiting []string `json:"waiting"` // in CAAnnounced, the members that are unreachable or do not trust both CAs yet
+	Waiting []string `json:"waiting"` // while Phase is CAAnnounced, the members that are unreachable or do not trust both CAs yet
 }
 
 // RenewRequest requests a new certificate for the caller.
 type RenewRequest struct {
-	CSR []byte // DER; only its public key is used
+	CSR []byte // DER certificate request; only its public key is used
 }
 
 // Values of [CertInfo.State].

@@ -41,7 +41,7 @@ type CheckRequest struct {
 // CheckReport is the JSON output of `cluster check`.
 type CheckReport struct {
 	FormatVersion string      `json:"format_version"`
-	Kind          string      `json:"kind"` // check_report
+	Kind          string      `json:"kind"` // always "check_report"
 	ClusterID     string      `json:"cluster_id"`
 	Repair        bool        `json:"repair"`
 	Nodes         []NodeCheck `json:"nodes"` // sorted by name

@@ -16,7 +16,7 @@ type ReadOptions struct {
 type ReadInfo struct {
 	Index    uint64 `json:"index"`
 	Revision uint64 `json:"revision"`
-	Cursor   string `json:"cursor,omitempty"` // history cursor for the changes after this state; earlier versions omit it
+	Cursor   string `json:"cursor,omitempty"` // position from which to watch for later changes; earlier versions omit it
 	Node     string `json:"node"`
 	AgeMS    int64  `json:"age_ms"` // for a stale read, time since the last contact with a leader; -1 if never
 }
@@ -32,8 +32,8 @@ type GetRequest struct {
 	Name   string      `json:"name"`
 	Read   ReadOptions `json:"read"`
 
-	// ExecFails, in a keyset request, reports that the caller's "key export --exec" command is
-	// failing. The node shows this in its status for one minute.
+	// ExecFails is set in a request for a keyset to tell the node that the caller's "key export --exec"
+	// command is failing. The node shows this in its status for one minute.
 	ExecFails bool `json:"exec_fails,omitempty"`
 }
 
@@ -49,7 +49,7 @@ type GetAnswer struct {
 type ListRequest struct {
 	Kind     string            `json:"kind"`
 	Tenant   string            `json:"tenant"`
-	Labels   map[string]string `json:"labels,omitempty"` // all must match
+	Labels   map[string]string `json:"labels,omitempty"` // return only documents that have all of these labels
 	Limit    int               `json:"limit,omitempty"`
 	Continue string            `json:"continue,omitempty"` // the name after which to continue
 	Read     ReadOptions       `json:"read"`
@@ -79,5 +79,5 @@ type StateAnswer struct {
 // StateItem is a document in the form shown to users.
 type StateItem struct {
 	Document json.RawMessage     `json:"document"`
-	Exports  []mutation.Exported `json:"exports,omitempty"` // as in GetAnswer
+	Exports  []mutation.Exported `json:"exports,omitempty"` // for a keyset, the most recent exports of private keys
 }

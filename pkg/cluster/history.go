@@ -9,7 +9,8 @@ type HistoryRequest struct {
 	Read   ReadOptions `json:"read"`
 }
 
-// HistoryAnswer is a page of changes, none newer than the state that ReadInfo identifies.
+// HistoryAnswer is a page of changes. The page ends at or before the state that the embedded ReadInfo
+// describes.
 type HistoryAnswer struct {
 	history.Page
 	ReadInfo

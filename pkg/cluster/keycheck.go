@@ -9,13 +9,13 @@ import (
 // KeyCheckRequest checks that tokens signed with a tenant's keys can be verified with the JWKS
 // that each node publishes.
 type KeyCheckRequest struct {
-	Tenant string `json:"tenant"` // or global
+	Tenant string `json:"tenant"` // slug, or "global" for the platform's keys
 }
 
 // KeyCheck is the JSON output of `key check`.
 type KeyCheck struct {
 	FormatVersion string         `json:"format_version"`
-	Kind          string         `json:"kind"` // key_check
+	Kind          string         `json:"kind"` // always "key_check"
 	Tenant        string         `json:"tenant"`
 	Index         uint64         `json:"index"` // log index of the checked state
 	Keys          []SampleToken  `json:"keys"`  // one for each key that can sign

@@ -7,7 +7,7 @@ type Rekeyed struct {
 	KeyID    string   `json:"key_id"`     // ID of the new key
 	OldKeyID string   `json:"old_key_id"` // ID of the previous key
 	Values   int      `json:"values"`     // number of secrets re-encrypted with the new key so far
-	Waiting  []string `json:"waiting"`    // what blocks the rotation; if Done, the nodes that still have the old key
+	Waiting  []string `json:"waiting"`    // what the rotation is waiting for; once Done is set, the nodes that still have the old key
 	Index    uint64   `json:"index"`      // log index of the state
 	Done     bool     `json:"done"`
 }
@@ -32,7 +32,7 @@ func (a *ClusterKeyAnswer) Wipe() { clear(a.Key) }
 
 // ExportRequest asks for the private part of a signing key.
 type ExportRequest struct {
-	Tenant string `json:"tenant"`        // slug, or global
+	Tenant string `json:"tenant"`        // slug, or "global" for the platform's keys
 	KID    string `json:"kid,omitempty"` // defaults to the active key
 }
 

@@ -29,14 +29,16 @@ type Promotion struct {
 
 // RemoveRequest asks the leader to remove a member. Retries with the same RequestID are idempotent.
 type RemoveRequest struct {
-	Name      string     `json:"name"` // name or id of the member
-	RequestID string     `json:"request_id,omitempty"`
-	AgeUS     int64      `json:"age_us,omitempty"`  // microseconds since the first attempt
-	NoTime    bool       `json:"no_time,omitempty"` // RequestID does not encode the time of the request
-	Again     bool       `json:"again,omitempty"`   // an earlier attempt may still be in flight
-	Members   uint64     `json:"members,omitempty"` // [Roster.Index] seen by the caller; if nonzero and outdated, the request is rejected
-	Decided   store.Time `json:"decided,omitempty"` // [Roster.Decided] seen by the caller
-	Left      bool       `json:"left,omitempty"`    // the node is removing itself after a [LeaveRequest]
+	Name      string `json:"name"` // name or id of the member
+	RequestID string `json:"request_id,omitempty"`
+	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the first attempt
+	NoTime    bool   `json:"no_time,omitempty"` // set if RequestID contains no timestamp
+	Again     bool   `json:"again,omitempty"`   // an earlier attempt may still be in flight
+	// Members and Decided are copied from the Index and Decided fields of the [Roster] that the caller
+	// saw. If Members is nonzero and the membership has changed since, the request is rejected.
+	Members uint64     `json:"members,omitempty"`
+	Decided store.Time `json:"decided,omitempty"`
+	Left    bool       `json:"left,omitempty"` // the node is removing itself after a [LeaveRequest]
 }
 
 // Removal is the result of a [RemoveRequest].
@@ -118,8 +120,9 @@ type AutoremoveRequest struct {
 	Seen *Autoremove `json:"seen,omitempty"` // if not nil, Set applies only if the current settings equal Seen
 }
 
-// Autoremove configures automatic removal. A member is removed once it has been unreachable for
-// After, provided that at least MinVoters other voters respond. A zero After disables removal.
+// Autoremove configures the automatic removal of unreachable members. A member is removed once it has
+// been unreachable for the duration in the After field, provided that at least MinVoters other voters
+// respond. If After is zero, no member is removed.
 type Autoremove struct {
 	After     store.Duration `json:"after"`
 	MinVoters int            `json:"min_voters"`

@@ -36,8 +36,8 @@ type Progress struct {
 	Reason string
 
 	// The cluster keys on the member's disk, identified by their check values.
-	KeyCheck  string   // the first key
-	KeyChecks []string // all keys
+	KeyCheck  string   // check value of the first key
+	KeyChecks []string // check values of all keys
 	KeyLess   bool     // the member lacks the key that currently encrypts secrets
 
 	// The disk that holds the Raft log.
@@ -56,7 +56,8 @@ type Progress struct {
 	Trusts   string // pki.BundleID of the CAs that the member trusts
 	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty if the certificate is valid
 
-	// Level is the highest cluster level that the member is ready for. Version 0.1.0 omits it.
+	// Level is the highest cluster feature level that the member is ready to run. Version 0.1.0 omits
+	// it.
 	Level uint32 `json:",omitempty"`
 
 	// KnownLevel is the highest cluster level that the member's cpctl version supports. Versions

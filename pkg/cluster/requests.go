@@ -16,15 +16,15 @@ type RequestQuery struct {
 	Read ReadOptions `json:"read"`
 }
 
-// RequestState is the JSON output of `request get`. The cluster keeps the record of a request for
-// at most 20 minutes of command time.
+// RequestState is the JSON output of `request get`. The cluster keeps the record of a request for at
+// most 20 minutes, measured by the timestamps that the leader puts on commands.
 type RequestState struct {
 	FormatVersion string       `json:"format_version"`
-	Kind          string       `json:"kind"` // request
+	Kind          string       `json:"kind"` // always "request"
 	ID            string       `json:"request_id"`
 	State         string       `json:"state"`
 	Operation     string       `json:"operation"`         // such as client.create; "" if it was not seen
-	Time          store.Time   `json:"time"`              // command time
+	Time          store.Time   `json:"time"`              // the leader's timestamp on the request
 	Changed       []string     `json:"changed"`           // the first few changed objects, such as client/acme/web
 	ChangedTotal  int          `json:"changed_total"`     // total number of changed objects
 	Refusal       *store.Error `json:"refusal,omitempty"` // why the request was rejected

@@ -10,13 +10,14 @@ import (
 type RestoreRequest struct {
 	RequestID string `json:"request_id"`
 	AgeUS     int64  `json:"age_us,omitempty"`  // microseconds since the first attempt
-	NoTime    bool   `json:"no_time,omitempty"` // RequestID does not encode the time of the request
+	NoTime    bool   `json:"no_time,omitempty"` // set if RequestID contains no timestamp
 	DryRun    bool   `json:"dry_run,omitempty"` // report the changes without making them
 
 	ExpectRevision *uint64 `json:"expect_revision,omitempty"` // if set, restore only if the cluster is at this revision
 
-	// WithoutKeys keeps the cluster's keysets and ignores those in the archive. It is sent as a
-	// different stream name, because an older node would ignore an unknown field and restore the keys.
+	// WithoutKeys keeps the cluster's keysets and ignores those in the archive. On the wire, it selects
+	// a different stream name instead of being a JSON field, because an older node would ignore an
+	// unknown field and restore the keys.
 	WithoutKeys bool `json:"-"`
 
 	// ReinstateRevoked restores the archive exactly, including keys and secrets that were revoked since.
@@ -27,15 +28,15 @@ type RestoreRequest struct {
 // change.
 type Restored struct {
 	Archive  snapshot.Manifest
-	Before   store.Counts // number of documents of each kind
+	Before   store.Counts // number of documents of each kind before the restore
 	After    store.Counts
 	Changes  []snapshot.Change
 	Digest   string // digest of tenants/ and keys/ after the restore
 	Revision uint64
 	Index    uint64
-	Replayed bool     // an earlier attempt succeeded; only Total is known about its changes
+	Replayed bool     // an earlier attempt succeeded, so Total is set but Changes is not
 	Total    int      // number of documents that changed
-	LostKeys []string // signing keys removed from keysets that remain, such as key/acme/KID
+	LostKeys []string // signing keys that the restore drops from existing keysets, such as key/acme/KID
 	NewKeys  int      // number of keysets generated for tenants that were restored without keys
 	Saved    *Saved   // archive of the previous state; nil if nothing changed
 
@@ -54,15 +55,15 @@ type Saved struct {
 
 // Limits on the lists in a [RestoreAnswer].
 const (
-	MaxChanges = 1000 // documents
-	MaxTenants = 1000 // tenants in a Breakdown
-	MaxGone    = 10   // names in Breakdown.Gone
+	MaxChanges = 1000 // maximum number of documents listed
+	MaxTenants = 1000 // maximum length of Breakdown.Tenants
+	MaxGone    = 10   // maximum length of Breakdown.Gone
 )
 
 // RestoreAnswer is the JSON output of `restore`.
 type RestoreAnswer struct {
 	FormatVersion string            `json:"format_version"`
-	Kind          string            `json:"kind"` // restore
+	Kind          string            `json:"kind"` // always "restore"
 	Archive       snapshot.Manifest `json:"archive"`
 	*Difference                     // nil if Replayed, because the previous state is no longer known
 	*Breakdown                      // nil if Replayed
@@ -92,16 +93,16 @@ type Difference struct {
 // Change identifies a document that differs between an archive and the current state.
 type Change struct {
 	Op   string `json:"op"`   // "+" only in the archive, "-" only in the state, "~" in both
-	Name string `json:"name"` // client/acme/web
+	Name string `json:"name"` // such as client/acme/web
 }
 
 // Breakdown summarizes a restore by tenant and lists the objects that it deletes.
 type Breakdown struct {
 	Tenants      []TenantDifference `json:"tenants"`         // most deletions first; at most MaxTenants
 	TenantsTotal int                `json:"tenants_total"`   // total number of affected tenants
-	Gone         []string           `json:"gone"`            // deleted tenants, then keys, clients and scopes of other tenants; at most MaxGone
+	Gone         []string           `json:"gone"`            // names of deleted objects, tenants first; at most MaxGone
 	GoneTotal    int                `json:"gone_total"`      // length of Gone before truncation
-	Partial      bool               `json:"tenants_partial"` // derived from an older version's change list, which omits individual keys
+	Partial      bool               `json:"tenants_partial"` // set if the leader runs an older version, which does not report individual keys
 }
 
 // TenantDifference counts the documents that a restore changes in one tenant.

@@ -20,9 +20,10 @@ type SideEffects struct {
 	// or replaces their tenant.
 	RevokedAccess []store.Field `json:"revoked_access,omitempty"`
 
-	// Inherited lists the tenants that are replaced by a different tenant with the same slug, in a
-	// partial restore or a restore without keys. The restored tenant inherits the signing keys of the
-	// tenant that it replaces. In a partial restore it also inherits that tenant's other objects.
+	// Inherited lists the tenants that a restore replaces with a different tenant of the same slug,
+	// while keeping some of the old tenant's data. In a restore without keys, the restored tenant
+	// inherits the old tenant's signing keys. In a partial restore, it also inherits the old tenant's
+	// other objects.
 	Inherited []string `json:"inherited,omitempty"`
 
 	// Unlisted is the number of entries omitted from StillRevoked, Reinstated and RevokedAccess

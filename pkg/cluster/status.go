@@ -5,20 +5,20 @@ import "github.com/cpctl/cpctl/pkg/store"
 // Status is the JSON output of `cluster status`.
 type Status struct {
 	FormatVersion string       `json:"format_version"`
-	Kind          string       `json:"kind"` // cluster_status
+	Kind          string       `json:"kind"` // always "cluster_status"
 	ClusterID     string       `json:"cluster_id"`
 	Leader        string       `json:"leader"` // name of the leader, or empty
 	Term          uint64       `json:"term"`
 	CommitIndex   uint64       `json:"commit_index"`
 	CanLose       int          `json:"can_lose"`   // how many voters may fail now before writes stop
 	Autoremove    *Autoremove  `json:"autoremove"` // null if automatic removal is disabled
-	Rekey         string       `json:"rekey"`      // begun or switched during a cluster key rotation, otherwise empty
+	Rekey         string       `json:"rekey"`      // phase of a cluster key rotation, "begun" or "switched"; otherwise empty
 	Level         uint32       `json:"level"`      // the cluster's feature level
 	Counts        store.Counts `json:"counts"`
 	Nodes         []NodeStatus `json:"nodes"` // sorted by name
 
 	NoBackup bool       `json:"no_backup,omitempty"`           // no member has automatic backups, and the cluster is older than a day
-	Ending   []CertInfo `json:"ending_certificates,omitempty"` // overdue for renewal and about to expire; shown only to admins
+	Ending   []CertInfo `json:"ending_certificates,omitempty"` // certificates that are about to expire and were not renewed; shown only to admins
 
 	// Mirrors is nil if no mirror token was ever created.
 	Mirrors *MirrorSummary `json:"mirrors,omitempty"`
@@ -37,7 +37,7 @@ type NodeStatus struct {
 	PublishedIndex uint64   `json:"published_index"`
 	Revision       uint64   `json:"revision"`
 	Lag            uint64   `json:"lag"`
-	Silent         string   `json:"silent,omitempty"` // why a lost member did not respond, such as connection refused
+	Silent         string   `json:"silent,omitempty"` // why an unreachable member did not respond, such as connection refused
 	LastContactMS  int64    `json:"last_contact_ms"`
 	ClockSkewMS    int64    `json:"clock_skew_ms"`           // offset of the member's clock from the voters' median; 0 if within 5 s
 	TimeAheadMS    int64    `json:"time_ahead_ms,omitempty"` // set only for the leader; see [Progress.AheadMS]
@@ -57,7 +57,7 @@ type NodeStatus struct {
 
 // Leaving describes a member removal that has started but not finished.
 type Leaving struct {
-	Why   string     `json:"why"` // removed by unix/0
+	Why   string     `json:"why"` // such as "removed by unix/0"
 	Since store.Time `json:"since"`
 }
 

@@ -15,15 +15,15 @@ type TokenRequest struct {
 	Tenant string         `json:"tenant,omitempty"`
 	TTL    store.Duration `json:"ttl"` // how long the token is valid; 0 for a mirror token that does not expire
 
-	// Mirror is required for the role mirror, and not allowed for other roles.
+	// Mirror must be set if the token's role is "mirror", and must be nil otherwise.
 	Mirror *MirrorScope `json:"mirror,omitempty"`
 }
 
-// MirrorScope describes what the mirrors of a token receive.
+// MirrorScope describes which data a mirror receives when it connects with a given token.
 type MirrorScope struct {
 	AllTenants  bool     `json:"all_tenants"`  // every tenant, and the platform's own keyset
 	Tenants     []string `json:"tenants"`      // slugs; empty if AllTenants is set
-	SigningKeys bool     `json:"signing_keys"` // also the active private keys
+	SigningKeys bool     `json:"signing_keys"` // mirrors also receive the active private keys
 
 	// Deleted lists the elements of Tenants that were deleted or replaced after the token was
 	// created. It is set only in responses.

@@ -16,17 +16,18 @@ const (
 	StateIntent = "intent" // the files are being updated to Index
 	StateDone   = "done"   // the files are complete as of Index
 
-	// StateWithdrawn means that the files must not be used, because they do not reflect the
-	// cluster's state. A withdrawn record has no boot ID, so that older readers that do not know
-	// this state also reject the files.
+	// StateWithdrawn means that the files must not be used, because they do not reflect the cluster's
+	// state. The boot ID is cleared along with it, so that older readers, which do not know this value,
+	// also reject the files.
 	StateWithdrawn = "withdrawn"
 )
 
 // appliedName is the name of the marker file, the only file in data/ that is not a document.
 const appliedName = ".applied"
 
-// Applied is the record in data/.applied, which describes the state in the published files. Because
-// the files are not synced, it is valid only during the boot identified by BootID.
+// Applied is the record in data/.applied, which describes the state in the published files. The files
+// are not synced to disk, so the record is valid only until the machine reboots. BootID identifies
+// the boot during which it was written.
 type Applied struct {
 	State     string `json:"state"`
 	Index     uint64 `json:"index"`    // last log entry included in the files

@@ -17,7 +17,8 @@ import (
 // document is written after the documents that it refers to, and tenant.json is written last.
 func publishOrder(name string) int {
 	dir, file := path.Split(name)
-	inList := strings.Count(dir, "/") == 3 // checked first: a client or scope may be named "tenant"
+	// Check for clients/ and scopes/ first, because a client or scope may be named "tenant".
+	inList := strings.Count(dir, "/") == 3
 	switch {
 	case inList && strings.HasSuffix(dir, "/scopes/"):
 		return 0
@@ -86,8 +87,8 @@ func topmostEmpty(img *store.Image, name string) string {
 	return name
 }
 
-// update makes the given paths in the tree match img. old is the image that the tree currently
-// contains, or nil if that is unknown.
+// update makes the given paths in the tree match img. The parameter old is the state that the tree
+// currently contains, or nil if that is unknown.
 func (t *tree) update(img, old *store.Image, paths []string) error {
 	groups := groupByTenant(paths)
 	reused := t.reuseDirs()
@@ -158,9 +159,9 @@ func (t *tree) updateTenant(img, old *store.Image, paths []string) error {
 	return nil
 }
 
-// repairDir creates a directory if it is missing, sets its permissions, and removes foreign entries
-// from it. A comparison can miss those entries if the directory has only just received its first
-// document.
+// repairDir creates a directory if it is missing, sets its permissions, and removes any entries that
+// do not belong to the state. The regular comparison of files can miss those entries if the directory
+// has only just received its first document.
 func (t *tree) repairDir(img *store.Image, name string) error {
 	fd, err := t.openDir(name, true)
 	if err != nil {
@@ -184,10 +185,10 @@ func (t *tree) repairDir(img *store.Image, name string) error {
 	return nil
 }
 
-// tenantReplaced reports whether the tenant was deleted and recreated, so that the tree and img have
-// different tenants under the same slug. It checks oldImage as well as the file on disk, because a
-// failed attempt may already have removed the old tenant.json along with files that are identical
-// in both tenants, and those files are not part of the batch.
+// tenantReplaced reports whether the tenant was deleted and recreated, so that the files and img have
+// different tenants under the same slug. Checking tenant.json on disk is not enough, so it also
+// checks oldImage. A failed attempt may already have removed the old tenant.json, along with files
+// that are identical in both tenants and therefore not part of the batch.
 func (t *tree) tenantReplaced(img, oldImage *store.Image, slug string, paths []string) bool {
 	name := "tenants/" + slug + "/tenant.json"
 	doc := publishedDoc(img, name)
@@ -231,12 +232,12 @@ func (t *tree) read(name string) ([]byte, error) {
 	return b[:n], err
 }
 
-// exchangeMinFiles is the minimum number of changed files for which the whole tree is exchanged, so
-// that readers see the change atomically. The change must also affect at least an eighth of all
-// files. For smaller changes, writing a new tree would be too expensive.
+// exchangeMinFiles is the minimum number of changed files for which data/ is replaced as a whole with
+// a newly written copy, so that readers see the change atomically. The change must also affect at
+// least an eighth of all files. For smaller changes, writing a new copy would be too expensive.
 const exchangeMinFiles = 1024
 
-// isLarge reports whether a change to n files justifies exchanging the whole tree.
+// isLarge reports whether a change to n files justifies replacing data/ as a whole.
 func isLarge(n int, img *store.Image) bool {
 	c := img.Counts()
 	return n >= exchangeMinFiles && 8*n >= 3*c.Tenants+c.Clients+c.Scopes

@@ -22,18 +22,20 @@ const (
 type record struct {
 	Applied
 
-	// Changes is the total number of bytes written to data.changes. Earlier versions omit it. Its
-	// presence also guarantees that the marker is set to "intent" before data/ is exchanged or
-	// removed, which makes it safe for readers to memory-map the marker.
+	// Changes is the total number of bytes written to data.changes. Earlier versions omit it. A node
+	// that writes this field also sets the state to "intent" before it replaces or removes data/.
+	// Readers that see the field can therefore safely memory-map data/.applied.
 	Changes uint64 `json:"changes,omitempty"`
 
-	// Replaced is set in the marker of a former data/. Its state stays "intent" forever.
+	// Replaced is set in the .applied file of a directory that is no longer data/, because a new
+	// directory took its place. The state in that file stays "intent" forever.
 	Replaced bool `json:"replaced,omitempty"`
 }
 
 // recordChanges writes the paths that are about to change to data.changes, and returns the Changes
-// value to put in the marker afterward. If the paths cannot be written, the value forces readers to
-// reload everything. That is not an error, because deletions must be published even on a full disk.
+// value to put in data/.applied afterward. If the paths cannot be written, it returns a value that
+// forces readers to reload everything. It does not return an error, because deletions must be
+// published even on a full disk.
 func (p *Publisher) recordChanges(paths []string) (end uint64) {
 	text := []byte(strings.Join(paths, "\n") + "\n")
 	if len(text) > changesSize/2 || p.writeChanges(text) != nil {
@@ -81,13 +83,14 @@ func (p *Publisher) openChanges() (fd int, err error) {
 	return fd, nil
 }
 
-// retireMarker sets the open marker file to "intent" before it is replaced. Readers that have it
-// memory-mapped then reopen data/ and find the new marker.
+// retireMarker sets the state in the current .applied file to "intent" before that file is replaced.
+// Readers that have the file memory-mapped then reopen data/ and find the new one.
 func (p *Publisher) retireMarker() error { return p.writeApplied(p.retiredApplied()) }
 
-// markReplaced records in the open marker file that its tree is no longer data/. This is for readers
-// that have mounted data/ itself: they cannot reach the new tree, and would otherwise use the old one
-// until it is deleted. Errors are ignored, because that deletion also stops them.
+// markReplaced records in the old .applied file that a new directory has replaced data/. This is for
+// readers that have mounted data/ itself: they cannot reach the new directory, and would otherwise
+// use the old one until it is deleted. Errors are ignored, because those readers stop anyway once the
+// old directory is deleted.
 func (p *Publisher) markReplaced() {
 	_ = p.marker.Write(record{Applied: p.retiredApplied(), Changes: p.changes, Replaced: true})
 }

@@ -11,7 +11,7 @@ import (
 
 // checkRequest is a pending call to [Publisher.Check].
 type checkRequest struct {
-	img    *store.Image // nil for the published image
+	img    *store.Image // state to compare with; nil selects the one last published
 	repair bool
 	done   chan struct{}
 	faults []Fault
@@ -27,9 +27,9 @@ func (r *checkRequest) fail(why string) {
 // Check compares every file with the published image and returns the differences, sorted by path.
 // If repair is true, it also repairs them.
 //
-// If img is not nil, Check first waits up to a second for it to be published, and compares the
-// files with img if it is still newer than the published image. The error has CodeUnavailable while
-// the files are unverified or cannot be written.
+// If img is not nil, Check first waits up to a second for img to be published. If img is still not
+// published by then, the files are compared with img anyway. The error has CodeUnavailable while the
+// files are unverified or cannot be written.
 func (p *Publisher) Check(img *store.Image, repair bool) ([]Fault, error) {
 	if img != nil { // img is probably being published right now
 		ctx, cancel := context.WithTimeout(context.Background(), p.handoverTimeout)
@@ -99,7 +99,7 @@ func (p *Publisher) startComparison(r *checkRequest) {
 	p.comparisonFor = r
 }
 
-// rootFaults checks data/ itself and its marker.
+// rootFaults checks the directory data/ itself and the file data/.applied.
 func (p *Publisher) rootFaults() (faults []Fault) {
 	if !sameFile(p.dir, dataName, p.root.fd) {
 		return []Fault{{".", ProblemForeign}}

@@ -203,7 +203,7 @@ func (m *CommittedMarker) syncWrites() {
 		select {
 		case <-m.unsynced:
 		case <-m.stop:
-			return // Close syncs
+			return // Close does the final sync
 		}
 
 		select {

@@ -190,7 +190,7 @@ func (t *tree) compare(img *store.Image) ([]Fault, error) {
 // step uses the image that is current at that time.
 type comparison struct {
 	names   []string        // paths not yet compared
-	foreign map[string]bool // paths that were foreign when they were listed
+	foreign map[string]bool // paths that were not part of the state when they were listed
 	faults  []Fault
 	buf     []byte
 }

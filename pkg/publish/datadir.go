@@ -25,8 +25,8 @@ func (p *Publisher) newApplied(state string, img *store.Image, index uint64) App
 	}
 }
 
-// ensureMarker repairs the permissions of data/ and recreates its marker file if necessary. It
-// returns false if data/ is no longer the directory that the publisher has open.
+// ensureMarker repairs the permissions of data/ and recreates data/.applied if necessary. It returns
+// false if data/ is no longer the directory that the publisher has open.
 func (p *Publisher) ensureMarker() (bool, error) {
 	if !sameFile(p.dir, dataName, p.root.fd) {
 		return false, nil

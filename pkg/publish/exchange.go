@@ -11,16 +11,18 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// exchange writes img as a complete tree in restore.tmp/, verifies it, and atomically exchanges it
-// with data/. Readers see either the old tree or the new one, and open descriptors of the old tree
-// remain valid.
+// exchange writes all files of img to a new directory in restore.tmp/, verifies them, and atomically
+// swaps that directory with data/. Readers see either all the old files or all the new ones, and open
+// descriptors of the old files remain valid.
 func (p *Publisher) exchange(img *store.Image, done Applied) error {
 	if err := p.work.open(); err != nil {
 		return err
 	}
 
 	hadReaders := p.mayHaveReaders()
-	p.changes += changesSize // force a reload, because the new marker may reuse an old marker's inode
+	// Force readers to reload everything. They cannot rely on the inode of .applied to notice the swap,
+	// because the new file may reuse an old inode.
+	p.changes += changesSize
 	name := p.work.newName()
 	t, mark, err := p.stage(name, img, done)
 	if err == nil && p.marker != nil && p.mayHaveReaders() {
@@ -51,7 +53,7 @@ func (p *Publisher) exchange(img *store.Image, done Applied) error {
 	return nil
 }
 
-// stage writes img as a tree in the subdirectory name of the work directory, and verifies it.
+// stage writes all files of img to the named subdirectory of restore.tmp/, and verifies them.
 func (p *Publisher) stage(name string, img *store.Image, done Applied) (*tree, *slots.File, error) {
 	maker := newTree(p.sys, p.perm, p.work.fd, p.work)
 	fd, err := maker.mkdir(p.work.fd, name)
@@ -85,7 +87,7 @@ func (p *Publisher) stage(name string, img *store.Image, done Applied) (*tree, *
 	return t, mark, err
 }
 
-// swap replaces data/ with the staged tree. The old tree is deleted later.
+// swap replaces data/ with the named subdirectory of restore.tmp/. The old data/ is deleted later.
 func (p *Publisher) swap(name string) error {
 	err := p.sys.Exchange(p.work.fd, name, p.dir, dataName)
 	if disk.CannotMove(err) {

@@ -28,8 +28,8 @@ func (p *Publisher) probeExchange() error {
 		err = p.sys.Exchange(p.work.fd, a, p.work.fd, b)
 	}
 
-	// This rename always fails, because the target is not empty. If it fails with EXDEV, data/
-	// cannot be moved at all.
+	// Find out whether data/ can be moved. This rename always fails, because the target is not empty,
+	// but the error is EXDEV only if data/ cannot be moved at all.
 	layered := err == nil && p.sys.Rename(p.dir, dataName, p.dir, workDirName) == unix.EXDEV
 
 	_ = errors.Join(p.work.deleteNow(a), p.work.deleteNow(b)) // leftovers are removed at the next start
@@ -55,15 +55,15 @@ func (p *Publisher) mayHaveReaders() bool {
 	return current && sameFile(p.dir, dataName, p.root.fd)
 }
 
-// canExchange reports whether a staged tree can replace data/. If data/ cannot be moved, it must be
-// deleted first, which is safe only if it has no readers.
+// canExchange reports whether data/ can be replaced as a whole with a new directory. If data/ cannot
+// be moved, it must be deleted first, which is safe only if it has no readers.
 func (p *Publisher) canExchange() bool {
 	return (!p.immovable && !p.noExchange) || !p.mayHaveReaders()
 }
 
-// removeData deletes a data/ that cannot be moved, and returns ENOENT so that the caller renames the
-// new tree into its place. If data/ may have readers, removeData leaves it alone and returns reason;
-// the next attempt will then update the files in place.
+// removeData deletes data/ when it cannot be moved. It returns ENOENT, which makes the caller rename
+// the new directory into its place. If data/ may have readers, removeData leaves it alone and returns
+// the error that it was given. The next attempt then updates the files in place.
 func (p *Publisher) removeData(reason error) error {
 	if errors.Is(reason, unix.EXDEV) {
 		p.immovable = true

@@ -27,9 +27,9 @@ func bootID(file string) (id string, err error) {
 }
 
 // openData prepares the data directory. It removes leftovers from a crash, makes sure that data/
-// exists, tests whether it can be exchanged, and reads its marker file. It ignores some errors caused
-// by a full or read-only disk, because the existing files may still be usable. Later writes will
-// report those errors.
+// exists, tests whether data/ can be swapped atomically with another directory, and reads
+// data/.applied. It ignores some errors caused by a full or read-only disk, because the existing
+// files may still be usable. Later writes will report those errors.
 func (p *Publisher) openData() error {
 	if p.perm.gid >= 0 && !p.perm.isShared(p.dir) { // let the group reach data/ without listing its parent
 		err := (permissions{gid: p.perm.gid}).apply(p.sys, p.dir, 0o710)

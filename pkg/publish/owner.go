@@ -51,9 +51,9 @@ func (o permissions) groupCanEnter(fd int) bool {
 	return err == nil && st.Gid == uint32(o.gid) && st.Mode&0o010 != 0
 }
 
-// isShared reports whether everyone can enter a directory but other users cannot replace data/ in
-// it, as with /run and /dev/shm. The mode of such a directory is left alone, because other programs
-// depend on it.
+// isShared reports whether a directory is a shared one like /run or /dev/shm: everyone can enter it,
+// but other users cannot replace the data/ inside it. The mode of such a directory is left alone,
+// because other programs depend on it.
 func (o permissions) isShared(fd int) bool {
 	var st unix.Stat_t
 	err := unix.Fstat(fd, &st)

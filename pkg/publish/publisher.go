@@ -31,7 +31,7 @@ type Config struct {
 const (
 	ReasonDiskFull = "disk_full"
 	ReasonIOError  = "io_error"
-	ReasonDrift    = "drift" // the files were withdrawn, because the state cannot be trusted
+	ReasonDrift    = "drift" // the node's state cannot be trusted, so readers must not use the files
 )
 
 // Status describes the progress and health of a [Publisher].
@@ -86,18 +86,18 @@ type Publisher struct {
 	failures        int           // number of failed attempts since the last success
 	retryAt         time.Time
 	failedBatch     batch         // batch of the last failed attempt
-	mustCompare     bool          // the differing files are unknown, so all must be compared
-	inPlace         bool          // there was no space for a second tree
+	mustCompare     bool          // it is unknown which files are out of date, so all must be compared
+	inPlace         bool          // update files in place: there was no space for a second copy of data/
 	immovable       bool          // data/ is part of a container image and cannot be moved
 	noExchange      bool          // the file system cannot exchange directories
 	backoff         time.Duration // delay before the first retry; doubles with each failure
 	handoverTimeout time.Duration // how long Check waits for its image to be published
 }
 
-// Open opens a data directory for publishing. It makes sure that data/ exists, tests whether it can
-// be exchanged, and removes leftovers from a crash, but does not modify any published file. The error
-// has CodeIntegrity if data/ belongs to another cluster. An unwritable disk is not an error; the
-// publisher keeps retrying instead.
+// Open opens a data directory for publishing. It makes sure that data/ exists, tests whether data/
+// can be swapped atomically with another directory, and removes leftovers from a crash. It does not
+// modify any published file. The error has CodeIntegrity if data/ belongs to another cluster. An
+// unwritable disk is not an error; the publisher keeps retrying instead.
 func Open(cfg Config) (_ *Publisher, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)

@@ -10,10 +10,10 @@ import (
 // batch is a unit of publishing work: the newest image, and the paths at which the files may differ
 // from it.
 type batch struct {
-	img   *store.Image // nil if only the index has changed
+	img   *store.Image // nil if the log index has advanced but no document has changed
 	idle  uint64       // highest index passed to Idle
 	paths map[string]struct{}
-	whole bool // exchange the whole tree
+	whole bool // replace all of data/ instead of individual files
 }
 
 func (b *batch) empty() bool { return b.img == nil && b.idle == 0 }
@@ -45,8 +45,9 @@ func (p *Publisher) Publish(img *store.Image, changed []string) {
 	})
 }
 
-// Replace queues an image whose differences are unknown, such as an installed Raft snapshot. The
-// whole tree is rewritten and exchanged.
+// Replace queues an image without a list of the paths that changed since the previous image, as after
+// installing a Raft snapshot. All files are written to a new directory, which is then swapped with
+// data/.
 func (p *Publisher) Replace(img *store.Image) {
 	p.enqueue(func(b *batch) {
 		b.setImage(img)
@@ -63,7 +64,7 @@ func (p *Publisher) Idle(index uint64) {
 // enqueue calls change on the queued batch and wakes the publishing goroutine.
 func (p *Publisher) enqueue(change func(*batch)) {
 	p.mu.Lock()
-	if p.withdrawn == nil { // a withdrawn state is not published; Readmit replaces it
+	if p.withdrawn == nil { // publish nothing between Withdraw and Readmit
 		change(&p.queue)
 	}
 	p.mu.Unlock()

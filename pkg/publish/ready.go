@@ -34,7 +34,7 @@ func (p *Publisher) prepare() error {
 	return err
 }
 
-// retryPrepare calls prepare again, with backoff, if the first call in Open failed.
+// retryPrepare tries again to set up data/, with backoff, if [Open] failed to do so.
 func (p *Publisher) retryPrepare() (more bool) {
 	if p.failures > 0 && p.idleTime() > 0 {
 		p.rejectChecks()

@@ -6,7 +6,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// compareStep is the number of paths to compare or delete between checks of the queue.
+// compareStep is how many paths the publisher compares or deletes before it checks for newly queued
+// changes.
 const compareStep = 256
 
 // maxBackoff is the maximum delay between attempts to write the files.
@@ -149,7 +150,7 @@ func (p *Publisher) publish(b batch) {
 	p.updateStatus(func(s *Status) { *s = Status{PublishedIndex: p.publishedIndex, Ready: true} })
 }
 
-// addFailed merges the last failed batch into b. The result always has an image.
+// addFailed merges the last failed batch into b. The img field of the result is never nil.
 func (p *Publisher) addFailed(b batch) batch {
 	f := p.failedBatch
 	for name := range f.paths {

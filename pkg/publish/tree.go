@@ -28,14 +28,15 @@ type tree struct {
 	work *workDir       // for temporary and removed files
 	dirs map[string]int // cached descriptors of subdirectories, by path
 
-	dirsSince time.Time // when dirs was last empty
+	dirsSince time.Time // when the cache in dirs was last empty
 }
 
 func newTree(s disk.FS, perm permissions, fd int, work *workDir) *tree {
 	return &tree{sys: s, perm: perm, fd: fd, work: work, dirs: map[string]int{}}
 }
 
-// closeDirs closes the cached directories, which may be removed before the tree is used again.
+// closeDirs closes the cached directory descriptors, because those directories may be removed before
+// the tree is used again.
 func (t *tree) closeDirs() {
 	for _, fd := range t.dirs {
 		unix.Close(fd)
@@ -148,8 +149,8 @@ func createFile(s disk.FS, perm permissions, dir int, name string, b []byte) (in
 	return fd, nil
 }
 
-// moveIntoPlace atomically moves the temporary file scratch to name in dir. replaces is a hint that
-// name already exists; it only determines which system call is tried first.
+// moveIntoPlace atomically moves a temporary file to name in dir. The parameter replaces is a hint
+// that name already exists; it only determines which system call is tried first.
 func (t *tree) moveIntoPlace(scratch string, dir int, name string, replaces bool) error {
 	if !replaces {
 		switch err := t.sys.Rename(t.work.fd, scratch, dir, name); err {
@@ -163,7 +164,7 @@ func (t *tree) moveIntoPlace(scratch string, dir int, name string, replaces bool
 
 	err := t.sys.Exchange(t.work.fd, scratch, dir, name)
 	if err == nil {
-		return t.work.deleteFile(scratch) // scratch now refers to the old file
+		return t.work.deleteFile(scratch) // after the swap, the temporary name refers to the old file
 	}
 	if err == unix.ENOENT {
 		err = t.sys.Rename(t.work.fd, scratch, dir, name)

@@ -34,7 +34,7 @@ func (p *Publisher) verify() (more bool) {
 	p.mustCompare = false
 	b := p.takeQueue()
 	b.setImage(p.firstImage)
-	p.firstImage = b.img // a failed attempt continues with this image
+	p.firstImage = b.img // if this attempt fails, the next one starts from this image
 	b.add(a.paths()...)
 	b.whole = b.whole || isLarge(len(a.faults), b.img) || (p.immovable && !p.mayHaveReaders())
 	p.publish(b)
@@ -71,7 +71,7 @@ func (p *Publisher) acceptFiles() {
 func (p *Publisher) filesAreNewer() bool {
 	p.mu.Lock()
 	if img := p.queue.img; img != nil && img.Index >= p.firstImage.Index {
-		p.firstImage = img // its changes stay queued and are written twice, which is harmless
+		p.firstImage = img // the queued changes will be written a second time, which is harmless
 	}
 	index := max(p.firstImage.Index, p.queue.idle)
 	p.mu.Unlock()

@@ -46,8 +46,8 @@ func (p *Publisher) Readmit(img *store.Image) {
 	p.wakeUp()
 }
 
-// handleWithdrawal carries out a pending Withdraw or Readmit. If held is true, the caller must not
-// publish anything in this step.
+// handleWithdrawal carries out a pending Withdraw or Readmit. If the result held is true, the caller
+// must not publish anything in this step.
 func (p *Publisher) handleWithdrawal() (held, more bool) {
 	p.mu.Lock()
 	withdrawn := p.withdrawn
@@ -109,7 +109,8 @@ func (p *Publisher) markWithdrawn() {
 	p.markedWithdrawn = true
 }
 
-// restart resets the publisher and republishes all of img, regardless of the files' current content.
+// restart resets the publisher and writes all files of img again, regardless of their current
+// content.
 func (p *Publisher) restart(img *store.Image) {
 	p.markedWithdrawn = false
 	p.verified = false

@@ -43,7 +43,7 @@ type workDir struct {
 type pendingDelete struct {
 	name  string
 	after time.Time
-	tree  bool // whether the directory is a former data/
+	tree  bool // the directory used to be data/ and was replaced
 }
 
 // open creates and opens the directory if necessary.
@@ -118,8 +118,8 @@ func (w *workDir) deleteLater(name string) {
 	w.pendingDeletes = append(w.pendingDeletes, pendingDelete{name: name, after: time.Now().Add(w.grace)})
 }
 
-// deleteTreeLater is like deleteLater, but for a former data/. At most two such trees are kept,
-// because disk space matters more than a very slow reader.
+// deleteTreeLater is like deleteLater, but for a directory that used to be data/. At most two such
+// directories are kept, because disk space matters more than a very slow reader.
 func (w *workDir) deleteTreeLater(name string) {
 	trees := 0
 	for i := len(w.pendingDeletes) - 1; i >= 0; i-- {
@@ -153,8 +153,8 @@ func (w *workDir) expireAll() {
 	}
 }
 
-// deleteExpired deletes up to budget entries whose grace period has passed, and reports whether more
-// are due. Entries that cannot be deleted are left until the next start.
+// deleteExpired deletes entries whose grace period has passed, and reports whether more are due.
+// budget limits the number of entries. Entries that cannot be deleted are left until the next start.
 func (w *workDir) deleteExpired(now time.Time, budget int) (more bool, err error) {
 	for len(w.pendingDeletes) > 0 && !now.Before(w.pendingDeletes[0].after) {
 		done, err := w.delete(w.pendingDeletes[0].name, &budget)

@@ -7,8 +7,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// write makes the files match img. It either exchanges the whole tree, including its marker file, or
-// sets the marker to "intent", updates individual files, and sets the marker to "done".
+// write makes the files match img, in one of two ways. It either replaces data/ as a whole, including
+// .applied, or it updates individual files. In the second case it sets .applied to "intent" before
+// the updates and to "done" after them.
 func (p *Publisher) write(img *store.Image, b *batch) error {
 	if p.mustCompare || (b.whole && !p.canExchange()) {
 		faults, err := p.root.compare(img)
@@ -33,7 +34,7 @@ func (p *Publisher) write(img *store.Image, b *batch) error {
 	if len(b.paths) == 0 {
 		return p.writeApplied(done)
 	}
-	paths := slices.Collect(maps.Keys(b.paths)) // update sorts them
+	paths := slices.Collect(maps.Keys(b.paths)) // unsorted; tree.update sorts them
 	changes := p.recordChanges(paths)
 	if p.verified || (p.appliedKnown && p.foundApplied.BootID == p.cfg.BootID) {
 		if err := p.writeApplied(p.newApplied(StateIntent, img, done.Index)); err != nil {

@@ -47,7 +47,7 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 		case lastErr != nil && retryable:
 			return nil, suggestStatus(lastErr)
 		}
-		return nil, suggestStatus(convertReadError(err)) // only a dry run gets here with a broken connection
+		return nil, suggestStatus(convertReadError(err)) // a broken connection reaches this point only in a dry run
 	}
 }
 

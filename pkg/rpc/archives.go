@@ -14,8 +14,9 @@ import (
 // [snapshot.Contents]. If the node runs an earlier version that cannot verify it, the archive is
 // reported as unauthenticated.
 //
-// [Client.Restore] rejects only forged archives, and only if the leader is recent enough. A caller
-// that requires an authentic archive must call this first.
+// A caller that requires an authentic archive must call this before [Client.Restore]. Restore itself
+// rejects only forged archives, not unauthenticated ones, and a leader of an earlier version checks
+// nothing.
 func (c *Client) AuthenticateArchive(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
 	const method = "Cluster.AuthenticateArchive"
 	attempt := func(ctx context.Context, conn *wire.Conn) (*cluster.Origin, error) {

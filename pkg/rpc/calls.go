@@ -26,7 +26,7 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 	req.Again = req.Again || hasID
 	if len(req.Seed) == 0 {
 		req.Seed = make([]byte, 32)
-		rand.Read(req.Seed) // never fails
+		rand.Read(req.Seed) // crypto/rand never fails
 	}
 	unknown := false
 	final := func(last *store.Error) *store.Error {
@@ -36,7 +36,7 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 
 		e := store.Errorf(store.CodeUnknown, "it is not known whether the change was made (request ID %s)", req.ID)
 		e.Hint = last.Hint
-		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and the retries were rejected
+		if !errors.Is(last, store.ErrUnavailable) { // the retries were rejected, so add the reason to the hint
 			e.Hint = strings.Trim(last.Hint+"\n"+last.Message, "\n")
 		}
 		return e
@@ -59,7 +59,7 @@ func (c *Client) Write(ctx context.Context, req *mutation.Request) (*mutation.An
 	}, final)
 }
 
-// Get returns one document in its display form (see View).
+// Get returns one document in the form shown to users, without hashes or encrypted values.
 func (c *Client) Get(ctx context.Context, args cluster.GetRequest) (*cluster.GetAnswer, error) {
 	r, err := callRetrying[cluster.GetRequest, *cluster.GetAnswer](ctx, c, "Cluster.Get", args)
 	return r, suggestStale(args.Read, err)
@@ -227,7 +227,7 @@ func (c *Client) Rekey(ctx context.Context, progress func(*cluster.Rekeyed)) (*c
 			err = store.Errorf(store.CodeUnavailable, "timed out")
 		}
 
-		if last != nil && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)) { // steps are idempotent
+		if last != nil && (errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)) { // the rotation has begun and can be resumed
 			return nil, rekeyUnfinished(last, err)
 		}
 		return nil, err
@@ -288,9 +288,9 @@ func (c *Client) Promote(ctx context.Context, args cluster.MemberRef) (*cluster.
 	return callRetrying[cluster.MemberRef, *cluster.PromoteAnswer](ctx, c, "Cluster.Promote", args)
 }
 
-// SetAutoremove configures the automatic removal of lost members, or returns the current setting if
-// args.Set is nil. It sends the current setting along with the new one, so that a delayed attempt
-// cannot overwrite a newer change.
+// SetAutoremove configures the automatic removal of unreachable members, or returns the current
+// setting if args.Set is nil. It sends the current setting along with the new one, so that a delayed
+// attempt cannot overwrite a newer change.
 func (c *Client) SetAutoremove(ctx context.Context, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
 	if args.Set != nil && args.Seen == nil {
 		current, err := callRetrying[cluster.AutoremoveRequest, *cluster.AutoremoveAnswer](ctx, c, "Cluster.SetAutoremove", cluster.AutoremoveRequest{})
@@ -302,8 +302,9 @@ func (c *Client) SetAutoremove(ctx context.Context, args cluster.AutoremoveReque
 	return callRetrying[cluster.AutoremoveRequest, *cluster.AutoremoveAnswer](ctx, c, "Cluster.SetAutoremove", args)
 }
 
-// Leave asks the client's only server to leave the cluster and stop. If the connection is lost
-// before the response arrives, only the other nodes know whether the node has left.
+// Leave asks a node to leave the cluster and stop. That node must be the client's only server. If the
+// connection is lost before the response arrives, only the other nodes know whether the node has
+// left.
 func (c *Client) Leave(ctx context.Context, args cluster.LeaveRequest) (*cluster.RemoveAnswer, error) {
 	createdAt, noTime := ensureRequestID(&args.RequestID)
 	args.NoTime = noTime

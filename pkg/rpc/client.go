@@ -23,8 +23,8 @@ type Options struct {
 	// Credentials authenticate the client to HOST:PORT servers. They may be nil.
 	Credentials *pki.Credentials
 
-	// Login is the command that hints suggest for obtaining new credentials. If it is empty, hints
-	// show a generic command.
+	// Login is the command that error hints suggest for obtaining new credentials. If it is empty, they
+	// suggest a generic command.
 	Login string
 
 	// OtherNode is the data directory of a node that another user runs on this machine, if any. It
@@ -55,8 +55,8 @@ type Client struct {
 	conn         *wire.Conn
 	servers      []endpoint             // addresses of opts.Servers, resolved again for each pass through the list
 	current      int                    // index of the server in use, or of the next one to try
-	round        int                    // number of rounds in which all servers were tried; -1 before the first
-	outcomes     map[string]lastAttempt // by server
+	round        int                    // number of completed passes through servers; -1 before the first begins
+	outcomes     map[string]lastAttempt // keyed by server
 	waitReported bool                   // opts.Waiting was called
 }
 
@@ -92,7 +92,7 @@ func NewClient(o Options) *Client {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Client{opts: o, current: len(o.Servers), round: -1} // the first round resolves their names
+	c := &Client{opts: o, current: len(o.Servers), round: -1} // start past the end of the list, so that the first call resolves the names
 	for _, name := range o.Servers {
 		c.servers = append(c.servers, endpoint{name: name, address: name})
 	}
@@ -145,7 +145,7 @@ func ensureRequestID(id *string) (createdAt time.Time, noTime bool) {
 // was.
 func logResponses(log *slog.Logger, server string) func(wire.Stamp) {
 	return func(st wire.Stamp) {
-		if st.Node != "" { // the response on a rejected connection has no stamp
+		if st.Node != "" { // a rejected connection gets a response without node information
 			log.Debug("received response", "server", server, "node", st.Node, "index", st.Index, "age_ms", st.AgeMS)
 		}
 	}

@@ -75,9 +75,10 @@ func (c *Client) isSelf(conn *tls.Conn) bool {
 	return err == nil && id.NodeID == own.NodeID
 }
 
-// presentCertificate presents the client's certificate to a node that missed a disaster recovery.
-// The certificate shows the node that the cluster was recovered without it, and the node stops.
-// This takes a second connection, because dial aborts the handshake before the certificate is sent.
+// presentCertificate makes a node that missed a disaster recovery stop itself. It connects and
+// presents the client's certificate, from which the node learns that the cluster was recovered
+// without it. This needs a second connection, because dial aborts the handshake before the
+// certificate is sent.
 func presentCertificate(ctx context.Context, server string, cfg *tls.Config) {
 	cfg = cfg.Clone()
 	cfg.VerifyConnection = nil

@@ -39,7 +39,7 @@ func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string
 	began, pause := time.Now(), firstPause
 	failures := map[string]string{}
 	for {
-		all := resolveServers(ctx, lookup, servers) // in each round, because addresses may change
+		all := resolveServers(ctx, lookup, servers) // resolve again on every pass, because addresses may change
 		var foreign *store.Error
 		for _, server := range all {
 			conn, err := dialForEnrolment(ctx, server, token.CA)

@@ -58,10 +58,10 @@ func (c *Client) refusalAfterClose(server string, raw *wire.RawConn) *store.Erro
 	return c.explainRefusal(server, raw.ReadError())
 }
 
-// finalRefusal returns the error to report once every server has been tried, at least one has
-// rejected the client, and the rest are unreachable. It returns nil while a server may still accept
-// the client. An unknown host name or a server with diverged state is not final as long as another
-// server is merely unreachable.
+// finalRefusal decides whether to stop trying. It returns an error once every server has been tried,
+// at least one has rejected the client, and the rest are unreachable. It returns nil while a server
+// may still accept the client. Two kinds of rejection do not end the attempts while another server is
+// merely unreachable: an unknown host name, and a server whose state has diverged.
 func (c *Client) finalRefusal() *store.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -93,10 +93,10 @@ func (c *Client) hasRefused(server string) bool {
 	return c.outcomes[server].refusal != nil
 }
 
-// findLiveServer pings the servers and makes the first one that responds the current server. Streams
-// need this, because a server sends nothing until a stream ends and so cannot be told apart from one
-// that hangs. If no server responds, findLiveServer retries until ctx is done. It ignores other
-// errors, which the stream will report.
+// findLiveServer pings the servers and makes the first one that responds the current server. It is
+// called before opening a stream. A server sends nothing until a stream ends, so the stream itself
+// cannot tell a busy server from a hung one. If no server responds, findLiveServer retries until ctx
+// is done. It ignores other errors, which the stream will report.
 func (c *Client) findLiveServer(ctx context.Context) error {
 	began, failures := time.Now(), map[string]string{}
 	for {

@@ -18,7 +18,7 @@ import (
 // TLS alerts (RFC 8446, section 6) with which a server rejects the client. crypto/tls exports no
 // type for alerts received from the peer, so they are matched by text.
 var (
-	alertBad       = tls.AlertError(42).Error() // bad_certificate: revoked, another generation, or a role without access
+	alertBad       = tls.AlertError(42).Error() // bad_certificate: revoked, issued on the other side of a disaster recovery, or a role without access
 	alertRevoked   = tls.AlertError(44).Error() // certificate_revoked
 	alertExpired   = tls.AlertError(45).Error() // certificate_expired: expired or not yet valid
 	alertUnknown   = tls.AlertError(46).Error() // certificate_unknown
@@ -151,7 +151,7 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 	return nil
 }
 
-// clockError returns a CodeDenied error for which [OfClocks] reports true.
+// clockError returns a CodeDenied error that is marked as possibly caused by a wrong clock.
 func clockError(format string, args ...any) *store.Error {
 	return store.Errorf(store.CodeDenied, "%s%.0w", fmt.Sprintf(format, args...), errtext.ErrClock)
 }
@@ -162,7 +162,7 @@ func OfClocks(err error) bool {
 	return errors.Is(err, errtext.ErrClock)
 }
 
-// loginCommand returns the command that hints suggest for obtaining new credentials.
+// loginCommand returns the command that error hints suggest for obtaining new credentials.
 func (c *Client) loginCommand() string {
 	if c.opts.Login != "" {
 		return c.opts.Login

@@ -39,7 +39,7 @@ func callRetryingWith[A, R any](ctx context.Context, c *Client, method string, a
 			next = "run the command again; if the first attempt created a token, find it with cpctl token list and revoke it"
 		}
 		details := last.Hint
-		if !errors.Is(last, store.ErrUnavailable) { // the request was sent, and the retries were rejected
+		if !errors.Is(last, store.ErrUnavailable) { // the retries were rejected, so add the reason to the details
 			details += "\n" + last.Message
 		}
 		if serverErr != nil {
@@ -112,9 +112,10 @@ func callOnce[A, R any](ctx context.Context, c *Client, method string, args A) (
 	return zero, c.timedOut(failures, time.Since(began))
 }
 
-// retry calls attempt until it succeeds or fails permanently, or until ctx is done. shouldRetry
-// reports whether an error is temporary, and otherwise returns the error for the caller. final
-// converts the last error for the caller after a timeout, or when no server will accept the client.
+// retry calls attempt until it succeeds or fails permanently, or until ctx is done. The function
+// shouldRetry reports whether an error is temporary, and if it is not, returns the error for the
+// caller. The function final converts the last error for the caller after a timeout, or when no
+// server will accept the client.
 func retry[R any](ctx context.Context, c *Client, attempt func(context.Context, *wire.Conn) (R, error),
 	shouldRetry func(error) (bool, error), final func(*store.Error) *store.Error) (R, error) {
 	began, pause := time.Now(), firstPause
@@ -168,9 +169,9 @@ func deadlinePassed(ctx context.Context) bool {
 	return ctx.Err() != nil || (ok && !time.Now().Before(at))
 }
 
-// waitRetry waits before the next attempt and reports whether to make it. It returns false if the
-// response would probably miss the deadline, given that the last attempt took the given time. An
-// attempt that times out would turn a known outcome into an unknown one.
+// waitRetry waits before the next attempt and reports whether to make it. It returns false if an
+// attempt that takes as long as the last one would miss the deadline. An attempt that times out would
+// turn a known outcome into an unknown one.
 func waitRetry(ctx context.Context, pause *time.Duration, took time.Duration) bool {
 	if at, ok := ctx.Deadline(); ok && time.Until(at) <= *pause+min(max(2*took, maxPause/2), maxPause) {
 		<-ctx.Done()
@@ -263,7 +264,7 @@ func (c *Client) timedOut(failures map[string]string, after time.Duration) *stor
 		}
 	}
 
-	if len(lines) == 0 { // the names have resolved to other addresses since the last attempt
+	if len(lines) == 0 { // the host names now resolve to addresses that have not been tried
 		for _, s := range slices.Sorted(maps.Keys(failures)) {
 			lines = append(lines, s+" "+failures[s])
 			reasons = append(reasons, failures[s])

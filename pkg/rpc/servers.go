@@ -14,8 +14,8 @@ import (
 // servers.
 type endpoint struct {
 	name    string // as the caller gave it: HOST:PORT or unix:PATH
-	address string // address to connect to; the name if that could not be resolved
-	err     error  // why it could not be resolved
+	address string // resolved address to connect to; same as name if resolution failed
+	err     error  // why resolution failed
 }
 
 // String returns the name for messages, followed by the address if that is different.

@@ -74,7 +74,7 @@ func userName(uid int) string {
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username
 	}
-	return "#" + id // the form for sudo -u
+	return "#" + id // sudo -u accepts a numeric user ID in this form
 }
 
 // unreachableHint returns the hint to show when no server is reachable. It derives the node's data

@@ -119,7 +119,7 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 				lastErr = err
 			}
 		case !deadlinePassed(ctx):
-		case lastErr != nil: // more useful than a timeout
+		case lastErr != nil: // report the earlier error, which is more useful than a timeout
 			err = lastErr
 		default:
 			err = store.Errorf(store.CodeUnavailable, "timed out while sending the archive; nothing was changed").WithHint("increase --timeout (at most 1h)")
@@ -129,7 +129,8 @@ func (c *Client) Restore(ctx context.Context, r io.Reader, args cluster.RestoreR
 		unknown = unknown || lost
 		seeker, ok := r.(io.Seeker)
 		retryable := lost || errors.Is(err, store.ErrUnavailable)
-		// A conflict without an expected revision may only mean that a restore is still running.
+		// If the request has no expected revision, a conflict may only mean that an earlier attempt is
+		// still running.
 		busy := errors.Is(err, store.ErrConflict) && args.ExpectRevision == nil
 		if unknown && (!isFinalDecision(err) || busy) {
 			retryable = true // the outcome of this restore is still unknown

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// OriginHelp is the help paragraph for commands that check the origin of an archive.
+// OriginHelp is the help paragraph for commands that check whether an archive is authentic.
 const OriginHelp = `An archive is authentic if its HMAC proves that a holder of the cluster key wrote it, and forged
 if the HMAC does not match (exit code 11). If it has no HMAC or the key is unavailable, it is
 unauthenticated: the command prints a warning and continues, or exits with 11 if you pass
@@ -25,13 +25,15 @@ unauthenticated: the command prints a warning and continues, or exits with 11 if
 // 80 bytes.
 const maxClusterKey = 1 << 10
 
-// Origin checks the origin of the archives that a command reads.
+// Origin checks whether the archives that a command reads are authentic, which means that a holder of
+// the cluster key wrote them.
 //
 // The check runs in the client, because in a partial restore or a diff only the client reads the
 // archive, and because an older leader would ignore an option in the request.
 type Origin struct {
-	// Connected is set if the command contacts a cluster anyway, so the cluster can verify the HMAC.
-	// Other commands contact the cluster only with --require-authentic and without a key file.
+	// Connected is set if the command contacts a cluster anyway, so it can ask the cluster to verify
+	// the archive's HMAC. If Connected is not set, the cluster is asked only when the user passes
+	// --require-authentic but no key file.
 	Connected bool
 
 	// Offline is set if the command must never contact a cluster.
@@ -86,9 +88,9 @@ func (o *Origin) ReadKeys() error {
 	return nil
 }
 
-// Check determines the origin of an archive, using name in error messages. If the archive must be
-// rejected, it returns both the origin and an error. If the request to the cluster fails, it returns
-// only an error.
+// Check determines whether an archive is authentic. name identifies the archive in error messages. If
+// the archive must be rejected, Check returns both the result and an error. If the request to the
+// cluster fails, it returns only an error.
 func (o *Origin) Check(ctx context.Context, name string, proof snapshot.Proof) (*cluster.Origin, error) {
 	origin, err := o.find(ctx, proof)
 	switch {
@@ -124,8 +126,8 @@ func (o *Origin) Accept(ctx context.Context, name string, proof snapshot.Proof) 
 	return nil
 }
 
-// PrintLabels prints the warnings that [Origin.Accept] deferred. Only a command that succeeds with a
-// nonzero exit code needs to call it.
+// PrintLabels prints the warnings that [Origin.Accept] deferred. A command needs to call it only if
+// it exits with a nonzero code although nothing failed, as "snapshot diff --exit-code" does.
 func (o *Origin) PrintLabels() {
 	for _, label := range o.labels {
 		o.env.Note("%s", label)
@@ -146,7 +148,8 @@ func (o *Origin) AcceptState(ctx context.Context, name string, s *State) error {
 	return nil
 }
 
-// find verifies a proof with the key file first, and then with the cluster's keys.
+// find verifies an archive's HMAC, first with the keys from --cluster-key-file and then by asking the
+// cluster.
 func (o *Origin) find(ctx context.Context, proof snapshot.Proof) (*cluster.Origin, error) {
 	if proof.KeyID == "" {
 		return &cluster.Origin{Authenticity: snapshot.Unauthenticated, Reason: "it has no HMAC"}, nil

@@ -30,7 +30,7 @@ func (s *State) Wanted(parts Parts) ([]plan.Wanted, error) {
 	}
 
 	chosen := map[store.Ref]*store.Doc{}
-	var needed []string // scopes, by path
+	var needed []string // paths of the scopes that the selected documents refer to
 	for _, prefix := range []string{"keys/", "tenants/"} {
 		for doc := range s.Image.Scan(prefix) {
 			ref, err := store.ParsePath(doc.Path)

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// ExactArgs requires exactly these arguments, none of them empty.
+// ExactArgs requires exactly one non-empty argument for each of the given names.
 func ExactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := AtLeastArgs(cmd, args, names...); err != nil {
@@ -67,7 +67,8 @@ func AtLeastArgs(cmd *cobra.Command, args []string, names ...string) error {
 	return nil
 }
 
-// FilesByFlag rejects all arguments. Its hint repeats the command line with -f before each one.
+// FilesByFlag rejects positional arguments, for commands that take their files with -f. The error's
+// hint shows the command line with -f inserted before each argument.
 func FilesByFlag(e *Env) cobra.PositionalArgs { return argsByFlag(e, "-f") }
 
 // DirByFlag is like [FilesByFlag], but suggests --out.
@@ -143,8 +144,8 @@ var neverSuggested = []string{"undo",
 	"emergency", "force", "prune", "prune-tenants", "replace", "retire", "yes",
 }
 
-// guess returns the entry of words that is most similar to word, or "". A very short word must
-// share at least one letter with the result.
+// guess returns the entry of words that is most similar to word, or "" if none is similar. If word is
+// very short, the entry must have at least one letter in common with it.
 func guess(word string, words []string) string {
 	near := store.Suggest(word, words)
 	if len(word) < 3 && !strings.ContainsAny(near, word) {
@@ -153,8 +154,8 @@ func guess(word string, words []string) string {
 	return near
 }
 
-// UnknownCommand is like the function [UnknownCommand], but also examines the command line. If the
-// words are only in the wrong order, the hint shows the corrected command.
+// UnknownCommand is like the package-level function [UnknownCommand], but also examines the whole
+// command line. If the user typed the right words in the wrong order, the hint shows the right order.
 func (e *Env) UnknownCommand(cmd *cobra.Command, word string) error {
 	if line := applyInstead(cmd.Root(), e.Args); line != "" {
 		return Usagef("unknown command %q for %q", word, cmd.Root().Name()).WithHint("did you mean: %s", line)
@@ -171,8 +172,9 @@ func (e *Env) UnknownCommand(cmd *cobra.Command, word string) error {
 		WithHint("the noun comes first: cpctl %s", strings.Join(words, " "))
 }
 
-// applyInstead returns "cpctl apply -f web.yaml" for "create web.yaml" and "create -f web.yaml". It
-// returns "" for other command lines.
+// applyInstead returns the apply command to suggest when the user tries to create objects from a
+// file: "cpctl apply -f web.yaml" for "create web.yaml" or "create -f web.yaml". It returns "" for
+// other command lines.
 func applyInstead(root *cobra.Command, words []string) string {
 	at := argumentsIn(root, words)
 	if len(at) < 2 || !slices.Contains([]string{"create", "update", "replace"}, words[at[0]]) || !IsManifestName(words[at[1]]) {
@@ -286,5 +288,6 @@ func Subcommand(at *cobra.Command, word string) *cobra.Command {
 	return nil
 }
 
-// ManyNames is an argument limit that is higher than any command line can reach.
+// ManyNames is passed as the maximum number of arguments when there is no limit. No command line can
+// have this many.
 const ManyNames = 1 << 20

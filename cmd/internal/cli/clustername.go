@@ -19,7 +19,7 @@ type clusterTarget struct {
 	name     string // context name, or a description of the address
 	context  bool   // name is a context name
 	variable string // environment variable that selected the cluster, if any
-	tenant   string // describes the tenant if an environment variable selected it
+	tenant   string // "tenant acme from CPCTL_TENANT" if that variable chose the tenant
 }
 
 // targetCluster returns the cluster that the command connects to.
@@ -114,7 +114,7 @@ func (e *Env) countNodes(ctx context.Context, c Cluster) int {
 
 	wait := countNodesTimeout
 	if e.Flags.Timeout > 0 {
-		wait = min(wait, time.Duration(e.Flags.Timeout)/4) // leave most of the time for the command
+		wait = min(wait, time.Duration(e.Flags.Timeout)/4) // leave most of --timeout for the command itself
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -149,10 +149,10 @@ func (e *Env) NoteCluster(ctx context.Context, c Cluster) error {
 	return nil
 }
 
-// noteUnusedLocalNode arranges for a note to be printed at the end of the command if the command
-// talks to the cluster of a saved context while a node of a different cluster is running on this
-// machine. People who experiment with a local node can easily mistake production output for test
-// output, so even read-only commands print the note. It is omitted with --context and with
+// noteUnusedLocalNode handles a confusing situation: the command talks to the cluster of a saved
+// context, while a node of a different cluster is running on this machine. It then schedules a note
+// for the end of the command, so that the user does not mistake production output for that of a local
+// test node. Even read-only commands print the note. It is omitted with --context and with
 // machine-readable output.
 func (e *Env) noteUnusedLocalNode() {
 	if e.clusterNoted || e.Flags.quiet || (e.Flags.Output != FormatTable && e.Flags.Output != FormatWide) {

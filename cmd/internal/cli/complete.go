@@ -15,8 +15,9 @@ import (
 // Completer is cobra's function type for completing the values of an argument or flag.
 type Completer = func(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective)
 
-// CompleteNames completes the names of objects of one kind. It queries a server and offers nothing
-// on timeout. most is the maximum number of arguments of the command, or 0 for no limit.
+// CompleteNames completes the names of objects of one kind. It queries a server, and offers no names
+// if the query times out. The parameter most is the command's maximum number of arguments, or 0 for
+// no limit.
 func CompleteNames(env *Env, kind string, most int) Completer {
 	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		const done = cobra.ShellCompDirectiveNoFileComp

@@ -47,8 +47,8 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 // IsRemote reports whether a server is HOST:PORT and not a socket.
 func IsRemote(server string) bool { return !strings.HasPrefix(server, "unix:") }
 
-// noteServerOverride prints a note if CPCTL_SERVER overrides the servers of the context
-// in --context.
+// noteServerOverride prints a note if the user chose a context with --context, but CPCTL_SERVER
+// overrides that context's servers.
 func (e *Env) noteServerOverride() {
 	if e.GivenFlag("context").Source == FromFlag && e.GivenFlag("server").Source == FromEnvironment {
 		e.Note("CPCTL_SERVER overrides the servers of context %q", e.Flags.Context)
@@ -164,8 +164,8 @@ func HolderOf(certPEM []byte) (*Holder, error) {
 	return &Holder{string(id.Role), id.Name, id.Tenant, id.ClusterID, id.Serial, cert.NotBefore.UTC(), ends.UTC(), id, issued}, nil
 }
 
-// ContextHolder returns the holder of a context's certificate, or nil if there is none
-// or it cannot be read.
+// ContextHolder returns the identity in a context's certificate. It returns nil if the context has no
+// certificate or the certificate cannot be parsed.
 func ContextHolder(c *config.Context) *Holder {
 	h, err := HolderOf([]byte(c.Certificate))
 	if err != nil {
@@ -180,7 +180,8 @@ func (e *Env) IsReader() bool {
 	return role == access.Reader || role == access.Verifier
 }
 
-// IsAdmin reports whether the command connects as an admin. Socket connections always do.
+// IsAdmin reports whether the command connects as an admin. A connection over the Unix socket always
+// has the admin role.
 func (e *Env) IsAdmin() bool {
 	role := e.callerHolder().Identity.Role
 	return role == "" || role == access.Admin

@@ -103,7 +103,7 @@ func fieldValues(e *Env, name string, raw json.RawMessage) ([]string, error) {
 		}
 
 		return lines, nil
-	case '{', 'n': // an empty object, null
+	case '{', 'n': // an empty object or null
 		return nil, nil
 	}
 
@@ -147,7 +147,7 @@ func formatTime(e *Env, t store.Time) string {
 // ObjectName returns the full name of an object: tenant/acme, client/acme/web.
 func ObjectName(ref store.Ref) string {
 	switch ref.Kind {
-	case "tenant", "keyset", "jwks": // requests repeat the tenant as the name of these kinds
+	case "tenant", "keyset", "jwks": // these kinds are named by their tenant alone, so drop the repeated slug
 		ref.Name = ""
 	}
 	return ref.String()

@@ -29,11 +29,11 @@ type Env struct {
 
 	InTerminal, OutTerminal, ErrTerminal bool
 
-	Columns func() int // terminal width of Out, or else of Err; nil or 0 if unknown
+	Columns func() int // terminal width of Out, falling back to Err; may be nil or return 0
 
-	Root   bool                // running as root, so System is the default data directory
+	Root   bool                // the user is root, so the default data directory is the field System
 	System string              // system-wide data directory; /var/lib/cpctl if empty
-	Getenv func(string) string // no environment if nil
+	Getenv func(string) string // reads an environment variable; if nil, all variables count as unset
 	Now    func() time.Time    // clock for nodes and for ages in output; time.Now if nil
 
 	// ReadSecret reads a line from the terminal without echo.
@@ -42,11 +42,12 @@ type Env struct {
 	// Background lowers the priority of the process; may be nil.
 	Background func()
 
-	// OutLost returns the reason why writes to Out would be lost, or "" if Out is usable.
+	// OutLost reports why output written to Out would be lost, for example because stdout is closed. It
+	// returns "" if Out is usable.
 	OutLost func() string
 
-	// Dial returns a client for the servers. It does not connect before the first call,
-	// so --help never connects. The log is nil without --verbose.
+	// Dial returns a client for the given options. The client does not connect until its first call, so
+	// --help never connects. The logger in the options is nil without --verbose.
 	Dial func(rpc.Options) Cluster
 
 	// Lookup returns the addresses of a host name. If it is nil, the system resolver is
@@ -65,12 +66,12 @@ type Env struct {
 
 	Args       []string            // the command line, as given
 	Flags      GlobalFlags         // flags shared by all commands
-	Names      int                 // number of objects named, for commands that accept several
-	FieldFlags map[string][]string // flag names by the document field they set, for error messages
-	Skimmable  bool                // a broken pipe on Out is not an error
+	Names      int                 // number of object names on the command line, if it accepts several
+	FieldFlags map[string][]string // maps a document field to the flags that set it, for error messages
+	Skimmable  bool                // the reader of Out may stop early, as head does, without causing an error
 	HelpError  error               // set if help was requested for an unknown command
 
-	documents       int    // number of documents printed, to place separators
+	documents       int    // number of documents printed so far, to know when a separator is needed
 	connectionNoted bool   // notes about servers and credentials were printed
 	clusterName     string // cached result of ClusterName
 	clusterNoted    bool   // the note about the target cluster was printed or is not needed
@@ -122,7 +123,7 @@ func terminalColumns() int {
 // Width returns the terminal width of Out, or 0 if Out is not a terminal or its width is unknown.
 func (e *Env) Width() int { return e.columnsOf(e.OutTerminal) }
 
-// errWidth is Width for Err.
+// errWidth is like [Env.Width], but for stderr.
 func (e *Env) errWidth() int { return e.columnsOf(e.ErrTerminal) }
 
 // ReadingWidth is like [Env.Width], but capped so that long text stays readable.
@@ -160,8 +161,8 @@ const (
 	HistoryDir = "history" // change history
 )
 
-// DataDir returns the data directory of the local node: --data-dir, CPCTL_DATA_DIR, or
-// else the system's directory for root and the XDG state directory for other users.
+// DataDir returns the data directory of the local node, from --data-dir or CPCTL_DATA_DIR. If neither
+// is set, root uses the system-wide directory and other users use their XDG state directory.
 func (e *Env) DataDir() (string, error) {
 	switch {
 	case e.Flags.DataDir != "":

@@ -90,7 +90,8 @@ func CodeOf(err error) store.Code {
 	return store.CodeInternal
 }
 
-// Usagef returns a usage error. Its exit code, 2, promises that nothing was changed.
+// Usagef returns a usage error. Such an error has exit code 2, which guarantees that nothing was
+// changed.
 func Usagef(format string, args ...any) *store.Error {
 	return store.Errorf(CodeUsage, format, args...)
 }

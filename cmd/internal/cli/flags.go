@@ -23,7 +23,7 @@ type GlobalFlags struct {
 	Tenant    string
 	Output    string
 	NoHeaders bool
-	Timeout   Duration // for the whole command; 0 means no limit
+	Timeout   Duration // limit for the whole command; 0 means no limit
 	color     string
 	quiet     bool
 	verbose   bool
@@ -40,8 +40,8 @@ type GlobalFlags struct {
 	// Tenants has every value of a repeated --tenant. Tenant has the last one.
 	Tenants []string
 
-	TenantGiven  bool // set by the flag, not by the environment
-	TimeoutGiven bool // set by the flag or the environment
+	TenantGiven  bool // the tenant was set with --tenant, not by CPCTL_TENANT
+	TimeoutGiven bool // the timeout was set with --timeout or CPCTL_TIMEOUT
 }
 
 // Formats of --output.
@@ -112,8 +112,8 @@ func EnvVariable(flag string) string {
 	return "CPCTL_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }
 
-// FillFlags sets flags from the environment, unless they are in the command line. Empty
-// variables are ignored.
+// FillFlags sets each named flag from its environment variable, unless the flag is on the command
+// line. Empty variables are ignored.
 func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 	for _, name := range names {
 		f := fs.Lookup(name)
@@ -133,8 +133,8 @@ func (e *Env) FillFlags(fs *pflag.FlagSet, names ...string) error {
 	return nil
 }
 
-// CompleteFlags sets the global flags from the environment and checks them. Cobra calls
-// it after it has checked the arguments, and completion calls it too.
+// CompleteFlags fills in the global flags from the environment and validates them. It runs after
+// cobra has validated the arguments, and also during shell completion.
 func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 	g, fs := &e.Flags, cmd.Flags()
 	g.set = cmd.Root().PersistentFlags()
@@ -165,8 +165,8 @@ func (e *Env) CompleteFlags(cmd *cobra.Command) error {
 // value lists the flag names of one group, separated by spaces.
 const exclusiveAnnotation = "cobra_annotation_mutually_exclusive"
 
-// groupError replaces err, from cobra's flag group validation, with a shorter message if
-// mutually exclusive flags were set.
+// groupError shortens cobra's error message for mutually exclusive flags. err is the error from
+// cobra's flag group validation.
 func groupError(fs *pflag.FlagSet, err error) error {
 	setByGroup := map[string][]string{}
 	fs.Visit(func(f *pflag.Flag) {

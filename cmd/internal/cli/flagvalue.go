@@ -8,9 +8,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// CheckSwitches rejects "--enabled false". A boolean flag takes its value only after "=", so
-// "false" would be parsed as an object name. Such a word is accepted if it is the only name on the
-// command line: "tenant delete --yes no" deletes the tenant named "no".
+// CheckSwitches rejects a boolean flag that is followed by a separate value, as in "--enabled false".
+// A boolean flag takes its value only after "=", so "false" would be parsed as an object name. The
+// word is accepted if it is the only name on the command line: "tenant delete --yes no" deletes the
+// tenant named "no".
 func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 	for i := 0; i < len(words) && words[i] != "--"; i++ {
 		f := flagInWord(cmd, words[i])
@@ -18,7 +19,7 @@ func CheckSwitches(cmd *cobra.Command, words []string, names int) error {
 			continue
 		}
 		if f.NoOptDefVal == "" {
-			i++ // the next word is its value
+			i++ // skip the flag's value
 			continue
 		}
 

@@ -10,8 +10,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Show prints the result of a command in the requested format. name is the output for -o name. The
-// callback people prints the human-readable formats (table and wide). If printing fails, the error
+// Show prints the result of a command in the requested format. It prints name for -o name, and calls
+// the function people for the human-readable formats (table and wide). If printing fails, the error
 // states that the command itself succeeded.
 func (e *Env) Show(doc any, name string, people func() error) error {
 	if err := e.Print(doc, name, people); err != nil {
@@ -20,7 +20,8 @@ func (e *Env) Show(doc any, name string, people func() error) error {
 	return nil
 }
 
-// ShowUnless calls [Env.View] for a dry run and [Env.Show] otherwise.
+// ShowUnless prints the result of a command that supports --dry-run. It uses [Env.View] for a dry
+// run, which changes nothing, and [Env.Show] otherwise.
 func (e *Env) ShowUnless(dryRun bool, doc any, name string, people func() error) error {
 	if dryRun {
 		return e.View(doc, name, people)
@@ -68,8 +69,8 @@ func (e *Env) View(doc any, name string, people func() error) error {
 	return e.Print(doc, name, people)
 }
 
-// Print prints a document in the requested format. Commands use Show or View, which add
-// an explanation to an error.
+// Print prints a document in the requested format. Commands should normally call [Env.Show] or
+// [Env.View] instead, which also handle a failure to print.
 func (e *Env) Print(doc any, name string, people func() error) error {
 	switch e.Flags.Output {
 	case FormatJSON, FormatYAML:
@@ -126,13 +127,13 @@ type Listing struct {
 	Continue      string            `json:"continue,omitempty"` // where to resume if --limit truncated the list
 }
 
-// List prints the items of a kind as one document, as names, or as a table. If there
-// are none, it prints the note "no <plural>".
+// List prints a list of objects as one document, as names, or as a table, depending on -o. If the
+// list is empty, it prints a note such as "no clients", using the noun in plural.
 func (e *Env) List(l Listing, plural string, names func() []string, t func() output.Table) error {
 	e.Skimmable = true
 	l.FormatVersion = store.FormatVersion
 	if l.Items == nil {
-		l.Items = []json.RawMessage{} // [], never null
+		l.Items = []json.RawMessage{} // encode as [] instead of null
 	}
 
 	switch {

@@ -42,7 +42,7 @@ func (e *Env) variableHint(p problem) string {
 	}
 
 	if f, ferr := e.Contexts(); err == nil && p.Code == store.CodeUnavailable && at.name == "the local node" &&
-		ferr == nil && f.Current == "" && len(f.Contexts) > 0 { // after a logout
+		ferr == nil && f.Current == "" && len(f.Contexts) > 0 { // contexts exist but none is current, as after a logout
 		lines = append(lines, "or use another cluster: cpctl context use "+store.ShellWord(f.Contexts[0].Name))
 	}
 

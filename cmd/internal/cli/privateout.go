@@ -62,8 +62,8 @@ func GroupID(flag, group string) (int, error) {
 	return int(id), nil
 }
 
-// beginPrivateFile is BeginFile for a file that only its owner may read. It replaces an
-// existing regular file and refuses everything else.
+// beginPrivateFile is like [BeginFile], but for a file that only its owner may read. If path already
+// exists, it must be a regular file, which is then replaced.
 func beginPrivateFile(path string) (*PendingFile, error) {
 	if path == "-" {
 		return nil, store.Errorf(store.CodeRefused, "refusing to write a private key to stdout").

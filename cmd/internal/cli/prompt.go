@@ -14,14 +14,15 @@ import (
 type Question struct {
 	What    string // such as `delete tenant "acme"`
 	Warning string // printed before the prompt
-	Type    string // text that the user must type; if empty, y or yes
-	IsName  string // describes Type, such as "the name of the context"; optional
+	Type    string // text that the user must type to confirm; if empty, y or yes confirms
+	IsName  string // optional description of that text, such as "the name of the context"
 	Local   bool   // the action affects local files, so the prompt omits the cluster name
 }
 
-// Confirm asks the user to confirm a destructive change to the cluster. what describes the change,
-// such as `delete tenant "acme"`. The user must type name, or y or yes if name is empty. If yes is
-// true, Confirm does not prompt. Otherwise it fails without a terminal or with --no-input.
+// Confirm asks the user to confirm a destructive change to the cluster. The parameter what describes
+// the change, such as `delete tenant "acme"`. To confirm, the user must type the value of name, or
+// "y" or "yes" if name is empty. If the parameter yes is true, Confirm does not prompt. If it has to
+// prompt, it fails without a terminal or with --no-input.
 func (e *Env) Confirm(ctx context.Context, yes bool, what, warning, name string) error {
 	return e.Ask(ctx, yes, Question{What: what, Warning: warning, Type: name})
 }
@@ -85,7 +86,7 @@ func (e *Env) readLine(ctx context.Context) (string, error) {
 		err  error
 	}
 	done := make(chan result, 1)
-	go func() { // outlives an interrupt, because a terminal read cannot be canceled
+	go func() { // keeps running after an interrupt, because a terminal read cannot be canceled
 		line, err := bufio.NewReaderSize(SingleByteReader{e.In}, 16).ReadString('\n')
 		if err == io.EOF {
 			err = nil // accept an empty or unterminated line

@@ -33,11 +33,12 @@ func (e *Env) ObjectNames(arg string) ([]string, error) {
 		}
 		return []string{arg}, nil
 	}
-	return []string{arg, "client/" + arg, "scope/" + arg, "key/" + arg}, nil // node/n2, or acme/web
+	return []string{arg, "client/" + arg, "scope/" + arg, "key/" + arg}, nil // arg looks like node/n2 or acme/web
 }
 
-// ParseTime parses a time flag. For a day, it returns the start and the end of that day. For a
-// timestamp or a duration before now, from and to are equal. Times without a zone are local.
+// ParseTime parses the value of a time flag. If the value is a date, it returns the start and the end
+// of that day. If it is a timestamp, or a duration that counts back from now, both results are that
+// instant. Times without a zone are local.
 func ParseTime(flag, s string, now time.Time) (from, to time.Time, err error) {
 	d, notDuration := store.ParseDuration(s)
 	if s == "0" || notDuration == nil {

@@ -17,9 +17,9 @@ import (
 const (
 	// RenewLimit limits the time for renewing a certificate during a command.
 	RenewLimit = 5 * time.Second
-	// renewalWait is how long a finished command waits for a pending renewal. If that is not
-	// enough, the next command tries again. Renewal starts with a third of the validity period
-	// left.
+	// renewalWait is how long a finished command waits for a certificate renewal that is still running.
+	// If the renewal takes longer, the next command tries again. There is time for that, because
+	// renewal starts when a third of the validity period is left.
 	renewalWait = time.Second
 )
 
@@ -28,10 +28,10 @@ func (h *Holder) needsRenewal(now time.Time) bool {
 	return now.After(h.issued.Add(h.NotAfter.Sub(h.issued) / 3 * 2))
 }
 
-// startRenewal renews the context's certificate in the background if renewal is due. It also renews
-// the certificate after the command if a server has a later cluster generation (a counter that
-// increases with each disaster recovery). The client then rejects nodes that were left out of the
-// recovery. The caller must call end after the command. A failed renewal does not fail the command.
+// startRenewal renews the context's certificate in the background if renewal is due. The caller must
+// call end after the command. If a server turned out to have been through a disaster recovery since
+// the certificate was issued, end renews the certificate too. With the new certificate, the client
+// rejects nodes that were left out of that recovery. A failed renewal does not fail the command.
 func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || string(o.Credentials.CertPEM) != c.Certificate {
@@ -105,8 +105,8 @@ func (e *Env) renew(ctx context.Context, o rpc.Options, c config.Context) error 
 	})
 }
 
-// requestRenewal requests a new certificate. It skips sockets, because they identify the caller by
-// user ID instead of by certificate.
+// requestRenewal requests a new certificate. It does not use servers that are Unix sockets, because
+// there the node identifies the caller by user ID and sees no certificate to renew.
 func (e *Env) requestRenewal(ctx context.Context, o rpc.Options, c config.Context) (*config.Context, error) {
 	o.Servers = slices.DeleteFunc(slices.Clone(o.Servers), func(s string) bool { return !IsRemote(s) })
 	client := e.Dial(o)

@@ -62,7 +62,7 @@ func ErrorJSON(err error) []byte {
 func (p problem) json() []byte {
 	doc, _ := output.JSON(struct {
 		Error problem `json:"error"`
-	}{p}) // strings and a bool: cannot fail
+	}{p}) // cannot fail: the struct holds only plain values
 	return doc
 }
 
@@ -224,7 +224,7 @@ const maxFaults = 20
 // LocatedError is an error at a position in an input file.
 type LocatedError struct {
 	Where   string        // file:line:column
-	Message string        // without the position
+	Message string        // the error message, without the position
 	Excerpt string        // the source line, with a caret
 	Rest    []store.Field // errors in other fields
 	Err     *store.Error  // the original error
@@ -239,7 +239,7 @@ type Fault struct {
 	Path    string `json:"path"` // field path, such as redirect_uris[0]; may be empty
 	Message string `json:"message"`
 
-	Object string `json:"object,omitempty"` // client/acme/web, if it is known
+	Object string `json:"object,omitempty"` // the object's name, such as client/acme/web, if known
 	File   string `json:"file,omitempty"`
 	Line   int    `json:"line,omitempty"`   // 1-based; 0 if the position is unknown
 	Column int    `json:"column,omitempty"` // 1-based, in characters
@@ -321,7 +321,7 @@ func FaultsError(code store.Code, faults []Fault) error {
 	return &FaultList{Faults: faults, err: store.Errorf(code, "%s", message)}
 }
 
-// minGroupSize is the number of identical errors at which they are printed as a group.
+// minGroupSize is how many identical errors it takes for them to be printed as one group.
 const minGroupSize = 3
 
 // writeFaults prints up to maxFaults messages and the number of remaining errors. An error that

@@ -35,8 +35,8 @@ func CheckOutput(path string) error {
 	return nil
 }
 
-// BeginFile creates the temporary file for a path. It is called before a command whose
-// result must not be lost, to check that the file can be written.
+// BeginFile creates the temporary file that will become path. A command whose result must not be lost
+// calls it before doing any work, to find out early whether the file can be written.
 func BeginFile(path string) (*PendingFile, error) {
 	if err := CheckOutput(path); err != nil {
 		return nil, err
@@ -80,7 +80,8 @@ func createPending(path string, perm fs.FileMode) (*PendingFile, error) {
 // BeginNewFile is like [BeginFile], but fails if the path exists. The existing file could hold the
 // only copy of an unused token.
 func BeginNewFile(path string) (*PendingFile, error) {
-	if err := CheckOutput(path); err != nil { // check this first, so that the hint below never suggests removing a node's file
+	// Check this first, so that the hint below never suggests removing one of a node's files.
+	if err := CheckOutput(path); err != nil {
 		return nil, err
 	}
 	if st, err := os.Lstat(path); err == nil && (st.Mode().IsRegular() || st.Mode()&fs.ModeSymlink != 0) {

@@ -20,7 +20,8 @@ func SplitServers(list string) []string {
 	return servers
 }
 
-// pathPieces returns the number of parts that belong to the first path.
+// pathPieces returns how many of the comma-separated pieces make up the socket path that starts at
+// pieces[0].
 func pathPieces(pieces []string) int {
 	for i, piece := range pieces {
 		if i > 0 && !IsRemote(piece) {

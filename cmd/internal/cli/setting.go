@@ -26,7 +26,7 @@ type Setting struct {
 	Name   string `json:"name"`
 	Value  string `json:"value"`
 	Source string `json:"source"`         // flag, environment, context, default
-	From   string `json:"from,omitempty"` // --server, CPCTL_SERVER, the name of the context
+	From   string `json:"from,omitempty"` // such as --server, CPCTL_SERVER or a context name
 }
 
 // GivenFlag returns the value of a global flag from the command line or the environment. If neither
@@ -79,12 +79,12 @@ func (e *Env) serverList() ([]string, Setting, error) {
 		return nil, s, err
 	}
 
-	s = e.GivenFlag("data-dir") // the socket has the same source as the directory
+	s = e.GivenFlag("data-dir") // report where the data directory came from as the socket's source
 	socket := "unix:" + filepath.Join(dir, "cpctl.sock")
 	return []string{socket}, Setting{"server", socket, s.Source, s.From}, nil
 }
 
-// TenantSetting returns the given tenant, or else that of the context.
+// TenantSetting returns the tenant from -t or CPCTL_TENANT, or else the current context's tenant.
 func (e *Env) TenantSetting() (Setting, error) {
 	s := e.GivenFlag("tenant")
 	if s.Value != "" {
@@ -115,8 +115,8 @@ func (e *Env) ContextsPath() string {
 	return ""
 }
 
-// Contexts reads the file with the contexts. A missing file counts as empty, unless it
-// is given by a flag.
+// Contexts reads the contexts file. A missing file is treated as empty, unless the user specified its
+// path.
 func (e *Env) Contexts() (*config.File, error) {
 	f, err := e.ExistingContexts()
 	if f == nil && err == nil {
@@ -176,8 +176,8 @@ func (e *Env) selectContext() (*config.Context, error) {
 		WithHint("select a context: cpctl context use NAME")
 }
 
-// ContextName returns the name of a context in output, which is also accepted as an
-// argument.
+// ContextName returns the name under which a context is printed, such as context/prod. Commands also
+// accept this form as an argument.
 func ContextName(name string) string { return "context/" + name }
 
 // FindContext returns the context with a name, or an error with a suggestion.
@@ -194,8 +194,9 @@ func FindContext(f *config.File, arg string) (*config.Context, error) {
 	return nil, err.WithHint("see: cpctl context list")
 }
 
-// similarName returns the only name that contains a word, such as "production" for "prod", or
-// else the most similar one, or "".
+// similarName suggests one of names for a mistyped word. If exactly one name contains the word, as
+// "production" contains "prod", it returns that name. Otherwise it returns the most similar name, or
+// "" if none is close.
 func similarName(word string, names []string) string {
 	longer := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		return !strings.Contains(strings.ToLower(name), strings.ToLower(word))

@@ -35,7 +35,8 @@ func (e *Env) StdoutError() error {
 	return nil
 }
 
-// PlainStdout returns stdout without the stdoutWriter.
+// PlainStdout returns the underlying stdout. Errors from writing to it are not remembered, so they do
+// not fail the command.
 func (e *Env) PlainStdout() io.Writer {
 	if out, ok := e.Out.(*stdoutWriter); ok {
 		return out.w
@@ -43,9 +44,9 @@ func (e *Env) PlainStdout() io.Writer {
 	return e.Out
 }
 
-// stdoutResult returns the command's error, or else the stdout write error. A broken pipe is
-// ignored for lists and human-readable output (see Env.Skimmable). For other output it means that
-// something important was lost, such as the end of an archive or a new secret.
+// stdoutResult returns the command's error, or else the error from writing to stdout. It ignores a
+// broken pipe for lists and human-readable output (see Env.Skimmable). For other output a broken pipe
+// is an error, because something important was lost, such as the end of an archive or a new secret.
 func (e *Env) stdoutResult(err error) error {
 	out, ok := e.Out.(*stdoutWriter)
 	if !ok || out.err == nil {

@@ -13,8 +13,9 @@ func (e *Env) systemDir() string {
 	return "/var/lib/cpctl"
 }
 
-// systemNode returns the system-wide data directory if a node runs there as root and the user, who
-// has no node of their own, probably meant that node. Otherwise it returns "".
+// systemNode returns the system-wide data directory if the user probably meant the node that root
+// runs there. That is assumed when such a node exists and the user has no node of their own.
+// Otherwise it returns "".
 func (e *Env) systemNode() string {
 	s, err := e.ServerSetting()
 	if err != nil || s.Source != FromDefault || e.Root {

@@ -68,9 +68,9 @@ func canDial(address string) bool {
 	return err == nil && number > 0
 }
 
-// checkTokenWithoutJoin rejects --token-file without --join in an empty directory, where the node
-// would create a new cluster although the user wants to join one. The flag is ignored if the directory
-// already belongs to a cluster.
+// checkTokenWithoutJoin rejects --token-file without --join if the data directory is empty. The node
+// would otherwise create a new cluster, although the user wants to join one. If the directory already
+// belongs to a cluster, --token-file is ignored.
 func (f *Options) checkTokenWithoutJoin(env *cli.Env, log *slog.Logger) error {
 	if f.TokenFile == "" {
 		return nil

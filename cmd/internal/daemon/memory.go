@@ -29,7 +29,9 @@ func returnMemory(ctx context.Context, every time.Duration) {
 			quiet = 0
 		}
 		allocated = total
-		if quiet == idleIntervals { // collect only once per idle period; after that, the runtime collects every two minutes
+		// Collect only once per idle period. After that, the runtime collects every two minutes on its
+		// own.
+		if quiet == idleIntervals {
 			debug.FreeOSMemory()
 		}
 

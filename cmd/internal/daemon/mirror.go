@@ -21,7 +21,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
-// mirrorMemoryInterval replaces memoryInterval in a mirror, which should rarely wake up while idle.
+// mirrorMemoryInterval is how often a mirror checks whether it can return memory to the OS. It is
+// longer than a node's interval, because an idle mirror should rarely wake up.
 const mirrorMemoryInterval = 10 * time.Second
 
 // MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
@@ -38,8 +39,8 @@ type mirrorOptions struct {
 	logFormat  string
 }
 
-// NewMirror returns the command "cpctl mirror". The mirror reports the result of version as its
-// version.
+// NewMirror returns the command "cpctl mirror". The function version returns the cpctl version that
+// the mirror reports.
 func NewMirror(env *cli.Env, version func() string) *cobra.Command {
 	var f mirrorOptions
 	c := &cobra.Command{
@@ -75,7 +76,7 @@ SIGTERM stops it and leaves the files and keys in place.`,
 			streams := bufferStreams(env, f.logFormat)
 			defer streams.close()
 			err := f.run(cmd.Context(), env, streams)
-			env.ReportError(err, false) // print it while stderr is still buffered and cannot block
+			env.ReportError(err, false) // print the error now, while stderr is still buffered and cannot block
 			return cli.Exit(cli.ExitCode(err), nil)
 		},
 	}
@@ -149,7 +150,7 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 		return c, err
 	}
 
-	// A context is not consulted: it belongs to an operator, not to the machine.
+	// Ignore the current context. It belongs to a person, while a mirror is a service of the machine.
 	servers := env.GivenFlag("server").Value
 	if servers == "" {
 		return c, cli.Usagef("--server is required").WithHint("pass the address of a member: --server HOST:PORT[,HOST:PORT]")

@@ -7,7 +7,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-// NewNode returns the command "cpctl node". The node reports the result of version as its version.
+// NewNode returns the command "cpctl node". The function version returns the cpctl version that the
+// node reports.
 func NewNode(env *cli.Env, version func() string) *cobra.Command {
 	f := Options{HistoryKeep: DefaultHistoryKeep, HistorySize: DefaultHistorySize}
 	c := &cobra.Command{

@@ -177,7 +177,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	n, err := node.Open(ctx, config)
 	if err != nil {
 		close(svc.ready)
-		if ctx.Err() != nil { // stopped while it was waiting for its cluster
+		if ctx.Err() != nil { // the node was stopped while it was waiting for its cluster
 			return errStopped
 		}
 		return startError(err)

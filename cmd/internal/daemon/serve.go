@@ -77,8 +77,8 @@ func (s nodeServer) Rekey(ctx context.Context, args cluster.RekeyRequest, by acc
 	return s.Node.Rekey(ctx, args.Roll, by)
 }
 
-// convertGoodbye converts another node's [rpc.Goodbye] to [node.ErrRemoved] or [node.ErrRevoked]. It
-// returns other errors unchanged.
+// convertGoodbye handles the error with which another node rejects this one, an [rpc.Goodbye]. It
+// converts that error to [node.ErrRemoved] or [node.ErrRevoked], and returns other errors unchanged.
 func convertGoodbye(err error) error {
 	var why *rpc.Goodbye
 	switch {

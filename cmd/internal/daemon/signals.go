@@ -14,7 +14,7 @@ import (
 // stop it. SIGHUP is delivered to the returned channel. SIGTTOU is ignored, so that writing to the
 // terminal does not suspend a background node (stty tostop).
 func ignoreHangups() <-chan os.Signal {
-	signal.Ignore(syscall.SIGHUP, syscall.SIGTTOU) // Main no longer gets SIGHUP
+	signal.Ignore(syscall.SIGHUP, syscall.SIGTTOU) // also unregisters the handler in cmd.Main, which would stop the node
 
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)

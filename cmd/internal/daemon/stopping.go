@@ -9,8 +9,8 @@ import (
 // systemd kills the process. Only a hung disk makes a shutdown take this long.
 const stopLimit = 60 * time.Second
 
-// forceExitAfter exits the process with code 1 unless stopped is called within limit. Like kill -9,
-// this loses no acknowledged changes.
+// forceExitAfter exits the process with code 1 unless the returned function is called within limit. A
+// forced exit is as safe as kill -9: no acknowledged change is lost.
 func forceExitAfter(limit time.Duration, log *slog.Logger, streams *nodeStreams) (stopped func()) {
 	late := time.AfterFunc(limit, func() {
 		log.Error("shutdown timed out; forcing exit", "after", limit)

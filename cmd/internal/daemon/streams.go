@@ -29,13 +29,13 @@ func bufferStreams(env *cli.Env, format string) *nodeStreams {
 	return s
 }
 
-// close flushes the buffers, as long as the streams are being read.
+// close flushes the buffers. It gives up if nothing is reading the streams.
 func (s *nodeStreams) close() {
 	_ = s.out.Close() // the error cannot be reported
 	_ = s.err.Close()
 }
 
-// droppedLines returns the log line about dropped lines.
+// droppedLines returns the log message that reports how many lines were dropped.
 func droppedLines(format string, lines int) []byte {
 	var b bytes.Buffer
 	slog.New(logHandler(&b, format, nil)).Warn("log lines were dropped because stderr was blocked or failed", "lines", lines)

@@ -25,8 +25,9 @@ type services struct {
 	record *audit.Log    // nil while the node is starting
 	early  []audit.Event // events buffered until record is set
 
-	// refusalServer records rejected connections. It is nil while the node is starting. Waiting on
-	// ready instead could deadlock the start.
+	// refusalServer is the RPC server, for recording rejected connections without blocking. It is nil
+	// while the node is starting. Waiting on the channel ready to get the server could deadlock the
+	// start.
 	refusalServer atomic.Pointer[rpc.Server]
 }
 

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// timerSlack is how long the kernel may delay waking a sleeping thread. By default, the Go runtime
-// wakes up every 20 µs to check for goroutines to preempt, and a node under load uses 1.2 times as
-// much CPU. With this slack, the runtime wakes up only every 5 ms.
+// timerSlack is how long the kernel may delay waking a sleeping thread. Without it, the Go runtime
+// wakes up every 20 µs to check for goroutines to preempt, which makes a node under load use 20% more
+// CPU. With it, the runtime wakes up only every 5 ms.
 const timerSlack = 5 * time.Millisecond
 
 // relaxTimers sets the timer slack of all threads in this process, and new threads inherit it. This

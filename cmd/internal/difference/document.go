@@ -14,11 +14,11 @@ import (
 // Document is the JSON output for a diff or for the result of an apply.
 type Document struct {
 	FormatVersion string `json:"format_version"`
-	Kind          string `json:"kind"` // difference, or applied
+	Kind          string `json:"kind"` // "difference" or "applied"
 	*cluster.Applied
 
-	// Published reports whether the node's files show the change. It shadows the field of Applied,
-	// which omits false, and is nil if nothing was changed.
+	// Published reports whether the change is already in the node's published files. It is nil if
+	// nothing was changed. It shadows Applied.Published so that false is printed instead of omitted.
 	Published *bool         `json:"published,omitempty"`
 	Objects   []plan.Object `json:"objects"`
 }
@@ -33,7 +33,7 @@ func New(a *cluster.Applied) *Document {
 		d.Published = &a.Published
 	}
 	if d.Objects == nil {
-		d.Objects = []plan.Object{} // [], never null
+		d.Objects = []plan.Object{} // encode as [] instead of null
 	}
 	return d
 }
@@ -72,7 +72,7 @@ func Summary(a *cluster.Applied) string {
 // leftoverText lists the objects that are no longer in the manifests and explains how to delete
 // them.
 func leftoverText(a *cluster.Applied) string {
-	const most = 3 // names listed for tenants, and for other objects
+	const most = 3 // maximum number of tenants to name, and separately of other objects
 	var names, flags []string
 	tenants := slices.IndexFunc(a.Left, func(name string) bool { return strings.HasPrefix(name, "tenant/") })
 	if tenants < 0 {

@@ -16,8 +16,8 @@ const (
 	maxRefusal = 8_000
 )
 
-// Markdown formats a diff as a pull request comment. refusal is the reason why apply would reject
-// the change, or "". a is nil if the manifests are invalid and no diff could be computed.
+// Markdown formats a diff as a pull request comment. refusal is the reason why apply would reject the
+// change, or "". The parameter a is nil if the manifests are invalid and no diff could be computed.
 //
 // User-supplied text appears only in code blocks, whose fences are longer than any run of backticks
 // in the text.
@@ -67,8 +67,8 @@ func writeFenced(b *strings.Builder, language, text string) {
 	fmt.Fprintf(b, "\n%s%s\n%s%s\n", fence, language, text, fence)
 }
 
-// diffLines formats as many objects as fit in most bytes. Each line starts with its marker, which
-// GitHub uses for coloring. If even the first object does not fit, it is truncated.
+// diffLines formats as many objects as fit within the byte limit most. Each line starts with its diff
+// marker, which GitHub uses for coloring. If even the first object does not fit, it is truncated.
 func diffLines(objects []plan.Object, most int) (text string, shown int) {
 	var b strings.Builder
 	for i := range objects {

@@ -86,7 +86,7 @@ func objectsOf(items []cluster.StateItem) (map[string]json.RawMessage, error) {
 
 // newFields returns the fields of a new object that differ from their defaults.
 func newFields(doc json.RawMessage) ([]plan.Field, error) {
-	if output.RefOf(doc).Kind == "" { // a key
+	if output.RefOf(doc).Kind == "" { // only signing keys have no kind here
 		return store.DifferenceOf(nil, doc, []string{"alg", "state"})
 	}
 

@@ -77,7 +77,7 @@ func (in *Fields) List(flag, member, usage string) {
 	in.lists = append(in.lists, listFlag{flag, member, v})
 }
 
-// ReplacesList reports whether a flag was given that replaces the list field member.
+// ReplacesList reports whether the user passed a flag that replaces the named list field.
 func (in *Fields) ReplacesList(member string) bool {
 	return slices.ContainsFunc(in.lists, func(l listFlag) bool { return l.member == member && in.Command.Flags().Changed(l.flag) })
 }
@@ -238,11 +238,12 @@ func elements(kind, flag string, given []string) ([]store.Element, error) {
 	return out, nil
 }
 
-// takesText reports whether the field at path is a string, or a list of strings if element is true.
+// takesText reports whether the field at path is a string. If element is true, it instead reports
+// whether the field is a list of strings.
 func takesText(kind, path string, element bool) bool {
 	parent, _, below := strings.Cut(path, ".")
 	if f, found := fields.Lookup(kind, parent); found && below && f.Type == store.TypeMap {
-		return true // a label
+		return true // entries of maps, such as labels, are strings
 	}
 	f, found := fields.Lookup(kind, path)
 	return found && f.Type == store.TypeString && f.List == element

@@ -15,8 +15,8 @@ import (
 // given records the field values set by flags, in the order in which they take effect. The zero
 // value is ready to use.
 type given struct {
-	values map[string]json.RawMessage // by path
-	below  map[string]string          // for each parent of a path, the first path below it
+	values map[string]json.RawMessage // keyed by field path
+	below  map[string]string          // maps an enclosing object's path to the first field set inside it
 }
 
 // add records a value. It fails if the value would overwrite an earlier one.

@@ -82,8 +82,8 @@ func (in *Fields) Prepare(ctx context.Context, all []*Subject, request func(*Sub
 }
 
 // Rehearse validates multiple documents with a dry run on the leader, so that nothing is written if
-// one is invalid. Errors that depend on the other documents or on existing objects are left to the
-// real write.
+// one is invalid. It ignores errors that depend on the other documents or on existing objects; the
+// real write reports those.
 func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) error {
 	if len(all) < 2 || all[0].Document == nil || all[0].Request.DryRun {
 		return nil
@@ -100,8 +100,8 @@ func (in *Fields) Rehearse(ctx context.Context, c cli.Cluster, all []*Subject) e
 	})
 }
 
-// onlyDependencyErrors reports whether all field errors in err concern depends_on. The same command
-// may be about to create the missing scopes.
+// onlyDependencyErrors reports whether all field errors in err concern depends_on. Such errors may be
+// harmless, because the same command may be about to create the missing scopes.
 func onlyDependencyErrors(err error) bool {
 	var typed *store.Error
 	if !errors.As(err, &typed) || len(typed.Fields) == 0 {

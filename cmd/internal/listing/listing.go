@@ -28,8 +28,8 @@ type Column struct {
 	Shown Tables // tables that include the column by default
 
 	Minor   int                 // order in which narrow terminals drop the column; 0 means never
-	Count   bool                // show the number of elements
-	Moment  bool                // a timestamp that may be shown as an age
+	Count   bool                // show the number of elements instead of the list
+	Moment  bool                // the value is a timestamp that may be shown as an age
 	Age     bool                // sort by age, newest first
 	Rewrite func(string) string // transforms the displayed value; may be nil
 }
@@ -47,7 +47,7 @@ type Tables uint8
 const (
 	Plain Tables = 1 << iota
 	Wide
-	AllTenants // in addition to Plain or Wide
+	AllTenants // combined with Plain or Wide when listing all tenants
 
 	Always = Plain | Wide
 )
@@ -100,7 +100,7 @@ func (c Column) name() string {
 	return strings.ReplaceAll(strings.TrimSuffix(c.Title, ">"), " ", "_")
 }
 
-// Table builds a table with one row per document. when formats timestamps.
+// Table builds a table with one row per document. The function when formats timestamps.
 func Table(columns []Column, docs []json.RawMessage, when func(store.Time) string) (output.Table, error) {
 	var t output.Table
 	for _, c := range columns {

@@ -35,7 +35,7 @@ func Order(docs []json.RawMessage, by Column, descending bool) ([]int, error) {
 // key is a sort key.
 type key struct {
 	kind   int
-	number float64 // also the seconds of a duration, and the length of a list
+	number float64 // a number, a duration in seconds, or the length of a list
 	text   string
 }
 

@@ -104,9 +104,9 @@ func (f *folder) skipped() []string {
 	})
 }
 
-// filesOf calls do for path, or for each file below it, until do returns false. do receives an
-// error for an unreadable directory. .git and the internal directories of Kubernetes volumes, such
-// as ..data, are skipped.
+// filesOf calls the function do for path, or for each file under path if it is a directory, and stops
+// when do returns false. An unreadable directory is passed to do with an error. filesOf skips .git
+// and the internal directories of Kubernetes volumes, such as ..data.
 func filesOf(path string, do func(file string, err error) bool) {
 	name := filepath.Base(path)
 	if name == ".git" || strings.HasPrefix(name, "..") {
@@ -115,7 +115,7 @@ func filesOf(path string, do func(file string, err error) bool) {
 
 	real, err := filepath.EvalSymlinks(path)
 	if err != nil {
-		return // an editor's dangling link, such as .#web.yaml
+		return // a dangling symbolic link, such as an editor's .#web.yaml
 	}
 	filepath.WalkDir(real, func(below string, entry fs.DirEntry, err error) error {
 		if (err != nil || entry.Type().IsRegular()) && !do(below, err) {

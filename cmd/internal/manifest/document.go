@@ -28,7 +28,7 @@ type Document struct {
 	index   int // position in the file, 0-based
 
 	part *part // the part of the file that contains the document
-	item int   // index in the part's list; negative if the part is not a list
+	item int   // index in that part if the part is a list; otherwise negative
 }
 
 // Source returns the display name of the document's file.
@@ -50,8 +50,9 @@ func (d *Document) title() string {
 	return fmt.Sprintf("document %d: ", d.index+1)
 }
 
-// open parses the document's fields and extracts its secret. An error about the whole document has
-// an empty path. open does not look up positions, because documents are opened concurrently.
+// open parses the document's fields and extracts its secret. If the returned error is about the whole
+// document, its path is empty. The error has no line or column, because documents are opened
+// concurrently and looking up positions is not safe for concurrent use.
 func (d *Document) open() (wrong *store.Field) {
 	// 1. Parse the fields.
 	var err error

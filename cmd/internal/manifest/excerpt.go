@@ -82,7 +82,7 @@ var publicNames = sync.OnceValue(func() map[string]bool {
 	names := map[string]bool{"scope": true}
 	for _, kind := range []string{"tenant", "client", "scope"} {
 		for _, f := range fields.Of(kind) {
-			if !strings.Contains(f.Path, "secrets") { // also ended_secrets
+			if !strings.Contains(f.Path, "secrets") { // skips secrets and ended_secrets
 				names[f.Last()] = !store.SecretKey(f.Last())
 			}
 		}
@@ -95,8 +95,9 @@ var publicNames = sync.OnceValue(func() map[string]bool {
 // freeNames lists the fields that are maps with user-defined keys and public values.
 var freeNames = []string{"labels", "annotations", "localized"}
 
-// hideSecrets returns the last of lines with possible secrets redacted, and the position of column
-// in the redacted line. The earlier lines provide context.
+// hideSecrets redacts possible secrets in the last element of lines and returns that line. The
+// earlier lines are needed to recognize secrets that span several lines. The result at is the
+// position to which the given column has moved in the redacted line.
 func hideSecrets(lines []string, column int) (shown string, at int) {
 	quote := byte(0) // opening quote of a secret that continues on the next line
 	below := -1      // column of a key whose redacted value may continue on later lines
@@ -145,7 +146,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 		}
 
 		named := false
-		freeUntil := 0 // length of the rest of the line after an inline freeNames map
+		freeUntil := 0 // bytes left in the line after an inline map such as labels: {...}
 		for line != "" {
 			found := nameAndValue().FindStringSubmatchIndex(line)
 			if found == nil {
@@ -154,7 +155,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			name := line[found[4]:found[5]]
 			secret := store.SecretKey(name)
 			isQuoted, hasSpace := found[3] > found[2], found[7] > found[6] || found[1] == len(line)
-			isName := secret || isQuoted || hasSpace // otherwise a URL scheme or a time
+			isName := secret || isQuoted || hasSpace // otherwise the colon is part of a URL or a time
 			column := len(whole) - len(line) + found[0]
 			end := found[1]
 			if !isName && strings.HasPrefix(line[end:], "//") {
@@ -242,9 +243,9 @@ func quotedLength[T ~string | ~[]byte](text T, quote byte) int {
 // redactor builds a redacted line and tracks where one input column ends up.
 type redactor struct {
 	b             strings.Builder
-	read, written int // characters
+	read, written int // numbers of characters consumed and produced so far
 	column        int // input column to track, 1-based
-	at            int // its output column; 0 until it is reached
+	at            int // matching output column; 0 until it is reached
 }
 
 // show writes text, redacting credentials in URLs.

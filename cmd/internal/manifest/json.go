@@ -22,7 +22,8 @@ func splitJSON(text []byte) ([]*part, []parseError) {
 	var parts []*part
 	var parseErrs []parseError
 	at := position{1, 1}
-	rereads := 2*len(text) + 64<<10 // bounds the bytes scanned for invalid values, which can overlap
+	// Invalid values can overlap, so the same text may be scanned repeatedly. Limit the total.
+	rereads := 2*len(text) + 64<<10
 	for {
 		// 1. Find the start of the next value.
 		rest := bytes.TrimLeft(text, " \t\n")
@@ -78,9 +79,9 @@ func splitLines(text []byte) []*part {
 
 // valueLength returns the length of the JSON value at the start of text.
 func valueLength(text []byte, startsLine bool) (int, error) {
-	if startsLine { // search each line once, however many values it has
+	if startsLine { // try this only at the start of a line, so that each line is scanned once
 		end := bytes.IndexByte(text, '\n')
-		if end > 0 && json.Valid(text[:end]) { // a line of JSON Lines
+		if end > 0 && json.Valid(text[:end]) { // the value is exactly one line, as in JSON Lines
 			return end, nil
 		}
 	}
@@ -121,7 +122,7 @@ func itemsOf(value []byte) ([]json.RawMessage, bool) {
 
 		members, err := output.Members(value)
 		if err != nil {
-			return nil, false // reported when the document is opened
+			return nil, false // Document.open reports the error later
 		}
 		items, found := output.Lookup(members, "items")
 		if !found || !slices.Contains(lists, output.RefOfMembers(members).Kind) {

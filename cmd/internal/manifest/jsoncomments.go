@@ -5,9 +5,9 @@ import (
 	"unicode/utf8"
 )
 
-// withoutComments replaces //, /* */ and # comments with spaces, which preserves positions. slashes
-// reports whether there were // or /* */ comments. The result is meaningful only if it is valid
-// JSON, because YAML has different comment rules.
+// withoutComments replaces //, /* */ and # comments with spaces, which preserves positions. The
+// result slashes reports whether there were // or /* */ comments. Use the returned text only if it is
+// valid JSON, because YAML has different comment rules.
 func withoutComments(src []byte) (plain []byte, slashes bool) {
 	start := bytes.TrimLeft(src, " \t\r\n")
 	if len(start) == 0 || bytes.IndexByte([]byte("{[/#"), start[0]) < 0 {
@@ -44,7 +44,7 @@ func jsonToken(src []byte) (length int, comment bool) {
 		if end := bytes.Index(src[2:], []byte("*/")); end >= 0 {
 			return end + 4, true
 		}
-		return len(src), false // invalid JSON; no later comment is terminated either
+		return len(src), false // unterminated comment: the rest of the input is invalid JSON
 	}
 
 	return 1, false

@@ -15,8 +15,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Locate adds a file position to a server error about the document's fields. It uses the first
-// field that appears in the file. The other field errors are listed without positions.
+// Locate adds a file position to a server error about the document's fields. The position is that of
+// the first rejected field that appears in the file. The other rejected fields are listed without
+// positions.
 func (d *Document) Locate(err error) error {
 	var typed *store.Error
 	if d == nil || !errors.As(err, &typed) {
@@ -52,7 +53,7 @@ func (d *Document) Named(err error) error {
 
 // Refusal is the reason why the change to one object was rejected.
 type Refusal struct {
-	Object   string    // client/acme/web
+	Object   string    // such as client/acme/web
 	Document *Document // nil if no file defines the object
 	Err      error
 }
@@ -157,7 +158,8 @@ func (d *Document) find(f store.Field) (at position, exact bool) {
 	return d.part.start.plus(position{nearest.Line, nearest.Column}), n != nil && f.Path != ""
 }
 
-// walkPath returns the deepest existing node along path, and the node at path or nil.
+// walkPath follows path through the YAML tree. nearest is the deepest node on the path that exists,
+// and at is the node at the end of the path, or nil if there is none.
 func (p *part) walkPath(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
 	nearest, at = from, from
 	for _, step := range path {
@@ -182,8 +184,8 @@ func (d *Document) unfilled(e fillError) cli.Fault {
 	return fault
 }
 
-// findScope finds the scope that message quotes. The index in the error's path cannot be used,
-// because it refers to the sorted list.
+// findScope returns the YAML node of the scope that an error message quotes. It searches by name,
+// because the index in the error's path refers to the sorted list and not to the order in the file.
 func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
 	if list := d.part.member(doc, "scopes"); list != nil {
 		for _, item := range list.Content {
@@ -192,7 +194,7 @@ func (d *Document) findScope(doc *yaml.Node, message string) *yaml.Node {
 			}
 		}
 	}
-	return d.part.member(doc, "scope") // the RFC 7591 string
+	return d.part.member(doc, "scope") // the manifest may use RFC 7591's "scope" string instead of a list
 }
 
 // step is one element of a path: a field name or a list index.

@@ -20,10 +20,10 @@ import (
 type part struct {
 	text   []byte
 	isJSON bool
-	inline bool     // from an HTTP request
-	start  position // in the file
+	inline bool     // the text comes from an HTTP request
+	start  position // where the part starts in the file
 
-	// These are set when the first error is located.
+	// These fields are set lazily, when the position of an error is first needed.
 	root    *yaml.Node                           // the parsed text
 	indexes map[*yaml.Node]map[string]*yaml.Node // the fields of each mapping in root, by name
 }
@@ -31,7 +31,7 @@ type part struct {
 // position is a 1-based line and column, counted in characters. The zero value means unknown.
 type position struct{ line, column int }
 
-// plus converts at, which is relative to start, to an absolute position.
+// plus converts the position at, which is relative to start, to a position in the file.
 func (start position) plus(at position) position {
 	if at.line == 1 {
 		at.column += start.column - 1
@@ -40,7 +40,7 @@ func (start position) plus(at position) position {
 	return at
 }
 
-// after returns the position reached by advancing from start over passed.
+// after returns the position that follows the text passed, if that text begins at start.
 func (start position) after(passed []byte) position {
 	lines := bytes.Count(passed, []byte("\n"))
 	if lines > 0 {

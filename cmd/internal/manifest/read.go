@@ -35,14 +35,14 @@ const (
 type source struct {
 	name  string // path for messages
 	dir   string // base directory for relative paths
-	text  []byte // in UTF-8, with LF
+	text  []byte // content, as UTF-8 with LF line endings
 	count int    // number of documents
-	found bool   // found by scanning a directory, so it may be empty
+	found bool   // the file was found by scanning a directory, so it is allowed to be empty
 
-	inline bool // from an HTTP request, with secrets inline
+	inline bool // the text comes from an HTTP request and contains its secrets inline
 
-	values *Values // for its placeholders; nil without --values
-	budget *budget // shared by all files of a command; nil gives the file one of its own
+	values *Values // values for placeholders; nil without --values
+	budget *budget // expansion limit shared by all files of a command; if nil, the file gets its own
 
 	lines []string       // cached by allLines
 	hints map[int]string // results of valuesHint, by line
@@ -63,7 +63,7 @@ func Read(e *cli.Env, paths []string, limits Limits) ([]*Document, error) {
 	return ReadWith(e, paths, nil, limits)
 }
 
-// ReadWith is Read for manifests with placeholders, such as ${HOST}.
+// ReadWith is like [Read], but fills in placeholders such as ${HOST} from values.
 func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Document, error) {
 	if limits.Bytes == 0 {
 		limits.Bytes = defaultBytes

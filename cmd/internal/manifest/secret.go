@@ -24,7 +24,7 @@ const MaxSecretFile = 4 << 10
 type Secret struct {
 	File   string   `json:",omitempty"`
 	Env    string   `json:",omitempty"`
-	Hashes []string `json:",omitempty"` // the first belongs to the active secret
+	Hashes []string `json:",omitempty"` // the first hash is that of the active secret
 
 	written []byte // the original field value, as JSON
 	text    string // the plaintext secret, only in HTTP requests
@@ -155,9 +155,9 @@ func (s *Secret) readText(e *cli.Env) (string, error) {
 	return string(b), nil
 }
 
-// OneSecret extracts a single-line secret from text. It rejects text that looks like a hash,
-// because anyone who has seen the hash could then authenticate with it. For the hint, optional
-// names the argument that the user can omit to have a secret generated.
+// OneSecret extracts a single-line secret from text. It rejects text that looks like a hash, because
+// anyone who has seen the hash could then authenticate with it. The parameter optional is used in the
+// error's hint: it names the argument that the user can omit to have a secret generated.
 func OneSecret(text, optional string) (string, error) {
 	secret, err := oneLine(text)
 	if err != nil {

@@ -121,7 +121,7 @@ func sealed(secret string) json.RawMessage {
 // readSettingSecret reads a secret, which may have several lines, and removes the final newline.
 func readSettingSecret(e *cli.Env, path string) (string, error) {
 	if path == "-" {
-		path = "./-" // stdin may be the manifest
+		path = "./-" // read the file named "-", because stdin may hold the manifest
 	}
 	b, err := e.ReadText(path, store.MaxSettingSecret)
 	if err != nil {

@@ -30,12 +30,12 @@ type Tree struct {
 	Dir string
 	By  string // "export" or "import"; each command has its own record
 
-	// Inherited counts the replaced or removed files that were exported by an earlier version,
-	// which wrote no checksum file. Each of them was backed up first.
+	// Inherited counts the files that were backed up before being replaced or removed, because they
+	// were exported by an earlier version that wrote no checksum file.
 	Inherited int
 
 	above   string               // path prefix of the tenant directories: "" or "tenants/"
-	sums    map[string]string    // SHA-256 by name, as in the record
+	sums    map[string]string    // SHA-256 of each generated file, from the checksum file
 	objects map[string]store.Ref // keyed by resolved file path
 }
 
@@ -60,8 +60,8 @@ func refOfFile(name string) (store.Ref, bool) {
 	return ref, isManifest && err == nil
 }
 
-// manifestFiles returns the names of the object files under the prefix above. It follows symbolic
-// links.
+// manifestFiles returns the names of the object files whose paths start with the given prefix, which
+// is "" or "tenants/". It follows symbolic links.
 func (t *Tree) manifestFiles(above string) []string {
 	var names []string
 	for _, form := range []string{"*/tenant.yaml", "*/clients/*.yaml", "*/scopes/*.yaml"} {
@@ -76,9 +76,10 @@ func (t *Tree) manifestFiles(above string) []string {
 	return names
 }
 
-// findLayout returns the path prefix of the tenant directories. It uses the first unambiguous name,
-// such as tenants/acme/tenant.yaml. In contrast, tenants/clients/tenant.yaml could also belong to a
-// tenant named "tenants".
+// findLayout determines whether the tenant directories are at the top level ("") or in a subdirectory
+// ("tenants/"). It decides by the first file name that fits only one layout, such as
+// tenants/acme/tenant.yaml. The name tenants/clients/tenant.yaml fits both, because it could also be
+// a client of a tenant named "tenants".
 func (t *Tree) findLayout(recorded []string) string {
 	for _, names := range [][]string{recorded, t.manifestFiles("tenants/"), t.manifestFiles("")} {
 		for _, name := range names {
@@ -106,16 +107,16 @@ func (t *Tree) findLayout(recorded []string) string {
 type Change struct {
 	Path   string
 	Edited bool     // a user has edited the file since it was generated
-	News   []string // if Edited: fields that have changed at the source and differ in the file
+	News   []string // if Edited, the fields whose new values the edited file lacks
 
 	members []output.Member
 
 	text, old []byte
 }
 
-// Compare compares an object's file with manifest, which is JSON. It returns nil if the file is up
-// to date. same reports whether the existing content is equivalent. The file keeps its
-// client_secret reference unless manifest has its own.
+// Compare compares an object's file with manifest, which is JSON. It returns nil if the file is up to
+// date. The function same reports whether the file's existing content is equivalent to manifest. The
+// file keeps its client_secret reference unless manifest has its own.
 func (t *Tree) Compare(ref store.Ref, manifest []byte, same func(existing []byte) bool) (*Change, error) {
 	path, err := t.Path(ref)
 	if err != nil {

@@ -24,14 +24,14 @@ const maxValues = 1 << 20
 // leaves all strings unchanged.
 type Values struct {
 	files []string
-	names []string // in the order of the files
+	names []string // in the order in which the values files define them
 	all   map[string]*value
 
 	suggestions map[string]string // results of suggest, by name
 }
 
-// value is one entry of a values file. It keeps its JSON type if the placeholder is the whole
-// string. Otherwise its text is inserted.
+// value is one entry of a values file. If a string consists of nothing but the placeholder, it is
+// replaced by the value with its JSON type. Otherwise the value's text is inserted into the string.
 type value struct {
 	text string
 	json json.RawMessage // a string, a number, true or false
@@ -133,8 +133,8 @@ func (v *Values) NoteUnused(e *cli.Env) {
 	}
 }
 
-// fill replaces the placeholders in all strings of a JSON value, and counts the inserted bytes
-// against the expansion budget room. The result is incomplete if there are errors.
+// fill replaces the placeholders in all strings of a JSON value, and charges the inserted bytes to
+// the given budget. The result is incomplete if there are errors.
 func (v *Values) fill(doc json.RawMessage, room *budget) (json.RawMessage, []fillError) {
 	if v == nil {
 		return doc, nil
@@ -166,8 +166,8 @@ type fillError struct {
 type expander struct {
 	values   *Values
 	budget   *budget
-	path     []step // of the value that is being filled
-	inserted int    // bytes of values so far
+	path     []step // path of the JSON value being processed
+	inserted int    // total size of the values inserted so far, in bytes
 	errs     []fillError
 	stopped  bool // a limit was reached
 }
@@ -211,7 +211,7 @@ func (f *expander) value(doc json.RawMessage) json.RawMessage {
 	case '[':
 		var items []json.RawMessage
 		if json.Unmarshal(doc, &items) != nil {
-			return doc // reported when the document is opened
+			return doc // Document.open reports the error later
 		}
 		filled := []byte("[")
 		for i, item := range items {

@@ -11,8 +11,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// TenantAdvice ends the error for a manifest without a tenant. The HTTP API replaces it, because
-// it mentions a flag.
+// TenantAdvice is the last part of the error message for a manifest without a tenant. The HTTP API
+// replaces this text, because it mentions a command-line flag.
 const TenantAdvice = "set it in the manifest, or pass -t SLUG"
 
 // Limits for the documents in an HTTP request.
@@ -54,8 +54,8 @@ func Parse(name string, b []byte) ([]*Document, error) {
 }
 
 // WantedOf converts documents to the form that the leader expects. It also returns them indexed by
-// object name, such as client/acme/web. tenant supplies the default tenant. The error covers all
-// documents.
+// object name, such as client/acme/web. The function tenant supplies the default tenant. The error
+// lists the problems in all documents.
 func WantedOf(docs []*Document, tenant func() (string, error)) ([]plan.Wanted, map[string]*Document, error) {
 	all := make([]plan.Wanted, 0, len(docs))
 	of := make(map[string]*Document, len(docs))

@@ -18,12 +18,12 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// record returns the path of a command's record, which lists the SHA-256 of each generated file in
-// sha256sum format. An import also records each field, as FILE#FIELD. The record should be
-// committed to version control with the files.
+// record returns the path of the checksum file for the given command, "export" or "import". The file
+// lists the SHA-256 of each generated file in sha256sum format. An import also records a checksum for
+// each field, as FILE#FIELD. Users should commit the checksum file along with the manifests.
 func (t *Tree) record(by string) string { return filepath.Join(t.Dir, ".cpctl-"+by) }
 
-// name returns the name of a file in the record.
+// name returns the name under which path is listed in the checksum file.
 func (t *Tree) name(path string) string {
 	name, err := filepath.Rel(t.Dir, path)
 	if err != nil {
@@ -32,7 +32,7 @@ func (t *Tree) name(path string) string {
 	return filepath.ToSlash(name)
 }
 
-// load reads the record and detects the directory layout, unless it has already done so.
+// load reads the checksum file and detects the directory layout, unless it has already done so.
 func (t *Tree) load() error {
 	if t.sums != nil {
 		return nil
@@ -101,8 +101,8 @@ func (t *Tree) isInherited(path string, text []byte) bool {
 	return t.sums[t.name(path)+inherited] == sum(text)
 }
 
-// readRecord reads a command's record. It ignores malformed lines, so their files are treated as
-// user-edited.
+// readRecord reads the checksum file of the given command. It ignores malformed lines, so the files
+// that they name are treated as edited by the user.
 func (t *Tree) readRecord(by string) (map[string]string, error) {
 	path := t.record(by)
 	b, err := os.ReadFile(path)
@@ -119,7 +119,7 @@ func (t *Tree) readRecord(by string) (map[string]string, error) {
 	return sums, nil
 }
 
-// recordFile adds the checksums of a generated file to the record.
+// recordFile remembers the checksums of a generated file, for [Tree.SaveRecord] to write.
 func (t *Tree) recordFile(path string, text []byte, members []output.Member) {
 	t.sums[t.name(path)] = sum(text)
 	delete(t.sums, t.name(path)+inherited)
@@ -133,8 +133,8 @@ func (t *Tree) recordFile(path string, text []byte, members []output.Member) {
 
 func sum(text []byte) string { return fmt.Sprintf("%x", sha256.Sum256(text)) }
 
-// changedAtSource returns the fields whose values differ from both the record and the existing
-// file. A secret reference in the file is not compared.
+// changedAtSource returns the fields that have changed at the source since the file was generated,
+// and whose new values the existing file does not have. It ignores the file's secret reference.
 func (t *Tree) changedAtSource(path string, members []output.Member, existing *Document) (names []string) {
 	has, _ := output.Members(existing.JSON) // already parsed successfully
 	for _, m := range members {

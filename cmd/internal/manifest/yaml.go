@@ -142,7 +142,7 @@ const (
 
 // converter converts YAML nodes to JSON and collects errors.
 type converter struct {
-	start     position // of the document in its file
+	start     position // where the document starts in its file
 	json      []byte
 	parseErrs []parseError
 
@@ -173,7 +173,8 @@ func (c *converter) spend(size int) bool {
 	return !c.stopped
 }
 
-// value writes one value. If lines is true, block scalars keep their trailing newline.
+// value converts one YAML value to JSON. If the parameter lines is true, block scalars keep their
+// trailing newline.
 func (c *converter) value(n *yaml.Node, lines bool) {
 	size := 1 + len(n.Value)
 	if len(c.aliases) > 0 && !c.chargeAlias(n, size) {
@@ -277,7 +278,7 @@ func (c *converter) members(n *yaml.Node) []yamlMember {
 		}
 
 		m.name = c.name(m.key)
-		if !c.spend(len(m.name)) { // a name may be an alias, too
+		if !c.spend(len(m.name)) { // count the name too, because an alias can make it long
 			return nil
 		}
 		if first := given[m.name]; first != nil {
@@ -375,7 +376,7 @@ func (c *converter) scalar(n *yaml.Node, lines bool) {
 		c.number(n, tag)
 	case len(tag) > 1 && tag[0] == '!' && tag[1] != '!': // keep a foreign tag such as !vault, since the text alone is not the value
 		c.json = append(c.json, output.Quoted(strings.TrimSpace(tag+" "+text))...)
-	default: // including dates
+	default: // everything else, including dates, becomes a string
 		c.json = append(c.json, output.Quoted(text)...)
 	}
 }
@@ -394,8 +395,9 @@ func (c *converter) number(n *yaml.Node, tag string) {
 	c.json = append(c.json, value...)
 }
 
-// readNumber converts a YAML number to JSON, or returns "" if JSON cannot represent it. Non-octal
-// digits with a leading zero, such as a postal code, are not a number.
+// readNumber converts a YAML number to JSON. It returns "" if JSON cannot represent the number.
+// Digits that have a leading zero but are not valid octal, such as the postal code 08015, do not
+// count as a number.
 func readNumber(text, tag string) (value string, isNumber bool) {
 	plain := strings.ReplaceAll(text, "_", "")
 	if tag == "!!int" {
@@ -446,7 +448,7 @@ func (p *part) member(n *yaml.Node, name string) *yaml.Node {
 	index := p.indexes[n]
 	if index == nil {
 		index = map[string]*yaml.Node{}
-		for _, m := range slices.Backward(new(converter).members(n)) { // the first one wins
+		for _, m := range slices.Backward(new(converter).members(n)) { // backward, so that the first of duplicate keys wins
 			index[m.name] = m.value
 		}
 		p.indexes[n] = index

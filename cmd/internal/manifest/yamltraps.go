@@ -45,7 +45,8 @@ func isSlashComment(s string) bool { return strings.HasPrefix(s, "//") || string
 
 func slashComment(s string) string { return "a comment in YAML begins with #, not " + s[:2] }
 
-// repairs rewrite input that other YAML parsers accept but ours rejects. They preserve positions.
+// repairs lists the rewrites for input that other YAML parsers accept but ours rejects. No rewrite
+// changes the line or column of the remaining text.
 var repairs = []struct {
 	form func() *regexp.Regexp
 	with func(found []byte) []byte
@@ -161,7 +162,7 @@ const (
 func failingPrefix(text []byte, err error, limit int) int {
 	// 1. Find where the parser stops reading, which is shortly after the error.
 	r := bytes.NewReader(text)
-	_, _ = parseFrom(cli.SingleByteReader{In: r}) // fails as before
+	_, _ = parseFrom(cli.SingleByteReader{In: r}) // only the amount read matters; the error is already known
 	length := len(text) - r.Len()
 	searched := length
 

@@ -10,8 +10,8 @@ import (
 // Pair is the key and the value of one line of key-value output.
 type Pair [2]any
 
-// Aligned formats key-value lines with the values aligned. An empty value is shown as "-". Values
-// are wrapped to the terminal width columns, unless it is 0.
+// Aligned formats key-value lines with the values aligned. An empty value is shown as "-". columns is
+// the terminal width at which values are wrapped, or 0 for no wrapping.
 func Aligned(lines []Pair, columns int) string {
 	width := 0
 	for _, l := range lines {

@@ -80,7 +80,7 @@ func writeTable(to io.Writer, rows [][]string, right []bool) error {
 	}
 
 	var out strings.Builder
-	for line := range strings.Lines(b.String()) { // every line ends in padding
+	for line := range strings.Lines(b.String()) { // trim the padding at the end of each line
 		out.WriteString(strings.TrimRight(line, " \n") + "\n")
 	}
 	_, err := io.WriteString(to, out.String())

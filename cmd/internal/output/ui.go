@@ -82,7 +82,7 @@ type Panel struct {
 // Boxes draws equally sized panels side by side, or stacks them if the terminal is too narrow.
 // columns is the terminal width, or 0 if unknown.
 func (u Painter) Boxes(columns int, panels ...Panel) string {
-	const frameWidth = 4 // with its padding
+	const frameWidth = 4 // border and padding, on both sides together
 	width, height := 0, 0
 	bodies := make([]string, len(panels))
 	for i, p := range panels {

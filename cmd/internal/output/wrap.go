@@ -20,8 +20,8 @@ func Indented(line string, columns, indent int) string {
 	return strings.Join(wrapWords(strings.Split(line, " "), columns, indent), "\n"+strings.Repeat(" ", indent))
 }
 
-// Paragraphs wraps each paragraph of text. Indented paragraphs are tables or commands: they keep
-// their line breaks, and a long line continues under its last column.
+// Paragraphs wraps each paragraph of text. Indented paragraphs are tables or commands, so they keep
+// their line breaks. If such a line is too long, it continues under the start of its last column.
 func Paragraphs(text string, width int) string {
 	text = strings.Trim(text, "\n")
 	if width == 0 {
@@ -136,8 +136,9 @@ func longestWord(line string) int {
 	return longest
 }
 
-// Columns is like [Aligned], but the key column is room characters wide and values are wrapped to
-// width. A longer key gets its own line. paint colors the keys and may be nil.
+// Columns is like [Aligned], but the key column has a fixed width, given by the parameter room, and
+// values are wrapped to width. A longer key gets its own line. The function paint colors the keys and
+// may be nil.
 func Columns(lines []Pair, room, width int, paint func(string) string) string {
 	if paint == nil {
 		paint = func(s string) string { return s }

@@ -34,8 +34,9 @@ func YAML(doc []byte) ([]byte, error) {
 // trailing newline of a block scalar is dropped.
 func KeepsLines(member string) bool { return member == "annotations" || member == "settings" }
 
-// style quotes the strings that the encoder would leave plain but some parser would misread. lines
-// reports whether block scalars keep their trailing newline when read.
+// style adds quotes to the strings that the encoder would leave unquoted but that some parser would
+// misread. The parameter lines is true in fields where a block scalar keeps its trailing newline; see
+// [KeepsLines].
 func style(n *yaml.Node, lines bool) {
 	for i, part := range n.Content {
 		isName := n.Kind == yaml.MappingNode && i%2 == 0
@@ -80,7 +81,7 @@ func needsQuotes(s string) bool {
 	if s == "" || strings.ContainsRune("+-.=~<", rune(s[0])) {
 		return true
 	}
-	if s[0] >= '0' && s[0] <= '9' && strings.Trim(s, numberLetters) == "" { // 15m is a string in every parser
+	if s[0] >= '0' && s[0] <= '9' && strings.Trim(s, numberLetters) == "" { // looks like a number or a time; a duration such as 15m does not
 		return true
 	}
 	if strings.HasPrefix(s, "//") || strings.HasPrefix(s, "/*") {

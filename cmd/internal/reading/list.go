@@ -16,7 +16,7 @@ import (
 
 // Listed is an object in a list.
 type Listed struct {
-	Name     string // the line of -o name
+	Name     string // what -o name prints for the object
 	Document json.RawMessage
 }
 
@@ -165,8 +165,8 @@ func (a *ListFlags) AddExpiring(cmd *cobra.Command, plural string) {
 	a.expiring = cmd.Flags().Lookup("expiring")
 }
 
-// Keeps reports whether an item that expires at end passes the --expiring filter. The filter
-// excludes items that have already expired or never expire (end is zero).
+// Keeps reports whether an item with the expiration time end passes the --expiring filter. The filter
+// excludes items that have already expired, and items that never expire, for which end is zero.
 func (a *ListFlags) Keeps(e *cli.Env, end store.Time) bool {
 	if a.Within == 0 {
 		return true

@@ -56,7 +56,7 @@ func ReadState(ctx context.Context, c Source, slugs []string, read cluster.ReadO
 	for i, item := range r.Items {
 		all[i] = Object{Ref: output.RefOf(item.Document), Document: item.Document, Exports: item.Exports}
 		if kind := all[i].Ref.Kind; kind == "tenant" || kind == "keyset" {
-			all[i].Ref.Name = "" // as in file names
+			all[i].Ref.Name = "" // these kinds are identified by their tenant alone
 		}
 	}
 	return all, r.ReadInfo, nil

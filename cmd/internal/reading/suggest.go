@@ -31,7 +31,7 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 	case "tenant":
 	case "client", "scope":
 		see, in = see+" -t "+ref.Tenant, ref.Tenant
-	default: // key IDs are not typed by hand
+	default: // no suggestions for keys, because nobody types a key ID by hand
 		return err
 	}
 
@@ -39,7 +39,8 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 	if lerr != nil {
 		return typed.WithHint("%s", see)
 	}
-	if near := store.Suggest(ref.Name, names); near != "" && near != ref.Name { // the object may have been created just now
+	// The name itself may be in the list if the object was created a moment ago.
+	if near := store.Suggest(ref.Name, names); near != "" && near != ref.Name {
 		return typed.WithHint("did you mean %q? %s", near, see)
 	}
 

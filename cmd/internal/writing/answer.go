@@ -15,8 +15,8 @@ import (
 // ShowAnswer prints the response to a write, as a document or a result line.
 func ShowAnswer(e *cli.Env, ans *mutation.Answer) error { return ShowAnswerAs(e, ans, ans.Name) }
 
-// ShowAnswerAs is like [ShowAnswer] for a change to part of an object. what names that part in the
-// result line, such as "secret s1 of client/acme/web".
+// ShowAnswerAs is like [ShowAnswer], but for a change to part of an object. The parameter what names
+// that part in the result line, such as "secret s1 of client/acme/web".
 func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 	if ans.Note != "" {
 		e.Note("%s", ans.Note)
@@ -53,7 +53,8 @@ func outcomeText(ans *mutation.Answer) string {
 	return string(ans.Outcome)
 }
 
-// Document builds a JSON result from format_version, kind, the fields of value, and more.
+// Document builds a command's JSON output. It consists of format_version, kind, the fields of value,
+// and any additional fields given.
 func Document(kind string, value any, more ...output.Field) json.RawMessage {
 	raw, _ := output.JSON(value) // command results are always encodable
 	members, _ := output.Members(raw)
@@ -65,8 +66,8 @@ func Document(kind string, value any, more ...output.Field) json.RawMessage {
 // Deletion is the JSON output of a delete command.
 type Deletion struct {
 	FormatVersion string   `json:"format_version"`
-	Kind          string   `json:"kind"`                    // deletion
-	Deleted       []string `json:"deleted"`                 // tenant/acme, ..., at most mutation.MaxListed
+	Kind          string   `json:"kind"`                    // always "deletion"
+	Deleted       []string `json:"deleted"`                 // names such as tenant/acme; at most mutation.MaxListed
 	DeletedTotal  int      `json:"deleted_total,omitempty"` // set only if Deleted is truncated
 	Revision      uint64   `json:"revision"`
 	Index         uint64   `json:"index"`
@@ -92,7 +93,7 @@ func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 		d.DeletedTotal = ans.DeletedTotal
 	}
 	if d.Deleted == nil {
-		d.Deleted = []string{} // [], never null
+		d.Deleted = []string{} // encode as [] instead of null
 	}
 	if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		if ans.Note != "" {
@@ -104,9 +105,9 @@ func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 	return ShowAnswer(e, ans)
 }
 
-// answerDocument returns the JSON output of a write: the document as "get" prints it, plus
-// metadata. If the response is a replay and the document has changed since, only its identifying
-// fields are included.
+// answerDocument returns the JSON output of a write: the document as "get" prints it, plus metadata.
+// If the request was a retry of one that had already succeeded, the document may have changed since.
+// The output then has only the fields that identify the document.
 func answerDocument(ans *mutation.Answer) (json.RawMessage, error) {
 	doc := ans.Document
 	if len(doc) == 0 || ans.Changed {

@@ -17,7 +17,7 @@ type Review struct {
 	Env  *cli.Env
 	Args cluster.ApplyRequest
 
-	// Unpinned applies the change even if its documents were modified after the preview.
+	// Unpinned, if set, applies the change even if its documents were modified after the preview.
 	Unpinned bool
 
 	// Preview returns the diff without changing anything.
@@ -26,7 +26,7 @@ type Review struct {
 	// Confirm runs between the preview and the change. An error cancels the change.
 	Confirm func(preview *cluster.Applied) error
 
-	// Apply sends args, which is Args plus the fingerprint of the preview.
+	// Apply makes the change. args is a copy of Args with the fingerprint of the previewed diff added.
 	Apply func(args cluster.ApplyRequest, preview *cluster.Applied) (*cluster.Applied, error)
 
 	// Show prints the result, or the preview if this is a dry run or nothing would change.
@@ -62,12 +62,13 @@ func (r Review) Run() error {
 	return r.Show(applied)
 }
 
-// Reviewed is a [Review] of documents that the command computes itself. Its prompt shows the
-// whole diff. Each request has its own timeout, so the time spent at the prompt does not count.
+// Reviewed runs a [Review] for a change whose documents the command computes itself, such as an undo.
+// The confirmation prompt shows the whole diff. Each request has its own timeout, so the time spent
+// at the prompt does not count.
 type Reviewed struct {
 	Env  *cli.Env
 	Args cluster.ApplyRequest
-	Yes  bool // do not ask
+	Yes  bool // skip the confirmation prompt
 
 	// Seen, if not nil, is called with the diff before the prompt.
 	Seen func(*cluster.Applied) error
@@ -75,7 +76,7 @@ type Reviewed struct {
 	Show func(*cluster.Applied) error  // prints the result, or the diff for a dry run
 }
 
-// Run makes the change. wanted returns its documents.
+// Run previews, confirms and applies the change. The function wanted returns the documents to apply.
 func (r *Reviewed) Run(ctx context.Context, wanted func(context.Context, cli.Cluster) ([]plan.Wanted, error)) error {
 	var documents []plan.Wanted
 	review := Review{Env: r.Env, Args: r.Args, Show: r.Show}

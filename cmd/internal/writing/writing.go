@@ -111,7 +111,7 @@ func retryCommand(e *cli.Env, id string) string {
 		case !end && a == flag:
 			i++ // skip the flag's value
 		case !end && strings.HasPrefix(a, flag+"="):
-		case !end && a == "--": // the rest are arguments
+		case !end && a == "--": // insert the flag before "--", after which only arguments follow
 			end, words = true, append(words, flag, id, a)
 		default:
 			words = append(words, store.ShellWord(a))

@@ -78,7 +78,7 @@ func NewApply(env *cli.Env) *cobra.Command {
 		a.limit = time.Duration(limit)
 		slow := wanted.slowSecrets() > fewSecrets
 		if slow && !env.Flags.TimeoutGiven {
-			env.Flags.Timeout = 0 // each call has its own limit
+			env.Flags.Timeout = 0 // the timeout applies to each request instead of the whole command
 		}
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			env.Flags.Timeout = limit
@@ -134,8 +134,8 @@ func (a *applyFlags) runDryRun(ctx context.Context, wanted *manifests, err error
 
 // run applies the manifests and shows the diff. slow is true if many secrets need a slow hash.
 func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, slow bool) error {
-	// The change depends on the preview only if it can delete objects or generate secrets, or
-	// if it must match a plan.
+	// A preview is required only if the apply can delete objects or generate secrets, or if it must
+	// match a saved plan.
 	depends := wanted.plan != nil || a.options.Prune || a.options.PruneTenants || a.secretsOut != ""
 	args := cluster.ApplyRequest{RequestID: a.requestID, Options: a.options}
 	if depends {
@@ -236,7 +236,7 @@ func noteDeletedTenants(e *cli.Env, applied *cluster.Applied) {
 	switch slugs := deletedTenants(applied); {
 	case len(slugs) == 1:
 		writing.NoteTenantArchive(e, slugs[0], applied.Saved, applied.NotSaved)
-	case len(slugs) > 1 || applied.Saved != nil: // a repeated request lists no objects
+	case len(slugs) > 1 || applied.Saved != nil: // the response to a retried request has the archive but no object names
 		writing.NoteTenantArchive(e, "SLUG", applied.Saved, applied.NotSaved)
 	}
 }

@@ -18,7 +18,7 @@ import (
 // time. If there are many such secrets, they are hashed in batches before the apply. This keeps
 // each request short and lets the command show progress.
 const (
-	fewSecrets    = 100 // up to this many are hashed by the apply request itself
+	fewSecrets    = 100 // up to this many secrets are hashed by the apply request itself
 	secretsAtOnce = 50  // batch size
 	hashRounds    = 4   // maximum number of passes over all secrets
 )
@@ -37,8 +37,8 @@ func (m *manifests) slowSecrets() (n int) {
 
 // hashSecrets asks the leader to hash the secrets of the changed clients. The leader caches the
 // hashes for the apply that follows, but the cache is lost if leadership changes. hashSecrets
-// therefore sends all secrets again until one pass is fast, which shows that the current leader has
-// the hashes and the apply will finish within the timeout.
+// therefore repeats until one pass over all secrets finishes quickly. A quick pass shows that the
+// current leader has the hashes cached, so the apply will finish within the timeout.
 func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	for range hashRounds {
 		start := a.env.CurrentTime()
@@ -94,7 +94,9 @@ func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manif
 		if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
 			return err
 		}
-		done.Add(secretsAtOnce) // ignore other errors, such as a scope missing from the batch; the apply reports real ones
+		// Ignore other errors, which may only mean that this batch lacks a scope that a client refers to.
+		// The apply itself reports real errors.
+		done.Add(secretsAtOnce)
 	}
 	return nil
 }

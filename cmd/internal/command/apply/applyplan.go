@@ -24,14 +24,15 @@ const maxPlanFile = 256 << 20
 // secrets, but never their values.
 type planFile struct {
 	FormatVersion string                      `json:"format_version"`
-	Kind          string                      `json:"kind"` // plan
+	Kind          string                      `json:"kind"` // always "plan"
 	Options       plan.Options                `json:"options"`
 	Fingerprint   string                      `json:"fingerprint"`
-	Difference    []plan.Object               `json:"difference"` // for reviewers
+	Difference    []plan.Object               `json:"difference"` // the diff, for people who review the plan
 	Wanted        []plan.Wanted               `json:"wanted"`
-	Secrets       map[string]*manifest.Secret `json:"secrets,omitempty"` // by client
+	Secrets       map[string]*manifest.Secret `json:"secrets,omitempty"` // secret sources, keyed by client name
 
-	// Defaults for the flags of apply. Plans from earlier versions do not have them.
+	// These fields supply defaults for --max-deletes and --secrets-out when the plan is applied. Plans
+	// from earlier versions do not have them.
 	MaxDeletes *int   `json:"max_deletes,omitempty"`
 	SecretsOut string `json:"secrets_out,omitempty"`
 }
@@ -40,7 +41,7 @@ type planFile struct {
 func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) error {
 	wanted := slices.Clone(m.wanted)
 	for i := range wanted {
-		wanted[i].Secret, wanted[i].SecretHashes = nil, nil // they are read again when the plan is applied
+		wanted[i].Secret, wanted[i].SecretHashes = nil, nil // secrets are not saved; they are read again when the plan is applied
 	}
 	p := planFile{
 		FormatVersion: store.FormatVersion,
@@ -84,9 +85,9 @@ func (p *planFile) manifests() *manifests {
 	return &manifests{wanted: p.Wanted, secrets: p.Secrets, plan: p}
 }
 
-// doneAlready resolves a conflict. If every object is already in its desired state, because of
-// another user or an earlier attempt whose response was lost, it returns a successful result.
-// Otherwise it returns the original conflict.
+// doneAlready checks whether a conflict is harmless. Every object may already be in its desired
+// state, because another user applied the same change or because the response to an earlier attempt
+// was lost. doneAlready then returns a successful result. Otherwise it returns the original conflict.
 func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object, conflict error) (*cluster.Applied, error) {
 	now, err := m.apply(ctx, f.env, c, cluster.ApplyRequest{DryRun: true, Options: f.options, MaxDeletes: -1})
 	if err != nil {
@@ -107,7 +108,7 @@ func (f *manifestFlags) doneAlready(ctx context.Context, c reading.Source, m *ma
 			continue
 		}
 		_, err = c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: cmp.Or(ref.Name, ref.Tenant)})
-		if !errors.Is(err, store.ErrNotFound) { // it was created again, or has another owner
+		if !errors.Is(err, store.ErrNotFound) { // the object to delete may still exist: it was recreated or has another owner
 			return nil, conflict
 		}
 		gone[ref.Tenant] = ref.Kind == "tenant"

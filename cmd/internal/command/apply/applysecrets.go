@@ -102,14 +102,14 @@ func loadOrCreateSecret(path string) (string, error) {
 	}
 
 	raw := make([]byte, 32)
-	rand.Read(raw) // never fails
+	rand.Read(raw) // crypto/rand never fails
 	secret := pki.SecretPrefix + base64.RawURLEncoding.EncodeToString(raw)
 	return secret, saveSecret(path, secret)
 }
 
 // saveSecret writes a secret to path, creating parent directories as needed.
 func saveSecret(path, secret string) error {
-	if err := cli.CheckOutput(path); err != nil { // before directories are created
+	if err := cli.CheckOutput(path); err != nil { // check this before creating any directories
 		return err
 	}
 	if err := makeDir(filepath.Dir(path)); err != nil {

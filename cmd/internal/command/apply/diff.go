@@ -82,7 +82,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	switch {
 	case wanted.againstArchive:
 	case missing != nil:
-		return result, missing // apply reads the secrets first
+		return result, missing // a real apply would fail on the missing secrets first
 	case err != nil:
 	case reader:
 		m.env.Note("permissions and secrets for apply were not checked, because you have the reader role")

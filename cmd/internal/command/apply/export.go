@@ -184,7 +184,7 @@ type exportChoice struct {
 // treeExport is the JSON output of an export with --out.
 type treeExport struct {
 	FormatVersion string   `json:"format_version"`
-	Kind          string   `json:"kind"` // export
+	Kind          string   `json:"kind"` // always "export"
 	Out           string   `json:"out"`
 	Written       []string `json:"written"`   // paths of the files written
 	Unchanged     int      `json:"unchanged"` // number of files already up to date
@@ -266,7 +266,7 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 		}
 		_, err = os.Lstat(path)
 		if err != nil && minimal.IsGiven(o.Document) {
-			continue // built-in or self-registered: export it only to update an existing file
+			continue // a built-in scope or self-registered client is exported only if its file exists
 		}
 
 		doc, err := manifestOf(o)
@@ -274,10 +274,11 @@ func compareTree(tree *manifest.Tree, all []reading.Object, labels map[string]st
 			return nil, 0, err
 		}
 		change, err := tree.Compare(o.Ref, doc, func(there []byte) bool {
-			// Earlier versions exported self-registered clients without marking them as such. Rewrite
-			// those files, but keep a manifest that an operator wrote to adopt the client.
+			// Earlier versions exported self-registered clients without the "registered" field. Rewrite
+			// those files. Do not rewrite a manifest that an operator wrote by hand to take over the
+			// client.
 			if minimal.IsRegistered(o.Document) && !minimal.IsRegistered(there) {
-				if exported, _ := tree.IsWritten(path); exported { // Compare has loaded the record, so there is no error
+				if exported, _ := tree.IsWritten(path); exported { // cannot fail: Compare has already loaded the checksum file
 					return false
 				}
 			}

@@ -61,7 +61,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 			}
 			files = append(files, found)
 		}
-		tenant := "" // ignore the default tenant: a realm has its own name
+		tenant := "" // ignore the default tenant, because a Keycloak realm supplies its own name
 		if env.Flags.TenantGiven {
 			tenant = env.Flags.Tenant
 		}
@@ -121,13 +121,13 @@ func printImport(e *cli.Env, r *importing.Result) error {
 // importReport is the JSON output of "cpctl import".
 type importReport struct {
 	FormatVersion string              `json:"format_version"`
-	Kind          string              `json:"kind"` // import_report
+	Kind          string              `json:"kind"` // always "import_report"
 	Format        string              `json:"format"`
 	Out           string              `json:"out"`
 	Totals        importing.Totals    `json:"totals"`
 	Objects       []*importing.Object `json:"objects"`
 	Written       []string            `json:"written"` // files that were changed
-	Edited        []editedFile        `json:"edited"`  // edited files that the import would otherwise change
+	Edited        []editedFile        `json:"edited"`  // files left alone because the user edited them
 	Gone          []string            `json:"gone"`    // previously imported files whose objects are not in this export
 }
 
@@ -164,7 +164,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 			continue
 		}
 		if change.Edited {
-			o.Disabled, o.NeedsSecret = false, false // the user has already dealt with this manifest
+			o.Disabled, o.NeedsSecret = false, false // do not warn about a manifest that the user has already edited
 			if len(change.News) > 0 {
 				report.Edited = append(report.Edited, editedFile{change.Path, change.News})
 			}
@@ -178,7 +178,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	if err := tree.SaveRecord(); err != nil {
 		return err
 	}
-	report.Totals = r.Totals() // after the loop, which clears the flags of edited manifests
+	report.Totals = r.Totals() // must follow the loop, which clears Disabled and NeedsSecret on edited manifests
 
 	return e.View(report, tree.Dir, func() error {
 		writeReport(e.Wrapped(), r)
@@ -197,10 +197,11 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	})
 }
 
-// goneFromExport returns the previously imported files whose objects are missing from the export
-// being imported. It considers only the tenants in that export. It fails if the export would change
-// a tenant's settings but contains none of the tenant's existing clients. Such an export probably
-// comes from a different server, and the existing clients rely on the current settings.
+// goneFromExport returns the files from an earlier import whose objects are no longer in the export
+// that is being imported. It considers only the tenants in that export. It also guards against
+// importing the wrong export: it fails if the export would change a tenant's settings but contains
+// none of the tenant's existing clients. Such an export probably comes from a different server, and
+// the existing clients rely on the current settings.
 func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) {
 	there := map[store.Ref]bool{}
 	gone := []string{}
@@ -212,7 +213,7 @@ func goneFromExport(r *importing.Result, tree *manifest.Tree) ([]string, error) 
 			continue
 		}
 
-		stays, goes := false, false // whether any existing client is in the export, or missing from it
+		stays, goes := false, false // stays: an existing client is in the export; goes: one is missing from it
 		others, err := tree.Strays(func(ref store.Ref) bool {
 			stays = stays || (there[ref] && ref.Kind == "client" && ref.Tenant == o.Ref.Tenant)
 			return there[ref] || ref.Tenant != o.Ref.Tenant

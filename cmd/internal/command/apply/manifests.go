@@ -43,12 +43,12 @@ const valuesUsage = "fill in placeholders such as ${HOST} from a `FILE` with lin
 // manifests holds the parsed manifests in the form that is sent to the leader.
 type manifests struct {
 	wanted    []plan.Wanted
-	documents map[string]*manifest.Document // by object: client/acme/web
-	secrets   map[string]*manifest.Secret   // secret source by client
-	plan      *planFile                     // the plan they came from; nil if read with -f
+	documents map[string]*manifest.Document // keyed by object name, such as client/acme/web
+	secrets   map[string]*manifest.Secret   // secret sources, keyed by client name
+	plan      *planFile                     // the saved plan that supplied the manifests; nil if read with -f
 	values    *manifest.Values              // placeholder values
 
-	withhold       bool // no secret is read or sent
+	withhold       bool // neither read nor send secrets
 	willGenerate   bool // missing client secrets will be generated before the apply
 	againstArchive bool // the comparison is against an archive, so no apply will follow
 }
@@ -90,7 +90,7 @@ func (m *manifestFlags) refuseUnread(wanted *manifests, result *cluster.Applied)
 	}
 
 	docs, unclear := manifest.Unread(m.env, m.files, wanted.values)
-	files := map[string]string{} // by object
+	files := map[string]string{} // keyed by object
 	for _, d := range docs {
 		if w, err := d.Wanted(m.env.Tenant); err == nil {
 			files[w.Ref().String()] = d.Source()

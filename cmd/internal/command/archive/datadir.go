@@ -25,7 +25,7 @@ import (
 // foundedFrom is the JSON output of "restore --offline".
 type foundedFrom struct {
 	FormatVersion string       `json:"format_version"`
-	Kind          string       `json:"kind"` // offline_restore
+	Kind          string       `json:"kind"` // always "offline_restore"
 	Archive       string       `json:"archive"`
 	SHA256        string       `json:"sha256"`
 	From          string       `json:"from_cluster_id"`

@@ -8,8 +8,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 )
 
-// syncStep is the number of bytes written between syncs. It bounds how long the archive can delay
-// a sync of a node's Raft log on the same disk.
+// syncStep is the number of bytes written between syncs. Frequent small syncs keep the archive from
+// delaying a node that syncs its Raft log on the same disk.
 const syncStep = 1 << 20
 
 // growingArchive is an archive file that is verified while it is being written.
@@ -51,7 +51,7 @@ func (r *growingArchive) Write(b []byte) (int, error) {
 	if err == nil && r.unsynced >= syncStep {
 		r.unsynced, err = 0, r.file.Sync()
 	}
-	r.copy.Write(b[:n]) // the reader always drains the pipe
+	r.copy.Write(b[:n]) // cannot block forever: the verifying goroutine always drains the pipe
 	return n, err
 }
 

@@ -158,7 +158,8 @@ func confirmRestore(ctx context.Context, e *cli.Env, file archived.Verified, nam
 	return e.Ask(ctx, false, q)
 }
 
-// sendArchive uploads an archive for a restore or its dry run. doing labels the progress line.
+// sendArchive uploads an archive for a restore or its dry run. The parameter doing is the label of
+// the progress line.
 func sendArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archived.Verified, doing string, args cluster.RestoreRequest) (*cluster.RestoreAnswer, error) {
 	f, err := file.Open()
 	if err != nil {
@@ -177,7 +178,7 @@ func restoreArchive(ctx context.Context, e *cli.Env, c cli.Cluster, file archive
 		return writing.AddRetryHint(e, err, args.RequestID)
 	}
 	if r.Changes == nil {
-		r.Changes = []cluster.Change{} // [], never null
+		r.Changes = []cluster.Change{} // encode as [] instead of null
 	}
 	if !r.Published && !r.DryRun {
 		e.Note("the change is committed, but is not yet in this node's published files")

@@ -13,8 +13,9 @@ import (
 // shownTenants is the maximum number of tenants listed in human-readable output.
 const shownTenants = 20
 
-// effectLines summarizes a restore's changes for up to most tenants, and lists what it removes. It
-// returns nil if the response has no breakdown or nothing changes.
+// effectLines summarizes a restore's changes per tenant, and lists what the restore removes. The
+// parameter most limits the number of tenants shown. It returns nil if the response has no per-tenant
+// counts or nothing changes.
 func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 	if r.Breakdown == nil || r.ChangedTotal == 0 {
 		return nil

@@ -33,7 +33,7 @@ func addOffline(cmd *cobra.Command) *offlineFlags {
 	return f
 }
 
-// check rejects flags that apply only to the other mode, online or offline.
+// check rejects online-only flags if --offline is set, and offline-only flags if it is not.
 func (f *offlineFlags) check(cmd *cobra.Command) error {
 	conflicting, why := []string{"name"}, "requires --offline"
 	if f.on {

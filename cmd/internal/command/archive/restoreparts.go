@@ -36,7 +36,8 @@ func addParts(cmd *cobra.Command) *partFlags {
 	return f
 }
 
-// parts returns the selected parts of the archive. some is false for a full restore.
+// parts returns the parts of the archive that the user selected. The result some is false if the user
+// selected nothing, which means a full restore.
 func (f *partFlags) parts(e *cli.Env, cmd *cobra.Command, names []string) (parts archived.Parts, some bool, err error) {
 	if len(names) == 0 && !e.Flags.TenantGiven && len(f.only) == 0 {
 		if f.replace {
@@ -102,8 +103,8 @@ func restoreParts(ctx context.Context, e *cli.Env, file string, origin *archived
 	}
 	err = r.Run(ctx, func(context.Context, cli.Cluster) ([]plan.Wanted, error) { return wanted, nil })
 
-	// If the leader cannot decrypt the archive's values, its hint suggests a full restore, which
-	// would revert all other tenants. Replace that hint. The error has no code of its own, so it is
+	// If the leader cannot decrypt the archive's secrets, its hint suggests a full restore. That would
+	// also revert all other tenants, so replace the hint. The error has no code of its own and is
 	// recognized by the text of the hint.
 	var rejected *store.Error
 	if errors.As(err, &rejected) && rejected.Code == store.CodeIntegrity && errtext.IsForeignArchive(rejected.Hint) {

@@ -136,7 +136,8 @@ func saveSnapshot(ctx context.Context, e *cli.Env, c cli.Cluster, path string) e
 	return err
 }
 
-// noteMissingHMAC warns at save time that --require-authentic will reject the archive.
+// noteMissingHMAC warns if a newly saved archive has no HMAC, because --require-authentic will reject
+// such an archive.
 func noteMissingHMAC(e *cli.Env, m *snapshot.Manifest) {
 	if m.HMAC == "" {
 		e.Note("the archive has no HMAC: the node runs a version before 0.4.0, or lacks the current cluster key")

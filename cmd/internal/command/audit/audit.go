@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/internal/auditlines"
 )
 
-// defaultSince is the default period of "cpctl audit".
+// defaultSince is how far back "cpctl audit" looks by default.
 const defaultSince = 24 * time.Hour
 
 // NewAudit returns the command "cpctl audit".
@@ -81,7 +81,7 @@ files are missing. To guard against that, copy the files elsewhere regularly.`,
 		}
 		if len(args) == 1 && args[0] == "list" {
 			if tenant, err := env.Tenant(); err != nil {
-				args = nil // treat "audit list" like the list subcommand of other commands
+				args = nil // accept "audit list" as a synonym, since other commands have a list subcommand
 			} else {
 				env.Note("showing changes to an object named \"list\"; to see all of the tenant's audit records: cpctl audit -t %s", tenant)
 			}

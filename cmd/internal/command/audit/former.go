@@ -9,18 +9,19 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// maxNamedMissing limits the notes about former members that precede the records.
+// maxNamedMissing is the maximum number of former members named in the notes about missing audit
+// logs.
 const maxNamedMissing = 5
 
-// formerSince returns the former members that may have written audit records at or after since. If
-// since is nil, the caller wants only future records.
+// formerSince returns the former members that may have written audit records at or after the given
+// time. A nil time means that the caller wants only future records.
 func formerSince(former []cluster.FormerMember, since *time.Time) []cluster.FormerMember {
 	return slices.DeleteFunc(former, func(f cluster.FormerMember) bool { return since == nil || f.Expires.Before(*since) })
 }
 
-// noteMissing prints notes about former members whose audit records for the queried period are
-// unavailable. It names at most limit members. The period starts at since, or is unbounded if since
-// is nil.
+// noteMissing prints notes about former members whose audit records are unavailable for the queried
+// period. It names at most limit members. The parameter since is the start of the period, or nil for
+// no limit.
 func noteMissing(e *cli.Env, former []cluster.FormerMember, since *time.Time, limit int) {
 	missing := 0
 	for _, f := range former {

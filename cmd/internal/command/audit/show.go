@@ -11,7 +11,7 @@ import (
 
 // Query selects the audit records to show.
 type Query struct {
-	Since  *time.Time         // nil: begin at the end of the logs
+	Since  *time.Time         // start of the period; nil shows only new records
 	Follow bool               // stream new records until the context is done
 	Limit  int                // show only this many of the newest existing records; 0 means all
 	Find   *auditlines.Filter // nil matches all records

@@ -25,8 +25,8 @@ type table struct {
 	hasHeader bool
 }
 
-// manyNames is the maximum number of table rows for one audit record, with one row per object. A
-// record that names more objects is summarized, unless a filter is set.
+// manyNames limits the table rows for one audit record. A record normally gets one row for each
+// object that it names. If it names more objects than this, it is summarized, unless a filter is set.
 const manyNames = 20
 
 // bufferedRows is the number of rows to buffer before printing.
@@ -70,7 +70,7 @@ func (t *table) add(line string) error {
 	names := t.wanted.Names(&l)
 	if e.Flags.Output == cli.FormatName {
 		for _, name := range names {
-			if name == "" { // some events, such as a start, have no target
+			if name == "" { // some events, such as the start of a node, have no target
 				continue
 			}
 			if err := e.Line(name); err != nil {

@@ -33,14 +33,14 @@ type memberLogs struct {
 // memberLog is one member's audit log, with one page buffered in memory.
 type memberLog struct {
 	node       cluster.MemberName
-	holder     string // id of the member that has a copy of the log, if node is a former member
+	holder     string // if node is a former member, the ID of the member that has a copy of its log
 	cursor     audit.Cursor
-	lines      []string // not shown yet
+	lines      []string // records that were fetched but not shown yet
 	nextTime   time.Time
 	more       bool
 	silent     bool // the member did not respond
 	removed    bool // the node is no longer a member
-	noted      bool // the removal has been reported
+	noted      bool // a note about the removal has been printed
 	startAtEnd bool // begin at the end of the log
 }
 
@@ -48,7 +48,7 @@ type memberLog struct {
 const (
 	followWait     = 25 * time.Second
 	retryPause     = time.Second      // delay after a member fails to respond
-	memberInterval = 10 * time.Second // between updates of the list of members
+	memberInterval = 10 * time.Second // delay between updates of the member list
 )
 
 // openLogs fetches the first page from all members concurrently.
@@ -87,11 +87,12 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 type page struct {
 	of    *memberLog
 	reply *cluster.AuditAnswer
-	err   error // error from the contacted server, as opposed to the member that owns the log
+	err   error // the request failed on the contacted node, not on the log's owner
 }
 
-// fetchPage fetches the next matching records of a member's log. It skips pages without matches,
-// which occur because a node limits its search time and earlier versions do not filter at all.
+// fetchPage fetches the next matching records of a member's log, skipping pages without matches. Such
+// pages occur because a node limits its search time, and because nodes of earlier versions do not
+// filter.
 func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster.AuditRequest) page {
 	args.Node = one.node.ID
 	args.Holder = one.holder
@@ -115,11 +116,11 @@ func (t *memberLogs) fetchPage(ctx context.Context, one *memberLog, args cluster
 	}
 }
 
-// addPage stores a page in its log. It prints a note if records are missing, once for each
-// unresponsive member.
+// addPage adds a fetched page to the member's buffered records. If the member did not respond, it
+// prints a note that records are missing, but only once per member.
 func (t *memberLogs) addPage(p page) error {
 	if errors.Is(p.err, store.ErrNotFound) { // the member was removed; continue with the others
-		if !p.of.noted { // a server that is behind may still list it
+		if !p.of.noted { // print the note only once, even if a lagging node still lists the member
 			t.env.Note("node %q is no longer a member; skipping its audit log", p.of.node.Name)
 		}
 		p.of.removed = true
@@ -173,8 +174,9 @@ func decode(line string) *audit.Line {
 	return l
 }
 
-// markPrinted remembers an audit record and reports whether it is new, and not another node's copy of a
-// change that was already shown.
+// markPrinted reports whether an audit record should be printed, and remembers it. Every node logs
+// its own record of an applied change, so markPrinted returns false if another node's record of the
+// same change was already printed.
 func (t *memberLogs) markPrinted(line string) bool {
 	if !strings.Contains(line, `"source":"`+auditlines.Source+`"`) {
 		return true
@@ -288,8 +290,8 @@ func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan
 	}
 }
 
-// followMember sends the new pages of one member until it is removed. It works on its
-// own copy of the log.
+// followMember polls one member for new records and sends them on pages until the member is removed.
+// It tracks its position in a private copy of the memberLog, so it never modifies the shared one.
 func (t *memberLogs) followMember(ctx context.Context, one memberLog, shared *memberLog, pages chan<- page) {
 	for ctx.Err() == nil {
 		p := t.fetchPage(ctx, &one, cluster.AuditRequest{WaitMS: followWait.Milliseconds()})

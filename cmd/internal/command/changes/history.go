@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
-// defaultSince is the default period if no object is named.
+// defaultSince is how far back "cpctl history" looks by default if no object is named.
 const defaultSince = 24 * time.Hour
 
 const manyNames = 100

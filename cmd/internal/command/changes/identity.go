@@ -23,11 +23,11 @@ func tenantName(c *history.Change) string {
 }
 
 // checkIdentity returns a conflict if the changed object or its tenant has since been replaced by
-// another with the same name. Otherwise it returns the UIDs that the leader must find when it
+// another with the same name. Otherwise it returns their UIDs, which the leader checks again when it
 // applies the undo.
 //
-// later holds the changes to the object after c. ofTenant holds the changes to the tenant's own
-// document, starting at the revision of c.
+// The parameter later holds the changes to the object after c. ofTenant holds the changes to the
+// tenant's own document, starting at the revision of c.
 func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.Identity, error) {
 	expect := &plan.Identity{UID: uidOf(c.After)}
 	if c.TenantUID != history.UnknownTenant {
@@ -57,7 +57,7 @@ func checkIdentity(c *history.Change, later, ofTenant []history.Change) (*plan.I
 	if expect.UID == "" || c.After == nil {
 		return expect, nil // checkConflict reports deletions and re-creations
 	}
-	for _, doc := range []json.RawMessage{c.Before, c.After} { // they differ if a restore replaced the object
+	for _, doc := range []json.RawMessage{c.Before, c.After} { // check both UIDs, which differ if a restore replaced the object
 		if then := uidOf(doc); then != "" && then != expect.UID {
 			return nil, errOtherUID(c.Object, then, expect.UID)
 		}

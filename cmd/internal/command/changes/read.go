@@ -36,8 +36,8 @@ func directory(path string) (source, error) {
 	}, nil
 }
 
-// withoutSystemScopes returns a source that omits the creation and deletion of system scopes, which
-// happen with their tenant and are hidden in tables.
+// withoutSystemScopes returns a source that omits the creation and deletion of system scopes. Those
+// scopes are created and deleted along with their tenant, and tables do not show them.
 func (src source) withoutSystemScopes() source {
 	return func(ctx context.Context, a cluster.HistoryRequest) (*cluster.HistoryAnswer, error) {
 		answer, err := src(ctx, a)
@@ -56,8 +56,8 @@ type found struct {
 	cluster.ReadInfo
 }
 
-// newest returns the newest limit changes that match a query. The queried period may contain many
-// changes, so it starts with the latest revisions and widens the range as needed.
+// newest returns the most recent changes that match a query, up to limit. The queried period may
+// contain many changes, so it starts with the latest revisions and widens the range as needed.
 func (src source) newest(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
 	now := a
 	now.After = history.Point{Revision: math.MaxUint64}
@@ -76,7 +76,8 @@ func (src source) newest(ctx context.Context, a cluster.HistoryRequest, limit in
 	return src.all(ctx, a, limit)
 }
 
-// all returns all changes for a query, or the newest ones if limit is not 0.
+// all returns all changes that match a query. If limit is not 0, it returns only that many of the
+// most recent ones.
 func (src source) all(ctx context.Context, a cluster.HistoryRequest, limit int) (*found, error) {
 	f := new(found)
 	for {
@@ -109,7 +110,7 @@ func errNotInHistory(revision, oldest uint64) error {
 // At returns an object as it was at a revision.
 func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read cluster.ReadOptions) (*cluster.GetAnswer, error) {
 	get := cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: read}
-	ref, err := query.RefOf(get) // requests repeat a tenant's slug as its name, and the history does not
+	ref, err := query.RefOf(get) // the history names a tenant by its slug alone, so normalize the reference
 	if err != nil {
 		return nil, err
 	}
@@ -143,7 +144,7 @@ func At(ctx context.Context, c cli.Cluster, ref store.Ref, revision uint64, read
 		if err := json.Unmarshal(r.Document, &now); err != nil || now.Revision <= revision {
 			return r, err
 		}
-		if now.Revision <= later.Revision { // the history should have had that change, so retrying cannot help
+		if now.Revision <= later.Revision { // the history is missing the object's last change, so retrying cannot help
 			return nil, errNotInHistory(revision, later.oldest)
 		}
 	}

@@ -20,7 +20,7 @@ type item struct {
 func newItem(c history.Change) (item, error) {
 	fields, err := c.Difference()
 	if fields == nil {
-		fields = []store.FieldDifference{} // [], never null
+		fields = []store.FieldDifference{} // encode as [] instead of null
 	}
 	return item{c, c.Point.String(), fields}, err
 }
@@ -48,7 +48,7 @@ func describe(c *history.Change) ([]string, error) {
 	for i, f := range fields {
 		lines[i] = difference.Line(f)
 	}
-	if len(lines) == 0 { // a hidden field has changed, such as a hash
+	if len(lines) == 0 { // only a field that is never shown has changed, such as a hash
 		lines = []string{c.Operation}
 	}
 	return lines, nil
@@ -62,7 +62,8 @@ func operationSuffix(c *history.Change) string {
 	return ""
 }
 
-// comesWithTenant reports whether a system scope was created or deleted.
+// comesWithTenant reports whether c creates or deletes a system scope, which happens only along with
+// the scope's tenant.
 func comesWithTenant(c *history.Change) bool {
 	var scope struct {
 		System bool `json:"system"`
@@ -90,7 +91,7 @@ func secretStates(doc json.RawMessage) map[string]json.RawMessage {
 			State json.RawMessage `json:"state"`
 		} `json:"secrets"`
 	}
-	_ = json.Unmarshal(doc, &client) // other documents have none
+	_ = json.Unmarshal(doc, &client) // only clients have secrets, so errors can be ignored
 	states := map[string]json.RawMessage{}
 	for _, s := range client.Secrets {
 		states[s.ID] = s.State

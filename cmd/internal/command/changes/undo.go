@@ -67,7 +67,7 @@ type undo struct {
 	args    cluster.ApplyRequest
 	wanted  []plan.Wanted
 	newest  map[string]uint64 // revision of the last change of each object
-	notes   []string          // warnings about what is not reverted, or what the next apply will overwrite
+	notes   []string          // warnings: what is not reverted, and what the next apply will overwrite
 	by      string            // who made the change
 	restore string            // how to restore the tenants that the change deleted
 }
@@ -154,7 +154,7 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 	if err := u.findLater(ctx, c, f.changes, later); err != nil {
 		return err
 	}
-	ofTenant := map[string][]history.Change{} // from the revision on
+	ofTenant := map[string][]history.Change{} // changes to each tenant document, from the undone revision on
 	for _, c := range f.changes {
 		if c.Ref().Kind == "tenant" {
 			ofTenant[c.Object] = append([]history.Change{c}, later[c.Object]...)
@@ -184,7 +184,8 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 	return nil
 }
 
-// findLater fills later, by object name, with subsequent changes to the same objects and their tenants.
+// findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
+// the map later under the object's name.
 func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.Change, later map[string][]history.Change) error {
 	q := history.Query{After: changes[0].Point}
 	if len(changes) <= manyNames { // with more objects, read the history unfiltered
@@ -210,7 +211,8 @@ func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.C
 	return nil
 }
 
-// addRevert adds the patch that reverts c to u.wanted. later holds the object's subsequent changes.
+// addRevert adds the patch that reverts c to u.wanted. The parameter later holds the object's
+// subsequent changes.
 func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan.Identity) error {
 	ref := c.Ref()
 	switch {
@@ -246,7 +248,7 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 		if len(secretDifference(c)) > 0 {
 			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored; see: cpctl history %[1]s", c.Object))
 		}
-		return nil // otherwise only the ownership record changed
+		return nil // nothing to revert: only the secrets or the owner changed
 	}
 	if err := checkConflict(c, later); err != nil {
 		return err
@@ -391,8 +393,9 @@ func reversePatch(c *history.Change) (patch map[string]any, notes []string, err 
 	return patch, notes, nil
 }
 
-// keepsSecrets reports whether the value now has a secret at every position where the value old has
-// one. It cannot compare the secrets themselves, because the history does not store them.
+// keepsSecrets compares two versions of a setting, and reports whether the current version has a
+// secret everywhere that the old version has one. It cannot compare the secrets themselves, because
+// the history does not store them.
 func keepsSecrets(old, now json.RawMessage) bool {
 	var was, is any
 	if json.Unmarshal(old, &was) != nil || json.Unmarshal(now, &is) != nil {

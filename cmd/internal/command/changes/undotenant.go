@@ -16,8 +16,8 @@ import (
 // maxRestoreCommands is the maximum number of restore commands in a hint.
 const maxRestoreCommands = 10
 
-// restoreHint returns the commands that restore the tenants deleted by changes, which all belong to
-// one request. It returns "" if no tenant was deleted.
+// restoreHint returns the commands that restore the tenants that the given changes deleted, or "" if
+// they deleted no tenant. All the changes must belong to one request.
 func restoreHint(ctx context.Context, c cli.Cluster, changes []history.Change) string {
 	var slugs []string
 	for i := range changes {

@@ -28,7 +28,7 @@ const (
 	firstRetry        = time.Second      // initial backoff after a request or the --exec command fails
 	lastRetry         = time.Minute      // maximum backoff
 	callTimeout       = 30 * time.Second // request timeout, in addition to the long poll
-	printedAtOnce     = 1000             // batch size for printing objects after a reset
+	printedAtOnce     = 1000             // number of objects per batch when printing the whole state
 	reconnectInterval = time.Hour        // reconnecting picks up a renewed certificate
 )
 
@@ -89,7 +89,7 @@ type watch struct {
 	command   string
 
 	query        history.Query // query for the next changes
-	begun        bool          // query has a starting position
+	begun        bool          // the starting position in query has been set
 	batch        []Event       // events not yet delivered
 	lastDelivery time.Time     // when a batch was last delivered
 	layout       output.Layout
@@ -107,7 +107,7 @@ type Event struct {
 	Difference []store.FieldDifference `json:"difference,omitempty"` // set for type "change"
 	Document   json.RawMessage         `json:"document,omitempty"`   // set for type "object"
 
-	Cursor string `json:"cursor,omitempty"` // everything up to this position has been printed
+	Cursor string `json:"cursor,omitempty"` // position from which to resume after this event
 }
 
 // readState loads the starting position from the --state file, if it exists.
@@ -139,7 +139,7 @@ func (w *watch) run(ctx context.Context) error {
 	w.env.Skimmable = true
 	w.lastDelivery = time.Now()
 	if !w.env.Flags.TimeoutGiven {
-		w.env.Flags.Timeout = 0 // each call has its own limit
+		w.env.Flags.Timeout = 0 // the timeout applies to each request instead of the whole command
 	}
 	pause := firstRetry
 	for {
@@ -153,7 +153,7 @@ func (w *watch) run(ctx context.Context) error {
 			return nil
 		})
 		switch {
-		case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.answered && w.problem == "": // --timeout
+		case errors.Is(ctx.Err(), context.DeadlineExceeded) && w.answered && w.problem == "": // --timeout ended a watch that was working
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -220,7 +220,8 @@ func EventsOf(a *cluster.HistoryAnswer) ([]Event, error) {
 	return events, nil
 }
 
-// begin starts the stream at the current revision. With --state, it first emits a reset.
+// begin starts the stream at the current revision. With --state, it first prints a reset event and
+// all current objects.
 func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
 	a, err := c.History(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: math.MaxUint64}}}) // returns only the current position
 	if err != nil {
@@ -285,9 +286,10 @@ func NameOf(doc json.RawMessage) string {
 	return store.Ref{Kind: d.Kind, Tenant: d.Tenant + d.Slug, Name: d.Name + d.ClientID}.String()
 }
 
-// deliver prints the batch, runs the --exec command and saves the position. whole is false if the
-// batch ends in the middle of a revision or a reset. The position is then not saved, and with
-// --exec the batch is held back so that the command receives it in one piece.
+// deliver prints the batch of events, runs the --exec command and saves the position. The parameter
+// whole is false if more events of the same revision or reset will follow. In that case the position
+// is not saved, and with --exec the batch is held back so that the command receives all those events
+// at once.
 func (w *watch) deliver(ctx context.Context, whole bool) error {
 	if len(w.batch) == 0 || (!whole && w.command != "") {
 		return nil

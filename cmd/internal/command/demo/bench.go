@@ -84,22 +84,22 @@ func numbers(s string) ([]int, error) {
 // bench holds the state of a benchmark.
 type bench struct {
 	env     *cli.Env
-	levels  []int // numbers of clients
-	calls   int   // number of calls for each operation and each number of clients
+	levels  []int // numbers of concurrent clients to measure with, from --clients
+	calls   int   // number of calls in each run
 	dial    func() cli.Cluster
 	tenant  string
-	created bool         // the tenant may exist
+	created bool         // the benchmark's tenant may exist and must be deleted
 	done    atomic.Int64 // calls completed in the current run
 	first   error        // error of the first call that failed
 }
 
-// benchRun is the result of an operation with one number of clients.
+// benchRun is the result of measuring one operation with a fixed number of concurrent clients.
 type benchRun struct {
 	Operation string  `json:"operation"` // write, read
 	Clients   int     `json:"clients"`
 	Count     int     `json:"count"`
 	Errors    int     `json:"errors"`
-	PerSecond float64 `json:"per_second"` // calls that succeeded
+	PerSecond float64 `json:"per_second"` // successful calls per second
 	P50MS     float64 `json:"p50_ms"`
 	P99MS     float64 `json:"p99_ms"`
 	MaxMS     float64 `json:"max_ms"`
@@ -107,14 +107,14 @@ type benchRun struct {
 
 type benchDoc struct {
 	FormatVersion string     `json:"format_version"`
-	Kind          string     `json:"kind"` // bench
+	Kind          string     `json:"kind"` // always "bench"
 	Runs          []benchRun `json:"runs"`
 }
 
 // run runs the benchmark, deletes the tenant even on failure, and prints the results.
 func (b *bench) run(ctx context.Context) error {
 	random := make([]byte, 6)
-	rand.Read(random) // never fails
+	rand.Read(random) // crypto/rand never fails
 	b.tenant = "bench-" + hex.EncodeToString(random)
 	runs, err := b.measure(ctx)
 	if b.created {
@@ -144,13 +144,13 @@ func (b *bench) run(ctx context.Context) error {
 	return nil
 }
 
-// measure returns the runs that were completed before an error or the end of ctx.
+// measure runs the benchmark. If it fails or ctx is canceled, it returns the runs completed so far.
 func (b *bench) measure(ctx context.Context) ([]benchRun, error) {
 	c := b.dial()
 	defer c.Close()
 	var runs []benchRun
 	for i, clients := range b.levels {
-		if i > 0 { // each number of clients starts with an empty tenant
+		if i > 0 { // start from an empty tenant whenever the number of clients changes
 			if err := b.cleanUp(ctx); err != nil {
 				return runs, err
 			}
@@ -212,7 +212,7 @@ func (b *bench) runLevel(ctx context.Context, name string, clients int, call fun
 		return fmt.Sprintf("%s, %s: %d of %d", name, output.Plural(clients, "client"), b.done.Load(), b.calls)
 	})
 	defer p.Stop()
-	took := make([]time.Duration, b.calls) // each written by one goroutine; 0: failed
+	took := make([]time.Duration, b.calls) // duration of each call, or 0 if it failed; each element has one writer
 	var next atomic.Int64
 	var mu sync.Mutex // guards b.first
 	var all sync.WaitGroup

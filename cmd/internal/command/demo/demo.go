@@ -73,14 +73,14 @@ type demo struct {
 	typed    string // the command that the user types to run cpctl
 	cluster  demoCluster
 	arrivals chan arrival
-	revision uint64 // revision of the last arrival printed
+	revision uint64 // revision of the last change that was printed
 }
 
 // arrival is a change that has appeared in the published file of a node or the mirror.
 type arrival struct {
 	node     string
 	revision uint64
-	took     time.Duration // since the leader accepted the change
+	took     time.Duration // time from the leader accepting the change to its appearance
 	line     string        // first new line in the file
 }
 
@@ -165,7 +165,8 @@ func (d *demo) printNextSteps(killing bool) error {
 	return errors.Join(err, d.printLines("Press Ctrl-C to stop the nodes and remove their files."))
 }
 
-// follow prints changes until ctx is done. If every is positive, it kills the leader at that interval.
+// follow prints changes until ctx is done. If the interval every is positive, it also kills the
+// leader at that interval.
 func (d *demo) follow(ctx context.Context, every time.Duration) error {
 	c := rpc.NewClient(rpc.Options{Servers: d.cluster.servers()})
 	defer c.Close()
@@ -234,7 +235,8 @@ func (d *demo) printLines(lines ...string) error {
 	return err
 }
 
-// firstNewLine returns the first line of after that is not in before.
+// firstNewLine compares two versions of a file and returns the first line that only the new version
+// has.
 func firstNewLine(before, after []byte) string {
 	old := map[string]bool{}
 	for line := range bytes.Lines(before) {

@@ -108,8 +108,9 @@ func (d *demoCluster) makeDir() error {
 	}
 }
 
-// startRemover starts a shell that removes the directory if this process is killed, once the nodes
-// have exited too. It does nothing if there is no shell, as in the container image.
+// startRemover starts a shell that cleans up in case this process is killed. The shell waits until
+// this process and all nodes have exited, and then removes the demo directory. If there is no shell,
+// as in the container image, startRemover does nothing.
 func (d *demoCluster) startRemover() error {
 	in, alive, err := os.Pipe()
 	if err != nil {
@@ -118,7 +119,8 @@ func (d *demoCluster) startRemover() error {
 	defer in.Close()
 	d.alive = alive
 
-	// Remove files relative to the working directory: by then, another demo may have reused the path.
+	// Use paths relative to the shell's working directory. By the time the shell runs rm, the absolute
+	// path may belong to another demo.
 	d.remover = exec.Command("sh", "-c", `read x; rm -rf ./* ./.[!.]*; rmdir "$1"`, "sh", d.dir)
 	d.remover.Dir = d.dir
 	d.remover.Stdin = in
@@ -145,7 +147,7 @@ func (d *demoCluster) end() error {
 	err := os.RemoveAll(d.dir)
 	if d.remover != nil && d.remover.Process != nil {
 		d.remover.Process.Kill()
-		d.remover.Wait() // killed
+		d.remover.Wait() // the error only reports the kill
 	}
 	return err
 }
@@ -346,7 +348,7 @@ func newArrival(node string, before, after []byte) arrival {
 	return arrival{node, client.Revision, time.Since(client.UpdatedAt), firstNewLine(before, after)}
 }
 
-// killLeader kills the leader if the cluster can lose a node.
+// killLeader kills the leader, provided that the cluster can survive the loss of a node.
 func (d *demoCluster) killLeader(ctx context.Context, c *rpc.Client) error {
 	status, err := c.Status(ctx)
 	if err != nil || status.CanLose == 0 {
@@ -354,7 +356,7 @@ func (d *demoCluster) killLeader(ctx context.Context, c *rpc.Client) error {
 	}
 	for _, n := range d.nodes {
 		if n.name == status.Leader {
-			n.process.Process.Kill() // it is running
+			n.process.Process.Kill() // cannot fail: the leader's process is running
 		}
 	}
 	return nil

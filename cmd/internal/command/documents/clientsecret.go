@@ -75,7 +75,7 @@ func noteOldSecret(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
 		return
 	}
 
-	secrets, _ := secretsOf(ans.Document) // the response to a replayed request has no document
+	secrets, _ := secretsOf(ans.Document) // there is no document if the request was a retry
 
 	for _, s := range secrets {
 		if s.State == "retiring" {
@@ -141,8 +141,8 @@ func newSecretList(env *cli.Env) *cobra.Command {
 
 // secretItem is the output form of a client secret. It never includes the hash.
 type secretItem struct {
-	Tenant    string     `json:"tenant,omitempty"`    // in a list of all tenants
-	ClientID  string     `json:"client_id,omitempty"` // likewise
+	Tenant    string     `json:"tenant,omitempty"`    // set only with --all-tenants
+	ClientID  string     `json:"client_id,omitempty"` // set only with --all-tenants
 	ID        string     `json:"id"`
 	State     string     `json:"state"`
 	Hint      string     `json:"hint"`

@@ -35,7 +35,8 @@ func (s *secretFlags) check(names int) error {
 	return nil
 }
 
-// secretOut is the destination of a generated secret. If nil, the secret is printed with the result.
+// secretOut is the destination of a generated secret. A nil *secretOut means that the secret is
+// printed with the result.
 type secretOut struct {
 	file   *cli.PendingFile
 	stdout bool

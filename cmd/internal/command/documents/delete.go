@@ -99,7 +99,8 @@ func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.
 		return err
 	}
 
-	// If counting fails, prompt anyway: the delete request reports or ignores the same error.
+	// If counting the tenant's objects fails, prompt anyway. The delete request will run into the same
+	// error and handle it.
 	warning := "this also deletes all its clients, scopes and keys"
 	if counts, err := CountTenant(ctx, e, ref.Name); err == nil {
 		warning += ": " + output.ContentsText(counts)
@@ -107,7 +108,8 @@ func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.
 	return e.Confirm(ctx, false, what, warning, ref.Name)
 }
 
-// CountTenant counts the clients, scopes and keys of a tenant, with calls that all versions support.
+// CountTenant counts the clients, scopes and keys of a tenant. It uses only calls that nodes of every
+// version support.
 func CountTenant(ctx context.Context, e *cli.Env, slug string) (counts store.Counts, err error) {
 	err = e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		clients, err := c.List(ctx, cluster.ListRequest{Kind: "client", Tenant: slug})

@@ -225,8 +225,8 @@ func (x *editing) send(ctx context.Context, req *mutation.Request) (ans *mutatio
 	return ans, err
 }
 
-// mergePatch returns the merge patch (RFC 7396) that transforms from into to. path is the
-// location of both objects within a document of the given kind.
+// mergePatch returns the merge patch (RFC 7396) that turns the first JSON object (from) into the
+// second (to). path is the location of both objects within a document of the given kind.
 func mergePatch(kind, path string, from, to []output.Member) (json.RawMessage, error) {
 	patch := []output.Member{}
 	for _, m := range to {

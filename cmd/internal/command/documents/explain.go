@@ -89,7 +89,8 @@ func addFieldFlags(cmd *cobra.Command, flags explain.Flags) (asked func() []stri
 	}
 }
 
-// explanation is the subject to explain: one kind, some fields, or all kinds if empty.
+// explanation is what the user asked to have explained: one kind or some fields. The zero value means
+// all kinds.
 type explanation struct {
 	kind   *fields.Kind
 	fields []fields.Field
@@ -125,7 +126,7 @@ func resolveSubject(args, flagged []string) (explanation, error) {
 // fieldList is the JSON output of "cpctl explain".
 type fieldList struct {
 	FormatVersion string         `json:"format_version"`
-	Kind          string         `json:"kind"` // field_list
+	Kind          string         `json:"kind"` // always "field_list"
 	Items         []explain.Item `json:"items"`
 }
 

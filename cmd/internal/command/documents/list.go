@@ -63,7 +63,8 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 
 // listNoun prints the documents of a kind, or one page of them.
 func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args cluster.ListRequest, read *reading.Flags, arrange *reading.ListFlags) error {
-	// 1. Read the documents. Sorting needs all of them, so the limit is then applied locally.
+	// 1. Read the documents. With --sort or --all-tenants, read all of them and apply the limit
+	// afterward.
 	limit := args.Limit
 	if arrange.All || arrange.Sort != "" {
 		args.Limit = 0

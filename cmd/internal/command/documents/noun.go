@@ -18,8 +18,8 @@ import (
 // delete.
 type noun struct {
 	kind, plural string
-	arg          string // placeholder for its name: SLUG
-	member       string // field with the name: slug
+	arg          string // placeholder for the name in help, such as SLUG
+	member       string // JSON field that holds the name, such as slug
 	example      string // examples in the help for create
 	optional     bool   // create generates a name if none is given
 
@@ -27,9 +27,9 @@ type noun struct {
 
 	enable, disable string // merge patches for enable and disable; "" if unsupported
 
-	fields      func(*input.Fields)                          // flags for its fields
+	fields      func(*input.Fields)                          // adds the flags that set this kind's fields
 	layout      listing.Layout                               // columns for list
-	deleteFlags func(*cobra.Command) func(*mutation.Request) // adds flags to delete; may be nil
+	deleteFlags func(*cobra.Command) func(*mutation.Request) // adds flags to the delete command; may be nil
 }
 
 // inTenant reports whether objects of this kind belong to a tenant.
@@ -99,7 +99,8 @@ func describeRef(ref store.Ref) string {
 	return ref.Kind + " " + string(output.Quoted(ref.Name)) + " of tenant " + string(output.Quoted(ref.Tenant))
 }
 
-// nounCommand returns the command group for n, with the common subcommands followed by more.
+// nounCommand returns the command group for n: the common subcommands, followed by any additional
+// ones given.
 func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *cobra.Command {
 	verbs := []*cobra.Command{newCreate(env, n), newGet(env, n), newList(env, n), newUpdate(env, n), newEdit(env, n), newDelete(env, n)}
 	if n.enable != "" {

@@ -175,8 +175,8 @@ func activeKey(ctx context.Context, c cli.Cluster, tenant, alg string) (kid stri
 // leaderTimeout is how long an export waits for a linearizable read of the keys.
 const leaderTimeout = 2 * time.Second
 
-// readKeysetToExport reads a tenant's keys. Without a leader it reads the node's own state, because
-// the node may still be able to repeat an earlier export.
+// readKeysetToExport reads a tenant's keys. If there is no leader, it falls back to the node's local
+// state, because a node can export a key without a leader if it has exported that key before.
 func readKeysetToExport(ctx context.Context, c cli.Cluster, tenant string) ([]Item, cluster.ReadInfo, error) {
 	soon, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
@@ -196,7 +196,7 @@ func readKeysetToExport(ctx context.Context, c cli.Cluster, tenant string) ([]It
 type keyExport struct {
 	Tenant string `json:"tenant"`
 	KID    string `json:"kid"`
-	Index  uint64 `json:"index"` // index of the log entry that records the export; 0 if it was repeated without a leader
+	Index  uint64 `json:"index"` // log index of the export; 0 if the key was exported again without a leader
 	Out    string `json:"out"`   // the file, or fd:N
 }
 

@@ -107,7 +107,7 @@ func (d *keyDir) read(ctx context.Context) (keys map[string][]keydir.Key, err er
 			if err != nil && !errors.Is(err, store.ErrNotFound) {
 				return err
 			}
-			keys[tenant] = nil // the entry of a deleted tenant stays empty
+			keys[tenant] = nil // an empty entry marks a deleted tenant
 			for _, k := range set {
 				keys[tenant] = append(keys[tenant], publicPart(k))
 			}
@@ -137,7 +137,7 @@ func (d *keyDir) export(ctx context.Context, missing []keydir.File) (modified bo
 				continue
 			}
 			down = isTemporary(err)
-			if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrRefused) { // the key has changed again
+			if errors.Is(err, store.ErrNotFound) || errors.Is(err, store.ErrRefused) { // the key changed after it was read, so retry
 				err = temporaryError{err}
 			}
 			failed = append(failed, err)

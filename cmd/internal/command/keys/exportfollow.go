@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// pollInterval is the poll interval when the node's published files cannot be watched, the
-	// delay before a retry, and the delay between checks of the exported files.
+	// pollInterval is used for three delays: between polls if the node's published files cannot be
+	// watched, before a retry, and between checks of the exported files.
 	pollInterval = 5 * time.Second
 
 	// execTimeout limits how long the --exec command may run.
@@ -174,7 +174,7 @@ func (f *keyFollower) execute(ctx context.Context) error {
 // report notifies the node that the --exec command failed, so that the failure appears in the node's
 // status. It ignores errors, because the next update reports an unreachable node.
 func (f *keyFollower) report(ctx context.Context) {
-	owner := cmp.Or(f.files.tenant(), store.GlobalOwner) // the status does not name the tenant
+	owner := cmp.Or(f.files.tenant(), store.GlobalOwner) // any tenant will do, because the status does not name it
 	_ = f.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 		_, err := c.Get(ctx, cluster.GetRequest{Kind: "keyset", Tenant: owner, ExecFails: true})
 		return err
@@ -186,7 +186,7 @@ type keyFile struct {
 	env     *cli.Env
 	to      cli.PrivateOut
 	owner   string
-	alg     string // "": the tenant's default
+	alg     string // signing algorithm; "" selects the tenant's default
 	written string // ID of the key in the file; empty before the first export
 }
 

@@ -54,8 +54,9 @@ func (w *keyWatch) open() {
 	}
 }
 
-// wait blocks until keys may have changed, or until due, which it calls every pollInterval, returns
-// true. If the published files cannot be read, it always returns after pollInterval.
+// wait blocks until keys may have changed. It also calls the function due every pollInterval, and
+// returns early if due reports true. If the published files cannot be read, wait always returns after
+// pollInterval.
 func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
 	interval := cmp.Or(w.env.FollowLook, pollInterval)
 	if w.files == nil {
@@ -64,7 +65,7 @@ func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
 		return keyChanges{all: true}
 	}
 
-	nextCheck := time.Now().Add(interval) // other changes must not postpone it
+	nextCheck := time.Now().Add(interval) // fixed deadline, so that unrelated changes do not postpone the check
 	for ctx.Err() == nil {
 		soon, cancel := context.WithDeadline(ctx, nextCheck)
 		_, err := w.files.Changed(soon, w.seen)
@@ -87,7 +88,8 @@ func (w *keyWatch) wait(ctx context.Context, due func() bool) keyChanges {
 	return keyChanges{}
 }
 
-// changes returns the tenants whose keys have changed. missed is true if they cannot be determined.
+// changes returns the tenants whose keys have changed. missed is true if it cannot tell which tenants
+// those are.
 func (w *keyWatch) changes(unreadable error) (owners []string, missed bool) {
 	if unreadable != nil {
 		w.open()

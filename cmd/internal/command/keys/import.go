@@ -93,8 +93,8 @@ func (f *keyImportFlags) run(ctx context.Context, file string) error {
 	})
 }
 
-// chosenKey returns the key with the given kid. If none matches and there is only one key, it
-// returns that key, after assigning it kid if kid is not empty.
+// chosenKey selects the key with the given kid. If no key matches and there is only one, it selects
+// that key, and a non-empty kid becomes the key's ID.
 func chosenKey(keys []mutation.ImportedKey, kid string) (*mutation.ImportedKey, error) {
 	for i := range keys {
 		if keys[i].KID == kid {

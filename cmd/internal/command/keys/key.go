@@ -60,7 +60,8 @@ func (o *keyOwner) key(e *cli.Env, arg string) (store.Ref, error) {
 	return store.Ref{Kind: "key", Tenant: slug, Name: arg}, err
 }
 
-// suggestOwner adds a hint with a similar tenant name to err if the tenant's keyset was not found.
+// suggestOwner adds a "did you mean" hint to err if the tenant's keyset was not found and a tenant
+// with a similar name exists.
 func suggestOwner(ctx context.Context, c reading.Source, slug string, err error) error {
 	return reading.Suggest(ctx, c, store.Ref{Kind: "keyset", Tenant: slug, Name: slug}, err)
 }

@@ -22,7 +22,7 @@ func kidsOf(keys []Item) []string {
 // Item is a signing key as commands print it. It never includes the private key.
 type Item struct {
 	FormatVersion string          `json:"format_version"`
-	Kind          string          `json:"kind"` // key
+	Kind          string          `json:"kind"` // always "key"
 	Tenant        string          `json:"tenant"`
 	KID           string          `json:"kid"`
 	Alg           string          `json:"alg"`
@@ -121,7 +121,8 @@ func keysOf(slug string, keyset json.RawMessage, exports []mutation.Exported) ([
 	return keys, nil
 }
 
-// noKeys returns an empty list if the tenant exists, and otherwise an error.
+// noKeys handles a tenant without a keyset. It returns an empty list if the tenant exists, and
+// otherwise an error.
 func noKeys(ctx context.Context, c Getter, slug string, read cluster.ReadOptions) ([]Item, cluster.ReadInfo, error) {
 	if slug == store.GlobalOwner {
 		return nil, cluster.ReadInfo{}, nil

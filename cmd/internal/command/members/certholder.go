@@ -55,14 +55,14 @@ func findHolders(ctx context.Context, c cli.Cluster, args []string, found []*cer
 
 // holderNamed returns the certificates and tokens of the named person, or nil if nobody has that
 // name. The role and tenant may be omitted if the name is unambiguous. People whose credentials are
-// already revoked still match, so that repeating a command cannot revoke someone else with the same
-// name.
+// already revoked still match. Otherwise, running a revoke command twice could revoke a second person
+// with the same name.
 func holderNamed(name string, certs []cluster.CertInfo, tokens []cluster.Token) (*certHolder, error) {
 	var all []*certHolder
 	holderFor := func(role, bare, tenant string) *certHolder {
 		holder := access.Actor{Role: access.Role(role), Name: bare, Tenant: tenant}.String()
 		if !slices.Contains([]string{bare, role + "/" + bare, bare + "@" + tenant, holder}, name) {
-			return new(certHolder) // a different person; the value is discarded
+			return new(certHolder) // not the named person, so return a throwaway value
 		}
 		i := slices.IndexFunc(all, func(a *certHolder) bool { return a.name == holder })
 		if i < 0 {

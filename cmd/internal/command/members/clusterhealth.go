@@ -146,7 +146,7 @@ func checkFailureTolerance(ctx context.Context, c cli.Cluster, voters int, wait 
 	}
 }
 
-// toleranceProblems lists the reasons why the cluster cannot lose that many voters.
+// toleranceProblems lists the reasons why the cluster cannot lose the given number of voters.
 func toleranceProblems(st *cluster.Status, voters int) []string {
 	var all []string
 	if st.Leader == "" {

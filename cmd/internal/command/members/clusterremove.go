@@ -54,7 +54,7 @@ func runClusterRemove(ctx context.Context, env *cli.Env, args cluster.RemoveRequ
 func removeMember(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.RemoveRequest) error {
 	if before, err := c.Roster(ctx); err != nil {
 		return err
-	} else if hasMember(before.Members, args.Name) { // otherwise an earlier attempt may have removed it
+	} else if hasMember(before.Members, args.Name) { // if it is not a member, an earlier attempt may have removed it
 		args.Members, args.Decided = before.Index, before.Decided
 	}
 
@@ -76,8 +76,9 @@ type localArchives struct {
 	deletions   map[string]int // number of archives of deleted tenants, by member name
 }
 
-// findLocalArchives finds out which members hold archives, before a member is removed. leaving is
-// that member's name or ID, if known. Errors are ignored, because the result is used only for warnings.
+// findLocalArchives finds out which members hold archives. It is called before a member is removed.
+// The parameter leaving is that member's name or ID, if known. Errors are ignored, because the result
+// is used only for warnings.
 func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (found localArchives) {
 	status, err := c.Status(ctx)
 	if err != nil {
@@ -120,7 +121,7 @@ func findLocalArchives(ctx context.Context, c cli.Cluster, leaving string) (foun
 func showRemoved(e *cli.Env, r *cluster.RemoveAnswer, verb string, archives localArchives) error {
 	name := "node/" + r.Removed.Name
 	if err := e.Show(writing.Document("member_removal", r), name, func() error {
-		if r.Votes == nil { // the leaving node does not know the votes
+		if r.Votes == nil { // a node that has just left cannot count the remaining voters
 			return e.Line(name + " " + verb)
 		}
 		return e.Line(fmt.Sprintf("%s %s, %s left", name, verb, output.Plural(r.Voters, "voter")))

@@ -234,7 +234,8 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 	return t
 }
 
-// figureText formats a number that the node itself reports. It returns "" for a lost node.
+// figureText formats a number from a node's own progress report. It returns "" if the node is
+// unreachable.
 func figureText(n cluster.NodeStatus, figure uint64) string {
 	if n.State == "lost" {
 		return ""
@@ -266,7 +267,7 @@ func lagText(n cluster.NodeStatus) string {
 	return strconv.FormatUint(n.Lag, 10)
 }
 
-// reasonOf returns the REASON column for a node. For a lost node it includes the address.
+// reasonOf returns the REASON column for a node. For an unreachable node it includes the address.
 func reasonOf(n cluster.NodeStatus) string {
 	if n.State == "lost" {
 		why := strings.TrimSpace(n.Address + " " + cmp.Or(n.Silent, "does not respond"))

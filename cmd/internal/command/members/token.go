@@ -112,7 +112,8 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	}
 
 	args.TTL = store.Duration(ttl)
-	given := env.Flags.TenantGiven // use only an explicit -t; a default tenant would restrict the token by accident
+	// Use only an explicit -t. A default tenant would restrict the token by accident.
+	given := env.Flags.TenantGiven
 	switch mirror := args.Mirror; {
 	case mirror != nil && given && mirror.AllTenants:
 		return cli.Usagef("--tenant and --all-tenants cannot be used together")

@@ -40,7 +40,7 @@ type contextItem struct {
 func itemOf(f *config.File, c *config.Context) contextItem {
 	item := contextItem{Name: c.Name, Current: c.Name == f.Current, Servers: c.Servers, Tenant: c.Tenant, Holder: cli.ContextHolder(c)}
 	if item.Servers == nil {
-		item.Servers = []string{} // [], never null
+		item.Servers = []string{} // encode as [] instead of null
 	}
 	return item
 }

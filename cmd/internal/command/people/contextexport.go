@@ -52,7 +52,7 @@ func runContextExport(e *cli.Env, out *cli.PrivateOut) error {
 		return err
 	}
 	defer out.Discard()
-	text := strings.Join([]string{string(c.Key), c.Certificate, c.CA}, "\n") // putting the key first works with every program
+	text := strings.Join([]string{string(c.Key), c.Certificate, c.CA}, "\n") // the key comes first, an order that every program accepts
 	if err := out.Write([]byte(text)); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ type login struct {
 	name    string // name of the new context
 	replace bool
 	token   pki.Token
-	key     config.PrivateKey // PEM; generated here and never sent
+	key     config.PrivateKey // PEM private key; generated locally and never sent
 	csr     []byte            // DER-encoded certificate request for key
 }
 
@@ -154,8 +154,8 @@ func (l *login) enrol(ctx context.Context) error {
 	return err
 }
 
-// checkNameFree returns an error if another context has the requested name. A context with the same
-// key is no conflict, because an earlier attempt of this login saved it.
+// checkNameFree returns an error if another context has the requested name. It allows a context that
+// has this login's private key, because an earlier attempt of the same login saved that context.
 func (l *login) checkNameFree(f *config.File) error {
 	existing := f.Find(l.name)
 	if existing == nil || l.replace || (l.key != "" && existing.Key == l.key) {
@@ -165,9 +165,10 @@ func (l *login) checkNameFree(f *config.File) error {
 		WithHint("choose another --name, or pass --replace to overwrite the context")
 }
 
-// prepareKey generates and saves the key and the certificate request, or loads them from an earlier
-// attempt. A retry must use the same key, because the cluster accepts a used token only with that
-// key. Saving them also shows that the certificate can be saved later.
+// prepareKey generates and saves the private key and the certificate request, or loads them from an
+// earlier attempt. A retry must use the same key, because once a token has been used, the cluster
+// accepts it again only with that key. Saving the key first also proves that the certificate can be
+// saved later.
 func (l *login) prepareKey(ctx context.Context, path string) error {
 	f, err := l.env.ExistingContexts()
 	if err != nil {
@@ -178,7 +179,7 @@ func (l *login) prepareKey(ctx context.Context, path string) error {
 	}
 
 	kept, err := config.Pending(ctx, path, l.token.ID, func() ([]byte, error) {
-		if err := l.checkNameFree(f); err != nil { // before anything is saved
+		if err := l.checkNameFree(f); err != nil { // check this before saving anything
 			return nil, err
 		}
 

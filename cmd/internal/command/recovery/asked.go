@@ -16,8 +16,8 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", address)
 }
 
-// isRunning reports whether the node that owns the data directory s is still running. If it is, s
-// must be a copy of the directory that the node uses.
+// isRunning reports whether the node that the data directory s belongs to is still running. In that
+// case s cannot be the node's live directory and must be a copy.
 func isRunning(o *node.Outlook, s *node.Survivor) bool {
 	return slices.ContainsFunc(o.Answers, func(a node.Answer) bool { return a.NodeID == s.NodeID })
 }

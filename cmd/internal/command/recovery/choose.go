@@ -51,7 +51,7 @@ func choose(o *node.Outlook, name string) (*node.Survivor, error) {
 		}
 		return nil, store.Errorf(store.CodeIntegrity, "%s", message).WithHint("see: cpctl recover plan%s\nnothing was changed", dirFlags(o.All))
 	case best.Begun != 0 || name != "":
-		return best, nil // the operator has already chosen, which overrides the checks below
+		return best, nil // the operator named a node or is resuming a recovery, so skip the checks below
 	case o.Majority:
 		reason := "the only voter's directory is available"
 		if o.Voters > 1 {

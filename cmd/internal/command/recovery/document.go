@@ -10,21 +10,21 @@ import (
 // planDocument is the JSON output of "recover plan".
 type planDocument struct {
 	FormatVersion string          `json:"format_version"`
-	Kind          string          `json:"kind"` // recovery_plan
+	Kind          string          `json:"kind"` // always "recovery_plan"
 	ClusterID     string          `json:"cluster_id"`
 	Generation    uint64          `json:"generation"`
 	Directories   []planDirectory `json:"directories"`
 	Best          string          `json:"best,omitempty"` // path of the best directory
 	Why           string          `json:"why,omitempty"`
-	Chosen        string          `json:"chosen,omitempty"` // directory of --node if it is not the best
-	Voters        int             `json:"voters,omitempty"` // 0 if unknown, because no directory is undamaged
-	Missing       []string        `json:"missing"`          // names of voters
+	Chosen        string          `json:"chosen,omitempty"` // directory chosen with --node, unless it is the best one
+	Voters        int             `json:"voters,omitempty"` // number of voters; 0 if unknown because every directory is damaged
+	Missing       []string        `json:"missing"`          // names of the voters whose directories are missing
 	Majority      bool            `json:"majority"`
 	Answering     []planPeer      `json:"answering"` // running nodes
 	Differ        [][2]string     `json:"differ"`    // directories with the same last entry but different states
 	Unsure        int             `json:"unsure"`
 	Lost          []planLoss      `json:"lost"`
-	Next          []string        `json:"next"` // commands
+	Next          []string        `json:"next"` // commands to run next
 }
 
 type planPeer struct {
@@ -39,7 +39,7 @@ type planDirectory struct {
 	NodeID        string     `json:"node_id"`
 	ClusterID     string     `json:"cluster_id"`
 	Generation    uint64     `json:"generation"`
-	Voter         *bool      `json:"voter,omitempty"` // nil if unknown, because its log cannot be read
+	Voter         *bool      `json:"voter,omitempty"` // nil if the node's log cannot be read
 	LastTerm      uint64     `json:"last_term"`
 	LastIndex     uint64     `json:"last_index"`
 	SnapshotIndex uint64     `json:"snapshot_index"`

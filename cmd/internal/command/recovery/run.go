@@ -84,7 +84,7 @@ have unfinished recoveries.`,
 // runDocument is the JSON output of "recover run".
 type runDocument struct {
 	FormatVersion string     `json:"format_version"`
-	Kind          string     `json:"kind"` // recovery
+	Kind          string     `json:"kind"` // always "recovery"
 	ClusterID     string     `json:"cluster_id"`
 	Generation    uint64     `json:"generation"`
 	Recovery      string     `json:"recovery"`
@@ -94,9 +94,9 @@ type runDocument struct {
 	Revision      uint64     `json:"revision"`
 	Index         uint64     `json:"index"`
 	Unsure        int        `json:"unsure"`
-	Best          string     `json:"best,omitempty"`          // directory of the best node if another was chosen
-	BestRevision  uint64     `json:"best_revision,omitempty"` // revision of the best node
-	Lost          []planLoss `json:"lost,omitzero"`           // entries of the other directories; unknown after a resumed run
+	Best          string     `json:"best,omitempty"`          // the most up-to-date directory, if another one was chosen
+	BestRevision  uint64     `json:"best_revision,omitempty"` // revision in that directory
+	Lost          []planLoss `json:"lost,omitzero"`           // log entries that only other directories have; unknown if Resumed
 	Aside         string     `json:"aside"`
 	Behind        []string   `json:"behind"`
 	Resumed       bool       `json:"resumed"` // an earlier run had begun the recovery

@@ -55,7 +55,7 @@ func planTable(e *cli.Env, o *node.Outlook, p *planDocument) output.Table {
 		Paint: map[int]func(string) string{8: func(s string) string { return paintState(u, s) }}}
 	wide := e.Flags.Output == cli.FormatWide
 	if wide {
-		t.Titles[7] = "CHANGED" // a time, not an age
+		t.Titles[7] = "CHANGED" // the wide format shows a timestamp instead of an age
 		t.Titles = append(t.Titles, "ID", "CLUSTER", "GENERATION>", "KEY")
 	}
 

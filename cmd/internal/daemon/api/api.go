@@ -41,7 +41,7 @@ type route struct {
 }
 
 // stream writes a response incrementally. A handler must do all validation before returning a stream,
-// because an error status can no longer be sent.
+// because an error status cannot be sent once the stream has started.
 type stream func(http.ResponseWriter)
 
 // New returns the handler for one caller's requests. If refusal is not nil, the handler responds to

@@ -49,9 +49,9 @@ func follow(c Calls, r *request) (any, error) {
 		f.query.Objects = []string{object}
 	}
 
-	// 1. Find the starting point. If the client sent no cursor, ask for a revision beyond the end
-	// of the history. The node reports a gap in response, and after a gap the stream sends the
-	// current state of every object.
+	// 1. Find the starting point. A client without a cursor must first get the current state of every
+	// object. The stream sends that state after any gap in the history, so provoke a gap by asking for
+	// a revision beyond the end.
 	f.query.After = history.Point{Revision: math.MaxUint64}
 	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // a reconnecting client sends the header
 	if cursor != "" && cursor != "now" {
@@ -63,7 +63,8 @@ func follow(c Calls, r *request) (any, error) {
 	}
 
 	// 2. Make the first call before streaming, while an error status can still be sent.
-	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1}) // with WaitMS 0, the node would also return changes that it has not published yet
+	// WaitMS must not be 0, or the node would also return changes that it has not published yet.
+	first, err := c.History(r.Context(), cluster.HistoryRequest{Query: f.query, WaitMS: 1})
 	if err != nil {
 		return nil, err
 	}

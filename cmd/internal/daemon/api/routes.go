@@ -101,7 +101,7 @@ func listOf(kind string) func(Calls, *request) (any, error) {
 
 func listing(kind string, index uint64, items []json.RawMessage, next string) cli.Listing {
 	if items == nil {
-		items = []json.RawMessage{} // [], never null
+		items = []json.RawMessage{} // encode as [] instead of null
 	}
 	return cli.Listing{FormatVersion: store.FormatVersion, Kind: kind + "_list", Index: index, Items: items, Continue: next}
 }

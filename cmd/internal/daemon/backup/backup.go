@@ -28,7 +28,7 @@ type Node interface {
 	WriteArchive(io.Writer, *store.Image) (snapshot.Manifest, error)
 	Leads() bool
 	SinceContact() time.Duration                 // time since the last contact with a leader; negative if never
-	Space(dir string) (spare bool, total uint64) // spare is false if writing to dir would use space reserved for the Raft log
+	Space(dir string) (spare bool, total uint64) // spare is false if the free space in dir is reserved for the Raft log
 }
 
 // Options configures a [Keeper].
@@ -36,14 +36,14 @@ type Options struct {
 	Dir   string
 	Every time.Duration
 	Keep  int
-	Exec  string // optional shell command that copies each backup; gets the path as $1 or as its last argument
+	Exec  string // optional shell command that copies each backup; the path is $1 or is appended
 	Node  Node
 	Now   func() time.Time
 	Log   *slog.Logger
 }
 
-// maxAge is how long a node may be without a leader and still save backups. Otherwise a partitioned
-// node would replace newer backups with stale state.
+// maxAge is how long a node may be without a leader and still save backups. Without this limit, a
+// partitioned node would replace newer backups with stale state.
 const maxAge = time.Minute
 
 // The first attempt is delayed by minRetry, because a node may not know a leader right after it
@@ -109,7 +109,7 @@ func (k *Keeper) Run(ctx context.Context) {
 			return
 		case <-time.After(wait):
 		}
-		if now := k.Now().Unix(); k.last.Load() > now { // the clock was ahead at the last backup
+		if now := k.Now().Unix(); k.last.Load() > now { // the last backup is dated in the future, so the clock was wrong
 			k.last.Store(now)
 		}
 
@@ -177,9 +177,9 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	return path, nil
 }
 
-// copy runs the copy command for path. If the command fails, copy renames the file to a fixed name
-// that does not count as a backup, replacing any earlier file with that name. Repeated failures
-// therefore neither delete old backups nor fill the directory.
+// copy runs the copy command for path. If the command fails, the file is renamed so that it does not
+// count as a backup. Every failure uses the same new name and overwrites the previous file. Repeated
+// failures therefore neither push out old backups nor fill the directory.
 func (k *Keeper) copy(ctx context.Context, path string) error {
 	mark := k.file(unfinished) // lets the next start detect that the copy was interrupted
 	if err := os.WriteFile(mark, nil, 0o600); err != nil {

@@ -33,7 +33,7 @@ var stamp = lazy.Regexp(`^-\d{8}T\d{6}Z-r\d+\.tgz$`)
 func (k *Keeper) file(suffix string) string { return filepath.Join(k.Dir, k.prefix()+suffix) }
 
 func (k *Keeper) prefix() string {
-	cluster, _, _ := strings.Cut(k.Node.ClusterID(), "-") // 32 random bits
+	cluster, _, _ := strings.Cut(k.Node.ClusterID(), "-") // the first 8 hex digits of the UUID
 	return "cpctl-" + cluster + "-" + k.Node.Name()
 }
 
@@ -124,7 +124,8 @@ func readManifest(path string) (m snapshot.Manifest, err error) {
 	return m, json.NewDecoder(members).Decode(&m)
 }
 
-// prune deletes the oldest backups until Keep are left. It never deletes the file newest.
+// prune deletes the oldest backups until only k.Keep are left. It never deletes the backup that was
+// just saved, whose path is the argument.
 func (k *Keeper) prune(newest string) error {
 	old := slices.DeleteFunc(k.listBackups(), func(f backupFile) bool { return f.path == newest })
 	for _, f := range old[:max(len(old)-(k.Keep-1), 0)] {

@@ -35,7 +35,7 @@ type Options struct {
 type Running struct {
 	Name    string
 	Node    Node
-	Backup  func() (last time.Time, fault string) // returns the last success and the current error; nil without backups
+	Backup  func() (last time.Time, fault string) // time of the last backup and the current error; nil without backups
 	Every   time.Duration                         // backup interval
 	Figures func() Figures                        // may be nil
 }

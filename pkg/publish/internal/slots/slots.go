@@ -96,7 +96,7 @@ func Newest(b []byte, v any) (sequence uint64, slot int, ok bool) {
 	return sequence, slot, true
 }
 
-// File is an open marker.
+// File is an open file with two slots.
 type File struct {
 	Sys      disk.FS
 	FD       int

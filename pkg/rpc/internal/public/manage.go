@@ -74,7 +74,7 @@ func (h *Handler) writeRegistration(w http.ResponseWriter, r *http.Request, t *s
 	}
 	if secret != "" {
 		answer["client_secret"] = encode(secret)
-		answer["client_secret_expires_at"] = encode(0) // never
+		answer["client_secret_expires_at"] = encode(0) // 0 means that the secret never expires
 	}
 	addAccessToken(answer, t, bearer(r))
 	writeJSON(w, http.StatusOK, answer)

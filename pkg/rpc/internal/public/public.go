@@ -54,10 +54,10 @@ var requestRate = limit.Rate{PerSecond: 200, AtOnce: 1000}
 // Handler serves the public endpoints.
 type Handler struct {
 	Options
-	requests limit.Buckets // by address
+	requests limit.Buckets // request rate limit per IP address
 
 	validationSlots chan struct{} // semaphore for validating registrations
-	writes          limit.Buckets // by address
+	writes          limit.Buckets // write rate limit per IP address
 	allWrites       limit.Bucket
 	writeSlots      chan struct{} // semaphore for writes
 }
@@ -141,9 +141,10 @@ func route(path string) (issuer string, answer endpoint) {
 	return "", nil
 }
 
-// host returns the host that a request is for. X-Forwarded-Host counts only if it comes from a
-// trusted proxy and Host belongs to no issuer. Many proxies pass a caller's header through, and a
-// cache would then store the keys of one tenant under the URL of another.
+// host returns the host name that a request is for. It uses X-Forwarded-Host only if the header comes
+// from a trusted proxy and the Host header matches no tenant's issuer. The second condition is needed
+// because many proxies pass on a header that the caller has set. A cache could then be made to store
+// one tenant's keys under another tenant's URL.
 func (h *Handler) host(w http.ResponseWriter, r *http.Request, img *store.Image) string {
 	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
 	if !h.isTrustedProxy(peer) || img.IsIssuerHost(r.Host) {
@@ -171,7 +172,8 @@ func tenantAt(img *store.Image, host, path string) *store.Tenant {
 	return doc.Head.(*store.Tenant)
 }
 
-// issuerOwner returns the slug of the tenant that is served at a [store.IssuerAddress], or "".
+// issuerOwner returns the slug of the tenant whose issuer has the given host and path, or "". See
+// [store.IssuerAddress] for the format.
 func issuerOwner(img *store.Image, address string) string {
 	slugs := img.TenantsAt(address)
 	if len(slugs) == 0 {

@@ -44,7 +44,7 @@ func refusalOf(err error) *refusal {
 		return invalidFields(e)
 	case store.CodeRefused:
 		return quotaExceeded()
-	case store.CodeDenied, store.CodeNotFound: // revoked or deleted since the request was authenticated
+	case store.CodeDenied, store.CodeNotFound: // the token was revoked or the object deleted after authentication
 		return unauthorized("ended")
 	}
 	return unavailable()

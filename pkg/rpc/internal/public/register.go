@@ -23,8 +23,8 @@ import (
 // Limits on registrations. Repeating an existing registration does not count as a write.
 const (
 	checksAtOnce = 1               // anonymous callers can use at most one core
-	writesAtOnce = 1               // an operator's write waits for at most one anonymous write
-	writeTime    = 5 * time.Second // enough for an election
+	writesAtOnce = 1               // so that an operator's write waits behind at most one anonymous write
+	writeTime    = 5 * time.Second // timeout for a write, long enough for a leader election
 	secretBytes  = 32
 )
 
@@ -134,7 +134,7 @@ func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registr
 
 	answer, err := clientInfo(doc)
 	if err == nil && string(encode(answer["redirect_uris"])) == string(reg.patch["redirect_uris"]) {
-		answer["redirect_uris"] = reg.sent["redirect_uris"] // include the loopback ports from this request
+		answer["redirect_uris"] = reg.sent["redirect_uris"] // respond with the URIs as sent, including loopback ports
 	}
 	return answer, err
 }
@@ -142,7 +142,7 @@ func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registr
 // registerConfidential registers a confidential client and issues its registration access token.
 func (h *Handler) registerConfidential(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
 	var secret [secretBytes]byte
-	rand.Read(secret[:]) // never fails
+	rand.Read(secret[:]) // crypto/rand never fails
 	result, err := h.create(ctx, by, mutation.Request{
 		Patch: encode(reg.patch), Registration: &mutation.Registration{Token: by.token, Hash: pki.TokenHash(secret[:])},
 	})
@@ -155,7 +155,7 @@ func (h *Handler) registerConfidential(ctx context.Context, by registrar, reg *r
 	}
 	if result.Secret != "" {
 		answer["client_secret"] = encode(result.Secret)
-		answer["client_secret_expires_at"] = encode(0) // never
+		answer["client_secret_expires_at"] = encode(0) // 0 means that the secret never expires
 	}
 	addAccessToken(answer, by.tenant, base64.RawURLEncoding.EncodeToString(secret[:]))
 	return answer, nil
@@ -186,7 +186,7 @@ func addAccessToken(answer jsonObject, t *store.Tenant, token string) {
 		return
 	}
 	var id string
-	_ = json.Unmarshal(answer["client_id"], &id) // clientInfo wrote it
+	_ = json.Unmarshal(answer["client_id"], &id) // cannot fail: clientInfo encoded this value
 	answer["registration_access_token"] = encode(token)
 	answer["registration_client_uri"] = encode(issuerURL(t, registerPath+"/"+id))
 }
@@ -222,7 +222,7 @@ func (h *Handler) write(ctx context.Context, by registrar, req mutation.Request)
 	req.Tenant = by.Tenant
 	req.ID = uuid.Must(uuid.NewV7()).String() // never fails
 	req.Seed = make([]byte, secretBytes)
-	rand.Read(req.Seed) // never fails
+	rand.Read(req.Seed) // crypto/rand never fails
 	for pause := 50 * time.Millisecond; ; pause *= 2 {
 		req.AgeUS = time.Since(now).Microseconds()
 		answer, err := h.Write(ctx, by.Actor, req)

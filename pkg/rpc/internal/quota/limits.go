@@ -30,13 +30,14 @@ const (
 	callsPerSecond = 250
 	callBurst      = 250
 	callBytes      = 16 << 10
-	// decodeFactor is the estimated worst-case ratio of decoded to encoded size, reached by frames
-	// with very small elements. The typical ratio is 2.
+	// decodeFactor estimates how much larger a request can be in memory than on the wire. The worst
+	// case is a request with many very small elements. The typical ratio is 2.
 	decodeFactor = 4
-	// callOverhead is the fixed cost of a call: a goroutine, its context and a short response.
+	// callOverhead is the memory in bytes that every call needs, for a goroutine, its context and a
+	// short response.
 	callOverhead = 16 << 10
-	// documentMemory is the cost of a response with one document, which cannot exceed the maximum
-	// size of a command.
+	// documentMemory is the memory in bytes reserved for a response with one document. A document
+	// cannot be larger than the command that wrote it.
 	documentMemory = 256 << 10
 )
 

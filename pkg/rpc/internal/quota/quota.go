@@ -22,7 +22,7 @@ type Callers struct {
 
 	mu            sync.Mutex        // guards the fields below
 	operatorConns int               // number of operator connections to the TLS port
-	quotas        map[string]*Quota // by actor
+	quotas        map[string]*Quota // keyed by actor
 }
 
 // Quota limits the calls of one operator across all connections. It implements [wire.Quota].
@@ -31,7 +31,7 @@ type Quota struct {
 
 	calls  limit.Bucket
 	memory *limit.Memory
-	shared *limit.Memory // Callers.memory
+	shared *limit.Memory // the memory budget that all operators share
 }
 
 // NewCallers returns an empty [Callers].
@@ -43,8 +43,9 @@ func NewCallers() *Callers {
 	}
 }
 
-// Add registers a connection until leave is called, or returns an error if a limit is reached. The
-// quota is nil for nodes and for users on the Unix socket, whose calls are not limited.
+// Add registers a connection, or returns an error if a limit is reached. The caller must call the
+// returned function when the connection closes. The quota is nil for nodes and for users on the Unix
+// socket, whose calls are not limited.
 func (c *Callers) Add(by access.Actor, protocol string, conn net.Conn) (quota *Quota, leave func(), err error) {
 	if by.Role == access.Node {
 		return nil, c.nodes.Add(by.String()+" "+protocol, conn), nil

@@ -43,7 +43,7 @@ func breakDown(changes iter.Seq2[byte, store.Ref], lostKeys []string) *cluster.B
 		}
 	}
 
-	place := map[string]int{"keyset": 2, "client": 3, "scope": 4} // jwks.json is counted with its keyset
+	place := map[string]int{"keyset": 2, "client": 3, "scope": 4} // sort order by kind; jwks.json is omitted because its keyset is listed
 	for op, ref := range changes {
 		at := place[ref.Kind]
 		if op == '-' && at > 0 && all[ref.Tenant].Whole != wholeRemoved {
@@ -89,7 +89,8 @@ func severity(t cluster.TenantDifference) int {
 	return 0
 }
 
-// Complete derives the breakdown from the listed changes if a leader of an older version omitted it.
+// Complete computes the per-tenant summary from the list of changes, if the leader runs an older
+// version that did not send one.
 func Complete(r *cluster.RestoreAnswer) {
 	if r == nil || r.Breakdown != nil || r.Difference == nil {
 		return

@@ -25,14 +25,14 @@ import (
 var guessRate = limit.Rate{PerSecond: 1, AtOnce: 30}
 
 const (
-	maxGuessed    = 4096 // clients that have their own rate limit
+	maxGuessed    = 4096 // maximum number of clients that get their own rate limit
 	maxRemembered = 4096 // size of the cache of verified secrets
 )
 
 // Checks holds the rate limits and the cache of verified secrets.
 type Checks struct {
 	slow    chan struct{} // held during a slow check
-	guesses limit.Buckets // wrong secrets, by client
+	guesses limit.Buckets // limits failed attempts per client
 
 	mu       sync.Mutex // guards verified
 	key      [32]byte   // random HMAC key for the digests in verified
@@ -42,7 +42,7 @@ type Checks struct {
 // New returns an empty [Checks].
 func New() *Checks {
 	c := &Checks{slow: make(chan struct{}, 1), guesses: limit.Buckets{Rate: guessRate, Most: maxGuessed}}
-	rand.Read(c.key[:]) // never fails
+	rand.Read(c.key[:]) // crypto/rand never fails
 	return c
 }
 

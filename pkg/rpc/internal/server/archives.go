@@ -38,7 +38,8 @@ func (s *Server) writeArchive(w io.Writer, img *store.Image) (snapshot.Manifest,
 // authenticateArchive verifies the origin of an archive that the caller has read. The response never
 // contains the correct HMAC, so it cannot be used to forge one.
 func (s *Server) authenticateArchive(ctx context.Context, by Caller, proof snapshot.Proof) (*cluster.Origin, error) {
-	// Catch up with the leader first, because the archive's cluster key may just have been retired.
+	// Catch up with the leader first, because the cluster key that authenticates the archive may have
+	// just been retired.
 	if _, _, err := s.image(ctx, by.Actor, cluster.ReadOptions{}); err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (s *Server) audit(ctx context.Context, by Caller, a cluster.AuditRequest) (
 		r.Former = s.formerMembers(ctx, by, r.Copies, a.AllCopies)
 	}
 	if err == nil {
-		r.Copies, r.Removals = nil, nil // only for other nodes
+		r.Copies, r.Removals = nil, nil // these fields are sent only to other nodes
 	}
 	return r, err
 }
@@ -54,9 +54,9 @@ func (s *Server) auditCheck(ctx context.Context, by Caller, args cluster.AuditCh
 }
 
 // callMember calls an audit method on the member with the given ID, which may be this node. The
-// caller must be allowed to read the audit log of tenant, or the whole log if tenant is "". If the
-// member fails to respond, callMember returns the reason in silent instead of an error, because the
-// logs of the other members are still useful.
+// caller must be allowed to read the given tenant's audit records, or the whole log if tenant is "".
+// If the member fails to respond, that is not an error, because the logs of the other members are
+// still useful. The reason is then returned in the result named silent.
 func callMember[A, R any](ctx context.Context, s *Server, id string, within time.Duration,
 	here Handler[A, R], method string, by Caller, tenant string, args A) (r R, silent string, err error) {
 	if id == "" || id == s.node.ID() {

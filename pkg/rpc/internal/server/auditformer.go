@@ -21,7 +21,9 @@ func (s *Server) heldCopies() ([]audit.Copy, error) {
 		return nil, nil
 	}
 
-	followed := s.followed.ids() // read before listing the copies, because an ID is dropped only after its copy is marked complete
+	// Get the IDs of the logs that are still being copied before listing the copies. In the opposite
+	// order, a copy that finishes in between would be reported as incomplete.
+	followed := s.followed.ids()
 	held, err := copies.Copies()
 	for i := range held {
 		held[i].Complete = held[i].Complete || (followed[held[i].ID] && !held[i].Damaged)
@@ -30,8 +32,8 @@ func (s *Server) heldCopies() ([]audit.Copy, error) {
 }
 
 // formerMembers lists the removed nodes, each with the member that has the best copy of its audit
-// log. own lists this node's copies. Unless askAll is set, the other members are queried only if
-// this node lacks a copy, because a member that is down delays the response.
+// log. The parameter own lists this node's copies. Querying the other members is slow if one of them
+// is down, so that is done only if askAll is set or this node lacks a copy.
 func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy, askAll bool) []cluster.FormerMember {
 	members := s.node.Members()
 	removed := s.removedNodes(members)

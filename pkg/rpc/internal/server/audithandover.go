@@ -35,8 +35,8 @@ const (
 	// followInterval is the longest delay between checks for the removal.
 	followInterval = 100 * time.Millisecond
 
-	// maxCopyAge is the longest time since the last successful pull for which a copy still counts as
-	// complete when the member is removed.
+	// maxCopyAge is how recently a copy must have been updated to count as complete when its member is
+	// removed.
 	maxCopyAge = 10 * time.Second
 
 	// copyBatch is the number of bytes that are collected before they are written to a copy.
@@ -85,7 +85,7 @@ func (s *Server) handOverAuditLog(ctx context.Context, by Caller, nameOrID strin
 	if _, err := s.copyStore(); err != nil || !isMember || access.Check(by.Actor, access.Members, "") != nil {
 		return ""
 	}
-	if !hasLeader { // the removal fails at once, and the client retries
+	if !hasLeader { // without a leader the removal fails right away, and the client retries
 		return handoverWithoutLeader
 	}
 	if deadline, ok := ctx.Deadline(); ok {
@@ -171,7 +171,8 @@ func (s *Server) copyAuditLog(ctx context.Context, by Caller, args cluster.Audit
 	return none, nil
 }
 
-// copyOf returns the copy of a member's log. Its Last is 0 if there is none.
+// copyOf returns the copy of the given member's audit log. If there is none, the result's Last field
+// is 0.
 func copyOf(copies []audit.Copy, id string) audit.Copy {
 	if i := slices.IndexFunc(copies, func(c audit.Copy) bool { return c.ID == id }); i >= 0 {
 		return copies[i]
@@ -306,7 +307,8 @@ func (h *handover) follow(cursor audit.Cursor) {
 	}
 }
 
-// complete marks a copy as complete, and writes its last hash to this node's own log.
+// complete marks a copy of an audit log as complete, and records the copy's last hash in this node's
+// own audit log.
 func (h *handover) complete(id string) error {
 	c, err := h.copies.CompleteCopy(id)
 	if err != nil || c.Last == 0 {
@@ -322,7 +324,7 @@ func (h *handover) complete(id string) error {
 // goroutine each.
 type followedLogs struct {
 	mu        sync.Mutex
-	deadlines map[string]time.Time // by node id
+	deadlines map[string]time.Time // keyed by node id
 }
 
 // extend resets the deadline for a member's removal. It reports whether the caller must start a

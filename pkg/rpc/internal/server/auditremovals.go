@@ -28,7 +28,7 @@ type removalSearches struct {
 // removalSearch is the search for one node's removal.
 type removalSearch struct {
 	found   time.Time
-	cursors map[string]audit.Cursor // by the id of the node that wrote the log
+	cursors map[string]audit.Cursor // keyed by the id of the node that wrote the log
 }
 
 // removalTimes returns the removal times of former members by node ID. It skips a member if this
@@ -69,8 +69,9 @@ func (s *Server) removalTimes(removed []mutation.Certificate, held []audit.Copy)
 	return times
 }
 
-// scan continues the search in one log. It ignores audit records from before the node's last
-// certificate, which may be about an earlier node with the same name.
+// scan continues to search one audit log for the node's removal. It ignores audit records from before
+// the node's last certificate was issued, because they may be about an earlier node with the same
+// name.
 func (r *removalSearch) scan(node mutation.Certificate, logID string, read func(audit.Cursor, time.Time, int) (*audit.Page, error), deadline time.Time) {
 	for r.found.IsZero() && time.Now().Before(deadline) {
 		page, err := read(r.cursors[logID], node.IssuedAt.Std(), auditPage)
@@ -102,14 +103,15 @@ func removesNode(line *audit.Line, node mutation.Certificate) bool {
 	case "member.remove", "member.leave":
 		id, hasID := strings.CutPrefix(line.Message, removedIDPrefix)
 		return isTarget && (!hasID || id == node.NodeID)
-	case "recover": // removes every node except its target
+	case "recover": // a recovery removes every node except the one that it starts from
 		return !isTarget
 	}
 	return false
 }
 
-// recordSelfRemoval logs a removal that the removed node itself has forwarded to this leader. That
-// node logs the result too, but usually too late for the other members to copy the record.
+// recordSelfRemoval writes an audit record on the leader when a node forwards the request for its own
+// removal. The removed node logs the removal too, but usually too late for the other members to copy
+// that record.
 func (s *Server) recordSelfRemoval(by Caller, args cluster.RemoveRequest, answer *cluster.RemoveAnswer) {
 	if !by.Forwarded || by.Conn.NodeID != answer.Removed.ID || !s.hasAuditLog() {
 		return

@@ -16,9 +16,10 @@ import (
 //   - the handler,
 //   - a function that builds the audit event, unless the call is read-only.
 //
-// A leader row is handled only by the leader and defines two methods: the receiving node forwards
-// Cluster.Transfer to the leader as Peer.Transfer. A leaderAfter row also has a handler for the
-// receiving node, which calls onLeader.
+// A row built by the function leader is handled only by the Raft leader, and defines two methods. For
+// example, the receiving node forwards Cluster.Transfer to the leader as Peer.Transfer. A row built
+// by leaderAfter also has a handler that runs first on the receiving node and forwards the call
+// itself.
 var Calls = table(
 	map[string]Call{
 		"Cluster.Ping":    signal[struct{}](func(*wire.Caller, struct{}) {}), // liveness check
@@ -48,7 +49,7 @@ var Calls = table(
 	reads("Peer.Ready", anyNode, (*Server).readyHere),
 	reads("Peer.ReadIndex", anyNode, (*Server).readIndexHere),
 	changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, checkEvent),
-	reads("Peer.Check", anyNode, (*Server).checkHere), // its repairs are recorded as those of Cluster.Check
+	reads("Peer.Check", anyNode, (*Server).checkHere), // any repairs are logged by the Cluster.Check call
 	reads("Peer.Digest", anyNode, (*Server).digest),
 
 	// Members.
@@ -122,8 +123,8 @@ func mayInTenant(do access.Action) right {
 	return func(_ context.Context, _ *Server, by access.Actor) error { return access.Check(by, do, by.Tenant) }
 }
 
-// mayNow is like may, for calls that this node handles without the leader. It also checks that the
-// certificate has not been revoked; see [Server.authorize].
+// mayNow requires a cluster-wide permission, for calls that this node handles without the leader. It
+// also checks that the caller's certificate has not been revoked; see [Server.authorize].
 func mayNow(do access.Action) right {
 	return func(ctx context.Context, s *Server, by access.Actor) error { return s.authorize(ctx, by, do) }
 }

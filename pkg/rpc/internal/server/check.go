@@ -67,7 +67,7 @@ func Compare(ctx context.Context, s *Server, members []cluster.Member, nodes []c
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	index := s.node.Progress().Applied
-	for _, n := range nodes { // this node may be behind
+	for _, n := range nodes { // use the highest index, because this node may be behind
 		index = max(index, n.Index)
 	}
 	digests := make([]string, len(members))

@@ -17,9 +17,9 @@ import (
 // response reports the change as not yet published.
 const publishTimeout = 5 * time.Second
 
-// onLeader runs the leader's part of a call. It first tries the local handler. If that returns
-// CodeUnavailable, nothing was proposed, and onLeader calls method on the leader instead. A call is
-// forwarded at most once.
+// onLeader runs the part of a call that must run on the leader. It first tries the handler on this
+// node. If that returns CodeUnavailable, nothing was proposed to Raft, and onLeader forwards the call
+// to the leader under the given method name. A call is forwarded at most once.
 func onLeader[A, R any](ctx context.Context, s *Server, by Caller, method string, here Handler[A, R], args A) (R, error) {
 	v, err := here(s, ctx, by, args)
 	if !errors.Is(err, store.ErrUnavailable) {
@@ -56,9 +56,9 @@ func (s *Server) noLeaderError() *store.Error {
 // leader, members poll each other every few seconds.
 const recentReport = 10 * time.Second
 
-// describeFullDisks returns a message suffix that names the voters with full disks, if a majority
-// of the voters is reachable but too few of them have disk space to elect a leader. Otherwise it
-// returns "".
+// describeFullDisks explains when full disks are the reason that there is no leader: a majority of
+// the voters is reachable, but too few of them have disk space. It returns a message suffix that
+// names the voters with full disks, or "" if that is not the reason.
 func (s *Server) describeFullDisks() string {
 	voters, healthy := 0, 0
 	var full []string

@@ -14,7 +14,8 @@ func (s *Server) health(ctx context.Context, by Caller, _ struct{}) (*cluster.He
 	defer cancel()
 	h := &cluster.HealthAnswer{Node: s.node.Name()}
 	index, err := s.ready(ctx, by)
-	if m, known := s.node.Leader(); known { // look up the leader only after catching up, because its name comes from the replicated state
+	// Look up the leader only after catching up, because its name comes from the replicated state.
+	if m, known := s.node.Leader(); known {
 		h.Leader = s.node.NameOf(m.ID)
 	}
 	if err != nil {
@@ -45,7 +46,8 @@ func (s *Server) ready(ctx context.Context, by Caller) (uint64, error) {
 	return index, s.node.WaitApplied(ctx, index)
 }
 
-// readyHere is the leader's part of ready.
+// readyHere runs on the leader. It returns the read index, or an error if a write would currently
+// fail.
 func (s *Server) readyHere(ctx context.Context, by Caller, _ struct{}) (uint64, error) {
 	return s.node.Ready(ctx, by.Actor)
 }

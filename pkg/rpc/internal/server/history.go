@@ -62,8 +62,8 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 		}
 		s.baseline().Attribute(img, answer.Changes)
 		if tenant != nil && answer.Restrict(tenant.UID) && a.WaitMS > 0 {
-			// The changes since the cursor include an earlier tenant with this slug, so the watcher
-			// must resync.
+			// Some of the changes belong to an earlier tenant with the same slug and were withheld. Report
+			// a gap, so that the watcher reloads the current state.
 			answer = gapPage(a.After, history.PointOf(img))
 		}
 		if n := len(answer.Changes); n > 0 && a.WaitMS > 0 && !s.published(ctx, answer.Changes[n-1].Index) {
@@ -98,7 +98,7 @@ func mayReadHistory(by access.Actor, q history.Query) error {
 // historyAt returns a page of changes after waiting briefly for the history to catch up with img.
 func (s *Server) historyAt(ctx context.Context, img *store.Image, q history.Query) (*history.Page, error) {
 	now := history.PointOf(img)
-	if q.After.Revision > now.Revision { // the cursor is from a state that the cluster has abandoned
+	if q.After.Revision > now.Revision { // the cursor is ahead of this state, as after a disaster recovery
 		return gapPage(q.After, now), nil
 	}
 

@@ -34,9 +34,9 @@ type HTTPCalls = interface {
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
 }
 
-// HandleHTTP enables the HTTP API. The function must return a handler that uses calls or, if refusal
-// is not nil, a handler that rejects every request with that error. HandleHTTP must be called before
-// Serve.
+// HandleHTTP enables the HTTP API. The given function creates the handler for one connection. If its
+// refusal argument is not nil, the handler must reject every request with that error. Otherwise the
+// handler serves requests through the calls argument. HandleHTTP must be called before Serve.
 func (s *Server) HandleHTTP(handler func(calls HTTPCalls, refusal error) http.Handler) {
 	s.http = handler
 }
@@ -242,7 +242,7 @@ func retryWithoutLeader[R any](ctx context.Context, call func() (R, error)) (R, 
 	for {
 		v, err := call()
 		retryable := errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrUnknown)
-		if !retryable || errors.As(err, new(*wire.Goodbye)) || time.Now().After(end) { // after a Goodbye, retrying on this node cannot help
+		if !retryable || errors.As(err, new(*wire.Goodbye)) || time.Now().After(end) { // a Goodbye means that this node rejects the caller for good
 			return v, err
 		}
 		select {

@@ -45,14 +45,16 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 	return &cluster.ExportAnswer{Tenant: a.Tenant, KID: r.KID, Index: r.Index, Key: key}, nil
 }
 
-// leaderlessExportDelay is how long a node must have been without a leader before it repeats an
-// export. After an ordinary election or restart, the export waits and is recorded as usual.
+// leaderlessExportDelay is how long a node must have been without a leader before it exports a key
+// again without a Raft log entry. The delay lets an ordinary election or restart finish, so that the
+// export is recorded as usual.
 const leaderlessExportDelay = 2 * time.Second
 
-// repeatableExport returns the ID of the requested key if this node may export it without a log
-// entry: the node has no leader, the key is active, and the cluster has already recorded an export of
-// the key through this node. A machine that keeps its exported keys in memory can then sign again
-// after a reboot during an outage. The audit log still records the call.
+// repeatableExport reports whether this node may export the requested key without a Raft log entry,
+// and returns the key's ID. It may if there is no leader, the key is active, and the cluster has
+// already recorded an export of the key through this node. This lets a machine that keeps its
+// exported keys only in memory sign again if it reboots during an outage. The audit log still records
+// the call.
 func (s *Server) repeatableExport(by Caller, a cluster.ExportRequest) (kid string, ok bool) {
 	leaderless := s.node.SinceContact()
 	if leaderless < 0 {
@@ -84,7 +86,8 @@ func (s *Server) repeatableExport(by Caller, a cluster.ExportRequest) (kid strin
 	return key.KID, slices.ContainsFunc(exports.Last, exportedHere)
 }
 
-// exportHere records that this node, or the node that forwarded the call, exports a key.
+// exportHere runs on the leader and records a key export in the Raft log. The record names the node
+// that received the request.
 func (s *Server) exportHere(ctx context.Context, by Caller, a cluster.ExportRequest) (r cluster.ExportRecord, err error) {
 	node := s.node.Name()
 	if by.Conn.By.Role == access.Node {

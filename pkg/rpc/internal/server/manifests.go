@@ -79,7 +79,9 @@ func (s *Server) receiveManifests(ctx context.Context, conn wire.DeadlineConn, r
 	if err := <-sent; err != nil {
 		return err
 	}
-	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() { // wait until the change is published; the client is still reading the list of changed objects
+	// Wait until the change is published. This costs little time, because the client is still reading
+	// the list of changed objects.
+	if reply.Applied != nil && !fromNode && !applied.DryRun && applied.Changes() {
 		applied.Published = s.published(ctx, applied.Index)
 	}
 	return wire.WriteJSON(conn, reply)

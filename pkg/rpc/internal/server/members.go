@@ -114,8 +114,8 @@ func (s *Server) promoteHere(ctx context.Context, by Caller, args cluster.Member
 	return &cluster.PromoteAnswer{Promoted: memberName(p.Member), Votes: cluster.Votes{Voters: p.Voters, CanLose: p.CanLose}, Changed: p.Changed}, nil
 }
 
-// setAutoremove configures the automatic removal of lost members, or returns the current setting if
-// args.Set is nil.
+// setAutoremove configures the automatic removal of unreachable members, or returns the current
+// setting if args.Set is nil.
 func (s *Server) setAutoremove(ctx context.Context, by Caller, args cluster.AutoremoveRequest) (*cluster.AutoremoveAnswer, error) {
 	if args.Set != nil {
 		return onLeader(ctx, s, by, "Peer.SetAutoremove", (*Server).setAutoremoveHere, args)

@@ -18,7 +18,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// maxMirrorConnections leaves room above the feed's limit to tell further mirrors why they are rejected.
+// maxMirrorConnections limits the connections from mirrors. It is higher than the number of mirrors
+// that a node serves, so that the extra ones can connect and be told why they are rejected.
 const maxMirrorConnections = feed.MaxMirrors + 256
 
 // newFeed returns the feed for mirrors, or nil if the node cannot serve them.
@@ -52,13 +53,14 @@ func (s *Server) serveMirror(conn net.Conn) {
 	}
 }
 
-// deniesToken reports whether a goodbye is about the token rather than the node or the connection.
+// deniesToken reports whether a mirror was disconnected because of its token, as opposed to a problem
+// with the node or the connection.
 func deniesToken(g *protocol.Goodbye) bool {
 	return g.Reason == protocol.Revoked || g.Reason == protocol.Expired || g.Reason == protocol.UnknownToken
 }
 
-// admitMirror handles a mirror's enrollment request on this node. A successful admission is not
-// recorded, because the certificate is useful only for a stream, which is.
+// admitMirror handles a mirror's enrollment request on this node. A successful enrollment is not
+// written to the audit log. The certificate is useful only for opening a stream, and that is logged.
 func (s *Server) admitMirror(ctx context.Context, args cluster.EnrolRequest, source string) protocol.Admission {
 	if s.mirrors == nil {
 		return protocol.Admission{Err: store.Errorf(store.CodeRefused, "this node cannot serve mirrors")}
@@ -80,10 +82,11 @@ func (s *Server) admitMirror(ctx context.Context, args cluster.EnrolRequest, sou
 	return protocol.Admission{Goodbye: goodbye}
 }
 
-// recordRejectedMirror logs a rejected admission. The mirrors of a revoked token keep retrying, so
-// repeated lines are suppressed, and the rest share the rate limit of rejected logins.
+// recordRejectedMirror logs a mirror's rejected enrollment. Mirrors with a revoked token keep
+// retrying, so repeated audit records are suppressed. Attempts with an unknown token share the rate
+// limit of rejected logins.
 func (s *Server) recordRejectedMirror(by access.Actor, goodbye *protocol.Goodbye) {
-	if goodbye.Reason != protocol.UnknownToken { // the caller knows the secret
+	if goodbye.Reason != protocol.UnknownToken { // the token is known, so the caller's identity can be trusted
 		s.Refused(by, protocol.ALPN, store.Errorf(store.CodeDenied, "%v", goodbye))
 		return
 	}
@@ -112,7 +115,7 @@ func (s *Server) catchUpForMirror(ctx context.Context) error {
 	defer cancel()
 	index, err := s.readIndex(asking)
 	if err != nil {
-		return nil // the heartbeats tell the mirror how old this node's state may be
+		return nil // serve the mirror anyway; heartbeats tell it how stale this node may be
 	}
 
 	applying, cancel := context.WithTimeout(ctx, probeTimeout)

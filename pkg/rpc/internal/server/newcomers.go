@@ -14,13 +14,15 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Limits on callers without a certificate. Such callers can hold only a few connections, each with
-// at most 8 KiB and for a few seconds.
+// Limits on callers without a certificate. Such callers can hold only a few connections. Each
+// connection may send at most 8 KiB and stay open for a few seconds.
 const (
-	enrolConnections = 128             // in total
-	EnrolWaiting     = 64              // connections that have sent no request; the oldest is evicted, so idle callers cannot block others
-	EnrolSpeak       = 5 * time.Second // time to send the request after the handshake
-	EnrolAtOnce      = 4               // concurrent requests; each costs the leader a signature and a log entry
+	enrolConnections = 128 // in total
+	// EnrolWaiting limits the connections that have not sent a request yet. At the limit the oldest one
+	// is closed, so idle callers cannot block others.
+	EnrolWaiting = 64
+	EnrolSpeak   = 5 * time.Second // time to send the request after the handshake
+	EnrolAtOnce  = 4               // concurrent requests; each costs the leader a signature and a log entry
 )
 
 // newcomers limits callers that authenticate with a join or login token.

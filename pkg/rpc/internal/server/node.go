@@ -40,7 +40,7 @@ type Node interface {
 	NameOf(nodeID string) string
 
 	RecordExport(ctx context.Context, tenant, kid, node string, by access.Actor) (exported string, index uint64, err error) // leader only
-	PrivateJWK(tenant, kid string) ([]byte, error)                                                                          // from this node's state
+	PrivateJWK(tenant, kid string) ([]byte, error)                                                                          // decrypts a signing key from this node's state
 
 	Enrol(ctx context.Context, req cluster.EnrolRequest, by access.Actor) (*cluster.Enrolment, error)                               // leader only
 	Admit(ctx context.Context, req cluster.AdmitRequest) error                                                                      // leader only
@@ -55,7 +55,7 @@ type Node interface {
 	Restore(ctx context.Context, archive io.Reader, args cluster.RestoreRequest, by access.Actor) (*cluster.Restored, error)        // leader only
 
 	Rekey(ctx context.Context, args cluster.RekeyRequest, by access.Actor) (*cluster.Rekeyed, error) // leader only
-	ClusterKey(keyID string) ([]byte, error)                                                         // for another node
+	ClusterKey(keyID string) ([]byte, error)                                                         // returns a cluster key to send to another node
 
 	Renew(ctx context.Context, csr []byte, by access.Actor) (*cluster.Enrolment, error)                                 // leader only
 	Revoke(ctx context.Context, serial string, by access.Actor) (revoked mutation.Certificate, index uint64, err error) // leader only

@@ -111,8 +111,8 @@ func messageOf(e *store.Error) string {
 	return e.Message
 }
 
-// stageOf returns a label for the progress of a request that the caller will retry, or "" if the
-// outcome is final.
+// stageOf returns a label for how far an unfinished request has progressed, or "" if the outcome is
+// final. The label is used to log each step only once while the caller retries.
 func stageOf(e *audit.Event, reply any) string {
 	if r, ok := reply.(*cluster.Rekeyed); ok && e.Result == audit.OK && !r.Done {
 		return r.Phase

@@ -138,7 +138,8 @@ func newPeerError(ctx context.Context, code store.Code, summary string, cause er
 	return e
 }
 
-// silenceReason shortens an error from callPeer for display in a list of members.
+// silenceReason returns a short explanation of why another node did not respond, for display in a
+// list of members.
 func silenceReason(err error) string {
 	var failed *peerError
 	if errors.As(err, &failed) {

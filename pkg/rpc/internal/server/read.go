@@ -48,8 +48,9 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 		}
 	}
 
-	// Check the certificate after taking img, or the caller's tenant could be replaced in between. A
-	// stale state may not contain the certificate yet, so a stale read checks only for revocation.
+	// Check the certificate only after getting img. In the opposite order, the caller's tenant could be
+	// replaced in between. A stale state may not contain the certificate yet, so a stale read checks
+	// only for revocation.
 	img := s.node.Image()
 	if !stale {
 		if err := s.node.Good(by); err != nil {
@@ -65,7 +66,7 @@ func (s *Server) image(ctx context.Context, by access.Actor, o cluster.ReadOptio
 	return img, info, nil
 }
 
-// get returns one document in its display form (see View).
+// get returns one document in the form shown to users, without hashes or encrypted values.
 func (s *Server) get(ctx context.Context, by Caller, args cluster.GetRequest) (*cluster.GetAnswer, error) {
 	ref, err := query.RefOf(args)
 	if err != nil {

@@ -23,7 +23,8 @@ type Recorder interface {
 	Record(audit.Event)
 	Required() bool  // reports whether changes must be logged before they are made
 	Failing() string // returns why writes to the audit log are failing, or "" if they succeed
-	// Recordable returns the error that Ask would return now.
+	// Recordable returns an error if changes must be logged in advance but the audit log cannot be
+	// written at the moment.
 	Recordable() error
 
 	Read(behind audit.Cursor, since time.Time, most int) (*audit.Page, error)
@@ -120,9 +121,9 @@ func recordCall[R any](ctx context.Context, s *Server, e *audit.Event, work func
 	return v, err
 }
 
-// recordEnrolment is like recordCall for a caller that has presented only a token ID. Anyone can
-// make up an ID, so the request is recorded in advance only if the token exists, and the records
-// for rejected requests are rate limited.
+// recordEnrolment runs and logs an enrollment, whose caller has presented only a token ID. Anyone can
+// make up an ID, so the request is logged in advance only if the token exists, and the records for
+// rejected requests are rate limited.
 func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Event, work func(context.Context) (*cluster.Enrolment, error)) (*cluster.Enrolment, error) {
 	work = withRecovery(s, work)
 	if e == nil {

@@ -49,8 +49,9 @@ func expiredRequestError(img *store.Image, id string) error {
 	return nil
 }
 
-// fillRequest copies a recorded outcome into s. The caller must be allowed to read the changed
-// objects. The record of a rejected request names no objects, so it requires permission to read all.
+// fillRequest copies the recorded outcome of a request into s. The caller must be allowed to read the
+// objects that the request changed. The record of a rejected request names no objects, so only a
+// caller who may read everything can see it.
 func fillRequest(s *cluster.RequestState, r *store.Record, by access.Actor) error {
 	for _, name := range r.Names {
 		ref, err := store.ParseRef(name)

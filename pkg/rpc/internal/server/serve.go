@@ -110,7 +110,8 @@ func (c *row[A, R]) do(ctx context.Context, s *Server, by Caller, args A) (v R, 
 	return v, err
 }
 
-// signal is a call whose response is empty and omits the usual [wire.Stamp].
+// signal is a call with an empty response. Unlike other responses, it does not identify the node or
+// its log index.
 type signal[A any] func(by *wire.Caller, args A)
 
 func (signal[A]) Messages() (call, reply any) { return new(wire.Call[A]), new(wire.Reply[struct{}]) }

@@ -102,7 +102,7 @@ func (s *Server) Serve(path string) error {
 		return err
 	}
 
-	socket, err := network.For(filepath.Dir(path)).Listen("unix", wire.SocketName(path)) // the directory is 0700
+	socket, err := network.For(filepath.Dir(path)).Listen("unix", wire.SocketName(path)) // safe, because only the node's user can enter the directory
 	if err != nil {
 		return fmt.Errorf("listen on %s: %w", path, err)
 	}

@@ -143,7 +143,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 		l := leaving.Of(m.ID)
 		n.Reason, n.Leaving = "leaving", &cluster.Leaving{Why: l.Why, Since: l.At}
 	}
-	if p == nil { // use its last report
+	if p == nil { // the member did not respond, so use its last report
 		if last, ok := s.node.LastHeard(m.ID); ok {
 			n.Lag, n.LastContactMS = entriesBehind(all, last.Applied), time.Since(last.Seen).Milliseconds()
 			n.MakesBackups = last.MakesBackups || last.LastBackup != 0
@@ -169,11 +169,11 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 		n.State, n.Reason = "degraded", p.Reason
 	case s.lagging(m):
 		n.State, n.Reason = "degraded", "lagging"
-	case p.SkewMS != 0 && p.Leads: // nothing expires while the leader's clock is skewed
+	case p.SkewMS != 0 && p.Leads: // degraded, because nothing expires while the leader's clock is wrong
 		n.State, n.Reason = "degraded", "clock_skew"
-	case p.AheadMS != 0 && p.Leads: // see docs/cluster.md#clocks
+	case p.AheadMS != 0 && p.Leads: // the last command's timestamp is in the future; see docs/cluster.md#clocks
 		n.State, n.Reason = "degraded", "time_ahead"
-	case p.SkewMS != 0: // does not affect a follower
+	case p.SkewMS != 0: // a wrong clock on a follower is reported but does no harm
 		n.Reason = "clock_skew"
 	case n.Reason == "": // a failed background task does not degrade the member
 		n.Reason = p.Reason
@@ -206,7 +206,8 @@ func (s *Server) lagging(m cluster.Member) bool {
 	return known && last.Lagging
 }
 
-// autoremove returns the setting for removing lost members automatically, or nil if there is none.
+// autoremove returns the setting for removing unreachable members automatically, or nil if there is
+// none.
 func autoremove(img *store.Image) *cluster.Autoremove {
 	var a mutation.Autoremove
 	if !img.System(applier.AutoremovePath, &a) {

@@ -115,7 +115,7 @@ func (s *Server) receiveRestore(ctx context.Context, conn wire.DeadlineConn, req
 				return nil, err
 			}
 		}
-		if err := s.authorize(ctx, by, access.Restore); err != nil { // before the archive is forwarded
+		if err := s.authorize(ctx, by, access.Restore); err != nil { // check this before forwarding the archive
 			return nil, err
 		}
 		if leader, known := s.node.Leader(); known && leader.ID != s.node.ID() && !fromNode {

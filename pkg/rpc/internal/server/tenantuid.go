@@ -61,7 +61,8 @@ func (s *Server) eventTenantUID(e *audit.Event) string {
 
 	img := s.node.Image()
 	if e.Serial != "" && auditlines.TenantOfActor(e.Actor) != "" {
-		// Only a valid certificate is certain to be bound to the tenant that has the slug now.
+		// Check the certificate, because only a valid one is certain to belong to the tenant that
+		// currently has the slug.
 		var cert mutation.Certificate
 		known := img.System(applier.CertPath(e.Serial), &cert)
 		if !known || cert.Revoked || cert.TenantUID != "" {
@@ -97,7 +98,7 @@ func (s *Server) checkReplay(ctx context.Context, by access.Actor, id string) er
 	img := s.node.Image()
 	record := img.Request(id)
 	if record == nil || img.TenantUID(by.Tenant) == "" || s.node.Good(by) != nil {
-		return nil // a new request, or a caller whom the node rejects anyway
+		return nil // the request is new, or the node will reject the caller anyway
 	}
 	if s.hadSlug(ctx, img, by.Tenant, record.Revision) {
 		return nil

@@ -40,7 +40,7 @@ func (s *Server) changedToken(r *cluster.TokenAnswer, err error) (*cluster.Chang
 	token := tokenOf(&r.Record, s.now())
 	if r.Mirror != nil {
 		token = mirrorTokenOf(r.Mirror, s.node.Image(), s.now())
-		token.Mirror.Deleted = nil // this node may not have applied the tenants' creation yet
+		token.Mirror.Deleted = nil // a tenant that looks deleted may just not be on this node yet
 	}
 	return &cluster.ChangedToken{Token: token, Index: r.Index, CA: r.CA}, nil
 }
@@ -74,7 +74,8 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args cluster.ReadOpt
 		}
 	}
 
-	// The records of revoked mirror tokens are kept forever, but listed only as long as other tokens.
+	// Revoked mirror tokens stay in the state forever. Hide them from the list after the same period as
+	// other tokens.
 	now := s.now()
 	for d := range img.Scan(applier.MirrorsPrefix) {
 		var r mutation.MirrorRecord
@@ -88,7 +89,7 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args cluster.ReadOpt
 }
 
 // now returns the time for deciding whether a token has expired. It is the later of the local clock
-// and the cluster's command time, which advances only with commands but may be ahead of the clock.
+// and the timestamp of the cluster's latest command, which may be ahead of the local clock.
 func (s *Server) now() store.Time {
 	ahead := time.Duration(s.node.Progress().AheadMS) * time.Millisecond
 	return max(store.TimeOf(time.Now()), s.node.Image().Counters().Time.Add(-store.Duration(ahead)))

@@ -11,9 +11,9 @@ import (
 // Caller is the authenticated caller on a connection to a server.
 type Caller struct {
 	By     access.Actor
-	NodeID string           // if the caller is a node
+	NodeID string           // set only if the caller is a node
 	Gone   context.Context  // canceled when the connection closes, or when a node cancels this call
-	Leave  func()           // cancels Gone
+	Leave  func()           // cancels the context in Gone
 	Cancel func(seq uint64) // cancels another call on the connection; nil unless the caller is a node
 
 	Quota      Quota               // limits its calls; nil for no limit
@@ -70,7 +70,7 @@ func (c *Call[T]) By() access.Actor {
 type Reply[T any] struct {
 	Stamp
 	Err   *store.Error `json:"err,omitempty"`
-	Gone  string       `json:"gone,omitempty"` // reason of a Goodbye
+	Gone  string       `json:"gone,omitempty"` // set if the server rejects the caller altogether; see [Goodbye]
 	Value T            `json:"value"`
 }
 

@@ -304,7 +304,9 @@ func (c ServerCodec) WriteResponse(r *rpc.Response, body any) error {
 		return err // the caller has disconnected
 	}
 
-	if err := c.writeAnswer(r, body); err != nil { // report errors such as errTooLarge; a broken connection is already closed
+	// If the response cannot be sent, for example because it is too large, send the error instead. If
+	// the connection broke, it is already closed and this write fails too.
+	if err := c.writeAnswer(r, body); err != nil {
 		return c.WriteFrame(r.Seq, err.Error(), struct{}{})
 	}
 	return nil

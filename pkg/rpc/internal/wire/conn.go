@@ -15,24 +15,26 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// A client must detect a server that hangs or is partitioned away without closing the connection.
-// After receiving nothing for pingBeats ticks of length Beat, it sends a ping, which the server
-// answers even while it works on a call. After SilentBeats ticks it gives up. It counts ticks instead
-// of measuring time, because the client process itself may have been suspended.
+// A client must detect a server that hangs or is cut off without closing the connection. It uses a
+// timer that ticks once per Beat. After pingBeats ticks without data, it sends a ping, to which the
+// server responds even while it works on a call. After SilentBeats ticks without data, it gives up.
+// It counts ticks instead of measuring time, because the client process itself may have been
+// suspended.
 const (
 	Beat        = 500 * time.Millisecond
 	pingBeats   = 2
 	SilentBeats = 6
-	// SlowestLink is the lowest supported link speed, in bytes per second. The client waits longer
-	// by the time that its outgoing data would take at this speed.
+	// SlowestLink is the lowest supported link speed, in bytes per second. Before giving up on a
+	// server, the client adds the time that its outgoing data would take at this speed.
 	SlowestLink = 32 << 10
 )
 
 // PingMethod is the method of every service that returns an empty response.
 const PingMethod = "Ping"
 
-// AnswerTime is subtracted from the caller's timeout, so that the server times out first. Its error
-// explains what it was waiting for, which a client-side timeout cannot.
+// AnswerTime is subtracted from the caller's timeout, so that the server times out before the client
+// does. The server's error can explain what the call was waiting for, which a client-side timeout
+// cannot.
 const AnswerTime = 200 * time.Millisecond
 
 // StreamAnswerTime is the [AnswerTime] for streams, where the server checks its deadline less often.
@@ -73,8 +75,9 @@ type Conn struct {
 	pinging atomic.Bool
 }
 
-// NewConn returns the client side of a connection. closed is called in its own goroutine when the
-// connection closes, and answered is called with the stamp of every response. Both may be nil.
+// NewConn returns the client side of a connection. The function closed is called in its own goroutine
+// when the connection closes. The function answered is called with the [Stamp] of every response.
+// Both may be nil.
 func NewConn(conn net.Conn, closed func(), answered func(Stamp)) *Conn {
 	raw := &RawConn{Conn: conn}
 	codec := ClientCodec{Codec: NewCodec(raw, nil), closed: closed, onAnswer: answered}
@@ -96,7 +99,7 @@ func (c *Conn) sendPing(service string) {
 
 // silenceCounter counts the timer ticks (see [Beat]) since a connection last received data.
 type silenceCounter struct {
-	heard uint64 // RawConn.reads at the last beat
+	heard uint64 // the connection's read count at the previous tick
 	beats int
 }
 

@@ -33,7 +33,7 @@ func encode(to *bytes.Buffer, body any) error {
 	if err := json.NewEncoder(to).Encode(body); err != nil {
 		return err
 	}
-	to.Truncate(to.Len() - 1) // without the line break
+	to.Truncate(to.Len() - 1) // drop the newline that Encode appends
 	for _, d := range documents {
 		to.WriteByte(0)
 		to.Write(d)

@@ -7,7 +7,7 @@ const (
 	// MaxFrame is the maximum size of a request or response. It fits the largest command (256 KiB)
 	// after JSON and base64 encoding. A page of a list takes at most half of MaxFrame.
 	MaxFrame = 1 << 20
-	// maxMethod is longer than the name of any method.
+	// maxMethod limits the length of a method name. All real names are shorter.
 	maxMethod = 64
 	// idleTimeout is the time after which the server closes a connection without calls,
 	// to save memory. A client connects again automatically.

@@ -9,7 +9,7 @@ import (
 
 // PeerUID returns the user id of the process at the other end of a unix socket.
 func PeerUID(conn net.Conn) (uint32, error) {
-	if simulated, ok := conn.(interface{ PeerUID() uint32 }); ok { // see package network
+	if simulated, ok := conn.(interface{ PeerUID() uint32 }); ok { // an in-memory connection, used in tests
 		return simulated.PeerUID(), nil
 	}
 

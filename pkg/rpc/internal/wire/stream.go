@@ -31,7 +31,7 @@ type StreamRequest struct {
 // StreamReply ends a stream.
 type StreamReply struct {
 	Err      *store.Error           `json:"err,omitempty"`
-	Gone     string                 `json:"gone,omitempty"` // as in Reply
+	Gone     string                 `json:"gone,omitempty"` // set if the server rejects the caller altogether; see [Goodbye]
 	Manifest *snapshot.Manifest     `json:"manifest,omitempty"`
 	Restored *cluster.RestoreAnswer `json:"restored,omitempty"`
 	Applied  *cluster.Applied       `json:"applied,omitempty"`
@@ -66,9 +66,9 @@ const StreamApply = "apply"
 const StreamDocuments = "documents"
 
 // AwaitReady waits for the empty chunk with which the server accepts a stream. A server that does not
-// support the stream sends an error instead, which would be lost if the client were already sending.
-// AwaitReady returns that error as a [*store.Error]. feature names the operation for the error
-// message, for example "restore without keys".
+// support the stream sends an error instead, and AwaitReady returns it as a [*store.Error]. The
+// client must wait before it sends the payload, or that error would be lost. The parameter feature
+// names the operation in the error message, for example "restore without keys".
 func AwaitReady(r io.Reader, feature string) error {
 	b, err := readChunk(r, MaxFrame, nil)
 	if err != nil || len(b) == 0 {

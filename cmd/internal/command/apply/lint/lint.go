@@ -31,7 +31,7 @@ type Documents struct {
 // Finding is a problem reported by a rule.
 type Finding struct {
 	Rule    string `json:"rule"`
-	Object  string `json:"object"`         // client/acme/web
+	Object  string `json:"object"`         // such as client/acme/web
 	Message string `json:"message"`        // one sentence: what to do, and why
 	File    string `json:"file,omitempty"` // source of the manifest; Check leaves it empty
 
@@ -67,7 +67,7 @@ type check struct {
 	Documents
 	now      time.Time
 	rule     string // name of the current rule
-	warning  bool   // whether that rule is one of warningRules
+	warning  bool   // the current rule is one of warningRules
 	findings []Finding
 }
 

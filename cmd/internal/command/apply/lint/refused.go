@@ -12,7 +12,7 @@ import (
 // refusedValues finds stored values that current validation would reject. Such values remain
 // readable, because a cluster that contains them could not start otherwise.
 func refusedValues(c *check) {
-	if c.Manifests { // diff and apply report other invalid values
+	if c.Manifests { // check only for secrets; diff and apply report other invalid values
 		c.refusedSecrets()
 		return
 	}
@@ -44,7 +44,8 @@ func refusedValues(c *check) {
 	}
 }
 
-// refusedSecrets finds secrets in the manifests: in settings, and private keys in jwks.
+// refusedSecrets finds secrets that are written directly in the manifests, either in settings or as
+// private keys in jwks.
 func (c *check) refusedSecrets() {
 	for _, t := range c.Tenants {
 		if len(t.Settings) > 0 {

@@ -29,7 +29,8 @@ var rules = []rule{
 	{"refused-value", refusedValues},
 }
 
-// clusterRules apply only to the cluster, because a field omitted from a manifest may still be set.
+// clusterRules apply only to the cluster's state. They would give false results for manifests,
+// because a field that a manifest omits may still be set in the cluster.
 var clusterRules = []rule{
 	{"no-cors-origin", browserClientsWithoutOrigin},
 	{"no-secret", clientsWithoutSecret},
@@ -38,15 +39,15 @@ var clusterRules = []rule{
 	{"missing-scope", missingRegistrationScopes},
 }
 
-// warningRules apply to the cluster and to manifests. Add every new rule here. Adding it to rules
-// or clusterRules would make "lint --exit-code" fail in pipelines that used to pass.
+// warningRules apply to the cluster and to manifests. Add every new rule here. A new entry in the
+// lists rules or clusterRules would make "lint --exit-code" fail in pipelines that used to pass.
 var warningRules = []rule{
 	{"issuer-collision", collidingIssuers},
 }
 
 const (
 	longestSecretAge = 365 * 24 * time.Hour
-	highestUse       = 90 // percent of a quota
+	highestUse       = 90 // highest share of a quota that may be used without a finding, in percent
 	firstKeysTime    = time.Minute
 )
 
@@ -123,8 +124,8 @@ func importedClientsStillDisabled(c *check) {
 	}
 }
 
-// unusedScopes finds scopes that no client may request, either directly or as a dependency. In
-// manifests, a scope is reported only if they include a client of its tenant, since the clients
+// unusedScopes finds scopes that no client may request, either directly or as a dependency. When
+// checking manifests, it skips tenants that have no client in those manifests, because their clients
 // may be defined elsewhere.
 func unusedScopes(c *check) {
 	type name struct{ tenant, scope string }
@@ -323,7 +324,7 @@ func algsWithoutKey(c *check) {
 			case alg != t.KeyPolicy.Alg && !slices.Contains(t.MoreKeyAlgs, alg):
 				c.add(clientRef(client), fmt.Sprintf("Add a key with %q, because %s is %s and the tenant has no key for it.",
 					"cpctl tenant update "+t.Slug+" --add more_key_algs="+alg, wants.field, alg))
-			case alg == t.KeyPolicy.Alg && signs != nil && !slices.Contains(signs, alg): // the policy is newer than the keys
+			case alg == t.KeyPolicy.Alg && signs != nil && !slices.Contains(signs, alg): // the keys were not rotated after the policy changed
 				c.add(clientRef(client), fmt.Sprintf("Rotate the key with %q, because %s is %s and the active key uses %s.",
 					"cpctl key rotate -t "+t.Slug, wants.field, alg, signs[0]))
 			}

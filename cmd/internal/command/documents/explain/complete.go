@@ -41,8 +41,8 @@ func CompletePaths(cmd *cobra.Command, kind string) {
 	}
 }
 
-// CompletePath completes PATH=VALUE for --set or, if lists is true, for --add and --remove. It
-// offers fields one nesting level at a time, and the allowed values after "=".
+// CompletePath completes a PATH=VALUE argument. The parameter lists is false for --set, and true for
+// --add and --remove. It offers fields one nesting level at a time, and the allowed values after "=".
 func CompletePath(kind, to string, lists bool) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if path, value, given := strings.Cut(to, "="); given {
 		return completeValue(kind, path, value, lists), cobra.ShellCompDirectiveNoFileComp

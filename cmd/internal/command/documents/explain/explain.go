@@ -16,8 +16,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Flags maps a kind and a field path to the create and update flags that set the field. The flag
-// that accepts any value comes first.
+// Flags maps a kind and a field path to the flags of create and update that set the field. If a field
+// has several flags, the one that takes a value comes before those that set a fixed value.
 type Flags map[string]map[string][]string
 
 // Item is the JSON form of a field description.

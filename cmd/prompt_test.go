@@ -68,7 +68,7 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 		"tenant acme       1 changed, 2 removed\n"+
 		"tenant hooli      added (31 objects)\n"+
 		"and               1 more tenant\n"+
-		"will be deleted   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
+		"deleted objects   tenant/globex, key/acme/k1, client/acme/web and 4 more\n"+
 		"loses access: operator/bob, because tenant/globex is removed or replaced (token t1)\n"+
 		"a node runs an earlier version, which may restore keys and secrets that were revoked since the archive was saved\n"+
 		"on the local node (cluster of 2 nodes): replace the whole state with "+path+"? type n1, the name of the leader, to confirm: cpctl: not confirmed; nothing was changed\n")

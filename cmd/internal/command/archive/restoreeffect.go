@@ -42,7 +42,7 @@ func effectLines(r *cluster.RestoreAnswer, most int) []output.Pair {
 		gone += fmt.Sprintf(" and %d more", more)
 	}
 
-	lines = append(lines, output.Pair{"will be deleted", gone})
+	lines = append(lines, output.Pair{"deleted objects", gone})
 	if r.Partial {
 		lines = append(lines, output.Pair{"not reported", unknownEffect(r)})
 	}

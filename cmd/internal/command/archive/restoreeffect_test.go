@@ -25,7 +25,7 @@ func TestWhatARestoreChangesIsSaidByTenant(t *testing.T) {
 		"tenant acme       3 added, 1 changed, 2 removed",
 		"platform keys     2 changed",
 		"and               6 more tenants",
-		"will be deleted   tenant/globex, client/acme/web and 1 more",
+		"deleted objects   tenant/globex, client/acme/web and 1 more",
 		"not reported      which signing keys the restore removes, and the details of 200 of the 1200 changes (a node that handled the request runs an earlier version, which does not report this)",
 	}, "\n") + "\n"
 	if got != want {

@@ -64,7 +64,7 @@ func (h *Holder) SignOwn() error {
 	if !expired {
 		problem = "this node's certificate was not yet valid because the clock of the node that issued it was ahead"
 	}
-	h.Log.Warn(problem+"; using a temporary certificate until the leader issues a new one", "good_from", c.Begins, "expired", c.Ends)
+	h.Log.Warn(problem+"; using a temporary certificate until the leader issues a new one", "valid_from", c.Begins, "valid_until", c.Ends)
 	return nil
 }
 

@@ -26,6 +26,10 @@ const (
 
 	// rateCallers is the number of writers whose rate is measured.
 	rateCallers = 64
+
+	// rateRest is the pause before each turn of those writers. It includes the time for connecting
+	// the mirrors, so that turns with and without them start equally long after the previous writes.
+	rateRest = 3 * time.Second
 )
 
 // mirrors measures simulated mirrors and real ones, on clusters of their own.
@@ -231,20 +235,26 @@ func (p plan) writeRate(ctx context.Context, r *report, c *cpctl) error {
 	}
 
 	s := &side{c, (1 + maxStreamPairs*p.changes) * nodes.Tenants} // after the documents of fanOut
+	measure := func(connected bool) (t turn, err error) {
+		rested := time.After(rateRest)
+		if connected {
+			var all *receivers
+			if all, err = f.subscribe(ctx); err != nil {
+				return t, err
+			}
+			defer func() { err = errors.Join(err, all.close()) }()
+		}
+		<-rested
+		return s.run("write", rateCallers, p.turn)
+	}
+
 	var with, without []turn
 	for range min(p.pairs, maxStreamPairs) {
-		all, err := f.subscribe(ctx)
+		b, err := measure(false)
 		if err != nil {
 			return err
 		}
-		time.Sleep(settled)
-		a, err := s.run("write", rateCallers, p.turn)
-		if err := errors.Join(err, all.close()); err != nil {
-			return err
-		}
-
-		time.Sleep(settled)
-		b, err := s.run("write", rateCallers, p.turn)
+		a, err := measure(true)
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ type build struct {
 	Version       string `json:"version"`
 	Commit        string `json:"commit"`
 	Go            string `json:"go"`
-	Level         uint32 `json:"level"` // highest cluster feature level that this build supports
+	Level         uint32 `json:"level"` // highest cluster level that this build supports
 }
 
 func thisBuild() build {
@@ -50,7 +50,7 @@ func versionText() string { return thisBuild().Version }
 func newVersion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the cpctl version", Args: cli.ExactArgs(),
-		Long: "Print the cpctl version. \"level\" is the highest cluster feature level that this binary\n" +
+		Long: "Print the cpctl version. \"level\" is the highest cluster level that this binary\n" +
 			"supports.",
 		RunE: func(*cobra.Command, []string) error {
 			b := thisBuild()

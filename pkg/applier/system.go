@@ -130,7 +130,7 @@ func (ch *change) foundCluster(f mutation.Found) error {
 	return ch.PutSystem(ClusterPath, f)
 }
 
-// raiseLevel applies sys.level, which raises the cluster's feature level. The level never decreases.
+// raiseLevel applies sys.level, which raises the cluster level. The level never decreases.
 func (ch *change) raiseLevel(r mutation.Raise) error {
 	counters := ch.Counters()
 	if r.Level < counters.Level {

@@ -26,6 +26,6 @@ type PolicyAnswer struct {
 	DryRun  bool   `json:"dry_run,omitempty"`
 	Index   uint64 `json:"index"`
 
-	// RaisedLevel is the cluster's new feature level if the request raises it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, and otherwise 0.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 }

@@ -56,7 +56,7 @@ type Progress struct {
 	Trusts   string // pki.BundleID of the CAs that the member trusts
 	Standing string // certificate_revoked, certificate_expired or authority_replaced; empty if the certificate is valid
 
-	// Level is the highest cluster feature level that the member is ready to run. Version 0.1.0 omits
+	// Level is the highest cluster level that the member is ready to run. Version 0.1.0 omits
 	// it.
 	Level uint32 `json:",omitempty"`
 

@@ -30,11 +30,11 @@ type SideEffects struct {
 	// because of the length limit.
 	Unlisted int `json:"unlisted,omitempty"`
 
-	// RaisedLevel is the cluster's new feature level if the request raises it, and otherwise 0.
+	// RaisedLevel is the new cluster level if the request raises it, and otherwise 0.
 	RaisedLevel uint32 `json:"raised_level,omitempty"`
 
 	// RevocationUnrecorded reports that a revocation could not be added to the cluster's revocation
-	// list, because the cluster cannot be raised to feature level 4 yet. This affects requests that
+	// list, because the cluster cannot be raised to level 4 yet. This affects requests that
 	// revoke a secret or that delete a document containing revoked credentials.
 	RevocationUnrecorded bool `json:"revocation_unrecorded,omitempty"`
 

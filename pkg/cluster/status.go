@@ -13,7 +13,7 @@ type Status struct {
 	CanLose       int          `json:"can_lose"`   // how many voters may fail now before writes stop
 	Autoremove    *Autoremove  `json:"autoremove"` // null if automatic removal is disabled
 	Rekey         string       `json:"rekey"`      // phase of a cluster key rotation, "begun" or "switched"; otherwise empty
-	Level         uint32       `json:"level"`      // the cluster's feature level
+	Level         uint32       `json:"level"`      // the cluster level
 	Counts        store.Counts `json:"counts"`
 	Nodes         []NodeStatus `json:"nodes"` // sorted by name
 

@@ -29,7 +29,7 @@ const (
 	SysEpoch       Kind = "sys.epoch"        // first entry of a new leader
 	SysFound       Kind = "sys.found"        // first command of a cluster
 	SysRecover     Kind = "sys.recover"      // restart the cluster from one surviving member after a disaster
-	SysLevel       Kind = "sys.level"        // raise the cluster's feature level
+	SysLevel       Kind = "sys.level"        // raise the cluster level
 	SysCert        Kind = "sys.cert"         // record an issued certificate
 	SysRevoke      Kind = "sys.revoke"       // revoke a node's certificates, or a certificate and its renewals
 	SysCA          Kind = "sys.ca"           // one step of a CA rotation
@@ -81,7 +81,7 @@ const (
 	Expected                   // the caller required revision Base, so a mismatch is a conflict and is not retried
 )
 
-// Feature levels. Each command records the level at which it was created, and is always applied
+// Cluster levels. Each command records the level at which it was created, and is always applied
 // with the behavior of that level.
 const (
 	// Level is the highest cluster level that this build supports. Level 4 is not released yet, so it

@@ -272,7 +272,7 @@ func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
 	return err
 }
 
-// canLockFields reports whether the cluster has reached feature level 4, which adds
+// canLockFields reports whether the cluster has reached level 4, which adds
 // [store.Client.LockedFields].
 func (p *planner) canLockFields() bool { return p.img.Counters().Level >= 4 }
 

@@ -13,7 +13,7 @@ type Limits struct {
 	Member   int64  // size of one tar entry in bytes; 4 GiB if zero (documents have lower limits)
 	Members  int    // number of tar entries; 16,000,000 if zero
 	Ratio    int64  // compression ratio, enforced after the first 64 MiB; 1,000 if zero
-	MaxLevel uint32 // highest feature level that the caller supports; mutation.Level if zero
+	MaxLevel uint32 // highest cluster level that the caller supports; mutation.Level if zero
 
 	floor int64 // uncompressed bytes to read before enforcing Ratio; 64 MiB if zero
 }

@@ -53,8 +53,8 @@ func (rd *reader) readStagedDoc(path string, b []byte) error {
 	return rd.stage(path, doc)
 }
 
-// stage adds a document to the stage, or a deletion if doc is nil. It fails if no stage is open or
-// the stage grows too large.
+// stage adds a document, or a deletion if doc is nil, to the unfinished upload of a restore or apply
+// (see [store.Stage]). It fails if no upload is in progress or the upload grows too large.
 func (rd *reader) stage(path string, doc *store.Doc) error {
 	if rd.tx.OpenStage() == nil {
 		return fmt.Errorf("contains uploaded objects, but no restore or apply is in progress")

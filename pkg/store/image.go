@@ -27,7 +27,7 @@ type state struct {
 type Counters struct {
 	Revision uint64 `json:"revision"` // revision of the last command that changed an object
 	Time     Time   `json:"time"`     // time of the last command
-	Level    uint32 `json:"level"`    // the cluster's feature level; see package mutation
+	Level    uint32 `json:"level"`    // the cluster level; see package mutation
 	Sequence uint64 `json:"sequence"` // sequence number of the next request record
 	Horizon  Time   `json:"horizon"`  // records of requests older than this may have been dropped
 }

@@ -132,8 +132,9 @@ func (s *Stream) Next() (Message, error) {
 	return m, nil
 }
 
-// HeartbeatTime returns the time at which the last heartbeat from [Stream.Next] had its Age. Reading
-// the clock again would miss a pause in between. It must not be called concurrently with Next.
+// HeartbeatTime returns the time at which [Stream.Next] computed the Age of the last heartbeat. Use
+// it instead of time.Now. Otherwise, if the process is paused after Next, the files would seem newer
+// than they are. It must not be called concurrently with Next.
 func (s *Stream) HeartbeatTime() time.Time { return s.lastBeat }
 
 // delay returns how long ago the node sent a heartbeat. Without it, a mirror that was paused or is

@@ -161,7 +161,7 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 
 	c := exec.CommandContext(ctx, self, args...)
 	c.Args[0] = "cpctl"
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // only this process receives Ctrl-C
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true} // Setpgid keeps Ctrl-C from reaching the child
 	c.Env = os.Environ()
 	for _, flag := range slices.Concat(cli.EnvironmentFlags, daemon.NodeFlagNames, daemon.MirrorFlagNames) {
 		c.Env = append(c.Env, cli.EnvVariable(flag)+"=")

@@ -133,7 +133,7 @@ func expiringCertsText(e *cli.Env, ending []cluster.CertInfo) string {
 	return text + "; see: cpctl cert list"
 }
 
-// levelText lists the nodes that support a lower feature level than some other node, as happens
+// levelText lists the nodes that support a lower cluster level than some other node, as happens
 // during an upgrade. It returns "" if there are none.
 func levelText(st *cluster.Status) string {
 	var newest uint32
@@ -243,7 +243,7 @@ func figureText(n cluster.NodeStatus, figure uint64) string {
 	return strconv.FormatUint(figure, 10)
 }
 
-// levelOf returns the highest feature level that a node supports, or "" if it is unknown.
+// levelOf returns the highest cluster level that a node supports, or "" if it is unknown.
 func levelOf(n cluster.NodeStatus) string {
 	if n.Level == 0 {
 		return ""

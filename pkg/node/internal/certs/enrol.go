@@ -59,7 +59,7 @@ func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.
 	return i.withKey(e, access.Node), nil
 }
 
-// checkLevel rejects a node whose version does not support the cluster's feature level.
+// checkLevel rejects a node whose version does not support the cluster level.
 func (i *Issuer) checkLevel(name string, known uint32) error {
 	self, _ := i.Heard(i.Node.ID())
 	return level.CheckNewcomer(i.Node.Image(), name, known, self.Version)

@@ -149,5 +149,5 @@ func (i *Issuer) checkRenewals(old mutation.Certificate) error {
 		return nil
 	}
 	return store.Errorf(store.CodeDenied, "too many renewals: the certificate of %s/%s was renewed %d times in the last %s", old.Role, old.Name, count, store.Duration(span)).
-		WithHint("use the latest certificate, or try again later; if that certificate is lost, ask an admin to revoke it and create a new token: cpctl cert list")
+		WithHint("use the latest certificate, or try again later; if that certificate is lost, ask an admin to revoke it with cpctl cert revoke, and to create a new token")
 }

@@ -77,7 +77,7 @@ func (c *Call) retire(ctx context.Context, img *store.Image, state *mutation.Rol
 	}
 
 	err = c.Step(ctx, mutation.Rekey{Step: mutation.RekeyRetire, Roll: state.Roll, Key: state.Old})
-	if errors.Is(err, store.ErrRefused) { // a delayed command used the old key; the next step re-encrypts it
+	if errors.Is(err, store.ErrRefused) { // a delayed command stored a value encrypted with the old key; the next step re-encrypts that value
 		return nil, nil
 	}
 	if err == nil {

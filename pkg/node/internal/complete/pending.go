@@ -32,7 +32,7 @@ type PendingRequest struct {
 	RaisedLevel uint32
 
 	// Unrecorded is set if the request revokes something, but the cluster cannot be raised to the
-	// feature level at which revocations are recorded.
+	// cluster level at which revocations are recorded.
 	Unrecorded bool
 
 	completer Completer

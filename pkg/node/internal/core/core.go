@@ -66,7 +66,7 @@ type Node interface {
 	Fail(err error)
 }
 
-// Levels raises the cluster's feature level.
+// Levels raises the cluster level.
 type Levels interface {
 	// Raise raises the cluster to at least the given level, or returns an error that lists the nodes
 	// that do not support it. The parameter because names the feature that needs the level.
@@ -76,7 +76,7 @@ type Levels interface {
 	Check(ctx context.Context, to uint32, because string) error
 }
 
-// Reach raises the cluster's feature level to at least the given level. A dry run only checks that
+// Reach raises the cluster level to at least the given level. A dry run only checks that
 // this is possible.
 func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun bool) error {
 	if dryRun {
@@ -85,7 +85,7 @@ func Reach(ctx context.Context, levels Levels, to uint32, because string, dryRun
 	return levels.Raise(ctx, to, because)
 }
 
-// ReachRecord tries to raise the cluster to the feature level at which revocations are recorded,
+// ReachRecord tries to raise the cluster to the level at which revocations are recorded,
 // and stores the result in effects. A dry run only checks that this is possible. ReachRecord
 // returns no error, because a revocation takes effect even if it cannot be recorded. The parameter
 // because names the object whose credential is revoked.

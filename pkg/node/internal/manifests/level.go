@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reachLevel raises the cluster to the feature level that a plan's documents need. This must happen
+// reachLevel raises the cluster to the level that a plan's documents need. This must happen
 // before the documents enter the log, because versions that do not support the level validate them
 // differently. If the plan revokes a credential, reachLevel also tries to reach the level at which
 // revocations are recorded. A dry run only checks that this is possible. The result is stored in
@@ -48,7 +48,7 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 }
 
 // checkCluster returns an error if the plan of a dry run could not be applied because of the
-// cluster's condition: the disks are full, or a member does not support the feature level that the
+// cluster's condition: the disks are full, or a member does not support the cluster level that the
 // documents need.
 func (a *Applier) checkCluster(ctx context.Context, r *request, p *plan.Plan, img *store.Image) error {
 	if err := a.HasRoom(); err != nil {

@@ -53,8 +53,8 @@ func (b Bindings) Fields() []store.Field {
 	return fields
 }
 
-// MaxRevocations is the maximum number of certificates and tokens that a restore can revoke within
-// its own command.
+// MaxRevocations is the maximum number of certificate and token revocations that a restore can add
+// to its Raft command. Revoking more needs cluster level 4, at which the applier revokes them itself.
 const MaxRevocations = 400
 
 // Level returns the cluster level that a restore needs in order to revoke these certificates and

@@ -220,7 +220,7 @@ func (r *Restorer) command(live *store.Image, req Request, archive, actor string
 	return command, nil
 }
 
-// reachLevel raises the cluster to the feature level that the archived documents need. If the
+// reachLevel raises the cluster to the level that the archived documents need. If the
 // restore would drop a revocation or lower a jwks_max_age, it also tries to reach the level at
 // which the cluster can record those facts separately. A dry run only checks that this is possible.
 func (r *Restorer) reachLevel(ctx context.Context, live *store.Image, d *difference, dryRun bool) error {

@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reachLevel raises the cluster to the feature level that a request needs or benefits from. A dry
+// reachLevel raises the cluster to the level that a request needs or benefits from. A dry
 // run only checks that this is possible. The result again is true if the request's command must be
 // rebuilt, either for the new level or without the default values that needed that level.
 func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingRequest, completed *complete.Completion, img *store.Image) (again bool, err error) {

@@ -26,7 +26,7 @@ const maxCompletions = 32
 // errNothingLeft means that a rebuilt command has nothing to change.
 var errNothingLeft = store.Errorf(store.CodeInternal, "the request no longer changes anything")
 
-// errHigherLevel means that a rebuilt command needs a higher feature level than the cluster has.
+// errHigherLevel means that a rebuilt command needs a higher cluster level than the cluster has.
 var errHigherLevel = store.Errorf(store.CodeInternal, "the change requires a feature that the current cluster level does not support")
 
 // Options configure a [Writer].

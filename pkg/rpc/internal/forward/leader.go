@@ -49,7 +49,7 @@ func WhileLeading(ctx context.Context, m cluster.Member, leader func() (cluster.
 
 // MentionOldLeader adds an upgrade hint to a CodeInvalid error from a leader that runs an old
 // version, because the request may use a field that the leader does not know. The last argument is
-// the leader's latest progress report, in which version 0.1.0 leaves the feature level at 0.
+// the leader's latest progress report, in which version 0.1.0 leaves the cluster level at 0.
 func MentionOldLeader(err error, report cluster.Progress) error {
 	var refusal *store.Error
 	if report.Level != 0 || !errors.Is(err, store.ErrInvalid) || !errors.As(err, &refusal) {

@@ -168,7 +168,7 @@ func clientInfo(doc []byte) (jsonObject, error) {
 		CreatedAt store.Time `json:"created_at"`
 	}
 	if len(doc) == 0 || json.Unmarshal(doc, &client) != nil {
-		return nil, unavailable() // the client was changed concurrently
+		return nil, unavailable() // a retried write returns no document if the client has changed since
 	}
 	answer, err := metadataOf(doc)
 	if err != nil {

@@ -19,7 +19,7 @@ type policyNode interface {
 func (s *Server) policy(ctx context.Context, by Caller, args cluster.PolicyRequest) (*cluster.PolicyAnswer, error) {
 	r, err := onLeader(ctx, s, by, "Peer.Policy", (*Server).policyHere, args)
 	if wire.IsUnknownMethod(err, "Peer.Policy") {
-		return nil, store.Errorf(store.CodeRefused, "the leader runs an earlier version of cpctl that does not support a cluster policy, so operators can still import keys").
+		return nil, store.Errorf(store.CodeRefused, "the leader runs an earlier version of cpctl that cannot restrict who imports signing keys, so operators can still import them").
 			WithHint("upgrade every node first; see: cpctl cluster status")
 	}
 	return r, err

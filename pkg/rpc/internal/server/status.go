@@ -197,7 +197,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 	return n
 }
 
-// level returns the feature level l, treating 0 as the first level.
+// level returns the cluster level l, treating 0 as the first level.
 func level(l uint32) uint32 { return max(l, mutation.FoundingLevel) }
 
 // lagging reports whether a member is persistently behind the others.

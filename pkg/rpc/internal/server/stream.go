@@ -56,8 +56,8 @@ func (s *Server) serveStream(raw net.Conn, caller access.Actor) {
 		err = s.receiveRestore(ctx, conn, req, by, fromNode, e)
 	case wire.StreamRestoreWithoutKeys:
 		req.Restore.WithoutKeys = true
-		err = wire.WriteChunk(conn, nil)
-		if err == nil { // tells the client that this server supports the stream
+		err = wire.WriteChunk(conn, nil) // the empty chunk tells the client that this server can restore without keys
+		if err == nil {
 			err = s.receiveRestore(ctx, conn, req, by, fromNode, e)
 		}
 	case wire.StreamApply:

@@ -36,7 +36,8 @@ func (m *Mirror) isRevoked(tokenID string) bool {
 	return slices.Contains(m.dir.record.RevokedTokens, tokenID)
 }
 
-// withdrawIfRevoked carries out a recorded revocation that no new token has superseded.
+// withdrawIfRevoked deletes the keys and withdraws the files if the mirror's token was revoked and no
+// new token has been accepted since.
 func (m *Mirror) withdrawIfRevoked() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

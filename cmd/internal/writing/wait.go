@@ -26,7 +26,7 @@ const (
 	// not respond, and the error would blame them.
 	lastWaitRound = 250 * time.Millisecond
 
-	// maxListed limits the unconfirmed mirrors, and separately the nodes, that are printed.
+	// maxListed is the maximum number of unconfirmed mirrors to print. It also applies to nodes.
 	maxListed = 10
 )
 

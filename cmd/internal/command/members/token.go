@@ -76,7 +76,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 	cli.CompleteFlag(cmd, "role", cli.CompleteWords(roles...))
 	fs.StringVar(&args.Name, "name", "", "`NAME` of the node or person, unique within the role")
 	ttl := cli.Duration(defaultTokenTTL)
-	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror token has no limit and no default)")
+	fs.Var(&ttl, "ttl", "`DURATION` until the token expires (at most 7d, or 366d for a registrar; a mirror token has no maximum, and never expires without --ttl)")
 	var scope cluster.MirrorScope
 	fs.BoolVarP(&scope.AllTenants, "all-tenants", "A", false, "for a mirror: send all current and future tenants, and the platform's own keyset")
 	fs.BoolVar(&scope.SigningKeys, "signing-keys", false, "for a mirror: also send the active private signing keys")

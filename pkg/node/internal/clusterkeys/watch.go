@@ -56,8 +56,8 @@ func (k *Keys) Watch(ctx context.Context) {
 	}
 }
 
-// Update syncs this node's cluster keys with img and reports whether they now match. It deletes a
-// key only if the key is retired or has to make room for another, and never before the node has the
+// Update syncs this node's cluster keys with img and reports whether they now match. It deletes a key only if the key is retired, or if
+// the keyring, which holds two keys, needs room for another. It deletes none until the node has the
 // active key.
 func (k *Keys) Update(img *store.Image) (done bool, err error) {
 	k.mu.Lock()

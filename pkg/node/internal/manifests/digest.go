@@ -22,7 +22,7 @@ func compacted(wanted []plan.Wanted) []plan.Wanted {
 	for i := range wanted {
 		w := &wanted[i]
 		buf.Reset()
-		if json.Compact(&buf, w.Manifest) == nil && buf.Len() < len(w.Manifest) { // the plan reports invalid JSON
+		if json.Compact(&buf, w.Manifest) == nil && buf.Len() < len(w.Manifest) { // invalid JSON is left unchanged, and reported later by the plan
 			w.Manifest = bytes.Clone(buf.Bytes())
 		}
 	}

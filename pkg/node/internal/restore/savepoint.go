@@ -215,7 +215,7 @@ func (k *Keeper) prune(dir int, newest, label string, keep retention) error {
 	var size int64
 	counted := map[uint64]bool{} // revisions already counted; hard links to one archive count once
 	for _, f := range files {
-		if (f.label == "") != (label == "") { // not created by this Keeper, such as revision-9-copy.tgz
+		if (f.label == "") != (label == "") { // a Keeper labels all of its archives or none, so this file is someone else's, such as revision-9-copy.tgz
 			continue
 		}
 		superseded := label != "" && f.label == label && f.Name() != newest

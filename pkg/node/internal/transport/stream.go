@@ -81,8 +81,8 @@ func (s *streamLayer) hangUp(nodeID string) {
 }
 
 // Dial connects to the node named in address and verifies its identity. The timeout is capped at
-// the handshake timeout, because when a node
-// comes back, dialing again is faster than waiting for a pending attempt.
+// the handshake timeout, because when a node comes back, dialing again is faster than waiting for a
+// pending attempt.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	nodeID, hostport, err := records.SplitAddress(address)
 	if err != nil {

@@ -29,7 +29,7 @@ const (
 	SlowestLink = 32 << 10
 )
 
-// PingMethod is the method of every service that returns an empty response.
+// PingMethod names the liveness check that every service has. It returns an empty response.
 const PingMethod = "Ping"
 
 // AnswerTime is subtracted from the caller's timeout, so that the server times out before the client

@@ -103,3 +103,7 @@ func Read(dir string, boot Boot) (time.Duration, error) {
 	}
 	return 0, fmt.Errorf("%s contains no valid record", f.Name())
 }
+
+// TokenRevoked is the reason that a mirror gives its publisher for withdrawing the files after a
+// revocation. The publisher records this reason in data/.applied, so that readers can report it.
+const TokenRevoked = "the mirror's token was revoked"

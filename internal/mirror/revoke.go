@@ -3,6 +3,8 @@ package mirror
 import (
 	"errors"
 	"slices"
+
+	"github.com/cpctl/cpctl/internal/freshness"
 )
 
 // A revocation takes two steps. When a member says that the token is revoked, the mirror records
@@ -13,7 +15,7 @@ import (
 // A mirror that starts with a recorded revocation withdraws at once, so a crash between the two steps
 // cannot keep it serving.
 
-const revokedMessage = "the mirror's token was revoked"
+const revokedMessage = freshness.TokenRevoked
 
 // recordRevocation durably records that the current token is revoked.
 func (m *Mirror) recordRevocation() {

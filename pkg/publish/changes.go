@@ -27,6 +27,9 @@ type record struct {
 	// Readers that see the field can therefore safely memory-map data/.applied.
 	Changes uint64 `json:"changes,omitempty"`
 
+	// Revoked is set if the files are withdrawn because a mirror's token was revoked.
+	Revoked bool `json:"revoked,omitempty"`
+
 	// Replaced is set in the .applied file of a directory that is no longer data/, because a new
 	// directory took its place. The state in that file stays "intent" forever.
 	Replaced bool `json:"replaced,omitempty"`

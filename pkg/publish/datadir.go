@@ -11,7 +11,11 @@ import (
 
 // writeApplied writes data/.applied.
 func (p *Publisher) writeApplied(a Applied) error {
-	if err := p.marker.Write(record{Applied: a, Changes: p.changes}); err != nil {
+	return p.writeRecord(record{Applied: a, Changes: p.changes})
+}
+
+func (p *Publisher) writeRecord(r record) error {
+	if err := p.marker.Write(r); err != nil {
 		return fmt.Errorf("write %s/%s: %w", dataName, appliedName, err)
 	}
 	return nil

@@ -3,6 +3,7 @@ package publish
 import (
 	"time"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -24,7 +25,7 @@ func (p *Publisher) Withdraw(why string) {
 	p.mu.Unlock()
 	p.updateStatus(func(*Status) {})
 	if !started {
-		p.markWithdrawn() // readers may already exist; on error, the publishing goroutine retries
+		p.markWithdrawn(why) // readers may already exist; on error, the publishing goroutine retries
 		return
 	}
 	p.wakeUp()
@@ -72,12 +73,12 @@ func (p *Publisher) handleWithdrawal() (held, more bool) {
 		return true, p.deleteExpired(compareStep)
 	}
 
-	p.markWithdrawn()
+	p.markWithdrawn(*withdrawn)
 	return true, true
 }
 
 // markWithdrawn records the withdrawal in data/.applied.
-func (p *Publisher) markWithdrawn() {
+func (p *Publisher) markWithdrawn(why string) {
 	err := error(nil)
 	if p.root == nil {
 		err = p.prepare()
@@ -94,7 +95,7 @@ func (p *Publisher) markWithdrawn() {
 		a.State = StateWithdrawn
 		a.BootID = ""
 		a.ClusterID = p.cfg.ClusterID
-		err = p.writeApplied(a)
+		err = p.writeRecord(record{Applied: a, Changes: p.changes, Revoked: why == freshness.TokenRevoked})
 	}
 
 	if err != nil {

@@ -35,6 +35,7 @@ type appliedRecord struct {
 	BootID    string `json:"boot_id"`
 	Changes   uint64 `json:"changes"`  // total bytes written to data.changes; 0 if the node does not write that file
 	Replaced  bool   `json:"replaced"` // this directory is no longer the node's data/
+	Revoked   bool   `json:"revoked"`  // the files are withdrawn because the mirror's token was revoked
 
 	sequence uint64
 	inode    uint64 // inode of the marker file; changes when data/ is replaced

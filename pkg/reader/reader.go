@@ -128,8 +128,10 @@ func (r *Reader) openAnyAge() (d dir, rec appliedRecord, err error) {
 // checkRecord returns an error if the files that a record describes must not be used.
 func (r *Reader) checkRecord(rec appliedRecord) error {
 	switch {
+	case rec.State == stateWithdrawn && rec.Revoked:
+		return fmt.Errorf("%w: %s; create a new one (cpctl token create --role mirror) and put it in the mirror's token file", ErrWithdrawn, freshness.TokenRevoked)
 	case rec.State == stateWithdrawn:
-		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: its token was revoked)", ErrWithdrawn)
+		return fmt.Errorf("%w: this node's state differs from the rest of the cluster; repair it with: cpctl cluster check --repair (on a mirror: it is replacing its files, or its --files-dir has changed)", ErrWithdrawn)
 	case r.boot.ID != "" && rec.BootID != r.boot.ID:
 		return notReady("the node has not verified %s since the machine started; in a container with its own boot_id, set %s", r.data, freshness.BootIDEnv)
 	case rec.Replaced:

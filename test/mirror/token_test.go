@@ -22,6 +22,9 @@ func TestRevocationWithdrawsAcrossReboots(t *testing.T) {
 		t.Helper()
 		m.Logs("deleted the keys and withdrew the files")
 		until(t, "the files are withdrawn", func() bool { return withdrawn(m) })
+		if err := lookup(m.Data(), "acme", "web"); err == nil || !strings.Contains(err.Error(), "withdrawn: the mirror's token was revoked; create a new one") {
+			t.Errorf("the reader's error does not give the cause and the remedy: %v", err)
+		}
 		if exists(w.keysDir(), "acme.jwk") || exists(m.Dir, "mirror.state") {
 			t.Error("the key or the copy still exists")
 		}

@@ -1,6 +1,8 @@
 package certs
 
 import (
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -8,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // wantFiles checks that the credentials in use are those in tls/.
@@ -106,6 +109,8 @@ func TestARollOverOfTheAuthority(t *testing.T) {
 	}
 	if _, err := l.issuer.Rotate(t.Context(), cluster.RotateRequest{Retire: true}, admin); err == nil {
 		t.Error("the authority before was retired while a certificate of it was in use")
+	} else if e := (*store.Error)(nil); !errors.As(err, &e) || !strings.Contains(e.Hint, "try again in a few seconds") {
+		t.Errorf("only a node uses the previous CA, but the error does not suggest a retry: %#v", err)
 	}
 	if err := l.holder.renewIfDue(l.issuer.RenewOwn); err != nil {
 		t.Fatal(err)

@@ -170,16 +170,36 @@ func (i *Issuer) retire(ctx context.Context, f mutation.Found, force bool, by ac
 		return nil
 	}
 
-	if left := i.oldCAHolders(f); len(left) > 0 && !force {
-		return store.Errorf(store.CodeRefused, "certificates from the previous CA are still in use: %s", joinSome(left)).
-			WithHint("nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\nrevoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again")
-	}
-	if tokens := i.mirrorTokensOfOldCA(f); len(tokens) > 0 && !force {
-		return store.Errorf(store.CodeRefused, "mirror tokens still pin the previous CA: %s", joinSome(tokens)).
-			WithHint("give their mirrors a new token (cpctl token create --role mirror), then revoke the old one (cpctl token revoke ID);\nor pass --force, after which only mirrors that have already received the new CA can connect")
+	if !force {
+		if err := retirementError(i.oldCAHolders(f), i.mirrorTokensOfOldCA(f)); err != nil {
+			return err
+		}
 	}
 
 	return i.changeAuthority(ctx, by.String(), mutation.Succession{Step: mutation.CARetire, CA: f.OldCA})
+}
+
+// retirementError reports all certificate holders and mirror tokens that still need the previous
+// CA. It returns nil if there are none.
+func retirementError(holders, tokens []string) error {
+	var blockers, hints []string
+	if len(holders) > 0 {
+		blockers = append(blockers, "certificates from the previous CA are still in use: "+joinSome(holders))
+		isUser := func(holder string) bool { return !strings.HasPrefix(holder, string(access.Node)+"/") }
+		if slices.ContainsFunc(holders, isUser) {
+			hints = append(hints, "nodes renew their certificates immediately, but a user's certificate is renewed only after two thirds of its lifetime;\nrevoke unneeded certificates (cpctl cert list), or pass --force, which requires their holders to log in again")
+		} else {
+			hints = append(hints, "running nodes renew their certificates by themselves; try again in a few seconds")
+		}
+	}
+	if len(tokens) > 0 {
+		blockers = append(blockers, "mirror tokens still pin the previous CA: "+joinSome(tokens))
+		hints = append(hints, "give the mirrors a new token (cpctl token create --role mirror), then revoke the old one (cpctl token revoke ID);\nor pass --force, after which only mirrors that have already received the new CA can connect")
+	}
+	if len(blockers) == 0 {
+		return nil
+	}
+	return store.Errorf(store.CodeRefused, "%s", strings.Join(blockers, "; ")).WithHint("%s", strings.Join(hints, "\n"))
 }
 
 // joinSome lists the first few names for an error message.

@@ -22,11 +22,15 @@ func (e *Env) NoteOverrides(c config.Context) {
 	}
 }
 
+// FoundTarget records that the command has found its object. Later errors then do not suggest that
+// an environment variable selected the wrong cluster or tenant.
+func (e *Env) FoundTarget() { e.foundTarget = true }
+
 // variableHint returns a hint if a cluster error may be caused by a forgotten environment variable,
 // or "" otherwise.
 func (e *Env) variableHint(p problem) string {
 	mayBeWrongTarget := p.Code == store.CodeUnavailable || p.Code == store.CodeNotFound || p.Code == store.CodeDenied
-	if !e.connected || !mayBeWrongTarget {
+	if !e.connected || e.foundTarget || !mayBeWrongTarget {
 		return ""
 	}
 

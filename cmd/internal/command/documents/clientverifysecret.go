@@ -68,6 +68,7 @@ func verifySecretOnNode(ctx context.Context, e *cli.Env, c cli.Cluster, ref stor
 		return reading.Suggest(ctx, c, ref, err)
 	}
 	if !answer.Good {
+		e.FoundTarget()
 		return store.Errorf(store.CodeNotFound, "the secret does not match %s, or the client is currently not allowed to authenticate", ref).
 			WithHint("see: cpctl client get %s -t %s", ref.Name, ref.Tenant)
 	}
@@ -101,6 +102,7 @@ func verifySecret(e *cli.Env, s *archived.State, ref store.Ref, secret string) e
 		return err
 	}
 
+	e.FoundTarget()
 	missing := store.Errorf(store.CodeNotFound, "the secret does not match any secret of %s", ref)
 	for _, known := range c.Secrets {
 		if !secrethash.Verify(known.Hash, []byte(secret)) {

@@ -144,7 +144,7 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	}
 
 	if _, err := os.Stat(k.Dir); errors.Is(err, fs.ErrNotExist) {
-		return "", errors.New("the directory does not exist: create it, or mount its disk")
+		return "", errNoDirectory
 	}
 
 	// 2. Write the archive, verify it, and rename it.

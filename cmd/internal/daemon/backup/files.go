@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"compress/gzip"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -17,6 +19,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
+
+// errNoDirectory means that the backup directory is missing. The node does not create it, because
+// it may be on a disk that is not mounted.
+var errNoDirectory = errors.New("the directory does not exist: create it, or mount its disk")
 
 // Suffixes of files that do not count as backups.
 const (
@@ -82,7 +88,9 @@ func (k *Keeper) listBackups() (all []backupFile) {
 
 // List returns the backups of this node.
 func (k *Keeper) List() ([]cluster.Archive, error) {
-	if _, err := os.ReadDir(k.Dir); err != nil {
+	if _, err := os.ReadDir(k.Dir); errors.Is(err, os.ErrNotExist) {
+		return nil, fmt.Errorf("--backup-dir %s: %w", k.Dir, errNoDirectory)
+	} else if err != nil {
 		return nil, err
 	}
 

@@ -90,6 +90,7 @@ func TestIncidentsPage(t *testing.T) {
 				"cpctl tenant create acme",
 				"cpctl client create batch -t acme --grant-type client_credentials --secret-out s1.secret",
 				"cpctl client secret rotate batch -t acme --secret-out s2.secret",
+				"cp s2.secret leaked.secret",
 			},
 			verify: []string{
 				"cpctl client verify-secret batch -t acme <s1.secret; test $? = 3",
@@ -136,7 +137,9 @@ func TestIncidentsPage(t *testing.T) {
 			verify: []string{
 				"cpctl client verify-secret mail -t acme <secrets/acme/mail.secret",
 				"cpctl client get web -t acme -o json | grep -F https://app.acme.example/cb",
+				"cpctl diff -f tenants --exit-code; test $? = 20",
 				"cpctl apply -f tenants --prune",
+				"cpctl diff -f tenants --exit-code",
 			},
 		},
 		{
@@ -169,9 +172,10 @@ func TestIncidentsPage(t *testing.T) {
 			}),
 			verify: []string{
 				"data=n1/data", noOldKeyIsPublished,
+				"cpctl history | grep -F sys.rewrap",
 				"cpctl snapshot verify after-theft.tgz --cluster-key-file n1/cluster.key --require-authentic",
 				"cpctl snapshot verify after-theft.tgz --cluster-key-file n3/cluster.key; test $? = 11",
-				"env -u CPCTL_SERVER cpctl login " + addressN1 + " --token-file ana.token --name prod --config ana.yaml --replace",
+				"env -u CPCTL_SERVER cpctl login " + addressN1 + " --token-file ana-new.token --name prod --config ana.yaml --replace",
 				"cpctl --config ana.yaml --context prod tenant get acme",
 			},
 		},

@@ -15,6 +15,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(`\d{4}-\d\d-\d\dT[0-9:.]+Z`), "TIME"},
 	{regexp.MustCompile(`\b127\.0\.0\.1:\d+`), "ADDRESS"},
 	{regexp.MustCompile(`(^|\s)[A-Za-z0-9_-]{43}(\s|$)`), "${1}KID${2}"},
+	{regexp.MustCompile(`^(key/[a-z]+/)[A-Za-z0-9_-]{43} revoked$`), "${1}KID revoked"},
 	{regexp.MustCompile(`\b\d+(\.\d+)? ([kM]?B)\b`), "SIZE"},
 	{regexp.MustCompile(`\bindex(\s+)\d+`), "index N"},
 	{regexp.MustCompile(`\bterm(\s+)\d+`), "term N"},

@@ -73,6 +73,7 @@ func TestWaitAsksForTheAffectedTenants(t *testing.T) {
 		"key revoke k1 -t acme --yes":                   {{Index: 12, Tenants: []string{"acme"}}},
 		"key rotate -t acme":                            {{Index: 12, Tenants: []string{"acme"}}},
 		"apply -f -":                                    {{Index: 30, Tenants: []string{"acme"}}},
+		"apply -f - --prune --prune-tenants --yes":      {{Index: 30, AllTenants: true}},
 		"cluster autoremove --off":                      {{Index: 12}},
 		"cluster autoremove":                            nil,
 		"client disable web -t acme --dry-run":          nil,
@@ -125,7 +126,7 @@ func TestWaitOutput(t *testing.T) {
 		{"a node is behind", disable + " --timeout 200ms", answers{{Nodes: behind}}, 10, "in effect on 2 of 3 nodes\nunconfirmed: node n3 is behind\n", unstable},
 		{"apply without mirrors", apply, answers{{Nodes: three}}, 0, "", ""},
 		{"apply without mirrors needs every node", apply + " --timeout 200ms", answers{{Nodes: lost}}, 10, "", unstable},
-		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true}}, 0, "", ""},
+		{"apply with mirrors does not", apply + " -q", answers{{Nodes: lost, MirrorsUnknown: true, AllMirrored: true}}, 0, "", ""},
 		{"rotate without mirrors", rotate, answers{{Nodes: lost}}, 0, "", ""},
 		{"rotate with mirrors", rotate, answers{{Nodes: three, Mirrors: three}}, 0, "in effect on 3 of 3 nodes and 3 of 3 mirrors\n", ""},
 		{"rotate on an earlier version", rotate, answers{{}}, 0, "", ""},
@@ -175,11 +176,14 @@ func TestWaitThatFailsKeepsTheGeneratedSecret(t *testing.T) {
 }
 
 func TestWaitFollowsAScheduledRotationToItsActivation(t *testing.T) {
-	w := clitest.NewWorld()
-	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
-		return &mutation.Answer{Outcome: mutation.Scheduled, Name: "keyset/acme", Index: 5}, nil
-	}
-	if r := w.Run("key", "rotate", "-t", "acme", "--wait"); r.Code != 0 || len(w.Waits) != 1 || w.Waits[0].Index != 0 {
-		t.Errorf("exit %d after waiting for %+v, want one wait for everything that is committed", r.Code, w.Waits)
+	for _, answer := range []mutation.Answer{
+		{Outcome: mutation.Scheduled, Name: "keyset/acme", Index: 5},
+		{Outcome: mutation.Rotated, Name: "keyset/acme", Index: 5, Replayed: true},
+	} {
+		w := clitest.NewWorld()
+		w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) { return &answer, nil }
+		if r := w.Run("key", "rotate", "-t", "acme", "--wait"); r.Code != 0 || len(w.Waits) != 1 || w.Waits[0].Index != 0 {
+			t.Errorf("%s: exit %d after waiting for %+v, want one wait for everything that is committed", answer.Outcome, r.Code, w.Waits)
+		}
 	}
 }

@@ -90,6 +90,9 @@ type WaitAnswer struct {
 	// MirrorsUnknown is set if a member is unreachable and the tenants have a mirror token, so that
 	// there may be more mirrors than were counted.
 	MirrorsUnknown bool `json:"mirrors_unknown,omitempty"`
+
+	// AllMirrored is set if a member is unreachable and each of the tenants has a mirror token.
+	AllMirrored bool `json:"all_mirrored,omitempty"`
 }
 
 // Tally counts nodes or mirrors by whether they have confirmed a change.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -139,6 +140,20 @@ func TestWaitIsNotFailedByAnUnreachableMember(t *testing.T) {
 	wantOutput(t, w.try("client enable web -t acme --wait -s", others[0].Server()), 0,
 		"in effect on 2 of 3 nodes and 1 of 1 mirror\nunconfirmed: node "+others[1].Name+" is unreachable: .*\nunknown: ")
 	wantOutput(t, w.try("cluster status -s", others[0].Server()), 0, "mirrors +1 connected.*; unknown on "+others[1].Name)
+
+	// The servers of beta, which has no mirrors, may be reading the files of the unreachable node.
+	apply := func(tenants ...string) *live.Result {
+		var manifest strings.Builder
+		for _, tenant := range tenants {
+			fmt.Fprintf(&manifest, `{"kind": "scope", "tenant": %q, "name": "s%d"}`+"\n", tenant, len(tenants))
+		}
+		path := filepath.Join(w.Dir, "scopes.jsonl")
+		check(t, os.WriteFile(path, []byte(manifest.String()), 0o600))
+		return w.try("apply --wait --timeout 5s -f", path, "-s", others[0].Server())
+	}
+	wantOutput(t, apply("acme"), 0, "\nunknown: ")
+	wantOutput(t, apply("acme", "beta"), 10, "")
+	wantOutput(t, w.try("tenant delete acme --yes --wait -s", others[0].Server()), 0, "\nunknown: ")
 }
 
 // The member drops a paused mirror before the timeout, which must not turn the wait into a success.

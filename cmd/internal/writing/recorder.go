@@ -90,6 +90,8 @@ func (r recorder) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.
 		r.changes.addObject(o.Name)
 	}
 	switch {
+	case !applied.Changes() && args.Options.PruneTenants: // an earlier run may have deleted any tenant
+		r.changes.allTenants = true
 	case !applied.Changes():
 		for i := range wanted {
 			r.changes.addTenant(wanted[i].Ref().Tenant)

@@ -42,7 +42,7 @@ type Wait struct {
 	// Stderr prints the summary as a note, for a command whose output is data.
 	Stderr bool
 
-	// EveryNode makes an unreachable member fail the command, unless the tenants have mirrors.
+	// EveryNode makes an unreachable member fail the command, unless all the tenants have mirrors.
 	EveryNode bool
 
 	// Optional lets the command succeed if the contacted node is too old to confirm anything.
@@ -134,6 +134,9 @@ func (w *Wait) finish(ctx context.Context, e *cli.Env, commandErr error) error {
 // it only if it must wait before it prints its result.
 func (w *Wait) Confirm(ctx context.Context, c cli.Cluster) error {
 	w.waited = true
+	if !w.changes.any { // somebody else has made the change, so its index and tenants are unknown
+		w.changes = changeSet{any: true, latest: true, allTenants: true}
+	}
 	req, began := w.changes.request(), time.Now()
 	for {
 		req.WaitMS, req.ElapsedMS = waitRound.Milliseconds(), time.Since(began).Milliseconds()
@@ -178,7 +181,7 @@ func (w *Wait) hasMirrors() bool { return w.answer.Mirrors.Total() > 0 || w.answ
 func (w *Wait) pendingError() error {
 	nodes, mirrors := &w.answer.Nodes, &w.answer.Mirrors
 	missing := nodes.Pending
-	if w.EveryNode && !w.hasMirrors() {
+	if w.EveryNode && !w.answer.AllMirrored {
 		missing += nodes.Absent
 	}
 

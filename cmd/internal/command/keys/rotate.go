@@ -76,7 +76,9 @@ func (f *keyRotateFlags) run(ctx context.Context) error {
 		return suggestOwner(ctx, c, slug, err)
 	})
 	if err == nil && f.write.Wait.On() && !ans.DryRun {
-		if ans.Outcome != mutation.Rotated { // a later log entry activates the key
+		// A later log entry activates the key. A replayed response has the index of the entry that
+		// scheduled the rotation.
+		if ans.Outcome != mutation.Rotated || ans.Replayed {
 			f.write.Wait.IncludeLatest()
 		}
 		if err = awaitRotation(ctx, f.env, slug, ans); err != nil {

@@ -57,10 +57,12 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 	}
 
 	answer := &cluster.WaitAnswer{
-		Index:          req.Index,
-		Nodes:          all.tallyNodes(ctx.Err() != nil),
-		Mirrors:        tallyMirrors(all.mirrors, img, by.Tenant),
-		MirrorsUnknown: len(all.unreachable) > 0 && hasMirrorToken(img, &req),
+		Index:   req.Index,
+		Nodes:   all.tallyNodes(ctx.Err() != nil),
+		Mirrors: tallyMirrors(all.mirrors, img, by.Tenant),
+	}
+	if len(all.unreachable) > 0 {
+		answer.MirrorsUnknown, answer.AllMirrored = mirroredTenants(img, &req)
 	}
 	if access.Check(by.Actor, access.Status, "") != nil {
 		answer.Nodes.Unconfirmed = nil
@@ -168,16 +170,32 @@ func tokenCovers(img *store.Image, id, tenant string) bool {
 	return img.System(applier.MirrorPath(id), &token) && token.Covers(img, tenant)
 }
 
-// hasMirrorToken reports whether a mirror token that is not revoked covers a tenant of the request.
-func hasMirrorToken(img *store.Image, req *cluster.WaitRequest) bool {
+// mirroredTenants reports whether some of a request's tenants have a valid mirror token, and
+// whether all of them do.
+func mirroredTenants(img *store.Image, req *cluster.WaitRequest) (some, all bool) {
+	var tokens []mutation.MirrorRecord
 	for doc := range img.Scan(applier.MirrorsPrefix) {
 		var token mutation.MirrorRecord
-		if !img.System(doc.Path, &token) || token.RevokedAt != 0 {
-			continue
-		}
-		if req.AllTenants || slices.ContainsFunc(req.Tenants, func(tenant string) bool { return token.Covers(img, tenant) }) {
-			return true
+		if img.System(doc.Path, &token) && token.State(store.TimeOf(time.Now())) == mutation.TokenOpen {
+			tokens = append(tokens, token)
 		}
 	}
-	return false
+
+	tenants := req.Tenants
+	if req.AllTenants {
+		some, tenants = len(tokens) > 0, nil
+		for doc := range img.Trial().Tenants().List() {
+			tenants = append(tenants, doc.Head.(*store.Tenant).Slug)
+		}
+	}
+	all = true
+	for _, tenant := range tenants {
+		// The mirrors of a tenant that was just deleted serve it until they receive the deletion.
+		deleted := img.TenantUID(tenant) == ""
+		mirrored := slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool {
+			return token.Covers(img, tenant) || (deleted && slices.Contains(token.Tenants, tenant))
+		})
+		some, all = some || mirrored, all && mirrored
+	}
+	return some, some && all
 }

@@ -134,7 +134,7 @@ func TestWhatIsNoMistakeIsNotCaught(t *testing.T) {
 		{"a test that is not there", "TestThatIsNotThere", change(open, open+" // as ever"), "did not run"},
 		{"a change that does not build", test, change(open, "\tdir, err := Close()"), "x.patch:"},
 		{"a patch that no longer applies", test, change("\tthere is no such line", open), "no longer applies"},
-		{"a change of more than functions", test, file + "@@ -13,3 +13,3 @@\n // Unsaved begins the names of files that Save is still writing.\n-const Unsaved = \".save-\"\n+const Unsaved = \".\"\n \n", "only the bodies"},
+		{"a change of more than functions", test, file + "@@ -13,3 +13,3 @@\n // Unsaved is the name prefix of the temporary files that [Save] writes.\n-const Unsaved = \".save-\"\n+const Unsaved = \".\"\n \n", "only the bodies"},
 	} {
 		if err := attempt(t, c.test, c.diff); err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: err = %v, want it to say %q", c.fact, err, c.says)

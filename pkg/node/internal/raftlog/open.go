@@ -150,7 +150,7 @@ func checkPages(path string, wait time.Duration) (*pageFile, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open raft log %s: %w", path, err)
 	}
-	defer f.Close() // also releases the lock
+	defer f.Close()
 	for end := time.Now().Add(wait); ; time.Sleep(10 * time.Millisecond) {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB)
 		if err == nil {
@@ -163,6 +163,9 @@ func checkPages(path string, wait time.Duration) (*pageFile, error) {
 			return nil, inUseError(path)
 		}
 	}
+
+	// Closing f would not release the lock while a child process that is starting shares the descriptor.
+	defer unix.Flock(int(f.Fd()), unix.LOCK_UN)
 
 	pages, err := readPages(f)
 	if err != nil {

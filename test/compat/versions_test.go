@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
@@ -39,10 +40,32 @@ func earlierVersions(t *testing.T) (all []version) {
 	return all
 }
 
+var (
+	// buildMu guards built, and makes parallel tests wait for one build instead of repeating it.
+	buildMu sync.Mutex
+	// built maps a commit to the directory of its binary. TestMain removes the directories.
+	built = map[string]string{}
+)
+
+// build returns the version of a commit, and compiles it on first use.
 func build(t *testing.T, name string) version {
 	t.Helper()
 	if err := exec.Command("git", "cat-file", "-e", name+"^{commit}").Run(); err != nil {
 		t.Skipf("the history has no commit %s: this is a shallow clone, or none. See: git fetch --unshallow", name)
+	}
+
+	buildMu.Lock()
+	defer buildMu.Unlock()
+	if built[name] == "" {
+		dir, err := os.MkdirTemp("", "cpctl-"+name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		built[name] = dir
+	}
+	v := version{name, filepath.Join(built[name], "cpctl-"+name)}
+	if _, err := os.Stat(v.path); err == nil {
+		return v
 	}
 
 	dir := t.TempDir()
@@ -55,9 +78,7 @@ func build(t *testing.T, name string) version {
 	if err := unpack(source, dir); err != nil {
 		t.Fatal(err)
 	}
-
-	v := version{name, filepath.Join(dir, "cpctl-"+name)}
-	run(t, dir, "go", "build", "-trimpath", "-o", v.path, ".")
+	run(t, dir, "go", "build", "-trimpath", "-race=false", "-o", v.path, ".")
 	return v
 }
 
@@ -65,7 +86,7 @@ func run(t *testing.T, dir string, args ...string) {
 	t.Helper()
 	c := exec.Command(args[0], args[1:]...)
 	c.Dir = dir
-	c.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0") // without the race detector: it is not what is tested
+	c.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 	}

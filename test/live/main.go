@@ -26,7 +26,7 @@ func Main(m *testing.M) {
 	// end none of them.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 
-	os.Exit(m.Run())
+	m.Run() // the testing package exits with its result when TestMain returns
 }
 
 // LongMain is Main for tests that take long. Without CPCTL_TEST_LONG only those run

@@ -15,13 +15,15 @@ import (
 // A binary that was built where there is a C compiler runs on machines with another
 // C library, or none.
 func TestTheBuildCommandMakesAStaticBinary(t *testing.T) {
-	long.Test(t)                                  // it compiles everything once more
-	binary := filepath.Join(t.TempDir(), "cpctl") // of both pages: the second build finds it done
+	long.Test(t) // it links the program
+
+	// Both pages share the path, so that the second build has nothing to do.
+	binary := filepath.Join(t.TempDir(), "cpctl")
 	for _, page := range []string{"README.md", "CONTRIBUTING.md"} {
 		build := exec.Command("sh", "-c", buildCommand(t, page))
 		build.Dir = root
 		build.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "CGO_ENABLED=") })
-		build.Env = append(build.Env, "GOFLAGS=-o="+binary) // and not into the tree
+		build.Env = append(build.Env, "GOFLAGS="+os.Getenv("GOFLAGS")+" -o="+binary) // keep the binary out of the tree
 		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", page, err, out)
 		}

@@ -19,6 +19,9 @@ type Role string
 // is a reader that may also verify client secrets, such as an authorization server. Operators,
 // readers and verifiers may be bound to one tenant.
 //
+// The role backup saves archives, in which private keys are encrypted. An auditor reads the audit
+// log, and may be bound to one tenant. Both roles require cluster level 4.
+//
 // A registrar registers clients over HTTP. It is always bound to one tenant, and has a token
 // instead of a certificate.
 //
@@ -31,6 +34,8 @@ const (
 	Operator Role = "operator"
 	Reader   Role = "reader"
 	Verifier Role = "verifier"
+	Backup   Role = "backup"
+	Auditor  Role = "auditor"
 
 	Registrar Role = "registrar"
 	Mirror    Role = "mirror"

@@ -21,6 +21,9 @@ func TestWhoMayDoWhat(t *testing.T) {
 		"bound verifier": {Role: Verifier, Name: "as", Tenant: "acme"},
 		"reader":         {Role: Reader, Name: "ci"},
 		"bound reader":   {Role: Reader, Name: "ci", Tenant: "acme"},
+		"backup":         {Role: Backup, Name: "nightly"},
+		"auditor":        {Role: Auditor, Name: "siem"},
+		"bound auditor":  {Role: Auditor, Name: "siem", Tenant: "acme"},
 		"registrar":      {Role: Registrar, Name: "anyone", Tenant: "acme"},
 		"node":           {Role: Node, Name: "n1"},
 		"newcomer":       Newcomer("00112233445566ff", "10.0.0.9:4711"),
@@ -35,9 +38,9 @@ func TestWhoMayDoWhat(t *testing.T) {
 		tenant string
 		may    string // everybody else may not
 	}{
-		{Health, "", everybody},
-		{Health, "acme", everybody + bound},
-		{Renew, "acme", everybody + bound + ", node"},
+		{Health, "", everybody + ", backup, auditor"},
+		{Health, "acme", everybody + bound + ", backup, auditor, bound auditor"},
+		{Renew, "acme", everybody + bound + ", node, backup, auditor, bound auditor"},
 		{Read, "acme", everybody + bound},
 		{Read, "globex", everybody},
 		{Read, "", everybody},
@@ -52,7 +55,7 @@ func TestWhoMayDoWhat(t *testing.T) {
 		{Tenants, "acme", "root, admin, operator"},
 		{Status, "", everybody},
 		{Status, "acme", everybody},
-		{Save, "acme", admins},
+		{Save, "acme", admins + ", backup"},
 		{Restore, "acme", admins},
 		{Export, "acme", admins},
 		{Inspect, "acme", admins},
@@ -61,9 +64,9 @@ func TestWhoMayDoWhat(t *testing.T) {
 		{Certs, "", admins},
 		{Rotate, "", admins},
 		{Policy, "", admins},
-		{Auditing, "", admins},
-		{Auditing, "acme", "root, admin" + bound},
-		{Auditing, "globex", admins},
+		{Auditing, "", admins + ", auditor"},
+		{Auditing, "acme", "root, admin, auditor, bound auditor" + bound},
+		{Auditing, "globex", admins + ", auditor"},
 		{"something new", "acme", ""},
 	} {
 		for name, who := range people {

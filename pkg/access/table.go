@@ -46,15 +46,15 @@ type Row struct {
 func (r Row) Allows(role Role) bool { return slices.Contains(r.Roles, role) }
 
 var table = []Row{
-	{Health, "check the cluster's health", []Role{Admin, Operator, Reader, Verifier}, true, nil},
-	{Renew, "renew its certificate", []Role{Node, Admin, Operator, Reader, Verifier}, true, nil},
+	{Health, "check the cluster's health", []Role{Admin, Operator, Reader, Verifier, Backup, Auditor}, true, nil},
+	{Renew, "renew its certificate", []Role{Node, Admin, Operator, Reader, Verifier, Backup, Auditor}, true, nil},
 	{Read, "read clients, scopes, public keys or the tenant", []Role{Admin, Operator, Reader, Verifier}, true, nil},
 	{Verify, "verify client secrets", []Role{Admin, Operator, Verifier}, true, nil},
 	{Write, "change clients, scopes or signing keys", []Role{Admin, Operator}, true, nil},
 	{Register, "register clients over HTTP", []Role{Admin, Operator, Registrar}, true, nil},
 	{Tenants, "create, change or delete tenants", []Role{Admin, Operator}, false, nil},
 	{Status, "view members or their status", []Role{Admin, Operator, Reader, Verifier}, false, nil},
-	{Save, "save an archive", []Role{Admin}, false, nil},
+	{Save, "save an archive", []Role{Admin, Backup}, false, nil},
 	{Restore, "restore an archive", []Role{Admin}, false, nil},
 	{Inspect, "check or repair the members' files", []Role{Admin}, false, nil},
 	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
@@ -63,7 +63,7 @@ var table = []Row{
 	{Certs, "list or revoke certificates", []Role{Admin}, false, nil},
 	{Rotate, "rotate the cluster key or the CA", []Role{Admin}, false, nil},
 	{Policy, "change the cluster policy", []Role{Admin}, false, nil},
-	{Auditing, "read the audit log", []Role{Admin}, true, []Role{Operator, Reader, Verifier}},
+	{Auditing, "read the audit log", []Role{Admin, Auditor}, true, []Role{Operator, Reader, Verifier}},
 }
 
 // Table returns a copy of the permission table, for display.

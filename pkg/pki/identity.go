@@ -104,11 +104,15 @@ func (id Identity) check() error {
 		if id.Tenant != "" {
 			return fmt.Errorf("an admin cannot be bound to a tenant")
 		}
+	case access.Backup:
+		if id.Tenant != "" {
+			return fmt.Errorf("role backup cannot be bound to a tenant")
+		}
 	case access.Mirror:
 		if id.Tenant != "" || !TokenID(id.Name) {
 			return fmt.Errorf("a mirror's certificate must name a token and no tenant")
 		}
-	case access.Operator, access.Reader, access.Verifier:
+	case access.Operator, access.Reader, access.Verifier, access.Auditor:
 		if id.Tenant != "" {
 			if err := checkText("tenant", id.Tenant); err != nil {
 				return err

@@ -19,7 +19,7 @@ type Query struct {
 
 // Show prints the matching records from all members' logs, oldest first.
 func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
-	nodes, former, err := members(ctx, c)
+	nodes, former, err := members(ctx, c, cluster.AuditRequest{End: true})
 	if err != nil {
 		return err
 	}
@@ -71,10 +71,11 @@ func Show(ctx context.Context, e *cli.Env, c cli.Cluster, q Query) error {
 	return nil
 }
 
-// members returns the current and former members. It prefers the Audit call, because callers bound
-// to a tenant may not call Status. It falls back to Status for nodes running earlier versions.
-func members(ctx context.Context, c cli.Cluster) ([]cluster.MemberName, []cluster.FormerMember, error) {
-	r, err := c.Audit(ctx, cluster.AuditRequest{End: true})
+// members returns the current and former members. It prefers the Audit call, because auditors and
+// callers bound to a tenant may not call Status. It falls back to Status for nodes running earlier
+// versions.
+func members(ctx context.Context, c cli.Cluster, end cluster.AuditRequest) ([]cluster.MemberName, []cluster.FormerMember, error) {
+	r, err := c.Audit(ctx, end)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -90,5 +91,5 @@ func members(ctx context.Context, c cli.Cluster) ([]cluster.MemberName, []cluste
 	for i, n := range st.Nodes {
 		names[i] = cluster.MemberName{Name: n.Name, ID: n.ID}
 	}
-	return names, nil, nil
+	return names, r.Former, nil
 }

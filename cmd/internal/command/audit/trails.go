@@ -279,7 +279,7 @@ func (t *memberLogs) watchMembers(ctx context.Context, c cli.Cluster, found chan
 			return
 		}
 
-		nodes, _, err := members(ctx, c)
+		nodes, _, err := members(ctx, c, cluster.AuditRequest{End: true})
 		if err != nil {
 			continue
 		}

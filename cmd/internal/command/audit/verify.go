@@ -28,23 +28,18 @@ type verified struct {
 
 // VerifyMembers makes every member verify its own log, and its copies of former members' logs.
 func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	st, err := c.Status(ctx)
-	if err != nil {
-		return err
-	}
-
-	end, err := c.Audit(ctx, cluster.AuditRequest{End: true, AllCopies: true})
+	nodes, former, err := members(ctx, c, cluster.AuditRequest{End: true, AllCopies: true})
 	if err != nil {
 		return err
 	}
 
 	logs := []verified{}
 	var requests []cluster.AuditCheckRequest
-	for _, n := range st.Nodes {
+	for _, n := range nodes {
 		logs = append(logs, verified{Node: n.Name})
 		requests = append(requests, cluster.AuditCheckRequest{Node: n.ID})
 	}
-	for _, f := range end.Former {
+	for _, f := range former {
 		for _, holder := range f.Holders {
 			logs = append(logs, verified{Node: f.Name, Holder: holder.Name})
 			requests = append(requests, cluster.AuditCheckRequest{Node: f.ID, Holder: holder.ID})
@@ -65,7 +60,7 @@ func VerifyMembers(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 	if err != nil {
 		return err
 	}
-	noteMissing(e, end.Former, nil, len(end.Former))
+	noteMissing(e, former, nil, len(former))
 	return reportVerified(e, logs)
 }
 

@@ -67,6 +67,11 @@ platform's own keys (--global) or the cluster.
 The verifier role is for authorization servers that cannot check secret hashes themselves and
 ask a node whether a client secret is valid.
 
+The backup role is for backup jobs. It can save archives, in which private keys are encrypted,
+and check their origin. The auditor role is for audit collectors. It can read and verify the
+audit log, or read one tenant's records if it is bound to that tenant. Both can also check the
+cluster's health and renew their certificate, and nothing else.
+
 A node's unix socket requires no certificate. Anyone who can open it (root and the user that
 runs the node) is an admin. Private keys can be exported only through the socket.
 

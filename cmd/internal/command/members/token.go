@@ -48,8 +48,8 @@ const (
 
 // roles lists the roles that a token can grant.
 var roles = []string{
-	string(access.Node), string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader), string(access.Registrar),
-	string(access.Mirror),
+	string(access.Node), string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader),
+	string(access.Backup), string(access.Auditor), string(access.Registrar), string(access.Mirror),
 }
 
 func newTokenCreate(env *cli.Env) *cobra.Command {
@@ -58,7 +58,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 		Long: "Create a token for a node, person, registrar or mirror. The token is printed to stdout, or\n" +
 			"written to the file given by --out (mode 0600).\n\n" +
 			"--name identifies the holder, and --role sets their permissions (see \"cpctl help roles\"). Use\n" +
-			"-t SLUG to bind an operator, verifier or reader to one tenant.\n\n" +
+			"-t SLUG to bind an operator, verifier, reader or auditor to one tenant.\n\n" +
 			"A registrar is always bound to a tenant. Its token is valid for any number of registrations\n" +
 			"until it expires (after 90 days by default) or is revoked.\n\n" +
 			"A mirror token is for the tenants given by -t, which can be repeated, or for --all-tenants. With\n" +
@@ -104,7 +104,7 @@ func newTokenCreate(env *cli.Env) *cobra.Command {
 func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest, ttl cli.Duration, out string) error {
 	switch {
 	case args.Role == "":
-		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, registrar or mirror")
+		return cli.Usagef("--role is required").WithHint("pass --role node, admin, operator, verifier, reader, backup, auditor, registrar or mirror")
 	case args.Name == "":
 		return cli.Usagef("--name is required").WithHint("pass --name with the name of the node or person")
 	case out == "" && env.Flags.Output == cli.FormatName:

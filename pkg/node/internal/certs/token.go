@@ -21,6 +21,9 @@ const maxTokenLife = 7 * 24 * time.Hour
 // maxRegistrarLife limits the lifetime of a registrar token, which is reusable.
 const maxRegistrarLife = 366 * 24 * time.Hour
 
+// jobRolesLevel is the cluster level that the roles backup and auditor require.
+const jobRolesLevel = 4
+
 // CreateToken records a new join, login, registrar or mirror token.
 func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by access.Actor) (*cluster.TokenAnswer, error) {
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
@@ -35,6 +38,9 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 	if req.Mirror != nil {
 		return i.createMirrorToken(ctx, req, by)
 	}
+	if err := i.raiseLevelForRole(ctx, req); err != nil {
+		return nil, err
+	}
 
 	return i.changeToken(ctx, req.ID, by, mutation.SysToken, mutation.Token{
 		ID:        req.ID,
@@ -44,6 +50,23 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 		Tenant:    req.Tenant,
 		ExpiresAt: i.now().Add(req.TTL),
 	})
+}
+
+// raiseLevelForRole raises the cluster level if the token has a role that older versions do not
+// know. Such a member would reject the holder's certificate, and could not issue or renew it.
+func (i *Issuer) raiseLevelForRole(ctx context.Context, req cluster.TokenRequest) error {
+	if role := access.Role(req.Role); role != access.Backup && role != access.Auditor {
+		return nil
+	}
+
+	// The level cannot be lowered again, so do not raise it for a mistyped tenant.
+	if err := i.Node.ConfirmLeadership(ctx); err != nil {
+		return err
+	}
+	if req.Tenant != "" && i.Node.Image().TenantUID(req.Tenant) == "" {
+		return store.NotFound(store.Ref{Kind: "tenant", Tenant: req.Tenant})
+	}
+	return i.RaiseLevel(ctx, jobRolesLevel, "the role "+req.Role)
 }
 
 // RevokeToken revokes a mirror token, or any other token that is unused.
@@ -96,18 +119,18 @@ func checkToken(req cluster.TokenRequest) error {
 
 	most := maxTokenLife
 	switch role := access.Role(req.Role); role {
-	case access.Node, access.Admin:
+	case access.Node, access.Admin, access.Backup:
 		if req.Tenant != "" {
-			return store.Errorf(store.CodeInvalid, "role %s cannot be bound to a tenant", role).WithHint("omit --tenant, or use the role operator, reader or verifier")
+			return store.Errorf(store.CodeInvalid, "role %s cannot be bound to a tenant", role).WithHint("omit --tenant, or use the role operator, reader, verifier or auditor")
 		}
-	case access.Operator, access.Reader, access.Verifier:
+	case access.Operator, access.Reader, access.Verifier, access.Auditor:
 	case access.Registrar:
 		if req.Tenant == "" {
 			return store.Errorf(store.CodeInvalid, "role registrar requires a tenant").WithHint("use -t SLUG")
 		}
 		most = maxRegistrarLife
 	default:
-		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader, registrar and mirror; see: cpctl help roles")
+		return store.Errorf(store.CodeInvalid, "unknown role %q", req.Role).WithHint("the roles are node, admin, operator, verifier, reader, backup, auditor, registrar and mirror; see: cpctl help roles")
 	}
 
 	if err := records.CheckName(req.Role+" name", req.Name); err != nil {

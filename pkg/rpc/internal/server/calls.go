@@ -84,7 +84,7 @@ var Calls = table(
 	reads("Peer.History", anyNode, (*Server).historyHere),
 
 	// Archives. Their content is sent over streams.
-	reads("Cluster.AuthenticateArchive", mayInTenant(access.Read), (*Server).authenticateArchive),
+	reads("Cluster.AuthenticateArchive", mayReadOrSave, (*Server).authenticateArchive),
 	reads("Cluster.Archives", mayNow(access.Status), (*Server).archives),
 	reads("Peer.Archives", anyNode, (*Server).archivesHere),
 
@@ -121,6 +121,14 @@ func may(do access.Action) right {
 // mayInTenant requires a permission in the actor's tenant, or cluster-wide if the actor has none.
 func mayInTenant(do access.Action) right {
 	return func(_ context.Context, _ *Server, by access.Actor) error { return access.Check(by, do, by.Tenant) }
+}
+
+// mayReadOrSave admits readers, and backup jobs, which cannot read documents.
+func mayReadOrSave(_ context.Context, _ *Server, by access.Actor) error {
+	if access.Check(by, access.Save, "") == nil {
+		return nil
+	}
+	return access.Check(by, access.Read, by.Tenant)
 }
 
 // mayNow requires a cluster-wide permission, for calls that this node handles without the leader. It

@@ -1,14 +1,42 @@
 name: Release
 on:
   push: {tags: ["v*"]}
-permissions: {contents: write}
+permissions: {contents: read}
+env:
+  IMAGE: ghcr.io/cpctl/cpctl # the image that the manifests in packaging/ name
 jobs:
   release:
     runs-on: ubuntu-latest
+    permissions: {contents: write, packages: write, id-token: write, attestations: write}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: 1.26.x, check-latest: true} # use the latest patch release, which go.mod does not specify
       - run: packaging/release "$GITHUB_REF_NAME" dist
-      - run: gh release create "$GITHUB_REF_NAME" --notes-file dist/CHANGES.md $(find dist -maxdepth 1 -type f)
+      - name: attest the binaries and packages
+        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with: {subject-checksums: dist/SHA256SUMS}
+      - name: publish the image
         env: {GH_TOKEN: "${{ github.token }}"}
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          tags=(--tag "$IMAGE:$version")
+          [[ $version == *-* ]] || tags+=(--tag "$IMAGE:latest") # a prerelease does not become latest
+          docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          docker buildx create --use
+          docker buildx build --platform linux/amd64,linux/arm64 --push "${tags[@]}" \
+            --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
+            --metadata-file "$RUNNER_TEMP/image.json" dist/image
+          digest=$(jq -er '."containerimage.digest"' "$RUNNER_TEMP/image.json")
+          echo "DIGEST=$digest" >>"$GITHUB_ENV"
+      - name: attest the image
+        uses: actions/attest@1e69f48acb82d1966a394da916b4c1698aa569d6 # v4.2.2
+        with:
+          subject-name: ${{ env.IMAGE }}
+          subject-digest: ${{ env.DIGEST }}
+          push-to-registry: true
+          create-storage-record: false
+      - name: publish the release
+        env: {GH_TOKEN: "${{ github.token }}"}
+        run: find dist -maxdepth 1 -type f -exec gh release create "$GITHUB_REF_NAME" --notes-file dist/CHANGES.md {} +

@@ -7,7 +7,7 @@
 #
 # The mirror needs a token, so it does not start with the nodes; see docs/mirrors.md#docker-compose.
 x-node: &node
-  image: cpctl:${CPCTL_VERSION:-latest}
+  image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
   restart: unless-stopped
   stop_grace_period: 90s
 
@@ -29,7 +29,7 @@ services:
 
   # Runs one command as an admin on n1. Files that it writes to /data appear in the mirror's /token.
   admin:
-    image: cpctl:${CPCTL_VERSION:-latest}
+    image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
     profiles: [admin]
     command: [cluster, status]
     environment: [CPCTL_DATA_DIR=/n1]
@@ -37,7 +37,7 @@ services:
 
   # Your authorization server mounts "published:/run/cpctl:ro" and needs group_add: ["65532"].
   mirror:
-    image: cpctl:${CPCTL_VERSION:-latest}
+    image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
     profiles: [mirror]
     restart: unless-stopped
     command:

@@ -1,5 +1,5 @@
 # A single-node cluster. docs/operations.md explains how to scale it to three nodes.
-# Set the image and the storage size before you apply this file.
+# Set the image version and the storage size before you apply this file.
 apiVersion: v1
 kind: Service
 metadata:
@@ -48,7 +48,7 @@ spec:
               podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: cpctl}}}
       containers:
         - name: node
-          image: cpctl:latest
+          image: ghcr.io/cpctl/cpctl:latest
           args: [node, "--name=$(POD)", "--advertise=$(POD).cpctl:7700"]
           env:
             - name: POD

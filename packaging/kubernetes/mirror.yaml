@@ -18,7 +18,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: mirror
-          image: cpctl:latest
+          image: ghcr.io/cpctl/cpctl:latest
           restartPolicy: Always # makes this a sidecar, which starts before the server and stops after it
           # A memory volume is writable by all users, so the mirror creates private subdirectories.
           args:

@@ -99,3 +99,49 @@ func TestTheStatefulSetStartsItsPodsTogether(t *testing.T) {
 		}
 	}
 }
+
+func TestUnitsKeepKeysOutOfCoreDumpsAndSwap(t *testing.T) {
+	units, err := filepath.Glob("../../packaging/systemd/*.service")
+	if err != nil || len(units) == 0 {
+		t.Fatalf("units: %v, %v", units, err)
+	}
+	for _, unit := range units {
+		for _, want := range []string{"\nLimitCORE=0\n", "\nMemorySwapMax=0\n"} {
+			if !strings.Contains(read(t, unit), want) {
+				t.Errorf("%s lacks %q", unit, want)
+			}
+		}
+	}
+}
+
+func TestManifestsNameThePublishedImage(t *testing.T) {
+	published := regexp.MustCompile(`IMAGE: (\S+)`).FindStringSubmatch(read(t, "../../.github/workflows/release.yml"))
+	manifests, err := filepath.Glob("../../packaging/*/*.yaml")
+	if err != nil || published == nil {
+		t.Fatalf("published image %q, %v", published, err)
+	}
+	found := 0
+	for _, manifest := range manifests {
+		for _, image := range regexp.MustCompile(`image: (\S*cpctl):`).FindAllStringSubmatch(read(t, manifest), -1) {
+			found++
+			if image[1] != published[1] {
+				t.Errorf("%s names %s, but releases publish %s", manifest, image[1], published[1])
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no manifest names an image")
+	}
+}
+
+// The owner of an action can move a tag, but not a commit hash.
+func TestWorkflowsPinActionsByHash(t *testing.T) {
+	pinned := regexp.MustCompile(`uses: \S+@[0-9a-f]{40} # v\d`)
+	for _, name := range []string{"ci.yml", "release.yml"} {
+		for line := range strings.Lines(read(t, "../../.github/workflows/"+name)) {
+			if strings.Contains(line, "uses:") && !pinned.MatchString(line) {
+				t.Errorf("%s: not pinned: %s", name, line)
+			}
+		}
+	}
+}

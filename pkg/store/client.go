@@ -43,6 +43,7 @@ type Client struct {
 	AccessTokenTTL          Duration                   `json:"access_token_ttl"`
 	IDTokenTTL              Duration                   `json:"id_token_ttl"`
 	RefreshTokenTTL         Duration                   `json:"refresh_token_ttl"`
+	RefreshTokenIdleTTL     Duration                   `json:"refresh_token_idle_ttl,omitempty" level:"4"`
 	IdentityProviders       []string                   `json:"identity_providers"`
 	Secrets                 []Secret                   `json:"secrets"`
 	Labels                  map[string]string          `json:"labels"`
@@ -58,7 +59,8 @@ type Client struct {
 	Registered            bool   `json:"registered,omitempty" level:"3"`
 	RegistrationTokenHash string `json:"registration_token_hash,omitempty" level:"3"`
 
-	// LockedFields lists the fields that an operator has changed, sorted. The registration access token cannot change them.
+	// LockedFields lists the fields that an operator has changed, sorted. Neither the registration
+	// access token nor a repeated registration can change them.
 	LockedFields []string `json:"locked_fields,omitempty" level:"4"`
 
 	Applied *Applied `json:"applied,omitempty"`

@@ -131,7 +131,11 @@ func (f *decoder) decode(n *jsontree.Node, dst, def reflect.Value) {
 	case *map[string]string:
 		f.mergeStrings(n, p)
 	case *map[string]json.RawMessage:
-		f.mergeSettings(n, p)
+		if f.path.First() == "server_metadata" {
+			f.mergeServerMetadata(n, p)
+		} else {
+			f.mergeSettings(n, p)
+		}
 	default:
 		f.decodeKind(n, dst, def)
 	}

@@ -16,6 +16,11 @@ import (
 // supports only level 1 would treat a level 2 document as corrupt.
 func LevelOf(doc any) (level uint32, member string) {
 	level, member = newestMember(reflect.ValueOf(doc).Elem(), "")
+	if level < 4 {
+		if path := fieldWithLevel4Value(doc); path != "" {
+			return 4, path
+		}
+	}
 	if level < 3 {
 		if path := fieldWithLevel3Value(doc); path != "" {
 			return 3, path
@@ -67,6 +72,22 @@ func newestMember(v reflect.Value, path string) (level uint32, member string) {
 		}
 	}
 	return level, member
+}
+
+// fieldWithLevel4Value returns the path of a field whose value is invalid below cluster level 4, or
+// "".
+func fieldWithLevel4Value(doc any) string {
+	c, ok := doc.(*Client)
+	if !ok {
+		return ""
+	}
+	if i := slices.IndexFunc(c.RedirectURIs, hasRootlessPath); i >= 0 {
+		return fmt.Sprintf("redirect_uris[%d]", i)
+	}
+	if i := slices.IndexFunc(c.PostLogoutRedirectURIs, hasRootlessPath); i >= 0 {
+		return fmt.Sprintf("post_logout_redirect_uris[%d]", i)
+	}
+	return ""
 }
 
 // fieldWithLevel3Value returns the path of a field whose value is invalid below cluster level 3, or

@@ -43,6 +43,7 @@ func fullClient() *Client {
 	}
 	c.Registered, c.RegistrationTokenHash = true, strings.Repeat("0a", 32)
 	c.LockedFields = []string{"scopes"}
+	c.RefreshTokenIdleTTL = hour
 	c.Applied = &Applied{Owner: "ci/portal", Fields: []string{"client_name", "redirect_uris"}}
 	c.Secrets[0].Mark = strings.Repeat("A", 22)
 	return c
@@ -94,7 +95,7 @@ func TestOptionalMembersNeedTheirLevel(t *testing.T) {
 		if contains([]string{"ended_secrets", "registered", "registration_token_hash"}, f.name) {
 			want = 3
 		}
-		if f.name == "locked_fields" {
+		if f.name == "locked_fields" || f.name == "refresh_token_idle_ttl" {
 			want = 4
 		}
 		if level, member := LevelOf(c); level != want || member != f.name {

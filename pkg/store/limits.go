@@ -39,7 +39,7 @@ const (
 	uriFirst  = `([!$&-.0-;=@-Z\[\]_a-z~]|%[0-9A-Fa-f]{2})`
 	uriPath   = `(/` + uriChar + `*)?`
 	uriQuery  = `(\?[!$-;=?-Z\[\]_a-z~]*)?`
-	uriApp    = `[A-Za-z][A-Za-z0-9+-]*(\.[A-Za-z0-9+-]+)*:(//` + uriHost + uriPath + `|///` + uriChar + `*|/(` + uriFirst + uriChar + `*)?)`
+	uriApp    = `[A-Za-z][A-Za-z0-9+-]*(\.[A-Za-z0-9+-]+)*:(//` + uriHost + uriPath + `|///` + uriChar + `*|/|/?` + uriFirst + uriChar + `*)`
 )
 
 var (
@@ -65,6 +65,11 @@ var (
 		Pattern: `^(client_name|client_uri|logo_uri|tos_uri|policy_uri)#` + languageSyntax[1:]}
 	formOrigin = &Form{Name: "origin", Words: "a lowercase scheme://host[:port] with no path and no default port", Pattern: `^https?://` + uriOrigin + `$`, Unlike: `^(https:.*:443|http:.*:80)$`}
 
+	formResource         = &Form{Name: "resource_uri", Words: "an absolute URI without a fragment or wildcard", Pattern: `^[A-Za-z][A-Za-z0-9+.-]*:[!$-)+-;=?-Z\[\]_a-z~]*$`}
+	formOptionalClientID = &Form{Name: "optional_client_id", Words: formClientID.Words, Pattern: `^$|` + formClientID.Pattern}
+	formMetadataHost     = &Form{Name: "metadata_host", Words: `a lowercase host name without a scheme or port, or "*"`, Pattern: `^(\*|[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?)$`}
+	formMetadataName     = &Form{Name: "metadata_name", Words: `1 to 128 letters, digits, "_" or "-", starting with a letter`, Pattern: metadataNameSyntax}
+
 	// FormDuration is the syntax of a duration written as a string.
 	FormDuration = &Form{Name: "duration", Words: "a duration such as 15m, 12h or 30d, or a number of seconds", Pattern: `^(\+?[0-9]+|(([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)|[0-9]+[dw])+)?$`}
 )
@@ -80,7 +85,7 @@ func formRedirect() *Form {
 			Name:    "app_redirect_uri",
 			Words:   "a URI with a custom scheme, such as com.example.app:/cb (native applications only)",
 			Pattern: `^` + uriApp + uriQuery + `$`,
-			Unlike:  `^([Hh][Tt][Tt][Pp][Ss]?|` + strings.Join(publicSchemes, "|") + `):|\*`,
+			Unlike:  `^([Hh][Tt][Tt][Pp][Ss]?|` + strings.Join(publicSchemes, "|") + `):|\*|^[^/:]*:[0-9]+([/?]|$)`,
 		},
 	}
 }
@@ -146,6 +151,12 @@ func tenantLimits() map[string]Limits {
 
 		"registration":        {Values: registrations},
 		"registration_scopes": {Items: maxClientScopes, Form: formScope},
+
+		"resources":                      {Items: maxResources},
+		"resources.uri":                  {Length: maxAudienceItem, Form: formResource},
+		"resources.introspection_client": {Form: formOptionalClientID},
+		"client_metadata_hosts":          {Items: maxMetadataHosts, Form: formMetadataHost},
+		"server_metadata":                {Keys: formMetadataName},
 
 		"quotas.max_registered_clients": {Most: maxQuota},
 

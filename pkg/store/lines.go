@@ -28,7 +28,7 @@ func decodeCanonical(b []byte, doc reflect.Value) bool {
 
 		at := fields[0].index
 		fields = fields[1:]
-		return decodeMember(value, doc.FieldByIndex(at))
+		return decodeMember(name, value, doc.FieldByIndex(at))
 	})
 	missing := slices.ContainsFunc(fields, func(f field) bool { return !f.optional })
 	return err == nil && !missing
@@ -46,7 +46,7 @@ func printable(b []byte) bool {
 }
 
 // decodeMember decodes one top-level field. Like decoder.decode, it never leaves a list or map nil.
-func decodeMember(value []byte, dst reflect.Value) error {
+func decodeMember(name, value []byte, dst reflect.Value) error {
 	switch p := dst.Addr().Interface().(type) {
 	case *string:
 		return readString(value, p)
@@ -77,6 +77,7 @@ func decodeMember(value []byte, dst reflect.Value) error {
 
 	var dec decoder
 	if n := parse(value, len(value), &dec.fieldErrors); n != nil {
+		dec.path.PushMember(string(name))
 		dec.decode(n, dst, reflect.Value{})
 	}
 	return dec.asError("")

@@ -9,7 +9,7 @@ import (
 
 // fieldGroups are the objects whose nested fields are managed individually: a manifest can set one
 // nested field and leave the others unchanged.
-var fieldGroups = []string{"token_policy", "oauth_policy", "key_policy", "quotas", "endpoints", "labels", "annotations", "settings", "localized"}
+var fieldGroups = []string{"token_policy", "oauth_policy", "key_policy", "quotas", "endpoints", "server_metadata", "labels", "annotations", "settings", "localized"}
 
 // identityMembers are the fields that identify a manifest's object. They are never tracked in
 // [Applied].

@@ -45,15 +45,28 @@ func (c *Client) TakenOver() bool {
 	return c.Applied != nil || c.FirstParty || rotated
 }
 
-// RecordOperatorChange limits the client's registration access token after an operator has changed
-// the client. The parameter before is the client's previous version. Every code path that lets an
-// operator change a client must call RecordOperatorChange.
+// isShared reports whether the client is a self-registered public client that nobody has adopted.
+// All programs that send the same registration share such a client.
+func (c *Client) isShared() bool {
+	return c.Registered && c.RegistrationTokenHash == "" && c.TokenEndpointAuthMethod == AuthNone && !c.TakenOver()
+}
+
+// changedByRegistration reports whether the last change to the client was a registration request.
+func (c *Client) changedByRegistration() bool { return strings.HasPrefix(c.UpdatedBy, "registrar/") }
+
+// TracksOperatorChanges reports whether [Client.RecordOperatorChange] has any effect on the client.
+func (c *Client) TracksOperatorChanges() bool { return c.RegistrationTokenHash != "" || c.isShared() }
+
+// RecordOperatorChange protects an operator's change to a self-registered client from later
+// registration requests. The parameter before is the client's previous version. Every code path that
+// lets an operator change a client must call RecordOperatorChange.
 //
-// Adopting the client or changing its secrets revokes the token. Otherwise the changed fields that
-// the token could overwrite are added to LockedFields. That needs cluster level 4; if canLock is
-// false, the token is revoked instead.
+// Adopting the client or changing its secrets revokes its registration access token. Otherwise the
+// changed fields that the token could overwrite are added to LockedFields. That needs cluster level
+// 4; if canLock is false, the token is revoked instead. A shared public client has no token, and all
+// its changed fields are locked for [Client.RepeatRegistration].
 func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
-	if c.RegistrationTokenHash == "" {
+	if !c.TracksOperatorChanges() {
 		return nil
 	}
 
@@ -65,11 +78,22 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 	for _, change := range changes {
 		field, _, _ := strings.Cut(change.Path, ".")
 		writable := field == "scopes" || field == "localized" || slices.Contains(registrationFields, field)
-		if writable && !slices.Contains(locked, field) {
+		if writable || c.isShared() {
 			locked = append(locked, field)
 		}
 	}
+	if c.isShared() && len(changes) > 0 && before.hasUnrecordedChange() {
+		locked = append(locked, "scopes") // the earlier change may have set them
+	}
 	slices.Sort(locked)
+	locked = slices.Compact(locked)
+
+	if c.isShared() {
+		if canLock {
+			c.LockedFields = locked
+		}
+		return nil
+	}
 
 	sameSecrets := slices.EqualFunc(before.Secrets, c.Secrets, func(a, b Secret) bool { return a.Hash == b.Hash })
 	unprotected := len(locked) > len(c.LockedFields) && !canLock
@@ -79,4 +103,40 @@ func (c *Client) RecordOperatorChange(before *Client, canLock bool) error {
 	}
 	c.LockedFields = locked
 	return nil
+}
+
+// hasUnrecordedChange reports whether an operator has changed a shared client without locking any
+// field, as happens below cluster level 4.
+func (c *Client) hasUnrecordedChange() bool {
+	return len(c.LockedFields) == 0 && !c.changedByRegistration()
+}
+
+// RepeatRegistration updates a shared public client whose registration was sent again, and reports
+// whether the client changed. fresh is the client that the request would create today.
+//
+// The client gets the scopes of fresh. If an operator has changed the client, it can only lose
+// scopes, and if the operator may have chosen its scopes, it keeps them.
+func (c *Client) RepeatRegistration(fresh *Client) bool {
+	if !c.isShared() || c.hasUnrecordedChange() || contains(c.LockedFields, "scopes") {
+		return false
+	}
+
+	before := Encode(c)
+	if len(c.LockedFields) > 0 {
+		c.Scopes = slices.DeleteFunc(slices.Clone(c.Scopes), func(s string) bool {
+			return !contains(fresh.Scopes, s) && !contains(c.DefaultScopes, s) // only operators set default scopes
+		})
+		return !slices.Equal(before, Encode(c))
+	}
+
+	c.Scopes = fresh.Scopes
+
+	// Earlier versions registered clients without grant types, and without their loopback origins.
+	if len(c.GrantTypes) == 0 {
+		c.GrantTypes, c.ResponseTypes = fresh.GrantTypes, fresh.ResponseTypes
+	}
+	if !slices.ContainsFunc(c.AllowedCORSOrigins, func(s string) bool { return strings.HasPrefix(s, "http:") }) {
+		c.AllowedCORSOrigins = fresh.AllowedCORSOrigins
+	}
+	return !slices.Equal(before, Encode(c))
 }

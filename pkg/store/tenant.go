@@ -38,6 +38,16 @@ type Tenant struct {
 	Registration       string   `json:"registration,omitempty" level:"3"`
 	RegistrationScopes []string `json:"registration_scopes,omitempty" level:"3"`
 
+	// Resources lists the resources for which self-registered clients may request tokens.
+	Resources []Resource `json:"resources,omitempty" level:"4"`
+
+	// ClientMetadataHosts lists the hosts whose Client ID Metadata Documents are trusted. The item
+	// "*" allows all hosts.
+	ClientMetadataHosts []string `json:"client_metadata_hosts,omitempty" level:"4"`
+
+	// ServerMetadata extends and overrides the metadata that nodes serve for the tenant.
+	ServerMetadata map[string]json.RawMessage `json:"server_metadata,omitempty" level:"4"`
+
 	Applied *Applied `json:"applied,omitempty"`
 	Meta
 }
@@ -53,6 +63,9 @@ type TokenPolicy struct {
 	// are zero, the tenant's default lifetimes are also the maximums.
 	MaxIDTokenTTL      Duration `json:"max_id_token_ttl,omitempty"`
 	MaxRefreshTokenTTL Duration `json:"max_refresh_token_ttl,omitempty"`
+
+	// RefreshTokenIdleTTL is how long a refresh token may stay unused. Zero means no limit.
+	RefreshTokenIdleTTL Duration `json:"refresh_token_idle_ttl,omitempty" level:"4"`
 }
 
 // longestIDToken returns the longest ID token lifetime that the policy allows.
@@ -259,6 +272,7 @@ func (t *Tenant) checkFields(errs *fieldErrors) {
 		}
 	}
 	t.checkRegistration(errs)
+	t.checkProvider(errs)
 
 	checkLabelsAndAnnotations(t.Labels, t.Annotations, errs)
 	checkText("managed_by", t.ManagedBy, maxManagedBy, errs)

@@ -202,11 +202,29 @@ func CheckRedirectURI(applicationType, s string) error {
 		return errors.New("must use https, or http on 127.0.0.1, [::1] or localhost; a custom scheme requires application_type=native")
 	case contains(publicSchemes, u.Scheme) || !appSchemePattern().MatchString(u.Scheme):
 		return errors.New("must use https, http on a loopback host, or an application-specific scheme, such as com.example.app:/cb")
-	case u.Opaque != "" || (u.Host == "" && !strings.HasPrefix(u.Path, "/")):
+	case lacksScheme(u):
+		return errors.New("must be absolute, with a scheme such as https")
+	case u.Opaque == "" && u.Host == "" && !strings.HasPrefix(u.Path, "/"):
 		return errors.New("must have a path after its scheme, such as com.example.app:/cb")
+	}
+	if _, err := url.PathUnescape(u.Opaque); err != nil { // url.Parse checks only paths that start with a slash
+		return errors.New("is not a valid URI")
 	}
 
 	return nil
+}
+
+// lacksScheme reports whether u is a host and port, such as localhost:3000/cb, whose host was parsed
+// as a scheme.
+func lacksScheme(u *url.URL) bool {
+	port, _, _ := strings.Cut(u.Opaque, "/")
+	return port != "" && strings.Trim(port, digits) == ""
+}
+
+// hasRootlessPath reports whether uri has no slash after its scheme, as in com.example.app:cb.
+func hasRootlessPath(uri string) bool {
+	_, rest, _ := strings.Cut(uri, ":")
+	return rest != "" && rest[0] != '/'
 }
 
 // checkPageURI validates the optional URL of a page, image or key set. It must use https, or http

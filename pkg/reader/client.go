@@ -33,6 +33,7 @@ type Client struct {
 	AccessTokenTTL          Duration                   `json:"access_token_ttl"` // a zero TTL means the tenant's default; see [Client.Lifetimes]
 	IDTokenTTL              Duration                   `json:"id_token_ttl"`
 	RefreshTokenTTL         Duration                   `json:"refresh_token_ttl"`
+	RefreshTokenIdleTTL     Duration                   `json:"refresh_token_idle_ttl"` // see [Client.RefreshIdleLifetime]
 	IdentityProviders       []string                   `json:"identity_providers"`
 	Secrets                 []Secret                   `json:"secrets"`
 	Labels                  map[string]string          `json:"labels"`
@@ -57,6 +58,39 @@ type Client struct {
 	BackchannelLogoutSessionRequired  bool   `json:"backchannel_logout_session_required"`
 	FrontchannelLogoutURI             string `json:"frontchannel_logout_uri"`
 	FrontchannelLogoutSessionRequired bool   `json:"frontchannel_logout_session_required"`
+
+	IDTokenSignedResponseAlg    string   `json:"id_token_signed_response_alg"`
+	TokenEndpointAuthSigningAlg string   `json:"token_endpoint_auth_signing_alg"`
+	DefaultMaxAge               *int     `json:"default_max_age"` // seconds; 0 requires a new login every time
+	RequireAuthTime             bool     `json:"require_auth_time"`
+	DefaultACRValues            []string `json:"default_acr_values"`
+	ResponseModes               []string `json:"response_modes"` // modes that the client may request; empty allows all
+
+	// Features that a server must implement or reject; see [Client.Requirements].
+	SectorIdentifierURI                   string `json:"sector_identifier_uri"`
+	DPoPBoundAccessTokens                 bool   `json:"dpop_bound_access_tokens"`
+	TLSClientCertificateBoundAccessTokens bool   `json:"tls_client_certificate_bound_access_tokens"`
+	TLSClientAuthSubjectDN                string `json:"tls_client_auth_subject_dn"`
+	TLSClientAuthSANDNS                   string `json:"tls_client_auth_san_dns"`
+	TLSClientAuthSANURI                   string `json:"tls_client_auth_san_uri"`
+	TLSClientAuthSANIP                    string `json:"tls_client_auth_san_ip"`
+	TLSClientAuthSANEmail                 string `json:"tls_client_auth_san_email"`
+	RequirePushedAuthorizationRequests    bool   `json:"require_pushed_authorization_requests"`
+	RequireSignedRequestObject            bool   `json:"require_signed_request_object"`
+	RequestObjectSigningAlg               string `json:"request_object_signing_alg"`
+	RequestObjectEncryptionAlg            string `json:"request_object_encryption_alg"`
+	RequestObjectEncryptionEnc            string `json:"request_object_encryption_enc"`
+	IDTokenEncryptedResponseAlg           string `json:"id_token_encrypted_response_alg"`
+	IDTokenEncryptedResponseEnc           string `json:"id_token_encrypted_response_enc"`
+	UserinfoSignedResponseAlg             string `json:"userinfo_signed_response_alg"`
+	UserinfoEncryptedResponseAlg          string `json:"userinfo_encrypted_response_alg"`
+	UserinfoEncryptedResponseEnc          string `json:"userinfo_encrypted_response_enc"`
+	IntrospectionSignedResponseAlg        string `json:"introspection_signed_response_alg"`
+	IntrospectionEncryptedResponseAlg     string `json:"introspection_encrypted_response_alg"`
+	IntrospectionEncryptedResponseEnc     string `json:"introspection_encrypted_response_enc"`
+	AuthorizationSignedResponseAlg        string `json:"authorization_signed_response_alg"`
+	AuthorizationEncryptedResponseAlg     string `json:"authorization_encrypted_response_alg"`
+	AuthorizationEncryptedResponseEnc     string `json:"authorization_encrypted_response_enc"`
 
 	Revision uint64          `json:"revision"`
 	Raw      json.RawMessage `json:"-"`
@@ -95,16 +129,35 @@ func (c *Client) Lifetimes(t *Tenant) (access, id, refresh time.Duration) {
 		cmp.Or(c.RefreshTokenTTL, t.TokenPolicy.RefreshTokenTTL).Std()
 }
 
+// RefreshIdleLifetime returns how long a refresh token of the client may stay unused, or 0 if there
+// is no limit. The refresh lifetime from [Client.Lifetimes] applies as well, and counts from the login.
+func (c *Client) RefreshIdleLifetime(t *Tenant) time.Duration {
+	return cmp.Or(c.RefreshTokenIdleTTL, t.TokenPolicy.RefreshTokenIdleTTL).Std()
+}
+
 // AllowsRedirect reports whether the client may use uri as its redirect URI. The URI must exactly
 // match a registered one (RFC 9700 section 2.1), except that a native application may use any port
 // on a loopback address (RFC 8252 section 7.3). The exception also covers localhost, because native
 // applications use it in practice.
 func (c *Client) AllowsRedirect(uri string) bool {
-	for _, registered := range c.RedirectURIs {
+	return matchesAny(c.RedirectURIs, uri, c.ApplicationType == "native")
+}
+
+// AllowsOrigin reports whether a page at origin may call the server on behalf of the client. The
+// origin must exactly match one in AllowedCORSOrigins, except that a self-registered native
+// application may use any port on a loopback address, because registrations that differ only in that
+// port share one client.
+func (c *Client) AllowsOrigin(origin string) bool {
+	return matchesAny(c.AllowedCORSOrigins, origin, c.Registered && c.ApplicationType == "native")
+}
+
+// matchesAny reports whether uri is in the list, optionally ignoring the ports of loopback URIs.
+func matchesAny(list []string, uri string, anyLoopbackPort bool) bool {
+	for _, registered := range list {
 		if uri == registered {
 			return true
 		}
-		if c.ApplicationType != "native" {
+		if !anyLoopbackPort {
 			continue
 		}
 		for _, host := range []string{"http://127.0.0.1", "http://[::1]", "http://localhost"} {

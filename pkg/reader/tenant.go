@@ -24,6 +24,46 @@ type Tenant struct {
 	Settings        map[string]json.RawMessage `json:"settings"`
 	Revision        uint64                     `json:"revision"`
 	Raw             json.RawMessage            `json:"-"`
+
+	// MoreKeyAlgs lists the signing algorithms in addition to KeyPolicy.Alg.
+	MoreKeyAlgs []string `json:"more_key_algs"`
+
+	// Endpoints holds the URLs that nodes publish in the tenant's metadata, and ServerMetadata the
+	// fields that extend and override that metadata.
+	Endpoints      Endpoints                  `json:"endpoints"`
+	ServerMetadata map[string]json.RawMessage `json:"server_metadata"`
+
+	// Registration is "open", "token", or "" if clients cannot register themselves.
+	Registration string `json:"registration"`
+
+	// RegistrationScopes and Resources limit self-registered clients, and clients that are defined by
+	// a Client ID Metadata Document.
+	RegistrationScopes []string   `json:"registration_scopes"`
+	Resources          []Resource `json:"resources"`
+
+	// ClientMetadataHosts lists the lowercase host names, without ports, whose Client ID Metadata
+	// Documents are trusted. The item "*" allows all hosts.
+	ClientMetadataHosts []string `json:"client_metadata_hosts"`
+}
+
+// Resource is a protected resource (RFC 8707).
+type Resource struct {
+	URI string `json:"uri"`
+
+	// IntrospectionClient is the ID of the client that may introspect tokens for the resource, or "".
+	IntrospectionClient string `json:"introspection_client"`
+}
+
+// Endpoints holds the URLs of the tenant's authorization server (RFC 8414 section 2).
+type Endpoints struct {
+	Authorization              string `json:"authorization_endpoint"`
+	Token                      string `json:"token_endpoint"`
+	Userinfo                   string `json:"userinfo_endpoint"`
+	Revocation                 string `json:"revocation_endpoint"`
+	Introspection              string `json:"introspection_endpoint"`
+	EndSession                 string `json:"end_session_endpoint"`
+	PushedAuthorizationRequest string `json:"pushed_authorization_request_endpoint"`
+	DeviceAuthorization        string `json:"device_authorization_endpoint"`
 }
 
 // TokenPolicy holds the default token lifetimes for clients that do not set their own.
@@ -32,6 +72,9 @@ type TokenPolicy struct {
 	IDTokenTTL        Duration `json:"id_token_ttl"`
 	RefreshTokenTTL   Duration `json:"refresh_token_ttl"`
 	MaxAccessTokenTTL Duration `json:"max_access_token_ttl"`
+
+	// RefreshTokenIdleTTL is how long a refresh token may stay unused. Zero means no limit.
+	RefreshTokenIdleTTL Duration `json:"refresh_token_idle_ttl"`
 }
 
 // OAuthPolicy restricts the tenant's clients. All existing clients comply with it.

@@ -1,0 +1,62 @@
+package reader
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestRequirementsIgnoreValuesThatAskForNothing(t *testing.T) {
+	c := &Client{
+		SubjectType: "public", SectorIdentifierURI: "https://a.example/sector", UserinfoSignedResponseAlg: "none", RequestObjectSigningAlg: "none",
+		BackchannelLogoutSessionRequired: true, FrontchannelLogoutSessionRequired: true, IdentityProviders: []string{},
+	}
+	if got := c.Requirements(); got != nil {
+		t.Errorf("got %v, want none", got)
+	}
+
+	c = &Client{SubjectType: "pairwise", DPoPBoundAccessTokens: true}
+	want := []Requirement{{Field: "subject_type", Application: true}, {Field: "dpop_bound_access_tokens"}}
+	if got := c.Requirements(); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestRefreshIdleLifetimeDefaultsToTheTenants(t *testing.T) {
+	for _, c := range []struct{ client, tenant, want time.Duration }{{0, 0, 0}, {0, time.Hour, time.Hour}, {time.Minute, time.Hour, time.Minute}} {
+		client := &Client{RefreshTokenIdleTTL: Duration(c.client)}
+		if got := client.RefreshIdleLifetime(&Tenant{TokenPolicy: TokenPolicy{RefreshTokenIdleTTL: Duration(c.tenant)}}); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestAllowsRedirectMatchesSchemeAndPathExactly(t *testing.T) {
+	c := &Client{ApplicationType: "native", RedirectURIs: []string{"x-transfer-action:oauth"}}
+	for uri, want := range map[string]bool{"x-transfer-action:oauth": true, "x-transfer-action:/oauth": false, "x-transfer-action:oauth2": false} {
+		if got := c.AllowsRedirect(uri); got != want {
+			t.Errorf("%s: got %t", uri, got)
+		}
+	}
+}
+
+func TestAllowsOriginIgnoresOnlyTheLoopbackPortOfRegisteredApps(t *testing.T) {
+	for _, c := range []struct {
+		registered   bool
+		kind, origin string
+		want         bool
+	}{
+		{false, "web", "https://a.example", true},
+		{true, "native", "https://a.example:8443", false},
+		{true, "native", "http://localhost:7000", true},
+		{true, "native", "http://localhost.evil.example", false},
+		{true, "native", "http://127.0.0.1:6274", false},
+		{true, "web", "http://localhost:7000", false},
+		{false, "native", "http://localhost:7000", false},
+	} {
+		client := &Client{Registered: c.registered, ApplicationType: c.kind, AllowedCORSOrigins: []string{"https://a.example", "http://localhost:6274"}}
+		if got := client.AllowsOrigin(c.origin); got != c.want {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}

@@ -38,7 +38,8 @@ var clientTexts = []text{
 	{"require_pkce", "whether the client must use PKCE with authorization codes", "It must be true for a public client.", "RFC 7636, RFC 9700 section 2.1.1", nil},
 	{"access_token_ttl", "lifetime of the client's access tokens", "Defaults to the tenant's value.", "RFC 6749 section 5.1", []string{"access_token_lifetime", "access_token_lifespan", "token_lifetime"}},
 	{"id_token_ttl", "lifetime of the client's ID tokens", "Defaults to the tenant's value.", "OpenID Connect Core 1.0 section 2", []string{"id_token_lifetime"}},
-	{"refresh_token_ttl", "lifetime of the client's refresh tokens", "Defaults to the tenant's value.", "RFC 6749 section 1.5", []string{"refresh_token_lifetime"}},
+	{"refresh_token_ttl", "lifetime of the client's refresh tokens", "It counts from the login, and using a token does not extend it. Defaults to the tenant's value.", "RFC 6749 section 1.5", []string{"refresh_token_lifetime"}},
+	{"refresh_token_idle_ttl", "how long a refresh token of the client may stay unused", "It counts from the last use. Defaults to the tenant's value.", "RFC 9700 section 4.14.2", []string{"idle_token_lifetime"}},
 	{"identity_providers", "identity providers that users of the client may log in with", "An empty list allows all of the authorization server's providers.", "", []string{"connections", "idps"}},
 
 	{"secrets", "secrets of the client", "The server generates them; see cpctl client secret rotate. Output never includes a stored secret or its hash.", "RFC 6749 section 2.3.1", []string{"client_secret", "secret", "password"}},
@@ -51,7 +52,7 @@ var clientTexts = []text{
 	{"secrets.expires_at", "when the secret expires", "If null, the secret is valid until it is revoked or replaced.", "", nil},
 	{"registered", "whether the client registered itself over HTTP", "A self-registered client is unverified, and consent pages should say so. A client created from a manifest that sets this field keeps the value.", "RFC 7591", nil},
 	{"registration_token_hash", "hash of the registration access token, which lets the client update itself", "", "RFC 7592", nil},
-	{"locked_fields", "fields of a self-registered client that an operator has changed", "The registration access token cannot change them.", "", nil},
+	{"locked_fields", "fields of a self-registered client that an operator has changed", "Neither the registration access token nor a repeated registration can change them.", "", nil},
 	{"ended_secrets", "recently revoked or expired secrets", "These secrets cannot be reused.", "", nil},
 	{"ended_secrets.id", "ID of the secret", "", "", nil},
 	{"ended_secrets.mark", "keyed digest that lets the cluster recognize a reused secret", "", "", nil},

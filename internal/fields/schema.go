@@ -150,8 +150,14 @@ func (b schemaBuilder) value(f Field, all []Field) object {
 	case store.TypeObject:
 		schema := b.members(all, f.Path+".")
 		schema["type"] = "object"
+		if f.Path == "resources" {
+			schema["required"] = []string{"uri"}
+		}
 		return schema
 	case store.TypeJSON:
+		if f.Keys != nil {
+			return object{"type": "object", "propertyNames": b.form(f.Keys)}
+		}
 		return object{"type": "object"}
 	case store.TypeMap:
 		return object{

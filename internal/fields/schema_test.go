@@ -24,6 +24,7 @@ var onlyTheServer = []struct {
 	path, message *regexp.Regexp
 }{
 	{"a host that browsers read as a number", nil, regexp.MustCompile(`is not a valid domain name or IP address|is not an IPv6 address`)},
+	{"a host name that browsers read as a number", regexp.MustCompile(`^client_metadata_hosts`), regexp.MustCompile(`^must be a lowercase host name`)},
 	{"a port above 65535", nil, regexp.MustCompile(`port between 1 and 65535|is not a valid URI`)},
 	{"a public scheme in capitals", regexp.MustCompile(`redirect_uris\[`), regexp.MustCompile(`application-specific scheme`)},
 	{"a duration of more than a hundred years", nil, regexp.MustCompile(`out of range`)},
@@ -139,7 +140,7 @@ var samples = []any{
 	"https://a.example", "https://a.example/", "https://a.example/cb?x=1", "https://a.example/cb#f", "https://a.example:8443/cb", "https://a.example:443",
 	"https://A.example", "https://u@a.example/", "https://*.a.example/cb", "https://a.example/%zz", "https://a.example/%41", "https:/a", "https://", "HTTPS://a.example",
 	"http://a.example/cb", "http://localhost:3000", "http://127.0.0.1/cb", "http://[::1]:8080/cb", "http://localhost.example", "https://[2001:db8::1]/cb", "https://127.1/",
-	"https://a.example:99999/", "com.example.app:/cb", "com.example.app://cb", "com.example.app:cb", "com.example.app://", "myapp://cb", "MyApp:/cb", "javascript:/x", "JavaScript:/x", "data:/x", "ftp://a.example/",
+	"https://a.example:99999/", "com.example.app:/cb", "com.example.app://cb", "com.example.app:cb", "localhost:3000/cb", "com.example.app:%zz", "com.example.app://", "myapp://cb", "MyApp:/cb", "javascript:/x", "JavaScript:/x", "data:/x", "ftp://a.example/",
 	"0", "0s", "15m", "1h30m", "30d", "2w", "1.5h", "-5m", "+900", "soon", "1.5d", "900", "1000000h", "10.0.0.1", "client_name#ja",
 	nil, true, false, 0, 1, 900, -1, 10_000_001, 1.5, []any{}, object{}, []any{nil}, object{"a": "b"}, object{"a b": "c"}, object{"a": nil}, object{"a": 1},
 }
@@ -182,7 +183,8 @@ func TestSchemasAgreeWithTheServerOnEachField(t *testing.T) {
 func TestSchemasHaveTheLimitsOfTheServer(t *testing.T) {
 	item := map[string]func(int) any{
 		"contacts": func(i int) any { return fmt.Sprint("a", i) }, "audience": func(i int) any { return fmt.Sprint("a", i) },
-		"default": func(i int) any { return fmt.Sprintf("https://a%d.example", i) },
+		"resources": func(i int) any { return object{"uri": fmt.Sprint("urn:a", i)} },
+		"default":   func(i int) any { return fmt.Sprintf("https://a%d.example", i) },
 	}
 	for kind, least := range written {
 		j := newJudge(t, kind)
@@ -216,7 +218,7 @@ func TestSchemasHaveTheLimitsOfTheServer(t *testing.T) {
 					list, keys := []any{}, object{}
 					for i := range n {
 						list = append(list, make1(i))
-						keys[make1(i).(string)] = "x"
+						keys[fmt.Sprint(make1(i))] = "x"
 					}
 					if f.Type == store.TypeMap {
 						return keys

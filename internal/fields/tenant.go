@@ -14,12 +14,14 @@ var tenantTexts = []text{
 	{"token_policy.access_token_ttl", "default lifetime of access tokens", "Applies to clients that do not set their own. It is sent as expires_in in the token response.",
 		"RFC 6749 section 5.1", []string{"access_token_lifespan", "token_lifetime", "access_token_lifetime"}},
 	{"token_policy.id_token_ttl", "default lifetime of ID tokens", "Applies to clients that do not set their own.", "OpenID Connect Core 1.0 section 2", []string{"id_token_lifetime"}},
-	{"token_policy.refresh_token_ttl", "default lifetime of refresh tokens", "Applies to clients that do not set their own.", "RFC 6749 section 1.5",
+	{"token_policy.refresh_token_ttl", "default lifetime of refresh tokens", "It counts from the login, and applies to clients that do not set their own.", "RFC 6749 section 1.5",
 		[]string{"refresh_token_lifetime", "sso_session_max_lifespan"}},
 	{"token_policy.max_access_token_ttl", "maximum access token lifetime that a client may set", "", "", nil},
 
 	{"token_policy.max_id_token_ttl", "maximum ID token lifetime that a client may set", "Defaults to id_token_ttl.", "", nil},
 	{"token_policy.max_refresh_token_ttl", "maximum refresh token lifetime that a client may set", "Defaults to refresh_token_ttl.", "", nil},
+	{"token_policy.refresh_token_idle_ttl", "how long a refresh token may stay unused by default",
+		"It counts from the last use, and applies to clients that do not set their own. If omitted, there is no idle limit.", "RFC 9700 section 4.14.2", []string{"sso_session_idle_timeout"}},
 
 	{"oauth_policy", "restrictions on the tenant's clients", "A client that violates the policy is rejected, and so is a policy change that an existing client would violate.", "", nil},
 	{"oauth_policy.grant_types_allowed", "grant types that clients may use",
@@ -54,6 +56,16 @@ var tenantTexts = []text{
 		"With token, registration requires a token with the registrar role. With open, anyone may register. With off, registration is disabled. See docs/registration.md.",
 		"RFC 7591 section 3", []string{"dynamic_client_registration", "dcr"}},
 	{"registration_scopes", "scopes that self-registered clients may have", "Other scopes are never granted to them, even if requested.", "RFC 7591 section 2", nil},
+
+	{"resources", "resources for which self-registered clients may request tokens",
+		"The resource parameter of a request becomes the aud claim of the access token. Other clients list their resources in audience.", "RFC 8707 section 2", nil},
+	{"resources.uri", "URI of the resource, such as an MCP server", "A trailing slash is ignored when it is compared.", "RFC 8707 section 2", nil},
+	{"resources.introspection_client", "ID of the client that may introspect tokens for the resource", "", "RFC 7662 section 4", nil},
+	{"client_metadata_hosts", "hosts whose Client ID Metadata Documents are trusted",
+		"A client may use the URL of such a document as its ID instead of registering. It gets the registration_scopes and must comply with oauth_policy. The item * allows all hosts. The authorization server fetches the documents; a node never does.",
+		"OAuth Client ID Metadata Document", []string{"cimd"}},
+	{"server_metadata", "fields that extend and override the metadata that nodes serve",
+		"An empty list or string removes an optional field. Registration accepts only the features that the resulting metadata offers. See docs/registration.md.", "RFC 8414 section 2", []string{"discovery"}},
 
 	{"protected", "whether the tenant is protected from deletion", "The tenant cannot be deleted while this is true.", "", []string{"deletion_protection"}},
 

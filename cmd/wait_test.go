@@ -29,7 +29,7 @@ var withoutWait = slices.Concat(
 		"export", "import", "diff", "lint", "history", "watch", "request get", "audit",
 		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "token list", "cert list",
 		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list",
-		"login", "logout", "whoami", "context list", "context use", "context show", "context delete", "context export",
+		"login", "logout", "whoami", "context list", "context use", "context set", "context show", "context delete", "context export",
 		"explain", "schema", "version", "completion", "docs",
 	},
 	// These change the members or the cluster's own keys, and have their own notion of being done.

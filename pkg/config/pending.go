@@ -44,7 +44,11 @@ func Done(path, id string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.Remove(PendingFile(path, id)); !errors.Is(err, fs.ErrNotExist) {
+	return removeIfExists(PendingFile(path, id))
+}
+
+func removeIfExists(path string) error {
+	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil

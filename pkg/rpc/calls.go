@@ -105,6 +105,12 @@ func (c *Client) Status(ctx context.Context) (*cluster.Status, error) {
 	return callRetrying[struct{}, *cluster.Status](ctx, c, "Cluster.Status", struct{}{})
 }
 
+// Addresses returns the sorted addresses of the members, for use as [Options.Fallbacks]. It does not
+// retry.
+func (c *Client) Addresses(ctx context.Context) ([]string, error) {
+	return callOnce[struct{}, []string](ctx, c, "Cluster.Addresses", struct{}{})
+}
+
 // Health reports whether a write would currently succeed. If wait is true, it polls until the
 // cluster is ready or ctx is done.
 func (c *Client) Health(ctx context.Context, wait bool) (*cluster.HealthAnswer, error) {

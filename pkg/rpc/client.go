@@ -20,6 +20,10 @@ type Options struct {
 	// resolves to counts as a separate server.
 	Servers []string
 
+	// Fallbacks are the HOST:PORT addresses of further members, which are tried after Servers. They may
+	// be outdated, so one that does not lead to the cluster merely counts as unreachable.
+	Fallbacks []string
+
 	// Credentials authenticate the client to HOST:PORT servers. They may be nil.
 	Credentials *pki.Credentials
 
@@ -30,6 +34,10 @@ type Options struct {
 	// OtherNode is the data directory of a node that another user runs on this machine, if any. It
 	// is used only in hints.
 	OtherNode string
+
+	// SuggestLogin is set if the user has neither a context nor a node. Hints then mention
+	// "cpctl login".
+	SuggestLogin bool
 
 	// Met, if not nil, is called with the server's identity after each TLS verification.
 	Met func(server pki.Identity)
@@ -70,11 +78,19 @@ const (
 // waitNotice is how long a call waits before opts.Waiting is called.
 const waitNotice = 2500 * time.Millisecond
 
+// loginNotice replaces waitNotice with opts.SuggestLogin, where no election can explain the delay.
+const loginNotice = 2 * time.Second
+
 // reportWait calls opts.Waiting the first time that a call has taken longer than waitNotice. If the
 // only server is unreachable, it appends a hint to the reason.
 func (c *Client) reportWait(began time.Time, server, why string, connected bool) {
+	delay := waitNotice
+	if c.opts.SuggestLogin {
+		delay = loginNotice
+	}
+
 	c.mu.Lock()
-	report := !c.waitReported && c.opts.Waiting != nil && time.Since(began) >= waitNotice
+	report := !c.waitReported && c.opts.Waiting != nil && time.Since(began) >= delay
 	c.waitReported = c.waitReported || report
 	c.mu.Unlock()
 	if !report {
@@ -92,10 +108,12 @@ func NewClient(o Options) *Client {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	c := &Client{opts: o, current: len(o.Servers), round: -1} // start past the end of the list, so that the first call resolves the names
+	c := &Client{opts: o, round: -1}
 	for _, name := range o.Servers {
 		c.servers = append(c.servers, endpoint{name: name, address: name})
 	}
+	c.servers = withFallbacks(c.servers, o.Fallbacks)
+	c.current = len(c.servers) // start past the end of the list, so that the first call resolves the names
 	return c
 }
 

@@ -33,7 +33,9 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 	case wire.TimeIsOver(err), errors.Is(err, wire.ErrSilent): // reveals nothing about the server
 		return nil
 	case raw == nil:
-		o.refusal = c.explainRefusal(server, err)
+		if !c.isFallback(server) { // a former member's address may belong to something else by now
+			o.refusal = c.explainRefusal(server, err)
+		}
 	case errors.Is(err, wire.ErrBroken):
 		o.refusal = c.refusalAfterClose(server, raw)
 	default:

@@ -73,7 +73,7 @@ func TestEveryMethodIsOnRecordOrARead(t *testing.T) {
 	t.Parallel()
 	reads := strings.Fields(`
 		Cluster.Archives Cluster.AuthenticateArchive Peer.Archives Cluster.Mirrors Cluster.Wait Peer.Mirrors
-		Cluster.Audit Cluster.AuditCheck Cluster.Certs Cluster.CheckKeys Cluster.CheckSecret Cluster.Get Cluster.Health Cluster.History Cluster.List
+		Cluster.Addresses Cluster.Audit Cluster.AuditCheck Cluster.Certs Cluster.CheckKeys Cluster.CheckSecret Cluster.Get Cluster.Health Cluster.History Cluster.List
 		Cluster.ListTokens Cluster.Ping Cluster.Request Cluster.Roster Cluster.Status
 		Peer.Audit Peer.AuditCheck Peer.Cancel Peer.Check Peer.CopyAudit Peer.Digest Peer.History Peer.KeySet Peer.Ping Peer.Progress Peer.ReadIndex Peer.Ready`)
 	for name, c := range server.Calls {

@@ -16,6 +16,8 @@ type endpoint struct {
 	name    string // as the caller gave it: HOST:PORT or unix:PATH
 	address string // resolved address to connect to; same as name if resolution failed
 	err     error  // why resolution failed
+
+	fallback bool // from Options.Fallbacks
 }
 
 // String returns the name for messages, followed by the address if that is different.
@@ -59,12 +61,28 @@ func resolveServers(ctx context.Context, lookup hosts.Lookup, names []string) []
 	return all
 }
 
+// withFallbacks appends the fallbacks that are not among servers. Their names are resolved only when
+// they are dialed, so that a name that is unknown outside the cluster does not delay every call.
+func withFallbacks(servers []endpoint, fallbacks []string) []endpoint {
+	for _, address := range fallbacks {
+		if !slices.ContainsFunc(servers, func(e endpoint) bool { return e.name == address || e.address == address }) {
+			servers = append(servers, endpoint{name: address, address: address, fallback: true})
+		}
+	}
+	return servers
+}
+
+// isFallback reports whether a server is one of the fallbacks.
+func (c *Client) isFallback(server string) bool {
+	return slices.ContainsFunc(c.allServers(), func(e endpoint) bool { return e.fallback && e.name == server })
+}
+
 // currentLocked returns the server in use or the next one to try. After the last server
 // it begins a new round and resolves the names again, because their addresses may have
 // changed. The caller holds mu.
 func (c *Client) currentLocked(ctx context.Context) endpoint {
 	if c.current >= len(c.servers) {
-		c.servers = resolveServers(ctx, c.opts.Lookup, c.opts.Servers)
+		c.servers = withFallbacks(resolveServers(ctx, c.opts.Lookup, c.opts.Servers), c.opts.Fallbacks)
 		c.current = 0
 		c.round++
 	}

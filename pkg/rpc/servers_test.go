@@ -217,3 +217,33 @@ func TestAProxyThatChoosesByNameSeesTheName(t *testing.T) {
 		t.Errorf("it sees %q", seen)
 	}
 }
+
+func TestFallbacksAreTriedAfterTheServers(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	ana := member(t, ca, access.Operator, "ana", 1, time.Now())
+	node := openPort(t, &fake{leads: true}, member(t, ca, access.Node, "n1", 1, time.Now()), nil, nil)
+	foreign := openPort(t, &fake{leads: true}, member(t, newAuthority(t), access.Node, "n1", 1, time.Now()), nil, nil)
+	write := func(ctx context.Context, server string, fallbacks ...string) error {
+		c := NewClient(Options{Servers: []string{server}, Fallbacks: fallbacks, Credentials: &ana, Lookup: new(dns).lookup})
+		defer c.Close()
+		_, err := c.Write(ctx, &mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+		return err
+	}
+
+	for _, server := range []string{nobodyAt(t), foreign.address, service + ":7700"} {
+		if err := write(soon(t), server, foreign.address, node.address); err != nil {
+			t.Errorf("with the server %s: %v", server, err)
+		}
+	}
+	if err := write(soon(t), foreign.address, nobodyAt(t)); !errors.Is(err, store.ErrDenied) {
+		t.Errorf("with a server of another cluster: %v", err)
+	}
+
+	// The server may be restarting, so an outdated fallback must not end the call.
+	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	defer cancel()
+	if err := write(ctx, nobodyAt(t), foreign.address); !errors.Is(err, store.ErrUnavailable) {
+		t.Errorf("with a fallback of another cluster: %v", err)
+	}
+}

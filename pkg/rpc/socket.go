@@ -89,7 +89,11 @@ func (c *Client) unreachableHint() string {
 			return fmt.Sprintf("no node is running in %s, but the node in %s belongs to the user %s: %s",
 				filepath.Dir(path), other, userName(ownerOf(other)), runAsHint(userName(ownerOf(other))))
 		}
-		return "is the node running? start it with: cpctl node --data-dir " + store.ShellWord(filepath.Dir(path))
+		hint := "is the node running? start it with: cpctl node --data-dir " + store.ShellWord(filepath.Dir(path))
+		if c.opts.SuggestLogin {
+			hint += "\nto use a cluster on other machines, log in: cpctl login HOST:PORT --token-file FILE"
+		}
+		return hint
 	}
 
 	return "check that the nodes are running and listening on these addresses: cpctl context show"

@@ -281,7 +281,7 @@ func element(path string, value json.RawMessage) store.Element {
 // Every call that there is stands in one of the lists above, except those that every
 // reader may make. They return nothing about any tenant.
 func TestEveryCallIsTried(t *testing.T) {
-	tried := map[string]bool{"Cluster.Health": true, "Cluster.Ping": true, "Cluster.Renew": true, "Cluster.AuthenticateArchive": true}
+	tried := map[string]bool{"Cluster.Addresses": true, "Cluster.Health": true, "Cluster.Ping": true, "Cluster.Renew": true, "Cluster.AuthenticateArchive": true}
 	for _, list := range [][]attempt{writes("acme"), admins(), reads("globex")} {
 		for _, a := range list {
 			tried[a.method] = true

@@ -9,6 +9,24 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// Missing collects the required arguments and flags that a command line lacks, so that one error
+// reports them all.
+type Missing struct{ messages, hints []string }
+
+// Add records one omission, with a hint on what to pass.
+func (m *Missing) Add(message, hint string) {
+	m.messages = append(m.messages, message)
+	m.hints = append(m.hints, hint)
+}
+
+// Err returns a usage error, or nil if nothing is missing.
+func (m *Missing) Err() error {
+	if len(m.messages) == 0 {
+		return nil
+	}
+	return Usagef("%s", strings.Join(m.messages, "; ")).WithHint("%s", strings.Join(m.hints, "\n"))
+}
+
 // ExactArgs requires exactly one non-empty argument for each of the given names.
 func ExactArgs(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {

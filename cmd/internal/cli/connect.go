@@ -35,6 +35,7 @@ type Cluster interface {
 	Mirrors(context.Context) (*cluster.MirrorList, error)
 	Wait(context.Context, cluster.WaitRequest) (*cluster.WaitAnswer, error)
 
+	Addresses(context.Context) ([]string, error)
 	Roster(context.Context) (*cluster.Roster, error)
 	Remove(context.Context, cluster.RemoveRequest) (*cluster.RemoveAnswer, error)
 	Promote(context.Context, cluster.MemberRef) (*cluster.PromoteAnswer, error)
@@ -79,7 +80,9 @@ func (e *Env) WithCluster(ctx context.Context, work func(context.Context, Cluste
 	defer e.startRenewal(ctx, o, &serverGeneration)()
 	defer e.noteUnusedLocalNode()
 	e.connected = true
-	return work(ctx, c)
+	err = work(ctx, c)
+	e.refreshMembers(ctx, c, err)
+	return err
 }
 
 // WithTimeout returns a context that expires after --timeout.

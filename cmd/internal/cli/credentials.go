@@ -26,6 +26,7 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 	}
 	if !slices.ContainsFunc(o.Servers, IsRemote) {
 		o.OtherNode = e.systemNode()
+		o.SuggestLogin = e.lacksContextAndNode()
 		return o, nil // the socket identifies callers by their user id
 	}
 
@@ -35,6 +36,7 @@ func (e *Env) ClientOptions() (rpc.Options, error) {
 	}
 
 	e.caller = o.Credentials
+	o.Fallbacks = e.Fallbacks()
 	o.Login = e.loginCommand()
 	if !e.connectionNoted {
 		e.connectionNoted = true

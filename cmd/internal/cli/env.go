@@ -78,6 +78,7 @@ type Env struct {
 	tenantUsed      bool   // the command has read the tenant from -t or CPCTL_TENANT
 	lastNote        string // printed when the command ends
 	connected       bool   // a client was created, so errors may be due to a wrong address
+	noFallbacks     bool   // set by DisableFallbacks
 	foundTarget     bool   // the command has found its object, so the address is not in doubt
 
 	caller *pki.Credentials // credentials of the latest connection; nil for a socket

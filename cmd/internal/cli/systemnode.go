@@ -18,20 +18,29 @@ func (e *Env) systemDir() string {
 // Otherwise it returns "".
 func (e *Env) systemNode() string {
 	s, err := e.ServerSetting()
-	if err != nil || s.Source != FromDefault || e.Root {
+	if err != nil || s.Source != FromDefault || e.Root || !e.lacksNode() {
 		return ""
 	}
-
-	dir, err := e.DataDir()
-	if err != nil {
-		return ""
-	}
-	if _, err := os.Lstat(filepath.Join(dir, "node.json")); err == nil {
-		return ""
-	}
-
 	if _, err := os.Stat(e.systemDir()); err != nil {
 		return ""
 	}
 	return e.systemDir()
+}
+
+// lacksContextAndNode reports whether the command falls back to the local node although the user has
+// none.
+func (e *Env) lacksContextAndNode() bool {
+	s, err := e.ServerSetting()
+	implicit := s.Source == FromDefault || s.From == EnvVariable("data-dir")
+	return err == nil && implicit && e.lacksNode()
+}
+
+// lacksNode reports whether the user's data directory is known and holds no node.
+func (e *Env) lacksNode() bool {
+	dir, err := e.DataDir()
+	if err != nil {
+		return false
+	}
+	_, err = os.Lstat(filepath.Join(dir, "node.json"))
+	return err != nil
 }

@@ -34,6 +34,8 @@ type Fake struct {
 	Renewals int
 	Closed   int
 
+	MemberAddresses []string
+
 	Docs         map[string]string // by the string of their Ref
 	Next         string            // Continue of lists
 	AgeMS        int64
@@ -254,6 +256,8 @@ func (f *Fake) votes(voters int) *cluster.Votes {
 	}
 	return &cluster.Votes{Voters: voters, CanLose: f.CanLose}
 }
+
+func (f *Fake) Addresses(context.Context) ([]string, error) { return f.MemberAddresses, nil }
 
 func (f *Fake) Roster(context.Context) (*cluster.Roster, error) {
 	members := []cluster.Member{{Name: "n1", ID: "id-1"}, {Name: "n3", ID: "id-3"}, {Name: "n4", ID: "id-4"}}

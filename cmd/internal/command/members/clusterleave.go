@@ -28,6 +28,7 @@ func newClusterLeave(env *cli.Env) *cobra.Command {
 }
 
 func runClusterLeave(ctx context.Context, env *cli.Env, yes bool) error {
+	env.DisableFallbacks() // or another member would leave if this one is down
 	o, err := env.ClientOptions()
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func NewContext(env *cli.Env) *cobra.Command {
 			"Contexts are stored in $XDG_CONFIG_HOME/cpctl/config.yaml (~/.config/cpctl/config.yaml), which\n" +
 			"must be readable only by its owner. Commands use the current context, unless you select another\n" +
 			"with --context or override it with --server, --ca, --cert and --key."},
-		newContextList(env), newContextUse(env), newContextShow(env), newContextExport(env), newContextDelete(env))
+		newContextList(env), newContextUse(env), newContextSet(env), newContextShow(env), newContextExport(env), newContextDelete(env))
 }
 
 // contextItem is a context as commands print it.
@@ -168,6 +168,10 @@ func deleteContext(ctx context.Context, e *cli.Env, arg string, yes, ignore bool
 	}
 	if err != nil {
 		return err
+	}
+
+	if err := config.UpdateCached(ctx, e.ContextsPath(), name, func(*config.Cached) {}); err != nil { // drops the entry
+		e.Note("cannot remove the context's cached addresses: %v", err)
 	}
 
 	err = showContextDeleted(e, name, true)

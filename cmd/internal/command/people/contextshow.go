@@ -109,6 +109,9 @@ func settingsInUse(e *cli.Env, c *config.Context) ([]cli.Setting, error) {
 		out = append(out, setting)
 	}
 
+	if fallbacks := e.Fallbacks(); len(fallbacks) > 0 {
+		out = append(out, cli.Setting{Name: "fallbacks", Value: strings.Join(fallbacks, ","), Source: cli.FromContext, From: c.Name})
+	}
 	return out, nil
 }
 

@@ -1,10 +1,12 @@
 package people
 
 import (
+	"cmp"
 	"context"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/config"
 	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -42,20 +45,25 @@ func NewLogin(env *cli.Env) *cobra.Command {
 			"role, see \"cpctl help roles\".",
 		Example: "  cpctl login 10.0.0.1:7700,10.0.0.2:7700 --token-file ana.token --name prod\n" +
 			"  ssh admin@10.0.0.1 cpctl token create --role reader --name ci | cpctl login 10.0.0.1:7700 --token-file - --name prod",
-		Args: cli.ExactArgs("HOST:PORT"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: cli.AtMostArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
 	file := fs.String("token-file", "", "read the login token from `FILE` (- for stdin)")
-	fs.StringVar(&l.name, "name", "", "`NAME` for the new context, such as prod")
+	fs.StringVar(&l.name, "name", "", "`NAME` for the new context, such as prod (default: the first server's host name)")
 	fs.BoolVar(&l.replace, "replace", false, "replace an existing context with the same name")
 	cli.CompleteFlag(cmd, "name", CompleteContexts(env, 0))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return l.run(cmd.Context(), args[0], *file) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error { return l.run(cmd.Context(), args, *file) }
 	return cmd
 }
 
 // run validates the arguments, reads the token and logs in.
-func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) {
-	l.servers = cli.SplitServers(servers)
+func (l *login) run(ctx context.Context, args []string, tokenFile string) (err error) {
+	var missing cli.Missing
+	if len(args) == 0 {
+		missing.Add("missing HOST:PORT", "pass the address of a node, such as 10.0.0.1:7700")
+	} else {
+		l.servers = cli.SplitServers(args[0])
+	}
 	for _, s := range l.servers {
 		if err := cli.CheckServer("server", s); err != nil {
 			return err
@@ -66,14 +74,14 @@ func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) 
 		}
 	}
 
-	switch {
-	case tokenFile == "":
-		return cli.Usagef("--token-file is required").WithHint("pass --token-file FILE, or - for stdin; an admin can create a token with: cpctl token create --role ROLE --name NAME")
-	case l.name == "":
-		return cli.Usagef("--name is required").WithHint("pass --name with a name for the new context, such as prod")
+	if tokenFile == "" {
+		missing.Add("--token-file is required", "pass --token-file FILE, or - for stdin; an admin can create a token with: cpctl token create --role ROLE --name NAME")
+	}
+	if err := missing.Err(); err != nil {
+		return err
 	}
 
-	l.name = strings.TrimPrefix(l.name, "context/")
+	l.name = cmp.Or(strings.TrimPrefix(l.name, "context/"), defaultName(l.servers[0]))
 	if err := config.CheckName(l.name); err != nil {
 		return err
 	}
@@ -86,6 +94,23 @@ func (l *login) run(ctx context.Context, servers, tokenFile string) (err error) 
 	ctx, cancel := l.env.WithTimeout(ctx)
 	defer cancel()
 	return l.enrol(ctx)
+}
+
+// defaultName derives a context name from a server's address. It includes the port unless that is
+// the default one, so that clusters on one host get different names.
+func defaultName(server string) string {
+	name, port, _ := net.SplitHostPort(server) // the caller has validated the address
+	if port != "7700" {
+		name += "-" + port
+	}
+	name = strings.Map(func(r rune) rune {
+		if config.CheckName("a"+string(r)) != nil {
+			return '-'
+		}
+		return r
+	}, name)
+	name = strings.TrimLeft(name, "-._")
+	return cmp.Or(name[:min(len(name), 64)], "default")
 }
 
 // enrol exchanges the token for a certificate and saves the context. Before using the token, it
@@ -141,6 +166,7 @@ func (l *login) enrol(ctx context.Context) error {
 	if err := config.Done(path, l.token.ID); err != nil {
 		l.env.Note("cannot remove the temporary key file of this login: %v", err)
 	}
+	l.fillCache(ctx, path, c)
 
 	err = l.env.Show(writing.Document("context", item), cli.ContextName(l.name), func() error {
 		return l.env.Line(fmt.Sprintf("logged in as %s to cluster %s; the certificate is valid until %s", h.Identity, h.ClusterID, formatTime(h.NotAfter)))
@@ -152,6 +178,18 @@ func (l *login) enrol(ctx context.Context) error {
 	noteStillValid(l.env, before)
 	l.env.NoteOverrides(c)
 	return err
+}
+
+// fillCache replaces the cache entry of the new context c, which may describe another cluster.
+func (l *login) fillCache(ctx context.Context, path string, c config.Context) {
+	if err := config.UpdateCached(ctx, path, c.Name, func(cached *config.Cached) { *cached = config.Cached{} }); err != nil {
+		l.env.Note("cannot update the context's cache: %v", err)
+	}
+
+	client := l.env.Dial(rpc.Options{Servers: c.Servers, Lookup: l.env.Lookup,
+		Credentials: &pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}})
+	defer client.Close()
+	l.env.LearnMembers(ctx, client, &c)
 }
 
 // checkNameFree returns an error if another context has the requested name. It allows a context that

@@ -235,7 +235,7 @@ func TestLoginIsToldWhatItNeeds(t *testing.T) {
 	for args, want := range map[string]string{
 		"login":                                  "missing HOST:PORT",
 		"login h:1 --name x":                     "--token-file is required",
-		"login h:1 --token-file " + l.file:       "--name is required",
+		"login --name x":                         "missing HOST:PORT; --token-file is required",
 		"login unix:/s --token-file x --name x":  "is a socket and needs no login",
 		"login h --token-file x --name x":        `server "h" is not a valid address`,
 		"login h:1,,h:2 --token-file x --name x": "server has an empty address",
@@ -248,5 +248,24 @@ func TestLoginIsToldWhatItNeeds(t *testing.T) {
 	}
 	if len(l.asked) > 0 {
 		t.Error("the token was used up")
+	}
+}
+
+func TestLoginNamesTheContextAfterTheFirstServer(t *testing.T) {
+	for server, want := range map[string]string{
+		"cpctl.example:7700":              "cpctl.example",
+		"10.0.0.1:7701":                   "10.0.0.1-7701",
+		"[fd00::1]:7700":                  "fd00--1",
+		"[::1]:7700":                      "1",
+		strings.Repeat("a", 70) + ":7700": strings.Repeat("a", 64),
+	} {
+		if got := defaultName(server); got != want {
+			t.Errorf("defaultName(%q) = %q, want %q", server, got, want)
+		}
+	}
+
+	l := newLodge(t)
+	if r := l.Run("login", "h:1,h:2", "--token-file", l.file); r.Code != 0 || l.Kept(t).Current != "h-1" {
+		t.Errorf("exit %d: %s", r.Code, r.Err)
 	}
 }

@@ -2,9 +2,11 @@ package people
 
 import (
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +14,8 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // NewWhoami returns the command "cpctl whoami".
@@ -19,7 +23,8 @@ func NewWhoami(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "whoami", Short: "Show your identity and the current cluster",
 		Long: "Show your identity and the cluster that commands connect to. The identity is read from your\n" +
-			"certificate, so this works offline. To see all settings, use \"cpctl context show\".",
+			"certificate, so this works offline. On a node's socket, the role is shown only if the node\n" +
+			"responds. To see all settings, use \"cpctl context show\".",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runWhoami(cmd.Context(), env) },
 	}
@@ -46,6 +51,7 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 
 	who := "no identity: there is no certificate"
 	var lines []output.Pair
+	local := !slices.ContainsFunc(o.Servers, cli.IsRemote)
 	switch {
 	case o.Credentials != nil:
 		item.Holder, err = cli.HolderOf(o.Credentials.CertPEM)
@@ -54,9 +60,8 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		}
 		who = item.Holder.Identity.String()
 		lines = []output.Pair{{"certificate", e.Validity(item.Holder)}}
-	case !slices.ContainsFunc(o.Servers, cli.IsRemote):
+	case local:
 		who = access.Local(strconv.Itoa(os.Getuid())).String()
-		lines = []output.Pair{{"role", "admin, like anyone who can open the node's socket"}}
 	}
 
 	return e.View(writing.Document("context", item, output.Field{"who", who}), who, func() error {
@@ -64,10 +69,33 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		if err != nil {
 			return err
 		}
+		if local {
+			lines = append(lines, output.Pair{"role", socketRole(ctx, e, o)})
+		}
 		lines = slices.Insert(lines, 0, output.Pair{"who", who}, output.Pair{"cluster", at})
 		if item.Tenant != "" {
 			lines = append(lines, output.Pair{"tenant", item.Tenant})
 		}
 		return e.Pairs(lines)
 	})
+}
+
+// socketRole describes the caller's role at the local node. If the node does not accept a request,
+// the role is unknown, and socketRole prints the reason as a note.
+func socketRole(ctx context.Context, e *cli.Env, o rpc.Options) string {
+	ctx, cancel := e.WithTimeout(ctx)
+	defer cancel()
+	c := e.Dial(o)
+	defer c.Close()
+
+	_, err := c.Health(ctx, false)
+	if err == nil {
+		return "admin, like anyone who can open the node's socket"
+	}
+	reason := err.Error()
+	if failure, ok := errors.AsType[*store.Error](err); ok {
+		reason = strings.TrimSpace(failure.Message + "\n" + failure.Hint)
+	}
+	e.Note("%s", reason)
+	return "unknown: no node has confirmed it"
 }

@@ -171,3 +171,12 @@ func TestContextsAreFoundByWhatPeopleType(t *testing.T) {
 		t.Errorf("current is %s, and %v was asked", got, w.Dialed)
 	}
 }
+
+func TestWhoamiClaimsNoRoleWithoutANode(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Fail = store.Errorf(store.CodeUnavailable, "cannot connect").WithHint("start a node")
+	r := w.Run("whoami")
+	if r.Code != 0 || strings.Contains(r.Out, "admin") || !strings.Contains(r.Out, "role      unknown") || !strings.Contains(r.Err, "start a node") {
+		t.Errorf("exit %d, %s%s", r.Code, r.Out, r.Err)
+	}
+}

@@ -44,6 +44,7 @@ var Calls = table(
 	// Cluster health.
 	reads("Cluster.Health", mayInTenant(access.Health), (*Server).health),
 	reads("Cluster.Status", mayNow(access.Status), (*Server).status),
+	reads("Cluster.Addresses", mayInTenant(access.Health), (*Server).addresses),
 	reads("Cluster.Roster", mayNow(access.Status), (*Server).roster),
 	reads("Peer.Progress", anyNode, (*Server).progressHere),
 	reads("Peer.Ready", anyNode, (*Server).readyHere),

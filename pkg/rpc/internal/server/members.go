@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
@@ -92,6 +93,24 @@ func (s *Server) roster(ctx context.Context, _ Caller, _ struct{}) (*cluster.Ros
 	decided := lastDecided(s.node.Image())
 	members, index := s.node.Roster()
 	return &cluster.Roster{Index: index, Decided: decided, Members: members}, nil
+}
+
+// maxAddressAge is how long after its last contact with a leader a node still reports addresses.
+const maxAddressAge = 5 * time.Second
+
+// addresses returns the addresses of the members, which clients store as fallbacks. It does not wait
+// for the leader. A node that is cut off refuses, so that its outdated list replaces no newer one.
+func (s *Server) addresses(context.Context, Caller, struct{}) ([]string, error) {
+	if age := s.node.SinceContact(); age < 0 || age > maxAddressAge {
+		return nil, store.Errorf(store.CodeUnavailable, "this node has had no recent contact with a leader")
+	}
+
+	var all []string
+	for _, m := range s.node.Members() {
+		all = append(all, m.Address)
+	}
+	slices.Sort(all)
+	return all, nil
 }
 
 // lastDecided returns the time of the most recent decision to remove a member, among the removals

@@ -1,0 +1,71 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// learnTimeout limits how long a finished command spends on updating the members of its context.
+const learnTimeout = time.Second
+
+// DisableFallbacks restricts the command to the configured servers. Commands that act on the node to
+// which they connect must call it.
+func (e *Env) DisableFallbacks() { e.noFallbacks = true }
+
+// serverContext returns the context that supplies the servers, or nil if they come from somewhere
+// else, such as --server.
+func (e *Env) serverContext() *config.Context {
+	if s, err := e.ServerSetting(); err != nil || s.Source != FromContext {
+		return nil
+	}
+	c, _ := e.CurrentContext() // ServerSetting has checked the error
+	return c
+}
+
+// Fallbacks returns the learned addresses that commands try after the servers of the context.
+func (e *Env) Fallbacks() []string {
+	c := e.serverContext()
+	if c == nil || e.noFallbacks {
+		return nil
+	}
+	return otherMembers(c, config.ReadCached(e.ContextsPath(), c.Name).Members)
+}
+
+// otherMembers returns the valid network addresses in members that are not servers of c.
+func otherMembers(c *config.Context, members []string) []string {
+	return slices.DeleteFunc(slices.Clone(members), func(address string) bool {
+		return !IsRemote(address) || CheckServer("member", address) != nil || slices.Contains(c.Servers, address)
+	})
+}
+
+// refreshMembers updates the members of the context in use after a command that ended with result.
+func (e *Env) refreshMembers(ctx context.Context, client Cluster, result error) {
+	c := e.serverContext()
+	mayBeUnreachable := errors.Is(result, store.ErrUnavailable) || errors.Is(result, store.ErrUnknown) || errors.Is(result, store.ErrDenied)
+	if c != nil && e.caller != nil && !mayBeUnreachable && ctx.Err() == nil {
+		e.LearnMembers(ctx, client, c)
+	}
+}
+
+// LearnMembers requests the addresses of the members and caches them for c. A failure is reported
+// only with --verbose, because the config directory may be read-only, and nodes before 0.4.0 do not
+// support the request.
+func (e *Env) LearnMembers(ctx context.Context, client Cluster, c *config.Context) {
+	ctx, cancel := context.WithTimeout(ctx, learnTimeout)
+	defer cancel()
+
+	path := e.ContextsPath()
+	members, err := client.Addresses(ctx)
+	members = otherMembers(c, members)
+	if err == nil && !slices.Equal(members, config.ReadCached(path, c.Name).Members) {
+		err = config.UpdateCached(ctx, path, c.Name, func(cached *config.Cached) { cached.Members = members })
+	}
+	if err != nil && e.Flags.verbose {
+		e.Note("could not update the members of context %q: %v", c.Name, err)
+	}
+}

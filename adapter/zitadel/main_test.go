@@ -20,7 +20,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/adapter/zitadel"
-	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
+	"github.com/cpctl/cpctl/adapter/zitadel/node"
 )
 
 // All tests share a node and a provider, and have a tenant each.

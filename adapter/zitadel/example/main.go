@@ -29,8 +29,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/adapter/zitadel"
-	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
-	"github.com/cpctl/cpctl/internal/gorun"
+	"github.com/cpctl/cpctl/adapter/zitadel/node"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
@@ -42,10 +41,7 @@ func main() {
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	giveBack := func() {}
-	if _, byGoRun := gorun.Command(); byGoRun {
-		giveBack = gorun.TakeTerminal()
-	}
+	restore := node.Foreground()
 	slog.SetLogLoggerLevel(slog.LevelError) // the library logs every rejected request
 	var err error
 	if *dataDir != "" || *keysDir != "" {
@@ -53,7 +49,7 @@ func main() {
 	} else {
 		err = run(ctx, os.Stdout)
 	}
-	giveBack()
+	restore()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "example:", err)
 		os.Exit(1)

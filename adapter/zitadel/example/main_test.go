@@ -18,7 +18,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
+	"github.com/cpctl/cpctl/adapter/zitadel/node"
 )
 
 func TestMain(m *testing.M) {

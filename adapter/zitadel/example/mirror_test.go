@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/adapter/zitadel/internal/node"
+	"github.com/cpctl/cpctl/adapter/zitadel/node"
 	"github.com/cpctl/cpctl/test/poll"
 )
 

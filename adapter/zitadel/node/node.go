@@ -1,7 +1,9 @@
 //go:build linux
 
-// Package node runs a cpctl node in a temporary directory, for the example and the tests. It starts
+// Package node runs a temporary cpctl node, for demos and for the tests of a provider. It starts
 // cpctl processes by re-executing the current program under the name "cpctl"; see [Main].
+//
+// Importing it links all of cpctl into the program, so a production server should not.
 package node
 
 import (
@@ -18,14 +20,25 @@ import (
 	"syscall"
 
 	"github.com/cpctl/cpctl/cmd"
+	"github.com/cpctl/cpctl/internal/gorun"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// Main runs cpctl and exits if the program was invoked as "cpctl". Otherwise it returns.
+// Main runs cpctl and exits if the program was invoked as "cpctl". Otherwise it returns. Call it at
+// the start of main or TestMain.
 func Main() {
 	if filepath.Base(os.Args[0]) == "cpctl" {
 		os.Exit(cmd.Main(cmd.System(), os.Args[1:]))
 	}
+}
+
+// Foreground lets a program that "go run" started clean up before it exits: Ctrl-C goes only to the
+// program, and the program gets SIGTERM if "go run" is killed. Call restore before exiting.
+func Foreground() (restore func()) {
+	if _, byGoRun := gorun.Command(); byGoRun {
+		return gorun.TakeTerminal()
+	}
+	return func() {}
 }
 
 // Node is a single-node cluster that keeps all its files in one directory.

@@ -1,0 +1,134 @@
+//go:build linux
+
+package main
+
+import (
+	"archive/zip"
+	"bytes"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const (
+	repository    = "../../.."
+	cpctlModule   = "github.com/cpctl/cpctl"
+	adapterModule = cpctlModule + "/adapter/zitadel"
+)
+
+// TestCopyBuildsInAnotherModule publishes both modules as the next release would, and builds a copy
+// of the example in an empty module. There, Go ignores the adapter's replace directive and forbids
+// imports of internal packages.
+func TestCopyBuildsInAnotherModule(t *testing.T) {
+	t.Parallel()
+	version := "v" + regexp.MustCompile(`(?m)^## (\d\S+)`).FindStringSubmatch(fileText(t, repository+"/CHANGELOG.md"))[1]
+	if required := goCommand(t, "..", nil, "list", "-m", "-f", "{{.Version}}", cpctlModule); required != version {
+		t.Fatalf("the adapter's go.mod requires cpctl %s, but the newest version in CHANGELOG.md is %s", required, version)
+	}
+
+	proxy, module := t.TempDir(), t.TempDir()
+	publishModule(t, proxy, cpctlModule, version, repository)
+	publishModule(t, proxy, adapterModule, version, "..")
+
+	// The local module cache serves all other modules. The copy has its own cache, so that the
+	// unreleased versions do not end up in the local one.
+	goCommand(t, "..", nil, "mod", "download")
+	downloads := filepath.Join(goCommand(t, "..", nil, "env", "GOMODCACHE"), "cache", "download")
+	env := []string{
+		"GOPROXY=file://" + proxy + ",file://" + downloads, "GOMODCACHE=" + t.TempDir(), "GOSUMDB=off", "GOPRIVATE=", "GONOPROXY=", "GOWORK=off",
+		"GOFLAGS=" + goCommand(t, "..", nil, "env", "GOFLAGS") + " -modcacherw -trimpath", // -trimpath lets both share the build cache
+	}
+
+	files, err := os.ReadDir(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		if file.Type().IsRegular() && !strings.HasSuffix(file.Name(), "_test.go") {
+			createFile(t, filepath.Join(module, file.Name()), fileText(t, file.Name()))
+		}
+	}
+	goCommand(t, module, env, "mod", "init", "example.com/login")
+	goCommand(t, module, env, "get", adapterModule+"@"+version)
+	goCommand(t, module, env, "build", "-mod=mod", "-o", "login", ".")
+
+	if usage, err := exec.Command(filepath.Join(module, "login"), "-h").CombinedOutput(); err != nil || !bytes.Contains(usage, []byte("-data-dir")) {
+		t.Errorf("the copy does not run: %v\n%s", err, usage)
+	}
+}
+
+// publishModule adds the module in dir to a file-based GOPROXY.
+func publishModule(t *testing.T, proxy, module, version, dir string) {
+	t.Helper()
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || path == "." {
+			return err
+		}
+		if entry.IsDir() {
+			_, err := os.Stat(filepath.Join(dir, path, "go.mod"))
+			nestedModule, notNeeded := err == nil, entry.Name() == "testdata" || entry.Name()[0] == '.' || path == "dist" || path == "tour"
+			if nestedModule || notNeeded {
+				return fs.SkipDir
+			}
+			return nil
+		}
+		if !entry.Type().IsRegular() || strings.HasSuffix(path, "_test.go") {
+			return nil
+		}
+		file, err := w.CreateHeader(&zip.FileHeader{Name: module + "@" + version + "/" + path})
+		if err == nil {
+			_, err = file.Write([]byte(fileText(t, filepath.Join(dir, path))))
+		}
+		return err
+	})
+	if err == nil {
+		err = w.Close()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	versions := filepath.Join(proxy, module, "@v")
+	createFile(t, filepath.Join(versions, "list"), version+"\n")
+	createFile(t, filepath.Join(versions, version+".info"), `{"Version": "`+version+`"}`)
+	createFile(t, filepath.Join(versions, version+".mod"), fileText(t, filepath.Join(dir, "go.mod")))
+	createFile(t, filepath.Join(versions, version+".zip"), archive.String())
+}
+
+func goCommand(t *testing.T, dir string, env []string, args ...string) string {
+	t.Helper()
+	var stderr bytes.Buffer
+	c := exec.Command("go", args...)
+	c.Dir, c.Stderr = dir, &stderr
+	c.Env = append(c.Environ(), env...)
+	out, err := c.Output()
+	if err != nil {
+		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func fileText(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
+
+func createFile(t *testing.T, path, content string) {
+	t.Helper()
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}

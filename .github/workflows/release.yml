@@ -37,6 +37,12 @@ jobs:
           subject-digest: ${{ env.DIGEST }}
           push-to-registry: true
           create-storage-record: false
+      - name: tag the adapter # Go finds the versions of a nested module by tags that start with its directory
+        env: {GH_TOKEN: "${{ github.token }}"}
+        run: |
+          ref=tags/adapter/zitadel/$GITHUB_REF_NAME
+          tagged=$(gh api "repos/$GITHUB_REPOSITORY/git/ref/$ref" --jq .object.sha 2>/dev/null) || true # set if the job is rerun
+          [[ $tagged == "$GITHUB_SHA" ]] || gh api "repos/$GITHUB_REPOSITORY/git/refs" -f "ref=refs/$ref" -f "sha=$GITHUB_SHA"
       - name: publish the release
         env: {GH_TOKEN: "${{ github.token }}"}
         run: find dist -maxdepth 1 -type f -exec gh release create "$GITHUB_REF_NAME" --notes-file dist/CHANGES.md {} +

@@ -312,3 +312,32 @@ func TestTheWorkflowOfTheDocsWorks(t *testing.T) {
 		t.Errorf("the clients are\n%s", list.Stdout)
 	}
 }
+
+// Without a tag of its own, "go get" cannot find a release of the adapter.
+func TestReleaseTagsTheAdapter(t *testing.T) {
+	text, err := os.ReadFile("../../.github/workflows/release.yml")
+	var workflow struct{ Jobs map[string]job }
+	if err == nil {
+		err = yaml.Unmarshal(text, &workflow)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	var script string
+	for _, step := range workflow.Jobs["release"].Steps {
+		if step.Name == "tag the adapter" {
+			script = step.Run
+		}
+	}
+
+	// This gh reports $EXISTING as the tag's commit, and prints requests that create a tag.
+	const gh = `gh() { if [[ $2 == */git/refs ]]; then echo "$*"; else echo "$EXISTING"; [[ $EXISTING ]]; fi; }` + "\n"
+	const create = "api repos/cpctl/cpctl/git/refs -f ref=refs/tags/adapter/zitadel/v1.2.3 -f sha=abc\n"
+	for existing, want := range map[string]string{"": create, "abc": "", "another commit": create} {
+		bash := exec.Command("bash", "-ec", gh+script)
+		bash.Env = []string{"GITHUB_REPOSITORY=cpctl/cpctl", "GITHUB_REF_NAME=v1.2.3", "GITHUB_SHA=abc", "EXISTING=" + existing}
+		if out, err := bash.CombinedOutput(); err != nil || string(out) != want {
+			t.Errorf("with the existing tag %q: %q, %v; want %q", existing, out, err, want)
+		}
+	}
+}

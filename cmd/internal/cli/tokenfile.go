@@ -6,6 +6,7 @@ import (
 	"os"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -39,4 +40,35 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 	}
 
 	return t, err
+}
+
+// maxJWT is the maximum size of a JWT, in bytes.
+const maxJWT = 32 << 10
+
+// jwtPattern matches the compact serialization of a JWS (RFC 7515, section 7.1).
+var jwtPattern = lazy.Regexp(`^[\w-]+\.[\w-]+\.[\w-]*$`)
+
+// ReadJWT reads a JWT from a file, or from stdin for "-". Unlike [ReadToken], it accepts any file
+// mode, because the platform that supplies the JWT chooses it. Errors never quote the content.
+func ReadJWT(e *Env, path string) (string, error) {
+	b, err := e.ReadText(path, 4*maxJWT) // leaves room for UTF-16 and white space
+	if err != nil {
+		return "", err
+	}
+	defer clear(b)
+
+	jwt, name := bytes.TrimSpace(b), InputName(path)
+	switch {
+	case len(jwt) == 0:
+		return "", Usagef("%s is empty", name).WithHint("it must contain a JWT; check the step or the variable that supplies it")
+	case len(jwt) > maxJWT:
+		return "", Usagef("%s is larger than %s, the limit for a JWT", name, output.Size(maxJWT))
+	case jwtPattern().Match(jwt):
+		return string(jwt), nil
+	}
+	if _, err := pki.ParseToken(jwt); err == nil {
+		return "", Usagef("%s contains a cpctl token, not a JWT", name).WithHint("to use that token, omit --trust and --ca-fingerprint")
+	}
+	return "", Usagef("%s does not contain a JWT", name).
+		WithHint("a JWT is one line with three parts separated by dots; remove any quotes, JSON or \"Bearer\" around it")
 }

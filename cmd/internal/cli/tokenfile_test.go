@@ -52,3 +52,31 @@ func TestATokenFileIsNobodyElses(t *testing.T) {
 		}
 	}
 }
+
+func TestReadJWT(t *testing.T) {
+	const jwt = "eyJhbGciOiJFUzI1NiJ9.eyJzdWIiOiJhLWIifQ.c2ln-_"
+	read := func(text string) (string, error) { return ReadJWT(&Env{In: strings.NewReader(text)}, "-") }
+	utf16 := "\xFF\xFE" + strings.Join(strings.Split(jwt+"\r\n", ""), "\x00") + "\x00"
+	for _, text := range []string{jwt, jwt + "\n", "\xEF\xBB\xBF" + jwt + "\r\n", " " + jwt + "\n\n", utf16} {
+		if got, err := read(text); got != jwt || err != nil {
+			t.Errorf("ReadJWT(%q) = %q, %v", text, got, err)
+		}
+	}
+
+	token, err := pki.NewToken()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		"\n":                              "stdin is empty",
+		"Bearer " + jwt:                   "does not contain a JWT",
+		`{"value":"` + jwt + `"}`:         "does not contain a JWT",
+		jwt + "\n" + jwt:                  "does not contain a JWT",
+		jwt + strings.Repeat("a", 32<<10): "the limit for a JWT",
+		string(token.Encode()):            "contains a cpctl token",
+	} {
+		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), jwt) {
+			t.Errorf("ReadJWT(%.40q): %v, want %q", text, err, want)
+		}
+	}
+}

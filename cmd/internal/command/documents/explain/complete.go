@@ -56,7 +56,7 @@ func CompletePath(kind, to string, lists bool) ([]cobra.Completion, cobra.ShellC
 			continue
 		}
 
-		switch nested := f.Type == store.TypeObject || f.Type == store.TypeMap || (f.Type == store.TypeJSON && f.Path != "jwks"); {
+		switch nested := (f.Type == store.TypeObject && !f.List) || f.Type == store.TypeMap || (f.Type == store.TypeJSON && f.Path != "jwks"); {
 		case nested && (!lists || hasLists(f)):
 			words = append(words, cobra.CompletionWithDesc(f.Path+".", f.Summary))
 		case !nested && (!lists || f.List):
@@ -72,7 +72,7 @@ func settable(f fields.Field) bool {
 	case "format_version", "kind", "tenant", "slug", "client_id", "name":
 		return false
 	}
-	return !f.ServerSet
+	return !f.ServerSet && !inList(f)
 }
 
 // hasLists reports whether object contains a list field. Settings have no schema, so lists inside

@@ -37,7 +37,8 @@ type Item struct {
 	Summary   string          `json:"summary"`
 	Meaning   string          `json:"meaning"`
 	Source    string          `json:"source"`
-	Flags     []string        `json:"flags"` // create and update flags that set the field
+	Flags     []string        `json:"flags"`           // create and update flags that set the field
+	Group     string          `json:"group,omitempty"` // how adapter/zitadel treats a client field
 }
 
 // Items converts fields to their JSON form.
@@ -48,6 +49,9 @@ func (flags Flags) Items(found []fields.Field) []Item {
 			Of: f.Kind, Path: f.Path, Type: f.Type, List: f.List, Default: f.Default,
 			Values: f.Values, Never: f.Never, MaxItems: f.Items, MaxLength: f.Length, Maximum: f.Most,
 			ServerSet: f.ServerSet, Summary: f.Summary, Meaning: f.Meaning, Source: f.Source, Flags: []string{},
+		}
+		if group, ok := f.Group(); ok {
+			items[i].Group = group.Name
 		}
 		if f.Form != nil {
 			items[i].Pattern = f.Form.Pattern
@@ -124,16 +128,27 @@ func (flags Flags) commandLine(f fields.Field) string {
 	switch own := flags[f.Kind][f.Path]; {
 	case len(own) > 0:
 		return "--" + strings.Join(own, ", --")
-	case f.ServerSet || f.Type == store.TypeObject || slices.Contains([]string{"format_version", "kind"}, f.Path):
+	case f.ServerSet || (f.Type == store.TypeObject && !f.List) || slices.Contains([]string{"format_version", "kind"}, f.Path):
 		return ""
 	case f.Path == "slug", f.Path == "client_id", f.Path == "name", f.Path == "tenant":
 		return ""
+	case inList(f):
+		return ""
+	case f.List && f.Type == store.TypeObject:
+		return "--add " + f.Path + "=JSON, --remove " + f.Path + "=JSON"
 	case f.List:
 		return "--add " + f.Path + "=VALUE, --remove " + f.Path + "=VALUE"
-	case f.Type == store.TypeMap, f.Type == store.TypeJSON && f.Path == "settings":
+	case f.Type == store.TypeMap, f.Type == store.TypeJSON && f.Path != "jwks":
 		return "--set " + f.Path + ".KEY=VALUE"
 	}
 	return "--set " + f.Path + "=VALUE"
+}
+
+// inList reports whether f is a field of a list item, which no path can address.
+func inList(f fields.Field) bool {
+	name, _, nested := strings.Cut(f.Path, ".")
+	parent, _ := fields.Lookup(f.Kind, name)
+	return nested && parent.List
 }
 
 // View renders field descriptions for a terminal.
@@ -205,6 +220,9 @@ func (v View) Field(f fields.Field, flags Flags) string {
 	}
 	if f.ServerSet {
 		facts = append(facts, output.Pair{"set by", "the server"})
+	}
+	if group, ok := f.Group(); ok {
+		facts = append(facts, output.Pair{"group", group.Name + ". " + group.Meaning})
 	}
 	facts = slices.DeleteFunc(facts, func(p output.Pair) bool { return p[1] == "" })
 

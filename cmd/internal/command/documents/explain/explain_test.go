@@ -33,3 +33,33 @@ func TestExplanationsFitTheirWidth(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsAreShown(t *testing.T) {
+	f, _ := fields.Lookup("client", "dpop_bound_access_tokens")
+	if text := (View{Width: 80}).Field(f, nil); !strings.Contains(text, "rejected. The adapter") {
+		t.Errorf("the explanation has no group:\n%s", text)
+	}
+	if got := (Flags{}).Items([]fields.Field{f})[0].Group; got != fields.Rejected {
+		t.Errorf("the group in JSON is %q", got)
+	}
+	page := Flags{}.Page()
+	for _, g := range fields.Groups() {
+		if !strings.Contains(page, "| "+g.Name+" | "+g.Meaning+" | `"+g.Fields[0]) {
+			t.Errorf("the page lacks the group %q", g.Name)
+		}
+	}
+}
+
+func TestListsOfObjectsAreEditedByItem(t *testing.T) {
+	for path, want := range map[string]string{
+		"resources": "--add resources=JSON, --remove resources=JSON", "resources.uri": "", "server_metadata": "--set server_metadata.KEY=VALUE",
+	} {
+		f, _ := fields.Lookup("tenant", path)
+		if got := (Flags{}).commandLine(f); got != want {
+			t.Errorf("%s: got %q, want %q", path, got, want)
+		}
+	}
+	if words, _ := CompletePath("tenant", "resou", true); len(words) != 1 || !strings.HasPrefix(words[0], "resources=") {
+		t.Errorf("--add completes to %q", words)
+	}
+}

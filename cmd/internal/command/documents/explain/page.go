@@ -25,6 +25,12 @@ func (flags Flags) Page() string {
 		for _, f := range fields.Of(k.Name) {
 			b.WriteString(flags.row(f))
 		}
+		if k.Name == "client" {
+			b.WriteString(groupsStart)
+			for _, g := range fields.Groups() {
+				fmt.Fprintf(&b, "| %s | %s | %s |\n", g.Name, g.Meaning, code(g.Fields...))
+			}
+		}
 	}
 	return b.String()
 }
@@ -54,6 +60,16 @@ func (flags Flags) row(f fields.Field) string {
 }
 
 func code(words ...string) string { return "`" + strings.Join(words, "`, `") + "`" }
+
+const groupsStart = `
+### Groups of client fields
+
+cpctl stores the fields, and your authorization server enforces them. This table shows how ` + "`adapter/zitadel`" + ` treats each field. Any
+other server must [implement or reject](files.md#requirements-of-a-client) the fields in the last two groups.
+
+| Group | Treatment | Fields |
+|---|---|---|
+`
 
 const pageStart = `# Fields
 

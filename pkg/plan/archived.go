@@ -106,7 +106,7 @@ func (p *planner) filterArchivedSecrets(c, current *store.Client) error {
 	if current != nil && current.UID == c.UID {
 		c.Secrets = current.Secrets
 		c.EndedSecrets = current.EndedSecrets
-		if c.RegistrationTokenHash != "" {
+		if c.TracksOperatorChanges() {
 			c.LockedFields = current.LockedFields
 		}
 		return c.RecordOperatorChange(current, p.canLockFields())

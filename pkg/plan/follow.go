@@ -260,15 +260,16 @@ func (p *planner) add(ref store.Ref, path string, doc *store.Doc, next *document
 // only locks the fields that it changes.
 func (p *planner) recordOperatorChange(doc *store.Doc, next *document) error {
 	client, ok := next.value.(*store.Client)
-	if !ok || client.RegistrationTokenHash == "" {
+	if !ok || !client.TracksOperatorChanges() {
 		return nil
 	}
 	before, err := store.Stored[store.Client](doc)
 	if err != nil {
 		return err
 	}
+	hadToken := client.RegistrationTokenHash != ""
 	err = client.RecordOperatorChange(before, p.canLockFields())
-	next.revokesToken = client.RegistrationTokenHash == ""
+	next.revokesToken = hadToken && client.RegistrationTokenHash == ""
 	return err
 }
 

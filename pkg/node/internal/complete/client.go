@@ -71,6 +71,9 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 		return nil, err
 	}
 
+	if existing != nil && r.Request.Registration != nil && r.Request.IfNotExists {
+		return r.repeatRegistration(c, existing, patch, now)
+	}
 	done, err := r.keepExisting(c, existing, patch, patchedClient)
 	if done || err != nil {
 		return c, err

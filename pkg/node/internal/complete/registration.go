@@ -64,16 +64,36 @@ func (r *PendingRequest) checkOwnToken(img *store.Image, hash string) error {
 	return nil
 }
 
+// repeatRegistration builds the command for a public client that registers again. The leader decides
+// what may change, because the node that received the request may have missed an operator's change.
+func (r *PendingRequest) repeatRegistration(c *Completion, doc *store.Doc, patch []byte, now store.Time) (*Completion, error) {
+	fresh, err := store.CompleteClient(nil, c.Ref.Tenant, c.Ref.Name, patch)
+	if err != nil {
+		return nil, err
+	}
+	client, err := store.Stored[store.Client](doc)
+	if err != nil {
+		return nil, err
+	}
+	if !client.RepeatRegistration(fresh) {
+		c.unchanged = doc
+		return c, nil
+	}
+	c.outcome = mutation.Updated
+	return r.update(c, doc, client, &client.Meta, mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: c.Ref.Tenant, Name: c.Ref.Name}, now)
+}
+
 // lockedFieldsLevel is the cluster level that [store.Client.LockedFields] needs.
 const lockedFieldsLevel = 4
 
-// recordOperatorChange restricts a self-registered client's registration access token after an
-// operator changes the client from doc to next. If the change revokes the token, it adds a note to
-// the response.
+// recordOperatorChange protects an operator's change to a self-registered client, from doc to next,
+// from later registration requests. If the change revokes the client's registration access token, it
+// adds a note to the response.
 func (r *PendingRequest) recordOperatorChange(c *Completion, doc *store.Doc, next *store.Client) error {
-	if next.RegistrationTokenHash == "" {
+	if !next.TracksOperatorChanges() {
 		return nil
 	}
+	hadToken := next.RegistrationTokenHash != ""
 	before, err := store.Stored[store.Client](doc)
 	if err != nil {
 		return err
@@ -83,7 +103,7 @@ func (r *PendingRequest) recordOperatorChange(c *Completion, doc *store.Doc, nex
 	if err := next.RecordOperatorChange(before, canLock); err != nil {
 		return err
 	}
-	if next.RegistrationTokenHash == "" {
+	if hadToken && next.RegistrationTokenHash == "" {
 		revoked := fmt.Sprintf("this revokes the registration access token of client %q", next.ClientID)
 		c.note = strings.TrimPrefix(c.note+"; "+revoked, "; ")
 	}

@@ -30,6 +30,10 @@ func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Imag
 			refuse(w, refusalOf(err))
 			return
 		}
+		if followsRedirects(client) && !slices.Equal(client.AllowedCORSOrigins, originsOf(reg.client)) {
+			reg.allowOrigins()
+			req.IfRevision = &client.Revision // origins cannot be locked, and an operator may be changing them
+		}
 		req.Op, req.Patch = mutation.OpClientUpdate, encode(reg.patch)
 		result, err := h.write(r.Context(), by, req)
 		if err != nil {
@@ -47,6 +51,12 @@ func (h *Handler) manage(w http.ResponseWriter, r *http.Request, img *store.Imag
 	default:
 		refuseMethod(w, "GET, PUT, DELETE")
 	}
+}
+
+// followsRedirects reports whether an update may derive the client's CORS origins from its new
+// redirect URIs. It may not if an operator has changed either field.
+func followsRedirects(c *store.Client) bool {
+	return slices.Equal(c.AllowedCORSOrigins, originsOf(c)) && !slices.Contains(c.LockedFields, "redirect_uris")
 }
 
 // authenticateClient returns the client and the hash of its registration access token. It returns
@@ -100,5 +110,8 @@ func (h *Handler) readUpdate(r *http.Request, img *store.Image, t *store.Tenant,
 	if reg.client.TokenEndpointAuthMethod == store.AuthNone || reg.client.UsesSecret() != client.UsesSecret() {
 		return nil, invalid("token_endpoint_auth_method: cannot change the type of credentials; register a new client")
 	}
-	return reg, nil
+	if reg.noScopeErr != nil && !slices.Contains(client.LockedFields, scopesName) {
+		return nil, reg.noScopeErr
+	}
+	return reg, checkSchemes(reg.client, client)
 }

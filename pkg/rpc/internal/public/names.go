@@ -12,6 +12,10 @@ import (
 // document.
 var sharedFields = store.RegistrationFields()
 
+// defaultedFields lists the fields for which an empty value selects the default. Some libraries send
+// empty values for the fields that an application has not set.
+var defaultedFields = []string{"grant_types", "response_types", "token_endpoint_auth_method", "application_type"}
+
 // Two kinds of field are stored differently in a document: the space-separated "scope" becomes the
 // list "scopes", and fields with a language tag, such as "client_name#ja", go under "localized".
 const (
@@ -32,6 +36,7 @@ func patchOf(sent jsonObject) jsonObject {
 	for name, value := range sent {
 		switch {
 		case string(value) == "null":
+		case isEmpty(value) && slices.Contains(defaultedFields, name):
 		case slices.Contains(sharedFields, name):
 			patch[name] = value
 		case strings.Contains(name, "#"):
@@ -75,7 +80,7 @@ func metadataOf(doc []byte) (jsonObject, error) {
 
 	fields := jsonObject{}
 	for _, name := range sharedFields {
-		if value := stored[name]; !slices.Contains([]string{"", "null", `""`, "[]"}, string(value)) {
+		if value := stored[name]; !isEmpty(value) {
 			fields[name] = value
 		}
 	}
@@ -98,6 +103,11 @@ func requestFieldName(path string) string {
 		return scopeName + rest
 	}
 	return strings.TrimPrefix(path, localizedName+".")
+}
+
+// isEmpty reports whether a JSON value is missing, null, an empty string or an empty list.
+func isEmpty(value json.RawMessage) bool {
+	return slices.Contains([]string{"", "null", `""`, "[]"}, string(store.AppendCompact(nil, value)))
 }
 
 // encode returns v as JSON. v must be a value that cannot fail to encode.

@@ -202,6 +202,10 @@ func (h *Handler) caller(r *http.Request) string {
 	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
 	for i := len(hops) - 1; i >= 0 && h.isTrustedProxy(peer); i-- {
 		hop := strings.TrimSpace(hops[i])
+		if host, _, err := net.SplitHostPort(hop); err == nil { // some load balancers append the caller's port
+			hop = host
+		}
+		hop = strings.Trim(hop, "[]")
 		if _, err := netip.ParseAddr(hop); err != nil {
 			break
 		}

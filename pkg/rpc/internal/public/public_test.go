@@ -22,6 +22,9 @@ func TestTheCallerIsTheOneThatAProxyNames(t *testing.T) {
 		{"a proxy that names nobody", "10.0.0.1:80", "", "10.0.0.1"},
 		{"a proxy that names no address", "10.0.0.1:80", "203.0.113.9, unknown", "10.0.0.1"},
 		{"a network of IPv6 is one caller", "[fd00::1]:80", "2001:db8:1:2:3:4:5:6", "2001:db8:1:2::/64"},
+		{"an address with a port", "10.0.0.1:80", "203.0.113.9:51000, 10.0.0.2:80", "203.0.113.9"},
+		{"IPv6 with a port", "10.0.0.1:80", "[2001:db8::1]:51000", "2001:db8::/64"},
+		{"IPv6 in brackets", "10.0.0.1:80", "[2001:db8::1]", "2001:db8::/64"},
 		{"IPv4 in IPv6", "[::ffff:10.0.0.1]:80", "::ffff:203.0.113.9", "203.0.113.9"},
 	} {
 		r := httptest.NewRequest("GET", "http://id.example/jwks.json", nil)

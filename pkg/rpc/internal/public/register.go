@@ -20,7 +20,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Limits on registrations. Repeating an existing registration does not count as a write.
+// Limits on registrations. Repeating a registration counts as a write only if it changes the client.
 const (
 	checksAtOnce = 1               // anonymous callers can use at most one core
 	writesAtOnce = 1               // so that an operator's write waits behind at most one anonymous write
@@ -60,6 +60,7 @@ func (h *Handler) register(w http.ResponseWriter, r *http.Request, img *store.Im
 		return
 	}
 
+	reg.allowOrigins()
 	var answer jsonObject
 	if reg.client.TokenEndpointAuthMethod == store.AuthNone {
 		answer, err = h.registerPublic(r.Context(), by, reg)
@@ -114,18 +115,19 @@ func (h *Handler) registrar(r *http.Request, img *store.Image, t *store.Tenant) 
 }
 
 // registerPublic registers a public client. Identical registrations share one client, so no
-// registration access token is issued, and a repeated registration is served from local state.
+// registration access token is issued, and a repeated registration is normally served from local state.
 func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
 	reg.stripLoopbackPorts()
-	reg.allowOrigins()
 	ref := store.Ref{Kind: "client", Tenant: by.Tenant, Name: reg.id(by.Tenant)}
+	req := mutation.Request{Name: ref.Name, Patch: encode(reg.patch), IfNotExists: true, Registration: &mutation.Registration{Token: by.token}}
 	var doc []byte
 	if known := by.img.Get(ref.Path()); known != nil {
-		doc = known.Bytes
+		var err error
+		if doc, err = h.repeat(ctx, by, reg, req, known); err != nil {
+			return nil, err
+		}
 	} else {
-		result, err := h.create(ctx, by, mutation.Request{
-			Name: ref.Name, Patch: encode(reg.patch), IfNotExists: true, Registration: &mutation.Registration{Token: by.token},
-		})
+		result, err := h.create(ctx, by, reg, req)
 		if err != nil {
 			return nil, err
 		}
@@ -139,11 +141,33 @@ func (h *Handler) registerPublic(ctx context.Context, by registrar, reg *registr
 	return answer, err
 }
 
+// repeat returns the document of a public client that registers again. If the client no longer
+// matches the tenant's scopes, repeat sends the request to the leader, which updates it.
+func (h *Handler) repeat(ctx context.Context, by registrar, reg *registration, req mutation.Request, known *store.Doc) ([]byte, error) {
+	client, err := store.Stored[store.Client](known)
+	if err != nil {
+		return nil, err
+	}
+
+	doc := known.Bytes
+	if client.RepeatRegistration(reg.client) {
+		// If the update fails, the stored client still works, and the next registration tries again.
+		req.Op = mutation.OpClientCreate
+		if result, err := h.write(ctx, by, req); err == nil {
+			doc = result.Document
+		}
+	}
+	if len(client.Scopes) == 0 && reg.noScopeErr != nil {
+		return nil, reg.noScopeErr
+	}
+	return doc, nil
+}
+
 // registerConfidential registers a confidential client and issues its registration access token.
 func (h *Handler) registerConfidential(ctx context.Context, by registrar, reg *registration) (jsonObject, error) {
 	var secret [secretBytes]byte
 	rand.Read(secret[:]) // crypto/rand never fails
-	result, err := h.create(ctx, by, mutation.Request{
+	result, err := h.create(ctx, by, reg, mutation.Request{
 		Patch: encode(reg.patch), Registration: &mutation.Registration{Token: by.token, Hash: pki.TokenHash(secret[:])},
 	})
 	if err != nil {
@@ -191,8 +215,14 @@ func addAccessToken(answer jsonObject, t *store.Tenant, token string) {
 	answer["registration_client_uri"] = encode(issuerURL(t, registerPath+"/"+id))
 }
 
-// create creates a client unless the tenant has reached its quota of registered clients.
-func (h *Handler) create(ctx context.Context, by registrar, req mutation.Request) (*mutation.Answer, error) {
+// create checks the rules that apply only to new clients, and creates the client.
+func (h *Handler) create(ctx context.Context, by registrar, reg *registration, req mutation.Request) (*mutation.Answer, error) {
+	if reg.noScopeErr != nil {
+		return nil, reg.noScopeErr
+	}
+	if err := checkSchemes(reg.client, nil); err != nil {
+		return nil, err
+	}
 	if by.img.Count(by.Tenant, "registered") >= by.tenant.Quotas.MaxRegisteredClients {
 		return nil, quotaExceeded()
 	}

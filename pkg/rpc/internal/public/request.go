@@ -1,13 +1,13 @@
 package public
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/base32"
 	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -20,6 +20,10 @@ type registration struct {
 	sent   jsonObject
 	patch  jsonObject    // the request as a patch to the client document
 	client *store.Client // the client that results from the patch
+
+	// noScopeErr is set if the request names scopes and none of them is allowed. A client that is left
+	// without scopes for this reason could not log in.
+	noScopeErr error
 }
 
 // read parses a registration request and validates it like any other client of the tenant. current
@@ -47,47 +51,57 @@ func (h *Handler) read(r *http.Request, img *store.Image, t *store.Tenant, curre
 	if current != nil {
 		reg.patch = replacementPatch(reg.patch, current)
 	}
-	scopes, err := reg.scopes(img, t)
-	if err != nil {
+	reg.detectNativeApp()
+	if err := reg.chooseScopes(registrationScopes(img, t)); err != nil {
 		return nil, err
 	}
-	reg.patch[scopesName] = encode(scopes)
 
 	// 3. Validate the resulting client.
+	if err := reg.complete(t, current); err != nil {
+		return nil, err
+	}
+	if err := checkFetchedURLs(reg.client); err != nil {
+		return nil, err
+	}
+
+	// 4. Keep only what the tenant's server offers.
+	if err := reg.limitToOffers(metadataFor(img, t), current); err != nil {
+		return nil, err
+	}
+	return reg, reg.complete(t, current)
+}
+
+// complete applies the patch, and checks the resulting client against the tenant's policy.
+func (reg *registration) complete(t *store.Tenant, current *store.Client) (err error) {
 	id := "new"
 	if current != nil {
 		id = current.ClientID
 	}
 	reg.client, err = store.CompleteClient(current, t.Slug, id, encode(reg.patch))
-	if err == nil {
-		err = store.CheckClientPolicy(reg.client, t)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		err = checkFetchedURLs(reg.client)
-	}
-	return reg, err
+	return store.CheckClientPolicy(reg.client, t)
 }
 
-// scopes returns the requested scopes that self-registered clients are allowed to have. A request
-// without a scope field gets all allowed scopes.
-func (reg *registration) scopes(img *store.Image, t *store.Tenant) ([]string, error) {
-	requested := t.RegistrationScopes
-	if raw := reg.sent[scopeName]; raw != nil && string(raw) != "null" {
-		var text string
-		if json.Unmarshal(raw, &text) != nil {
-			return nil, invalid("scope: must be a string")
-		}
-		requested = strings.Fields(text)
+// chooseScopes gives the client the allowed scopes that it requests, or all of them if it requests
+// none.
+func (reg *registration) chooseScopes(allowed []string) error {
+	var scope string
+	if raw := reg.sent[scopeName]; !isEmpty(raw) && json.Unmarshal(raw, &scope) != nil {
+		return invalid("scope: must be a string")
 	}
 
-	scopes := []string{}
-	for _, scope := range requested {
-		allowed := slices.Contains(t.RegistrationScopes, scope) && img.Get(store.ScopePath(t.Slug, scope)) != nil
-		if allowed && !slices.Contains(scopes, scope) {
-			scopes = append(scopes, scope)
+	scopes := allowed
+	if requested := strings.Fields(scope); len(requested) > 0 {
+		scopes = slices.DeleteFunc(slices.Clone(allowed), func(s string) bool { return !slices.Contains(requested, s) })
+		if len(scopes) == 0 {
+			choices := cmp.Or(strings.Join(allowed, " "), "none")
+			reg.noScopeErr = invalid("scope: none of the requested scopes is available to self-registered clients (available: " + choices + ")")
 		}
 	}
-	return scopes, nil
+	reg.patch[scopesName] = encode(scopes)
+	return nil
 }
 
 // checkFetchedURLs rejects http URLs in the fields that an authorization server sends requests to.
@@ -115,42 +129,6 @@ func checkFetchedURLs(c *store.Client) error {
 func (reg *registration) text(name string) (text string) {
 	_ = json.Unmarshal(reg.sent[name], &text) // leaves text empty on error
 	return text
-}
-
-// stripLoopbackPorts removes the ports from a native app's loopback redirect URIs. Such an app
-// picks a new port on every start, and authorization servers accept any port (RFC 8252 section
-// 7.3). A client with a loopback URI is treated as native, because many declare themselves as
-// "web".
-func (reg *registration) stripLoopbackPorts() {
-	isLoopback := func(uri string) bool { return strings.HasPrefix(uri, "http:") } // validation allows http only for loopback
-	if slices.ContainsFunc(reg.client.RedirectURIs, isLoopback) {
-		reg.patch["application_type"] = encode("native")
-	} else if reg.client.ApplicationType != "native" {
-		return
-	}
-
-	uris := slices.Clone(reg.client.RedirectURIs)
-	for i, uri := range uris {
-		u, err := url.Parse(uri)
-		if err == nil && isLoopback(uri) && u.Port() != "" {
-			uris[i] = strings.Replace(uri, ":"+u.Port(), "", 1)
-		}
-	}
-	slices.Sort(uris)
-	reg.patch["redirect_uris"] = encode(slices.Compact(uris))
-}
-
-// allowOrigins sets the CORS origins to those of the https redirect URIs, so that a browser app can
-// request tokens.
-func (reg *registration) allowOrigins() {
-	origins := []string{}
-	for _, uri := range reg.client.RedirectURIs {
-		if u, err := url.Parse(uri); err == nil && u.Scheme == "https" {
-			origins = append(origins, "https://"+strings.TrimSuffix(strings.ToLower(u.Host), ":443"))
-		}
-	}
-	slices.Sort(origins)
-	reg.patch["allowed_cors_origins"] = encode(slices.Compact(origins))
 }
 
 // usesClientCredentials reports whether the client can get tokens without a user. Anonymous callers

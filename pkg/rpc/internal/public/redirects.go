@@ -1,0 +1,109 @@
+package public
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+var (
+	// systemSchemes start a program or open a network share on Windows, macOS, iOS or Linux. An item
+	// that ends in "-" or "." is a prefix.
+	systemSchemes = []string{
+		"ms-", "microsoft-edge", "microsoft-edge-", "microsoft.windows.", "search", "search-ms", "shell", "hcp", "its", "mk", "mhtml", "res",
+		"x-apple-", "x-apple.", "x-man-page", "applescript", "shortcuts", "workflow", "help", "prefs", "app-prefs", "itms", "itms-", "itmss",
+		"facetime", "facetime-", "callto", "telprompt", "apt", "appstream", "man", "info", "ghelp", "jnlp", "jnlps",
+		"smb", "cifs", "afp", "nfs", "dav", "davs", "webdav", "webdavs", "ftps", "ldaps", "vnc", "rdp",
+	}
+
+	// brokerSchemes match a prefix above, but are how Windows returns a login to an app.
+	brokerSchemes = []string{"ms-app", "ms-appx-web"}
+)
+
+// schemeOf returns the scheme of uri in lowercase.
+func schemeOf(uri string) string {
+	scheme, _, _ := strings.Cut(uri, ":")
+	return strings.ToLower(scheme)
+}
+
+func isSystemScheme(scheme string) bool {
+	return !slices.Contains(brokerSchemes, scheme) && slices.ContainsFunc(systemSchemes, func(s string) bool {
+		isPrefix := strings.HasSuffix(s, "-") || strings.HasSuffix(s, ".")
+		return scheme == s || (isPrefix && strings.HasPrefix(scheme, s))
+	})
+}
+
+// checkSchemes rejects redirect URIs that would let a caller use the authorization server to start an
+// operating system handler on a user's machine. current is the client to update, or nil. It may keep
+// the URIs that it already has.
+func checkSchemes(c, current *store.Client) error {
+	var known []string
+	if current != nil {
+		known = slices.Concat(current.RedirectURIs, current.PostLogoutRedirectURIs)
+	}
+	for _, uri := range slices.Concat(c.RedirectURIs, c.PostLogoutRedirectURIs) {
+		if scheme := schemeOf(uri); isSystemScheme(scheme) && !slices.Contains(known, uri) {
+			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri",
+				"the scheme "+scheme+" belongs to an operating system; use a scheme of your application, such as com.example.app")
+		}
+	}
+	return nil
+}
+
+// detectNativeApp marks a public client as native if any of its redirect URIs has a custom scheme.
+// Some apps list such a URI next to an https one, and do not declare their type.
+func (reg *registration) detectNativeApp() {
+	var uris []string
+	_ = json.Unmarshal(reg.sent["redirect_uris"], &uris) // validation reports a malformed list
+	isCustom := func(uri string) bool { return schemeOf(uri) != "http" && schemeOf(uri) != "https" }
+	if reg.text("token_endpoint_auth_method") == store.AuthNone && slices.ContainsFunc(uris, isCustom) {
+		reg.patch["application_type"] = encode("native")
+	}
+}
+
+// originsOf returns the sorted origins of the client's https and loopback redirect URIs. Pages at
+// these origins need CORS to request tokens.
+func originsOf(c *store.Client) []string {
+	origins := []string{}
+	defaultPorts := map[string]string{"https": ":443", "http": ":80"}
+	for _, uri := range c.RedirectURIs {
+		if u, err := url.Parse(uri); err == nil && defaultPorts[u.Scheme] != "" {
+			origins = append(origins, u.Scheme+"://"+strings.TrimSuffix(strings.ToLower(u.Host), defaultPorts[u.Scheme]))
+		}
+	}
+	slices.Sort(origins)
+	return slices.Compact(origins)
+}
+
+// allowOrigins sets the client's CORS origins to those of its redirect URIs.
+func (reg *registration) allowOrigins() {
+	reg.client.AllowedCORSOrigins = originsOf(reg.client)
+	reg.patch["allowed_cors_origins"] = encode(reg.client.AllowedCORSOrigins)
+}
+
+// stripLoopbackPorts removes the ports from a native app's loopback redirect URIs. Such an app
+// picks a new port on every start, and authorization servers accept any port (RFC 8252 section
+// 7.3). A client with a loopback URI is treated as native, because many declare themselves as
+// "web".
+func (reg *registration) stripLoopbackPorts() {
+	isLoopback := func(uri string) bool { return strings.HasPrefix(uri, "http:") } // validation allows http only for loopback
+	if slices.ContainsFunc(reg.client.RedirectURIs, isLoopback) {
+		reg.patch["application_type"] = encode("native")
+	} else if reg.client.ApplicationType != "native" {
+		return
+	}
+
+	uris := slices.Clone(reg.client.RedirectURIs)
+	for i, uri := range uris {
+		u, err := url.Parse(uri)
+		if err == nil && isLoopback(uri) && u.Port() != "" {
+			uris[i] = strings.Replace(uri, ":"+u.Port(), "", 1)
+		}
+	}
+	slices.Sort(uris)
+	reg.patch["redirect_uris"] = encode(slices.Compact(uris))
+}

@@ -50,6 +50,13 @@ func (s *server) token(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusBadRequest, map[string]any{"error": "unauthorized_client"})
 		return
 	}
+	for _, need := range client.Requirements() {
+		if !need.Application { // the others concern user logins, which this server does not have
+			log.Printf("client %s of tenant %s sets %s, which this server does not implement", id, slug, need.Field)
+			writeJSON(w, http.StatusBadRequest, map[string]any{"error": "unauthorized_client"})
+			return
+		}
+	}
 
 	key, err := s.files.SigningKey(slug, s.keys[slug])
 	if err != nil {

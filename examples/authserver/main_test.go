@@ -255,7 +255,11 @@ func TestTheExampleFollowsItsNode(t *testing.T) {
 	if status, _ := p.token("batch", secret); status != 401 {
 		t.Errorf("a disabled client gets %d", status)
 	}
-	p.cpctl("client", "update", "batch", "--set", "enabled=true")
+	p.cpctl("client", "update", "batch", "--set", "enabled=true", "--set", "dpop_bound_access_tokens=true")
+	if status, _ := p.token("batch", secret); status != 400 {
+		t.Errorf("a client that requires DPoP gets %d", status)
+	}
+	p.cpctl("client", "update", "batch", "--set", "dpop_bound_access_tokens=false")
 	p.cpctl("tenant", "update", "acme", "--state", "suspended")
 	if status, _ := p.token("batch", secret); status != 401 {
 		t.Errorf("a client of a suspended tenant gets %d", status)

@@ -7,8 +7,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/go-jose/go-jose/v3"
@@ -35,6 +37,10 @@ type Source struct {
 	Files  *reader.Cache
 	KeyDir string // --out-dir of "cpctl key export --all"
 	Secret []byte // 32 random bytes, for codes and refresh tokens
+
+	// Handles lists the client fields that your login and logout pages implement, such as
+	// "backchannel_logout_uri". A client with any other requirement is rejected.
+	Handles []string
 }
 
 // Provider is the OAuth 2.0 server for one tenant.
@@ -79,17 +85,27 @@ func (p Provider) NewAuthorizeRequest(ctx context.Context, r *http.Request) (fos
 }
 
 // NewAccessRequest rejects codes and refresh tokens that were issued to a different client with the
-// same ID: a deleted client, or a client of another tenant.
+// same ID: a deleted client, or a client of another tenant. It also applies the lifetimes of refresh
+// tokens.
 func (p Provider) NewAccessRequest(ctx context.Context, r *http.Request) (fosite.AccessRequester, error) {
 	request, err := p.OAuth2Provider.NewAccessRequest(ctx, r, new(Session))
 	if err != nil {
 		return request, err
 	}
-	session := request.GetSession().(*Session)
-	if session.ClientUID != request.GetClient().(*client).doc.UID {
+	c, session, now := request.GetClient().(*client), request.GetSession().(*Session), time.Now()
+	if session.LoginAt.IsZero() { // a session that was stored without the field
+		session.LoginAt = now
+	}
+	_, _, lifetime := c.doc.Lifetimes(c.tenant)
+	expires := session.LoginAt.Add(lifetime)
+	if session.ClientUID != c.doc.UID || now.After(expires) {
 		return request, fosite.ErrInvalidGrant
 	}
-	session.JWTClaims.IssuedAt = time.Now() // fosite would reuse the issue time of the first token
+	if idle := c.doc.RefreshIdleLifetime(c.tenant); idle > 0 && now.Add(idle).Before(expires) {
+		expires = now.Add(idle)
+	}
+	session.SetExpiresAt(fosite.RefreshToken, expires) // fosite would restart the lifetime at each refresh
+	session.JWTClaims.IssuedAt = now                   // fosite would reuse the issue time of the first token
 	return request, nil
 }
 
@@ -97,17 +113,18 @@ func (p Provider) NewAccessRequest(ctx context.Context, r *http.Request) (fosite
 type Session struct {
 	oauth2.JWTSession
 	ClientUID string
+	LoginAt   time.Time
 }
 
 // NewSession returns the session of a user who has logged in.
 func NewSession(request fosite.AuthorizeRequester, user string) *Session {
 	c := request.GetClient().(*client)
 	claims := &jwt.JWTClaims{Issuer: c.tenant.Issuer, Subject: user, Extra: map[string]any{"client_id": c.ID}}
-	return &Session{oauth2.JWTSession{Subject: user, JWTClaims: claims}, c.doc.UID}
+	return &Session{oauth2.JWTSession{Subject: user, JWTClaims: claims}, c.doc.UID, time.Now()}
 }
 
 func (s *Session) Clone() fosite.Session {
-	return &Session{*s.JWTSession.Clone().(*oauth2.JWTSession), s.ClientUID}
+	return &Session{*s.JWTSession.Clone().(*oauth2.JWTSession), s.ClientUID, s.LoginAt}
 }
 
 type client struct {
@@ -132,6 +149,11 @@ func (s *storage) GetClient(_ context.Context, id string) (fosite.Client, error)
 	doc, tenant, err := s.Files.Usable(s.tenant, id)
 	if err != nil {
 		return nil, err
+	}
+	for _, need := range doc.Requirements() {
+		if !need.Application || !slices.Contains(s.Handles, need.Field) {
+			return nil, fmt.Errorf("client %s sets %s, which this server does not implement", id, need.Field)
+		}
 	}
 	return &client{doc: doc, tenant: tenant, DefaultOpenIDConnectClient: &fosite.DefaultOpenIDConnectClient{
 		TokenEndpointAuthMethod: doc.TokenEndpointAuthMethod,

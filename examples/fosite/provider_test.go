@@ -381,6 +381,29 @@ func TestLoginsFollowTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	// a client that requires more than the server implements gets nothing
+	for field, value := range map[string]string{"dpop_bound_access_tokens": "true", "backchannel_logout_uri": "https://shop.example/out"} {
+		w.cpctl("client", "update", "shop", "--set", field+"="+value)
+		_, err = w.refresh(third, next)
+		w.refused(err, "invalid_client")
+		w.cpctl("client", "update", "shop", "--set", field+"=null")
+	}
+
+	// the idle lifetime counts from the last use, and the absolute one from the login
+	w.cpctl("client", "update", "shop", "--set", "refresh_token_idle_ttl=10m")
+	clear(w.store.RefreshTokens)
+	aged := w.login(third)
+	for _, stored := range w.store.RefreshTokens {
+		session := stored.GetSession().(*provider.Session)
+		if left := time.Until(session.GetExpiresAt("refresh_token")); left < 5*time.Minute || left > 10*time.Minute {
+			t.Errorf("an unused refresh token expires in %s", left)
+		}
+		session.LoginAt = session.LoginAt.Add(-721 * time.Hour)
+	}
+	_, err = w.refresh(third, aged)
+	w.refused(err, "invalid_grant")
+	next = w.login(third)
+
 	// a new client inherits nothing from the one whose name it has
 	code := w.ask(third, s256).Get("code")
 	w.cpctl("client", "delete", "shop", "--yes")

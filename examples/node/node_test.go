@@ -186,6 +186,13 @@ func TestTheServerInNodeJSFollowsItsNode(t *testing.T) {
 		}
 	}
 
+	// protections that the server does not implement
+	for field, value := range map[string]string{"dpop_bound_access_tokens": "true", "introspection_signed_response_alg": "ES256"} {
+		e.cpctl("client", "update", "batch", "-t", "acme", "--set", field+"="+value)
+		e.want(400, "acme", secret, field)
+		e.cpctl("client", "update", "batch", "-t", "acme", "--set", field+"=null")
+	}
+
 	// scopes and lifetimes
 	e.cpctl("scope", "create", "orders:read", "-t", "acme")
 	e.cpctl("client", "update", "batch", "-t", "acme", "--add", "scopes=orders:read", "--set", "access_token_ttl=1m30s")

@@ -13,6 +13,10 @@ import { checkSecret, seconds, view } from './reader.mjs'
 
 const [dataDir, keyDir] = process.argv.slice(2)
 
+// unsupported matches the fields in the group "rejected" of docs/fields.md. A client that sets one
+// requires a protection that this server does not implement.
+const unsupported = /^(dpop|tls_client|require_pushed|require_signed|request_object|id_token_encrypted|userinfo|introspection|authorization_signed|authorization_encrypted)_/
+
 async function jwks(slug) {
   const [tenant, set] = await view(dataDir, get => [get('tenants', slug, 'tenant.json'), get('keys', slug, 'jwks.json')])
   if (!tenant || !set) return [404, { error: 'not_found' }]
@@ -32,6 +36,11 @@ async function token(slug, request) {
   }
   if (form.get('grant_type') !== 'client_credentials') return [400, { error: 'unsupported_grant_type' }]
   if (!client.grant_types.includes('client_credentials')) return [400, { error: 'unauthorized_client' }]
+  const field = Object.keys(client).find(name => unsupported.test(name) && client[name] !== 'none')
+  if (field) {
+    console.error(`client ${id} of tenant ${slug} sets ${field}, which this server does not implement`)
+    return [400, { error: 'unauthorized_client' }]
+  }
   const scope = form.get('scope') || client.default_scopes?.join(' ') || undefined
   if (scope?.split(' ').some(name => !client.scopes.includes(name))) return [400, { error: 'invalid_scope' }]
 

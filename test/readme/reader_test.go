@@ -65,6 +65,9 @@ func authenticate(files *reader.Cache, slug string, r *http.Request) (*reader.Cl
 	if !client.CheckSecret([]byte(secret), time.Now()) {
 		return nil, 0, errors.New("wrong client secret")
 	}
+	if needs := client.Requirements(); len(needs) > 0 {
+		return nil, 0, errors.New("this server does not implement " + needs[0].Field)
+	}
 	access, _, _ := client.Lifetimes(tenant)
 	return client, access, nil
 }

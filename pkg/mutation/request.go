@@ -30,7 +30,7 @@ const (
 // values.
 //
 // A request's digest excludes the fields that describe the call itself: ID, AgeUS, NoTime, Seed,
-// DryRun, Again, Differ and Safe.
+// SeedKey, DryRun, Again, Differ, Safe and IfUID.
 type Request struct {
 	ID     string `json:"id"`
 	AgeUS  int64  `json:"age_us,omitempty"`  // microseconds since the caller's first attempt
@@ -39,6 +39,10 @@ type Request struct {
 	DryRun bool   `json:"dry_run,omitempty"`
 	Again  bool   `json:"again,omitempty"`  // this is a retry, and an earlier attempt may still arrive
 	Differ bool   `json:"differ,omitempty"` // include a field-by-field diff in the response
+
+	// SeedKey replaces Seed for a caller that cannot send the same seed with each retry. The leader
+	// derives the seed from it, and never stores it. Earlier versions ignore it and use Seed.
+	SeedKey string `json:"seed_key,omitempty"`
 
 	Op     Op     `json:"op"`
 	Tenant string `json:"tenant,omitempty"` // slug, or "global" for the platform's own keys
@@ -50,6 +54,7 @@ type Request struct {
 	Remove []store.Element `json:"remove,omitempty"` // elements to remove from lists
 
 	IfRevision     *uint64 `json:"if_revision,omitempty"`
+	IfUID          string  `json:"if_uid,omitempty"`           // with IfRevision: the uid that the object must have; earlier versions ignore it
 	IfNotExists    bool    `json:"if_not_exists,omitempty"`    // create: do nothing if the object already exists
 	IgnoreNotFound bool    `json:"ignore_not_found,omitempty"` // delete: do nothing if the object does not exist
 	Detach         bool    `json:"detach,omitempty"`           // scope.delete: remove the scope from the documents that use it

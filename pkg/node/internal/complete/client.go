@@ -93,7 +93,7 @@ func (r *PendingRequest) createClient(img *store.Image, c *Completion, existing 
 				return nil, err
 			}
 		}
-		secret, err := r.newSecret(c.Ref)
+		secret, err := r.newSecret(c.Ref, now)
 		if err != nil {
 			return nil, err
 		}

@@ -154,3 +154,21 @@ func TestASealedValueCannotBeGiven(t *testing.T) {
 		}
 	}
 }
+
+// A SeedKey may be reused after its request is forgotten. That must not bring back an old secret.
+func TestSeedKeyYieldsANewSecretEachTime(t *testing.T) {
+	w := newWorld(t)
+	w.do(&mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+	w.do(&mutation.Request{Op: mutation.OpClientCreate, Tenant: "acme", Name: "web", Patch: json.RawMessage(`{"grant_types": ["client_credentials"]}`)})
+	rotate := func() *PendingRequest {
+		return w.begin(&mutation.Request{Op: mutation.OpClientSecretRotate, Tenant: "acme", Name: "web", SeedKey: "nightly", Overlap: new(store.Duration)})
+	}
+
+	first := w.apply(w.complete(rotate())).Secret
+	if retry := rotate().SecretIn(w.img.Get(store.Ref{Kind: "client", Tenant: "acme", Name: "web"}.Path())); retry != first || first == "" {
+		t.Errorf("a retry gets %q instead of %q", retry, first)
+	}
+	if later := w.complete(rotate()).secret; later == first {
+		t.Error("a later request gets the same secret")
+	}
+}

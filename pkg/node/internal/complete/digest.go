@@ -18,10 +18,12 @@ func digestOf(req *mutation.Request, key pki.RequestKey) store.RequestDigest {
 	asked.AgeUS = 0
 	asked.NoTime = false
 	asked.Seed = nil
+	asked.SeedKey = ""
 	asked.DryRun = false
 	asked.Again = false
 	asked.Differ = false
 	asked.Safe = false // a retry may come from a newer client than the first attempt
+	asked.IfUID = ""   // the first attempt may have reached an older leader
 
 	b, err := json.Marshal(&asked)
 	if err != nil { // invalid JSON is rejected later, but different patches still need different digests

@@ -15,8 +15,8 @@ import (
 type generated struct {
 	uids     []string
 	clientID string
-	keys     []store.Key // signing keys, with their private parts encrypted
-	secret   *clientSecret
+	keys     []store.Key   // signing keys, with their private parts encrypted
+	secret   *clientSecret // an imported secret, whose hash may be slow to compute
 }
 
 // clientSecret is a new secret of a client.
@@ -71,7 +71,7 @@ func (g *generated) newClientID() string {
 // newSecret hashes the secret that the request imports, or derives a new secret from the request's
 // seed. The caller sends the same seed with each retry, so a retry returns the same secret even
 // though the plaintext is never stored.
-func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
+func (r *PendingRequest) newSecret(client store.Ref, now store.Time) (*clientSecret, error) {
 	if r.generated.secret != nil {
 		return r.generated.secret, nil
 	}
@@ -89,24 +89,33 @@ func (r *PendingRequest) newSecret(client store.Ref) (*clientSecret, error) {
 		return r.generated.secret, nil
 	}
 
-	plain, err := pki.DeriveSecret(r.Request.Seed, r.Request.ID)
+	plain, err := r.deriveSecret(now)
 	if err != nil {
 		return nil, store.Errorf(store.CodeInvalid, "%v", err)
 	}
 
 	salt := SaltOf(r.key.SecretMark(client.Tenant, client.Name, plain))
-	r.generated.secret = &clientSecret{plain: plain, hint: pki.SecretHint(plain), hash: pki.HashSecret(plain, salt)}
-	return r.generated.secret, nil
+	return &clientSecret{plain: plain, hint: pki.SecretHint(plain), hash: pki.HashSecret(plain, salt)}, nil
+}
+
+// deriveSecret returns the secret that the request generates at the given time.
+//
+// A SeedKey is chosen by the caller, so it may be guessable or reused. The seed therefore also depends
+// on the cluster's request key, which prevents guessing; on the actor, so that another identity
+// cannot get the secret by repeating the request; and on the time, so that reusing the SeedKey after
+// the request's record has expired yields a new secret.
+func (r *PendingRequest) deriveSecret(createdAt store.Time) (string, error) {
+	seed := r.Request.Seed
+	if key := r.Request.SeedKey; key != "" {
+		sum := r.key.Write(fmt.Appendf(nil, "secret seed\x00%q%q%d", r.actor, key, createdAt))
+		seed = sum[:]
+	}
+	return pki.DeriveSecret(seed, r.Request.ID)
 }
 
 // SecretIn returns the secret that an earlier attempt of the request generated. It returns ""
 // unless doc still has that secret and the request carries the original seed.
 func (r *PendingRequest) SecretIn(doc *store.Doc) string {
-	plain, err := pki.DeriveSecret(r.Request.Seed, r.Request.ID)
-	if err != nil {
-		return ""
-	}
-
 	var client struct {
 		Secrets []store.Secret `json:"secrets"`
 	}
@@ -115,7 +124,8 @@ func (r *PendingRequest) SecretIn(doc *store.Doc) string {
 	}
 
 	for _, s := range client.Secrets {
-		if pki.VerifySecret(s.Hash, plain) {
+		plain, err := r.deriveSecret(s.CreatedAt)
+		if err == nil && pki.VerifySecret(s.Hash, plain) {
 			return plain
 		}
 	}

@@ -3,6 +3,7 @@ package complete
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"slices"
 
 	"github.com/cpctl/cpctl/pkg/applier"
@@ -156,7 +157,26 @@ func (r *PendingRequest) find(img *store.Image, ref store.Ref) (*Completion, *st
 	if ref.Kind != "tenant" && ref.Tenant != store.GlobalOwner && img.Get(tenant.Path()) == nil {
 		return nil, nil, store.NotFound(tenant)
 	}
-	return &Completion{Ref: ref, op: r.Request.Op}, img.Get(ref.Path()), nil
+	doc := img.Get(ref.Path())
+	return &Completion{Ref: ref, op: r.Request.Op}, doc, r.checkUID(ref, doc)
+}
+
+// checkUID returns a conflict if the request is meant for another object with the same name. The
+// revision alone does not identify an object, because a restore or a recovery can repeat revisions.
+func (r *PendingRequest) checkUID(ref store.Ref, doc *store.Doc) error {
+	if r.Request.IfUID == "" || doc == nil {
+		return nil
+	}
+	var current struct {
+		UID string `json:"uid"`
+	}
+	if err := json.Unmarshal(doc.Bytes, &current); err != nil {
+		return err
+	}
+	if current.UID != r.Request.IfUID {
+		return store.Errorf(store.CodeConflict, "%s has been replaced by another %s with the same name", ref, ref.Kind)
+	}
+	return nil
 }
 
 // stored decodes the document that a request changes.
@@ -177,6 +197,9 @@ func (r *PendingRequest) delete(img *store.Image, now store.Time, kind mutation.
 	doc := img.Get(ref.Path())
 	if doc == nil && r.Request.IgnoreNotFound {
 		return c, nil
+	}
+	if err := r.checkUID(ref, doc); err != nil {
+		return nil, err
 	}
 
 	m := mutation.Mutation{Kind: kind, Tenant: ref.Tenant, Name: ref.Name}

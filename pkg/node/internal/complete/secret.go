@@ -64,7 +64,7 @@ func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *s
 	if err := r.checkImportedSecret(img, c.Ref, now); err != nil {
 		return err
 	}
-	secret, err := r.newSecret(c.Ref)
+	secret, err := r.newSecret(c.Ref, now)
 	if err != nil {
 		return err
 	}

@@ -52,20 +52,23 @@ func (w *wanted) filter(objects []string) (f history.Filter, err error) {
 		}
 		f.Objects = append(f.Objects, names...)
 	}
+	return WithPeriod(f, w.since, w.until, w.env.CurrentTime())
+}
 
-	now := w.env.CurrentTime()
-	if w.until != "" {
-		_, f.Until, err = cli.ParseTime("until", w.until, now)
+// WithPeriod returns f with the period that --since and --until select.
+func WithPeriod(f history.Filter, since, until string, now time.Time) (_ history.Filter, err error) {
+	if until != "" {
+		_, f.Until, err = cli.ParseTime("until", until, now)
 		if err != nil {
 			return f, err
 		}
 	}
 	switch {
-	case w.since != "":
-		f.Since, _, err = cli.ParseTime("since", w.since, now)
-	case len(objects) == 0 && f.Until.IsZero():
+	case since != "":
+		f.Since, _, err = cli.ParseTime("since", since, now)
+	case len(f.Objects) == 0 && f.Until.IsZero():
 		f.Since = now.Add(-defaultSince)
-	case len(objects) == 0:
+	case len(f.Objects) == 0:
 		f.Since = f.Until.Add(-defaultSince)
 	}
 	return f, err
@@ -153,7 +156,7 @@ func showHistory(e *cli.Env, f *found, filter history.Filter) error {
 		c := &f.changes[i]
 		names = append(names, c.Object)
 		if format := e.Flags.Output; format == cli.FormatJSON || format == cli.FormatYAML {
-			shown, err := newItem(*c)
+			shown, err := NewItem(*c)
 			if err != nil {
 				return err
 			}

@@ -10,19 +10,20 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// item is the JSON form of a change.
-type item struct {
+// Item is the JSON form of a change.
+type Item struct {
 	history.Change
 	Cursor     string                  `json:"cursor"`
 	Difference []store.FieldDifference `json:"difference"`
 }
 
-func newItem(c history.Change) (item, error) {
+// NewItem returns the JSON form of c.
+func NewItem(c history.Change) (Item, error) {
 	fields, err := c.Difference()
 	if fields == nil {
 		fields = []store.FieldDifference{} // encode as [] instead of null
 	}
-	return item{c, c.Point.String(), fields}, err
+	return Item{c, c.Point.String(), fields}, err
 }
 
 // describe returns one line for each field that c changed. It returns no lines for a system scope

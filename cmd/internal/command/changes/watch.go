@@ -178,7 +178,7 @@ func (w *watch) next(ctx context.Context, c cli.Cluster) error {
 	call, cancel := context.WithTimeout(ctx, wait+callTimeout)
 	defer cancel()
 	if !w.begun {
-		return w.begin(call, c)
+		return w.begin(ctx, call, c)
 	}
 
 	a, err := c.History(call, cluster.HistoryRequest{Query: w.query, WaitMS: wait.Milliseconds()})
@@ -221,17 +221,18 @@ func EventsOf(a *cluster.HistoryAnswer) ([]Event, error) {
 }
 
 // begin starts the stream at the current revision. With --state, it first prints a reset event and
-// all current objects.
-func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
-	a, err := c.History(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: math.MaxUint64}}}) // returns only the current position
+// all current objects. Requests use the context call, which has a timeout.
+func (w *watch) begin(ctx, call context.Context, c cli.Cluster) error {
+	end := history.Query{After: history.Point{Revision: math.MaxUint64}, Filter: w.query.Filter}
+	a, err := c.History(call, cluster.HistoryRequest{Query: end}) // returns only the current position
 	if err != nil {
 		return err
 	}
 	if w.stateFile != "" {
-		return w.reset(ctx, ctx, c, a)
+		return w.reset(ctx, call, c, a)
 	}
 	if w.query.Tenant != "" {
-		if _, err := c.Get(ctx, cluster.GetRequest{Kind: "tenant", Tenant: w.query.Tenant, Name: w.query.Tenant}); errors.Is(err, store.ErrNotFound) {
+		if _, err := c.Get(call, cluster.GetRequest{Kind: "tenant", Tenant: w.query.Tenant, Name: w.query.Tenant}); errors.Is(err, store.ErrNotFound) {
 			w.env.Note("%v; waiting for the tenant to be created", err)
 		}
 	}
@@ -242,10 +243,7 @@ func (w *watch) begin(ctx context.Context, c cli.Cluster) error {
 
 // reset emits a reset event followed by all current objects.
 func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.HistoryAnswer) error {
-	state := cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}}
-	if a.Tenant != "" {
-		state.Tenants = []string{a.Tenant}
-	}
+	state, selected := ResetQuery(a.Tenant, w.query.Objects)
 	now, err := c.State(call, state)
 	if errors.Is(err, store.ErrNotFound) { // the tenant is gone, with all its objects
 		now, err = &cluster.StateAnswer{ReadInfo: a.ReadInfo}, nil
@@ -263,7 +261,7 @@ func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.Histo
 	w.batch = []Event{{Type: "reset"}}
 	for _, o := range now.Items {
 		name := NameOf(o.Document)
-		if len(w.query.Objects) == 0 || slices.Contains(w.query.Objects, name) {
+		if selected(name) {
 			w.batch = append(w.batch, Event{Type: "object", Name: name, Document: o.Document})
 		}
 		if len(w.batch) == printedAtOnce {
@@ -274,6 +272,23 @@ func (w *watch) reset(ctx, call context.Context, c cli.Cluster, a *cluster.Histo
 	}
 	w.batch = append(w.batch, Event{Type: "progress", Cursor: now.Cursor})
 	return w.deliver(ctx, true)
+}
+
+// ResetQuery returns the request for the objects that follow a reset event, and a function that
+// selects them from its response by name. An empty tenant or list of objects selects all.
+func ResetQuery(tenant string, objects []string) (state cluster.StateRequest, selected func(name string) bool) {
+	state.Kinds = []string{"tenant", "scope", "client", "keyset"}
+	named := func(name string) bool { return len(objects) == 0 || slices.Contains(objects, name) }
+	switch tenant {
+	case "":
+	case store.GlobalOwner: // not a tenant, so a request cannot name it
+		state.Kinds = []string{"keyset"}
+		keyset := store.Ref{Kind: "keyset", Tenant: tenant}.String()
+		return state, func(name string) bool { return name == keyset && named(name) }
+	default:
+		state.Tenants = []string{tenant}
+	}
+	return state, named
 }
 
 // NameOf returns the name of the object in a document.

@@ -1,19 +1,19 @@
-"""Apply manifests, read a client and check its secret: client.py unix:SOCKET, or client.py HOST:PORT PEM-FILE."""
+"""Create, check, disable and delete one client: client.py unix:SOCKET, or client.py HOST:PORT PEM-FILE."""
 import http.client
 import json
-import secrets
 import socket
 import ssl
 import sys
 import uuid
+from typing import Any, Optional
 
 
 class Node(http.client.HTTPConnection):
-    def __init__(self, address, pem=None):
+    def __init__(self, address: str, pem: Optional[str] = None) -> None:
         super().__init__("node")
         self.address, self.pem = address, pem
 
-    def connect(self):
+    def connect(self) -> None:
         if self.address.startswith("unix:"):
             self.sock = socket.socket(socket.AF_UNIX)
             self.sock.connect(self.address.removeprefix("unix:"))
@@ -24,25 +24,29 @@ class Node(http.client.HTTPConnection):
         host, port = self.address.rsplit(":", 1)
         self.sock = tls.wrap_socket(socket.create_connection((host, int(port))))
 
-    def ask(self, method, path, body=None, headers={}):
-        self.request(method, path, json.dumps(body) if body else None, headers)
+    def call(self, method: str, path: str, body: Any = None, headers: Optional[dict[str, str]] = None) -> tuple[Any, str]:
+        """Send a request, and return the response's JSON and ETag."""
+        self.request(method, path, None if body is None else json.dumps(body), headers or {})
         response = self.getresponse()
-        answer = json.load(response)
-        if response.status != 200:
-            raise RuntimeError(answer["error"]["message"])
-        return answer
+        result = json.load(response)
+        if response.status >= 300:
+            raise RuntimeError(result["error"]["message"])
+        return result, response.getheader("ETag", "")
 
 
 node = Node(*sys.argv[1:])
-secret = secrets.token_urlsafe(32)
-manifests = [
-    {"kind": "client", "tenant": "acme", "client_id": "reports", "grant_types": ["client_credentials"], "client_secret": secret},
-]
-applied = node.ask("POST", "/v1/apply", manifests, {"Idempotency-Key": str(uuid.uuid4())})
-print(applied["created"], "created,", applied["updated"], "updated")
+path = "/v1/tenants/acme/clients/reports"
 
-client = node.ask("GET", "/v1/tenants/acme/clients/reports")
+# The response is the only place where the generated secret appears.
+new = {"client_id": "reports", "grant_types": ["client_credentials"]}
+created, _ = node.call("POST", "/v1/tenants/acme/clients", new, {"Idempotency-Key": str(uuid.uuid4())})
+
+client, etag = node.call("GET", path)
 print(client["client_id"], "may use", client["grant_types"])
+check = {"client_secret": created["client_secret"]}
+print(node.call("POST", path + "/check", check)[0]["good"])
 
-for guess in secret, "another":
-    print(node.ask("POST", "/v1/tenants/acme/clients/reports/check", {"client_secret": guess})["good"])
+# With If-Match, a request fails if someone else has changed the client in the meantime.
+_, etag = node.call("PATCH", path, {"enabled": False}, {"If-Match": etag})
+print(node.call("POST", path + "/check", check)[0]["good"])
+node.call("DELETE", path, headers={"If-Match": etag})

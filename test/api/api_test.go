@@ -58,6 +58,10 @@ func TestAnswersAreThoseOfTheCommands(t *testing.T) {
 	c.Must(c.Servers(0), "key", "rotate", "-t", "acme")
 
 	tried := map[string]bool{"diff": true, "apply": true, "checkSecret": true, "followChanges": true}
+	for _, id := range strings.Fields("createTenant updateTenant deleteTenant createClient updateClient deleteClient " +
+		"createScope updateScope deleteScope rotateSecret listHistory") {
+		tried[id] = true // in TestSingleObjects
+	}
 	for path, command := range map[string]string{
 		"/v1/tenants":                                              "tenant list",
 		"/v1/tenants/acme":                                         "tenant get acme",
@@ -101,8 +105,8 @@ func TestWhatIsWrongWithARequestIsSaid(t *testing.T) {
 		text, method, path string
 		body               string
 	}{
-		{405, "accepts only GET, not POST", "POST", "/v1/tenants", ""},
-		{405, "accepts only GET, not DELETE", "DELETE", "/v1/tenants/acme/clients/web", ""},
+		{405, "accepts only GET, not POST", "POST", "/v1/tenants/acme/keys", ""},
+		{405, "accepts only GET, POST, not DELETE", "DELETE", "/v1/tenants/acme/clients", ""},
 		{405, "accepts only POST, not PUT", "PUT", "/v1/apply", client("")},
 		{404, "no route for GET /v2", "GET", "/v2", ""},
 		{404, "not_found", "GET", "/v1/tenants/acme/clients/web", ""},

@@ -1,6 +1,11 @@
 package api
 
 import (
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -25,12 +30,24 @@ func TestTheExamplesRun(t *testing.T) {
 		for _, args := range [][]string{{c.Nodes[0].Server()}, {at, pem}} {
 			out, err := exec.Command(example.program, append([]string{path}, args...)...).CombinedOutput()
 			said := strings.ToLower(string(out))
-			c.Must(c.Servers(0), "client", "delete", "reports", "-t", "acme", "--yes", "--ignore-not-found") // it may have two secrets
 			if err != nil || !strings.Contains(said, "reports may use") || !strings.HasSuffix(said, "true\nfalse\n") {
 				t.Errorf("%s %s: %v\n%s", path, args, err, out)
 			}
 		}
 	}
+
+	t.Run("Go snippet", func(t *testing.T) {
+		if _, err := exec.LookPath("go"); err != nil {
+			t.Skip(err)
+		}
+		testSnippet(t, "go", "main.go", at, pem, "go", "run")
+	})
+	t.Run("Python snippet", func(t *testing.T) {
+		if err := exec.Command("python3", "-c", "import requests").Run(); err != nil {
+			t.Skipf("needs Python with requests: %v", err)
+		}
+		testSnippet(t, "python", "main.py", at, pem, "python3")
+	})
 
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Skipf("curl is not tested: %v", err)
@@ -43,5 +60,39 @@ func TestTheExamplesRun(t *testing.T) {
 		if err != nil || !strings.Contains(string(out), `"kind": "tenant_list"`) {
 			t.Errorf("curl %s: %v\n%s", strings.Join(args, " "), err, out)
 		}
+	}
+}
+
+// testSnippet runs a program from docs/http.md. It must accept the node's certificate, and reject that
+// of another server.
+func testSnippet(t *testing.T, language, file, node, pem string, command ...string) {
+	page, err := os.ReadFile("../../docs/http.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(page), "```"+language+"\n")
+	snippet, _, _ := strings.Cut(rest, "```")
+	path := filepath.Join(t.TempDir(), file)
+	run := func(address string) (string, error) {
+		program := strings.NewReplacer("10.0.0.1:7700", address, "reports.pem", pem).Replace(snippet)
+		if !strings.Contains(program, "https://"+address+"/") {
+			t.Fatalf("the snippet does not use the example address:\n%s", snippet)
+		}
+		if err := os.WriteFile(path, []byte(program), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out, err := exec.Command(command[0], append(command[1:], path)...).CombinedOutput()
+		return string(out), err
+	}
+
+	if out, err := run(node); err != nil || !strings.Contains(out, `"slug": "acme"`) || strings.Contains(out, "Warning") {
+		t.Errorf("with the node: %v\n%s", err, out)
+	}
+	other := httptest.NewUnstartedServer(http.NotFoundHandler())
+	other.Config.ErrorLog = log.New(io.Discard, "", 0)
+	other.StartTLS()
+	defer other.Close()
+	if out, err := run(other.Listener.Addr().String()); err == nil || !strings.Contains(out, "certificate") {
+		t.Errorf("with another server: %v\n%s", err, out)
 	}
 }

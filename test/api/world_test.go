@@ -169,7 +169,7 @@ var never = []string{"$argon2id$", "sha256$", `"d":`, chosenSecret, settingSecre
 func (p *place) judge(method, path string, a answer) {
 	p.t.Helper()
 	_, schema := operationOf(method, path)
-	if a.status != http.StatusOK {
+	if a.status != http.StatusOK && a.status != http.StatusCreated {
 		schema = "#/components/schemas/error"
 	}
 	p.hold(schema, method+" "+path, a.body)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -93,4 +94,59 @@ func (c *city) plainSocket(t *testing.T, n int) net.Conn {
 	}
 	t.Cleanup(func() { conn.Close() })
 	return conn
+}
+
+// The routes for single objects reject callers who may not use the corresponding commands.
+func TestHTTPChangesNeedPermission(t *testing.T) {
+	t.Parallel()
+	c := found(t, 1)
+	c.Must(c.Servers(0), "client", "create", "web", "-t", "acme", "--confidential", "--grant-type", "client_credentials")
+	c.Must(c.Servers(0), "scope", "create", "orders", "-t", "acme")
+	history := func() string {
+		return string(c.Must(c.Servers(0), "history", "-o", "name").Stdout)
+	}
+	before := history()
+
+	const acme = "/v1/tenants/acme"
+	type request struct{ method, path, body string }
+	changes := []request{
+		{"POST", "/v1/tenants", `{"slug": "initech"}`},
+		{"PATCH", acme, `{"state": "suspended"}`},
+		{"DELETE", acme, ""},
+		{"POST", acme + "/clients", `{"grant_types": ["client_credentials"]}`},
+		{"PATCH", acme + "/clients/web", `{"enabled": false}`},
+		{"POST", acme + "/clients/web/rotate-secret", ""},
+		{"DELETE", acme + "/clients/web", ""},
+		{"DELETE", acme + "/clients/web?dry_run=true", ""},
+		{"POST", acme + "/scopes", `{"name": "invoices"}`},
+		{"PATCH", acme + "/scopes/orders", `{"default": true}`},
+		{"DELETE", acme + "/scopes/orders", ""},
+	}
+	try := func(role access.Role, tenant string, status int, requests ...request) {
+		conn := c.dial(t, c.person(role, "ana", tenant), 0, "http/1.1")
+		for _, r := range requests {
+			fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: node\r\nContent-Length: %d\r\n\r\n%s", r.method, r.path, len(r.body), r.body)
+			response, err := http.ReadResponse(conn.r, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, _ := io.ReadAll(response.Body)
+			if response.StatusCode != status {
+				t.Errorf("%s of %q: %s %s: status %d, want %d\n%s", role, tenant, r.method, r.path, response.StatusCode, status, body)
+			}
+		}
+	}
+	try(access.Reader, "", http.StatusForbidden, changes...)
+	try(access.Verifier, "acme", http.StatusForbidden, changes...)
+	try(access.Operator, "globex", http.StatusForbidden, append(changes,
+		request{"GET", "/v1/history?tenant=acme", ""},
+		request{"GET", "/v1/history?object=client/acme/web", ""},
+		request{"GET", "/v1/changes?object=keyset/global", ""})...)
+	try(access.Operator, "globex", http.StatusBadRequest, // the body names another tenant than the path
+		request{"POST", "/v1/tenants/globex/scopes", `{"tenant": "acme", "name": "invoices"}`},
+		request{"POST", "/v1/tenants/globex/clients", `{"tenant": "acme", "grant_types": ["client_credentials"]}`})
+
+	if after := history(); after != before {
+		t.Errorf("the history was\n%s\nand is\n%s", before, after)
+	}
 }

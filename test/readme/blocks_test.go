@@ -40,6 +40,9 @@ func TestCodeBlocksAreValid(t *testing.T) {
 
 func checkBlock(b block, testedGo string) error {
 	text := b.text()
+	if b.page == "docs/http.md" && (b.language == "go" || b.language == "python") {
+		return nil // test/api runs these against a node
+	}
 	switch b.language {
 	case "console":
 		return nil // see checkConsoleBlocksRan

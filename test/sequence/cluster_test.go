@@ -97,6 +97,7 @@ func (c *cluster) must(err error) {
 type result struct {
 	code           int // exit code or HTTP status
 	stdout, stderr string
+	etag           string // of an HTTP response
 }
 
 func (r result) ok() bool       { return r.code == 0 || r.code/100 == 2 }
@@ -117,7 +118,7 @@ func (c *cluster) run(stdin string, args ...string) result {
 		if err := p.Run(); !errors.As(err, &exit) {
 			c.must(err)
 		}
-		return result{p.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+		return result{code: p.ProcessState.ExitCode(), stdout: stdout.String(), stderr: stderr.String()}
 	}
 
 	env := *system
@@ -125,7 +126,7 @@ func (c *cluster) run(stdin string, args ...string) result {
 	env.System = c.Dir
 	env.Getenv = func(name string) string { return map[string]string{"HOME": c.Dir}[name] }
 	code := cmd.Main(&env, args)
-	return result{code, stdout.String(), stderr.String()}
+	return result{code: code, stdout: stdout.String(), stderr: stderr.String()}
 }
 
 // system is the environment of commands: real connections, but no terminal and no local node.
@@ -162,5 +163,5 @@ func (c *cluster) send(method, url, body string, headers []string) result {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	c.must(err)
-	return result{code: resp.StatusCode, stdout: string(text)}
+	return result{code: resp.StatusCode, stdout: string(text), etag: resp.Header.Get("ETag")}
 }

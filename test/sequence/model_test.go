@@ -27,6 +27,7 @@ const (
 	registeredMark    rule = "registered-mark"    // a self-registered client keeps its mark and is not exported
 	secretCheck       rule = "secret-check"       // all ways to check a secret agree
 	idempotency       rule = "idempotency"        // every node replays a repeated request
+	staleETag         rule = "stale-etag"         // an ETag matches only the object and version that it came from
 	publishedField    rule = "published-field"    // /v1/apply reports whether the files show the change
 	getRevision       rule = "get-revision"       // get --revision returns the object as it was
 
@@ -37,7 +38,7 @@ const (
 var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
-	getRevision, revokedMirrorToken, mirrorBinding,
+	staleETag, getRevision, revokedMirrorToken, mirrorBinding,
 }
 
 type violation struct {
@@ -66,6 +67,7 @@ type model struct {
 	archives         []archive
 	exports          []string // folders of manifests
 	history          []write
+	etags            []etag
 	users            []*user
 	registrations    []*registered
 	mirrorTokens     []*mirrorToken

@@ -28,7 +28,7 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 		e.Note("%s: the change is committed, but is not yet in this node's published files", ans.Name)
 	}
 
-	doc, err := answerDocument(ans)
+	doc, err := AnswerDocument(ans)
 	if err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ type Deletion struct {
 	NotSaved string          `json:"not_saved,omitempty"` // why no archive was saved
 }
 
-// ShowDeleted prints the response to a delete request.
-func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
+// DeletionOf returns the JSON output for the response to a delete request.
+func DeletionOf(ans *mutation.Answer) Deletion {
 	d := Deletion{
 		FormatVersion: store.FormatVersion,
 		Kind:          "deletion",
@@ -95,20 +95,25 @@ func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 	if d.Deleted == nil {
 		d.Deleted = []string{} // encode as [] instead of null
 	}
+	return d
+}
+
+// ShowDeleted prints the response to a delete request.
+func ShowDeleted(e *cli.Env, ans *mutation.Answer) error {
 	if e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		if ans.Note != "" {
 			e.Note("%s", ans.Note)
 		}
-		return e.Document(d)
+		return e.Document(DeletionOf(ans))
 	}
 
 	return ShowAnswer(e, ans)
 }
 
-// answerDocument returns the JSON output of a write: the document as "get" prints it, plus metadata.
+// AnswerDocument returns the JSON output of a write: the document as "get" prints it, plus metadata.
 // If the request was a retry of one that had already succeeded, the document may have changed since.
 // The output then has only the fields that identify the document.
-func answerDocument(ans *mutation.Answer) (json.RawMessage, error) {
+func AnswerDocument(ans *mutation.Answer) (json.RawMessage, error) {
 	doc := ans.Document
 	if len(doc) == 0 || ans.Changed {
 		doc = namesDocument(ans)

@@ -47,37 +47,54 @@ type stream func(http.ResponseWriter)
 // New returns the handler for one caller's requests. If refusal is not nil, the handler responds to
 // every request with that error.
 func New(calls Calls, refusal error) http.Handler {
-	refuse := func(w http.ResponseWriter, _ *http.Request) { writeError(w, refusal) }
 	if refusal != nil {
-		return http.HandlerFunc(refuse)
+		return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) { writeError(w, req, refusal) })
 	}
 
 	mux := http.NewServeMux()
-	for _, r := range routes {
+	methods := map[string][]string{} // by path
+	for _, r := range append(slices.Clip(routes), route{pattern: "GET " + openAPIPath, serve: serveOpenAPI}) {
 		mux.HandleFunc(r.pattern, func(w http.ResponseWriter, req *http.Request) {
-			q, err := readQuery(req.URL.RawQuery, r.query)
-			if err != nil {
-				writeError(w, err)
-				return
+			if err := r.handle(calls, w, req); err != nil {
+				writeError(w, req, err)
 			}
-			answer, err := r.serve(calls, &request{Request: req, query: q, responseHeader: w.Header()})
-			if err != nil {
-				writeError(w, err)
-				return
-			}
-			if stream, ok := answer.(stream); ok {
-				stream(w)
-				return
-			}
-			write(w, answer)
 		})
 		method, path, _ := strings.Cut(r.pattern, " ")
-		mux.HandleFunc(path, func(w http.ResponseWriter, req *http.Request) { refuseMethod(w, req, method) })
+		methods[path] = append(methods[path], method)
+	}
+	for path, allowed := range methods {
+		mux.HandleFunc(path, func(w http.ResponseWriter, req *http.Request) { refuseMethod(w, req, allowed) })
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, req *http.Request) {
-		writeError(w, store.Errorf(store.CodeNotFound, "no route for %s %s", req.Method, req.URL.Path))
+		writeError(w, req, store.Errorf(store.CodeNotFound, "no route for %s %s", req.Method, req.URL.Path).WithHint(routesHint))
 	})
 	return rejectBrowsers(mux)
+}
+
+const routesHint = "for all routes, see GET " + openAPIPath
+
+// handle serves a request. If it returns an error, it has not started the response.
+func (r route) handle(calls Calls, w http.ResponseWriter, req *http.Request) error {
+	q, err := readQuery(req.URL.RawQuery, r.query)
+	if err != nil {
+		return err
+	}
+	call := &request{Request: req, query: q, status: http.StatusOK, responseHeader: w.Header()}
+	answer, err := r.serve(calls, call)
+	if err != nil {
+		return err
+	}
+	if stream, ok := answer.(stream); ok {
+		stream(w)
+		return nil
+	}
+
+	b, err := output.JSON(answer)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	writeBytes(w, call.status, b)
+	return nil
 }
 
 // rejectBrowsers rejects requests from web pages, which could otherwise use the client certificate of
@@ -86,7 +103,7 @@ func New(calls Calls, refusal error) http.Handler {
 func rejectBrowsers(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != "" {
-			writeError(w, store.Errorf(store.CodeDenied, "this API does not accept requests from web browsers"))
+			writeError(w, r, store.Errorf(store.CodeDenied, "this API does not accept requests from web browsers"))
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -94,10 +111,17 @@ func rejectBrowsers(next http.Handler) http.Handler {
 }
 
 // refuseMethod responds with status 405. A 404 would make clients assume that the object was deleted.
-func refuseMethod(w http.ResponseWriter, r *http.Request, allowed string) {
-	w.Header().Set("Allow", allowed)
-	err := cli.Usagef("%s accepts only %s, not %s", r.URL.Path, allowed, r.Method).
-		WithHint("use POST /v1/apply to change tenants, clients and scopes; add ?prune=true to delete them")
+func refuseMethod(w http.ResponseWriter, r *http.Request, allowed []string) {
+	list := strings.Join(allowed, ", ")
+	w.Header().Set("Allow", list)
+	hint := routesHint
+	switch {
+	case slices.Contains(allowed, http.MethodPatch):
+		hint = "to change this object, use PATCH with the fields to change; to create one, POST it to its list"
+	case slices.Contains(allowed, http.MethodPost) && slices.Contains(allowed, http.MethodGet):
+		hint = "to change or delete one object, use PATCH or DELETE on " + r.URL.Path + "/NAME"
+	}
+	err := cli.Usagef("%s accepts only %s, not %s", r.URL.Path, list, r.Method).WithHint("%s", hint)
 	writeBytes(w, http.StatusMethodNotAllowed, cli.ErrorJSON(err))
 }
 
@@ -116,13 +140,18 @@ var statuses = map[store.Code]int{
 }
 
 // writeError responds with err in the JSON format that commands use.
-func writeError(w http.ResponseWriter, err error) {
+func writeError(w http.ResponseWriter, r *http.Request, err error) {
 	status := cmp.Or(statuses[cli.CodeOf(err)], http.StatusInternalServerError) // a newer leader may send unknown codes
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
 		status = http.StatusRequestEntityTooLarge
 		err = store.Errorf(store.CodeInvalid, "the request body must not exceed %s", output.Size(large.Limit))
+	case errors.As(err, new(preconditionError)):
+		status = http.StatusPreconditionFailed
+	case status == http.StatusServiceUnavailable && r.URL.Path == changesPath && wantsEvents(r):
+		askToReconnect(w, err)
+		return
 	case status == http.StatusServiceUnavailable:
 		w.Header().Set("Retry-After", "1")
 	}
@@ -135,6 +164,10 @@ var flagReplacer = strings.NewReplacer(
 	manifest.TenantAdvice, "set it in the manifest",
 	errtext.MaxDeletesFlag, "max_deletes=",
 	errtext.TakeOverFlag, "take_over=true",
+	"with --secret-file", "as a string in client_secret",
+	"--if-revision", "If-Match with revision",
+	"for --since", "for since",
+	"for --until", "for until",
 )
 
 // translateRefusal returns a copy of e with [flagReplacer] applied to its texts.
@@ -151,15 +184,8 @@ func translateRefusal(e *store.Error) *store.Error {
 	return &translated
 }
 
-// write responds with doc as JSON.
-func write(w http.ResponseWriter, doc any) {
-	b, err := output.JSON(doc)
-	if err != nil {
-		writeError(w, fmt.Errorf("encode the response: %w", err))
-		return
-	}
-	writeBytes(w, http.StatusOK, b)
-}
+// oneLine makes a message safe for a header or a comment in an event stream.
+func oneLine(text string) string { return output.Clean(strings.Join(strings.Fields(text), " ")) }
 
 func writeBytes(w http.ResponseWriter, status int, b []byte) {
 	w.Header().Set("Content-Type", "application/json")

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +23,7 @@ import (
 const (
 	changeWait       = 25 * time.Second // how long one long-poll call waits for changes
 	progressInterval = time.Minute      // idle time after which a progress event is sent
+	reconnectDelay   = time.Second      // how long an EventSource waits after a temporary error
 )
 
 // follower streams a cluster's changes to one HTTP client, in the format of "cpctl watch -o json".
@@ -36,26 +36,36 @@ type follower struct {
 	lastSent time.Time // when the last event was sent
 }
 
+// changesPath is the path of the stream.
+const changesPath = "/v1/changes"
+
+func wantsEvents(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept"), "text/event-stream")
+}
+
+// askToReconnect reports a temporary error as an event stream without events. An EventSource
+// reconnects after the end of a stream, but never after an error status (HTML, "Server-sent events").
+func askToReconnect(w http.ResponseWriter, reason error) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	w.Header().Set("Cache-Control", "no-store")
+	fmt.Fprintf(w, ": %s\nretry: %d\n\n", oneLine(reason.Error()), reconnectDelay.Milliseconds())
+}
+
 // follow streams changes until the caller disconnects.
 func follow(c Calls, r *request) (any, error) {
-	f := &follower{calls: c, events: strings.Contains(r.Header.Get("Accept"), "text/event-stream")}
-	f.query.Tenant = r.query["tenant"]
-	if object := r.query["object"]; object != "" {
-		ref, err := store.ParseRef(object)
-		if err != nil {
-			return nil, cli.Usagef("%v", err)
-		}
-		f.query.Tenant = cmp.Or(f.query.Tenant, ref.Tenant)
-		f.query.Objects = []string{object}
+	f := &follower{calls: c, events: wantsEvents(r.Request)}
+	var err error
+	f.query.Filter, err = r.filter()
+	if err != nil {
+		return nil, err
 	}
 
 	// 1. Find the starting point. A client without a cursor must first get the current state of every
 	// object. The stream sends that state after any gap in the history, so provoke a gap by asking for
 	// a revision beyond the end.
 	f.query.After = history.Point{Revision: math.MaxUint64}
-	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query["cursor"]) // a reconnecting client sends the header
+	cursor := cmp.Or(r.Header.Get("Last-Event-ID"), r.query.Get("cursor")) // a reconnecting client sends the header
 	if cursor != "" && cursor != "now" {
-		var err error
 		f.query.After, err = history.ParsePoint(cursor)
 		if err != nil {
 			return nil, cli.Usagef("%v", err)
@@ -125,10 +135,7 @@ func (f *follower) send(ctx context.Context, a *cluster.HistoryAnswer) error {
 
 // reset sends a reset event and then streams the current state of all objects.
 func (f *follower) reset(ctx context.Context, a *cluster.HistoryAnswer) error {
-	state := cluster.StateRequest{Kinds: []string{"tenant", "scope", "client", "keyset"}}
-	if a.Tenant != "" {
-		state.Tenants = []string{a.Tenant}
-	}
+	state, selected := changes.ResetQuery(a.Tenant, f.query.Objects)
 	documents, info, err := f.calls.State(ctx, state)
 	if errors.Is(err, store.ErrNotFound) { // the tenant was deleted, so there are no objects
 		documents, info, err = func(func(cluster.StateItem, error) bool) {}, a.ReadInfo, nil
@@ -144,7 +151,7 @@ func (f *follower) reset(ctx context.Context, a *cluster.HistoryAnswer) error {
 			return err
 		}
 		name := changes.NameOf(o.Document)
-		if len(f.query.Objects) > 0 && !slices.Contains(f.query.Objects, name) {
+		if !selected(name) {
 			continue
 		}
 		if err := f.write(changes.Event{Type: "object", Name: name, Document: o.Document}); err != nil {

@@ -2,6 +2,6 @@
 // docs/http.md. Each route corresponds to a command, and responds with that command's -o json output.
 //
 // The RPC server authenticates the caller, limits resource use and performs the calls, so this
-// package contains only routes and no permission checks. Start reading at [New]. openapi.go generates
-// the OpenAPI description.
+// package contains only routes and no permission checks. Start reading at [New]. write.go has the
+// routes that change one object, and openapi.go generates the OpenAPI description.
 package api

@@ -2,18 +2,21 @@ package api
 
 import (
 	"encoding/json"
+	"maps"
 	"net/http"
 	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/changes"
 	"github.com/cpctl/cpctl/cmd/internal/command/keys"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/fields"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -31,7 +34,7 @@ func OpenAPI() ([]byte, error) {
 		if paths[path] == nil {
 			paths[path] = object{}
 		}
-		paths[path].(object)[strings.ToLower(method)] = r.operation(path)
+		paths[path].(object)[strings.ToLower(method)] = r.operation(method, path)
 	}
 	all, err := schemas()
 	if err != nil {
@@ -49,22 +52,41 @@ func OpenAPI() ([]byte, error) {
 	})
 }
 
+const openAPIPath = "/v1/openapi.json"
+
+var cachedOpenAPI = sync.OnceValues(OpenAPI)
+
+func serveOpenAPI(Calls, *request) (any, error) {
+	b, err := cachedOpenAPI()
+	return stream(func(w http.ResponseWriter) { writeBytes(w, http.StatusOK, b) }), err
+}
+
 var wildcard = regexp.MustCompile(`\{(\w+)\}`)
 
 // operation returns the OpenAPI operation object for the route.
-func (r route) operation(path string) object {
+func (r route) operation(method, path string) object {
 	parameters := []object{}
 	for _, name := range wildcard.FindAllStringSubmatch(path, -1) {
 		parameters = append(parameters, object{"name": name[1], "in": "path", "required": true, "schema": object{"type": "string"}})
 	}
 	for _, p := range r.query {
-		param := object{"name": p.name, "in": "query", "description": p.summary, "schema": object{"type": p.kind}}
-		if strings.HasSuffix(p.name, ".") { // any suffix is allowed
-			param["name"] = p.name + "KEY"
+		if strings.HasSuffix(p.name, ".") { // OpenAPI cannot describe a name with a variable suffix
+			continue
 		}
-		parameters = append(parameters, param)
+		schema := object{"type": p.kind}
+		if p.kind == "array" {
+			schema["items"] = object{"type": "string"}
+		}
+		parameters = append(parameters, object{"name": p.name, "in": "query", "description": p.summary, "schema": schema})
 	}
-	if strings.HasSuffix(path, "/apply") {
+	writesObject, creates := slices.Contains(r.query, dryRunParam), strings.HasPrefix(r.id, "create")
+	if writesObject && !creates {
+		parameters = append(parameters, object{
+			"name": "If-Match", "in": "header", "description": "ETag of the object. If the object has changed, the status is 412.",
+			"schema": object{"type": "string"},
+		})
+	}
+	if writesObject || r.id == "apply" {
 		parameters = append(parameters, object{
 			"name": "Idempotency-Key", "in": "header", "description": "ID of the request. Retries with the same ID take effect only once.",
 			"schema": object{"type": "string", "pattern": `^"?[A-Za-z0-9._-]{1,64}"?$`},
@@ -85,6 +107,15 @@ func (r route) operation(path string) object {
 			"text/event-stream": object{"schema": object{"type": "string"}},
 		}}
 	}
+	success := op["responses"].(object)["200"].(object)
+	if slices.Contains(documentKinds, r.responseSchema) {
+		success["headers"] = object{"ETag": object{"description": "Version of the object, for If-Match.", "schema": object{"type": "string"}}}
+	}
+	if creates {
+		created := maps.Clone(success)
+		created["description"], success["description"] = "The object was created.", "A dry run, or the object exists and if_not_exists is set."
+		op["responses"].(object)[strconv.Itoa(http.StatusCreated)] = created
+	}
 	if len(parameters) > 0 {
 		op["parameters"] = parameters
 	}
@@ -93,7 +124,10 @@ func (r route) operation(path string) object {
 		if r.requestSchema == "manifests" {
 			content["application/yaml"] = content["application/json"]
 		}
-		op["requestBody"] = object{"required": true, "content": content}
+		if method == http.MethodPatch {
+			content = object{"application/merge-patch+json": content["application/json"]}
+		}
+		op["requestBody"] = object{"required": r.requestSchema != "new_secret", "content": content}
 	}
 	return op
 }
@@ -109,6 +143,14 @@ func schemas() (object, error) {
 		"difference": schemaOf(reflect.TypeFor[difference.Document]()),
 		"key":        schemaOf(reflect.TypeFor[keys.Item]()),
 		"event":      eventSchema(),
+		"deletion":   schemaOf(reflect.TypeFor[writing.Deletion]()),
+		"change":     schemaOf(reflect.TypeFor[changes.Item]()),
+		"new_secret": object{"type": "object", "properties": object{
+			"client_secret": object{"type": "string", "description": "The secret to import. If omitted, the cluster generates one."},
+		}},
+		// A patch lists no properties, because a generated client would send their defaults.
+		"patch": object{"type": "object", "additionalProperties": true,
+			"description": "A JSON merge patch (RFC 7396): the fields to change. null resets a field to its default."},
 		"jwks": object{"type": "object", "required": []string{"keys"}, "properties": object{
 			"keys": object{"type": "array", "items": object{"type": "object"}},
 		}},
@@ -130,7 +172,7 @@ func schemas() (object, error) {
 	all["secret_check"] = answer
 
 	var documents []object
-	for _, kind := range []string{"tenant", "client", "scope"} {
+	for _, kind := range documentKinds {
 		if err := addDocument(all, kind); err != nil {
 			return nil, err
 		}
@@ -141,13 +183,22 @@ func schemas() (object, error) {
 		"anyOf":       append(slices.Clip(documents), object{"type": "array", "items": object{"anyOf": documents}}),
 	}
 	for _, kind := range []string{"tenant", "client", "scope", "key"} {
-		list := schemaOf(reflect.TypeFor[cli.Listing]())
-		properties := list["properties"].(object)
-		properties["kind"] = object{"const": kind + "_list"}
-		properties["items"] = object{"type": "array", "items": ref(kind)}
-		all[kind+"_list"] = list
+		all[kind+"_list"] = listSchema(kind+"_list", kind)
 	}
+	all["history"] = listSchema("history", "change")
 	return all, nil
+}
+
+// documentKinds are the kinds of object that the API can change.
+var documentKinds = []string{"tenant", "client", "scope"}
+
+// listSchema returns the schema of a list with the given kind, whose items have the named schema.
+func listSchema(kind, item string) object {
+	list := schemaOf(reflect.TypeFor[cli.Listing]())
+	properties := list["properties"].(object)
+	properties["kind"] = object{"const": kind}
+	properties["items"] = object{"type": "array", "items": ref(item)}
+	return list
 }
 
 // eventSchema returns the schema of an event from /v1/changes. Only the type is required, because the
@@ -180,8 +231,8 @@ func addDocument(all object, kind string) error {
 	delete(schema, "$schema")
 	if kind == "client" {
 		schema["properties"].(object)["client_secret"] = object{
-			"description": "Requests only: the client's secret, or hashes of it.",
-			"type":        []string{"string", "object", "null"}, "writeOnly": true,
+			"description": "In a request: the secret to import; apply also accepts its hashes. In a response: the secret that the request generated.",
+			"type":        []string{"string", "object", "null"},
 		}
 	}
 	all[kind] = schema

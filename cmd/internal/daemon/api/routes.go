@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -27,6 +27,7 @@ var (
 	staleParam = parameter{"stale", "boolean", "read from this node's local state, which may be out of date but works without a leader"}
 	getParams  = []parameter{staleParam}
 	listParams = []parameter{
+		{"selector", "array", "return only objects with all these labels, each as KEY=VALUE"},
 		{"labels.", "string", "return only objects with this label"},
 		{"limit", "integer", "maximum number of items; 0 returns as many as fit in one response"},
 		{"continue", "string", "continuation token from the previous page"},
@@ -34,9 +35,30 @@ var (
 	}
 	changesParams = []parameter{
 		{"cursor", "string", "resume after the event with this cursor, or pass \"now\" for future changes only; without a cursor, the stream starts with all objects"},
-		{"tenant", "string", "return only changes in this tenant"},
-		{"object", "string", "return only changes to this object, such as client/acme/web"},
+		tenantParam,
+		objectParam,
 	}
+	historyParams = []parameter{
+		tenantParam,
+		objectParam,
+		{"by", "string", "return only changes made by this identity, such as operator/ana or ana"},
+		{"since", "string", "return changes since an RFC 3339 time or a duration ago; 0 returns all (default 24h, or all with object)"},
+		{"until", "string", "return changes until an RFC 3339 time or a duration ago"},
+		{"limit", "integer", "maximum number of items; 0 returns as many as fit in one response"},
+		{"continue", "string", "continuation token from the previous page"},
+		staleParam,
+	}
+	tenantParam = parameter{"tenant", "string", "return only changes in this tenant, or \"global\" for the platform's own keys"}
+	objectParam = parameter{"object", "string", "return only changes to this object, such as client/acme/web"}
+
+	dryRunParam       = parameter{"dry_run", "boolean", "validate the change on the leader without applying it"}
+	createParams      = []parameter{dryRunParam, {"if_not_exists", "boolean", "do nothing if the object already exists"}}
+	updateParams      = []parameter{dryRunParam}
+	deleteParams      = []parameter{dryRunParam, {"ignore_not_found", "boolean", "do nothing if the object does not exist"}}
+	deleteScopeParams = append(slices.Clip(deleteParams),
+		parameter{"mode", "string", "for a scope that is in use: restrict (default) rejects the deletion, and detach removes the scope from the objects that use it"})
+	rotateParams = []parameter{dryRunParam, {"overlap", "string", "how long the old secret stays valid, such as 1h; 0s revokes it immediately (default 24h)"}}
+
 	diffParams = []parameter{
 		{"owner", "string", "owner of the applied objects; objects that belong to another owner are rejected"},
 		{"take_over", "boolean", "take over objects that belong to another owner"},
@@ -48,7 +70,7 @@ var (
 		parameter{"fingerprint", "string", "fingerprint from a diff response; nothing is changed if the diff no longer matches"})
 )
 
-// routes lists all endpoints under /v1.
+// routes lists the endpoints that the OpenAPI description covers.
 var routes = []route{
 	{"GET /v1/tenants", "listTenants", "List tenants", listOf("tenant"), listParams, "", "tenant_list"},
 	{"GET /v1/tenants/{tenant}", "getTenant", "Get a tenant", getOf("tenant"), getParams, "", "tenant"},
@@ -60,7 +82,22 @@ var routes = []route{
 	{"GET /v1/tenants/{tenant}/scopes/{name}", "getScope", "Get a scope", getOf("scope"), getParams, "", "scope"},
 	{"GET /v1/tenants/{tenant}/keys", "listKeys", "List signing keys, without their private parts", listKeys, getParams, "", "key_list"},
 	{"GET /v1/tenants/{tenant}/jwks", "getKeySet", "Get the public keys as a JWKS (RFC 7517)", getOf("jwks"), getParams, "", "jwks"},
-	{"GET /v1/changes", "followChanges", "Stream changes", follow, changesParams, "", "event"},
+
+	{"POST /v1/tenants", "createTenant", "Create a tenant", create(mutation.OpTenantCreate), createParams, "tenant", "tenant"},
+	{"PATCH /v1/tenants/{tenant}", "updateTenant", "Update a tenant", update(mutation.OpTenantUpdate), updateParams, "patch", "tenant"},
+	{"DELETE /v1/tenants/{tenant}", "deleteTenant", "Delete a tenant with all its clients, scopes and keys",
+		remove(mutation.OpTenantDelete), deleteParams, "", "deletion"},
+	{"POST /v1/tenants/{tenant}/clients", "createClient", "Create a client", create(mutation.OpClientCreate), createParams, "client", "client"},
+	{"PATCH /v1/tenants/{tenant}/clients/{name}", "updateClient", "Update a client", update(mutation.OpClientUpdate), updateParams, "patch", "client"},
+	{"DELETE /v1/tenants/{tenant}/clients/{name}", "deleteClient", "Delete a client", remove(mutation.OpClientDelete), deleteParams, "", "deletion"},
+	{"POST /v1/tenants/{tenant}/clients/{name}/rotate-secret", "rotateSecret", "Generate or import a new secret for a client",
+		rotateSecret, rotateParams, "new_secret", "client"},
+	{"POST /v1/tenants/{tenant}/scopes", "createScope", "Create a scope", create(mutation.OpScopeCreate), createParams, "scope", "scope"},
+	{"PATCH /v1/tenants/{tenant}/scopes/{name}", "updateScope", "Update a scope", update(mutation.OpScopeUpdate), updateParams, "patch", "scope"},
+	{"DELETE /v1/tenants/{tenant}/scopes/{name}", "deleteScope", "Delete a scope", remove(mutation.OpScopeDelete), deleteScopeParams, "", "deletion"},
+
+	{"GET /v1/history", "listHistory", "List changes, newest first", listHistory, historyParams, "", "history"},
+	{"GET " + changesPath, "followChanges", "Stream changes", follow, changesParams, "", "event"},
 	{"POST /v1/diff", "diff", "Show what apply would change", diff, diffParams, "manifests", "difference"},
 	{"POST /v1/apply", "apply", "Apply manifests of tenants, clients and scopes atomically",
 		apply, applyParams, "manifests", "difference"},
@@ -77,6 +114,7 @@ func getOf(kind string) func(Calls, *request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
+		r.setETag(found.Document)
 		return found.Document, nil
 	}
 }
@@ -84,13 +122,12 @@ func getOf(kind string) func(Calls, *request) (any, error) {
 // listOf returns a handler that lists one page of documents of the given kind.
 func listOf(kind string) func(Calls, *request) (any, error) {
 	return func(c Calls, r *request) (any, error) {
-		args := cluster.ListRequest{Kind: kind, Tenant: r.PathValue("tenant"), Labels: map[string]string{},
-			Limit: r.number("limit", 0), Continue: r.query["continue"], Read: r.read()}
-		for name, value := range r.query {
-			if label, ok := strings.CutPrefix(name, "labels."); ok {
-				args.Labels[label] = value
-			}
+		labels, err := r.labels()
+		if err != nil {
+			return nil, err
 		}
+		args := cluster.ListRequest{Kind: kind, Tenant: r.PathValue("tenant"), Labels: labels,
+			Limit: r.number("limit", 0), Continue: r.query.Get("continue"), Read: r.read()}
 		page, err := c.List(r.Context(), args)
 		if err != nil {
 			return nil, err
@@ -148,21 +185,35 @@ func diff(c Calls, r *request) (any, error) {
 
 // apply applies manifests at most once for each Idempotency-Key.
 func apply(c Calls, r *request) (any, error) {
-	id := strings.Trim(r.Header.Get("Idempotency-Key"), `"`) // the IETF draft requires quotes, but few clients send them
-	if id == "" {
-		id = newID()
+	id, _, err := r.idempotencyKey()
+	if err != nil {
+		return nil, err
 	}
-	if err := store.CheckRequestID(id); err != nil {
-		return nil, cli.Usagef("Idempotency-Key: %v", err)
-	}
-	r.responseHeader.Set("Idempotency-Key", id)
+	answer, err := send(c, r, cluster.ApplyRequest{RequestID: id, Fingerprint: r.query.Get("fingerprint")})
+	return answer, addRetryHint(err, id)
+}
 
-	answer, err := send(c, r, cluster.ApplyRequest{RequestID: id, Fingerprint: r.query["fingerprint"]})
+// idempotencyKey returns the request's Idempotency-Key, or generates one. The response repeats it.
+func (r *request) idempotencyKey() (key string, given bool, err error) {
+	key = strings.Trim(r.Header.Get("Idempotency-Key"), `"`) // the IETF draft requires quotes, but few clients send them
+	given = key != ""
+	if !given {
+		key = newID()
+	}
+	if err := store.CheckRequestID(key); err != nil {
+		return "", false, cli.Usagef("Idempotency-Key: %v", err)
+	}
+	r.responseHeader.Set("Idempotency-Key", key)
+	return key, given, nil
+}
+
+// addRetryHint explains how to retry safely if the outcome of a request is unknown.
+func addRetryHint(err error, key string) error {
 	var typed *store.Error
 	if errors.Is(err, store.ErrUnknown) && errors.As(err, &typed) {
-		return nil, typed.WithHint("send the same request again with the header Idempotency-Key: %s", id)
+		return typed.WithHint("send the same request again with the header Idempotency-Key: %s", key)
 	}
-	return answer, err
+	return err
 }
 
 func newID() string { return uuid.Must(uuid.NewV7()).String() } // fails only if crypto/rand does, which it never does
@@ -170,7 +221,7 @@ func newID() string { return uuid.Must(uuid.NewV7()).String() } // fails only if
 // send sends the manifests of a request to the leader.
 func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 	args.Options = plan.Options{
-		Owner:        cmp.Or(r.query["owner"], "default"),
+		Owner:        cmp.Or(r.query.Get("owner"), "default"),
 		TakeOver:     r.isTrue("take_over"),
 		Prune:        r.isTrue("prune"),
 		PruneTenants: r.isTrue("prune_tenants"),
@@ -180,16 +231,9 @@ func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 		return nil, cli.Usagef("owner: %v", err)
 	}
 
-	body, err := io.ReadAll(r.Body)
+	wanted, of, err := readManifests(r.body())
 	if err != nil {
-		return nil, err
-	}
-	wanted, of, err := readManifests(body)
-	if err != nil && isForm(r, body) {
-		err = cli.Usagef("the body was sent as form data: %v", err).WithHint("to send a file unchanged, use: curl --data-binary @FILE")
-	}
-	if err != nil {
-		return nil, err
+		return nil, explainForm(r, err)
 	}
 	answer, err := c.Apply(r.Context(), wanted, args)
 	if err != nil {
@@ -201,12 +245,15 @@ func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 	return difference.New(answer), nil
 }
 
-// isForm reports whether the manifests were sent as form data. "curl -d @FILE" does that, and strips
-// the file's newlines.
-func isForm(r *request, body []byte) bool {
+// explainForm adds a hint to a parse error if the body was sent as form data. "curl -d @FILE" does
+// that, and strips the file's newlines.
+func explainForm(r *request, err error) error {
 	kind := r.Header.Get("Content-Type")
-	return strings.HasPrefix(kind, "multipart/") ||
-		(strings.HasPrefix(kind, "application/x-www-form-urlencoded") && !bytes.ContainsAny(body, "{\n"))
+	stripped := strings.HasPrefix(kind, "application/x-www-form-urlencoded") && !bytes.ContainsAny(r.body(), "{\n")
+	if !stripped && !strings.HasPrefix(kind, "multipart/") {
+		return err
+	}
+	return cli.Usagef("the body was sent as form data: %v", err).WithHint("to send a file unchanged, use: curl --data-binary @FILE")
 }
 
 // parseMu lets only one request parse manifests at a time, because parsing YAML takes many times the

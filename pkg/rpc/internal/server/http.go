@@ -3,6 +3,9 @@ package server
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"io"
 	"iter"
@@ -169,7 +172,7 @@ func (w countingWriter) FlushError() error {
 // Unwrap supports [http.ResponseController].
 func (w countingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// httpCalls implements HTTPCalls for a caller.
+// httpCalls implements HTTPCalls for a caller, and adds [httpCalls.Write].
 type httpCalls struct {
 	s  *Server
 	by Caller
@@ -207,21 +210,62 @@ func (c httpCalls) CheckSecret(ctx context.Context, a cluster.SecretRequest) (*c
 	return Do[cluster.SecretRequest, *cluster.SecretAnswer](ctx, c.s, c.by, "Cluster.CheckSecret", a)
 }
 
+// Write submits a change to one object, at most once per request ID.
+//
+// An HTTP caller repeats only the ID in a retry, so a generated secret has to be derived from it. Such
+// a request is recorded under a hash of the ID, so that nothing that the cluster stores or logs is
+// enough to compute the secret.
+func (c httpCalls) Write(ctx context.Context, req mutation.Request) (*mutation.Answer, error) {
+	id := req.ID
+	if req.Op == mutation.OpClientCreate || req.Op == mutation.OpClientSecretRotate {
+		sum := sha256.Sum256([]byte(id))
+		req.ID, req.SeedKey = hex.EncodeToString(sum[:16]), id
+		req.Seed = make([]byte, 32) // for a leader that runs an earlier version
+		rand.Read(req.Seed)         // crypto/rand never fails
+	}
+	return retryChange(ctx, id, func(ctx context.Context, try attempt) (*mutation.Answer, error) {
+		req.AgeUS, req.NoTime, req.Again = try.ageUS, try.noTime, req.Again || try.again
+		return Do[mutation.Request, *mutation.Answer](ctx, c.s, c.by, "Cluster.Write", req)
+	})
+}
+
 // Apply applies manifests at most once per request ID.
 func (c httpCalls) Apply(ctx context.Context, wanted []plan.Wanted, a cluster.ApplyRequest) (*cluster.Applied, error) {
+	return retryChange(ctx, a.RequestID, func(ctx context.Context, try attempt) (*cluster.Applied, error) {
+		a.AgeUS, a.NoTime, a.Again = try.ageUS, try.noTime, a.Again || try.again
+		return c.apply(ctx, wanted, a)
+	})
+}
+
+// attempt holds the fields with which the leader recognizes retries; see [mutation.Request].
+type attempt struct {
+	ageUS  int64
+	noTime bool
+	again  bool
+}
+
+// retryChange is [retryWithoutLeader] for a call that changes the state. If an attempt may have taken
+// effect, it never returns "unavailable", which would mean that nothing was changed.
+func retryChange[R any](ctx context.Context, id string, call func(context.Context, attempt) (R, error)) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCall)
 	defer cancel()
-	createdAt, known := wire.RequestTime(a.RequestID)
+	createdAt, known := wire.RequestTime(id)
 	if !known {
 		createdAt = time.Now()
 	}
-	a.NoTime = !known
-	return retryWithoutLeader(ctx, func() (*cluster.Applied, error) {
-		a.AgeUS = max(time.Since(createdAt).Microseconds(), 0)
-		applied, err := c.apply(ctx, wanted, a)
-		a.Again = a.Again || errors.Is(err, store.ErrUnknown)
-		return applied, err
+
+	var unknown error
+	v, err := retryWithoutLeader(ctx, func() (R, error) {
+		v, err := call(ctx, attempt{ageUS: max(time.Since(createdAt).Microseconds(), 0), noTime: !known, again: unknown != nil})
+		if errors.Is(err, store.ErrUnknown) {
+			unknown = err
+		}
+		return v, err
 	})
+	if unknown != nil && errors.Is(err, store.ErrUnavailable) {
+		return v, unknown
+	}
+	return v, err
 }
 
 func (c httpCalls) apply(ctx context.Context, wanted []plan.Wanted, a cluster.ApplyRequest) (*cluster.Applied, error) {

@@ -1,0 +1,262 @@
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// The handlers in this file build the same [mutation.Request] as the commands create, update, delete
+// and "client secret rotate". The leader enforces all rules.
+
+// writer is the call that changes one object. It is separate from [Calls], whose method set is part of
+// the public API of package rpc.
+type writer interface {
+	Write(context.Context, mutation.Request) (*mutation.Answer, error)
+}
+
+// create returns a handler that creates the object in the request body.
+func create(op mutation.Op) func(Calls, *request) (any, error) {
+	return func(c Calls, r *request) (any, error) {
+		if r.Header["If-Match"] != nil {
+			return nil, cli.Usagef("If-Match cannot be used when creating an object")
+		}
+		req := &mutation.Request{Op: op, Tenant: r.PathValue("tenant"), IfNotExists: r.isTrue("if_not_exists")}
+		doc, err := r.readDocument(req)
+		if err != nil {
+			return nil, err
+		}
+		named, err := output.With(doc.JSON, output.Field{"kind", kindOf(op)})
+		if err != nil {
+			return nil, err
+		}
+		req.Name = output.RefOf(named).Name
+		req.Tenant = cmp.Or(req.Tenant, req.Name) // a tenant's slug is also its name
+		if req.Name == "" && op != mutation.OpClientCreate {
+			field := map[mutation.Op]string{mutation.OpTenantCreate: "slug", mutation.OpScopeCreate: "name"}[op]
+			return nil, store.Invalid("body", []store.Field{{Path: field, Message: "is missing"}})
+		}
+
+		answer, err := r.write(c, req, doc)
+		if err != nil {
+			return nil, err
+		}
+		if ref, err := store.ParseRef(answer.Name); err == nil && answer.Outcome == mutation.Created && !answer.DryRun {
+			r.status = http.StatusCreated
+			r.responseHeader.Set("Location", r.URL.EscapedPath()+"/"+url.PathEscape(cmp.Or(ref.Name, ref.Tenant)))
+		}
+		return writing.AnswerDocument(answer)
+	}
+}
+
+// update returns a handler that applies the merge patch in the request body.
+func update(op mutation.Op) func(Calls, *request) (any, error) {
+	return func(c Calls, r *request) (any, error) {
+		req := r.target(op)
+		doc, err := r.readDocument(req)
+		if err != nil {
+			return nil, err
+		}
+		if req.Secret != nil {
+			return nil, cli.Usagef("PATCH cannot change client_secret").WithHint("use POST /v1/tenants/TENANT/clients/ID/rotate-secret")
+		}
+		answer, err := r.write(c, req, doc)
+		if err != nil {
+			return nil, err
+		}
+		return writing.AnswerDocument(answer)
+	}
+}
+
+// remove returns a handler that deletes an object.
+func remove(op mutation.Op) func(Calls, *request) (any, error) {
+	return func(c Calls, r *request) (any, error) {
+		req := r.target(op)
+		req.IgnoreNotFound = r.isTrue("ignore_not_found")
+		mode := cmp.Or(r.query.Get("mode"), "restrict")
+		if mode != "restrict" && mode != "detach" {
+			return nil, cli.Usagef("invalid query parameter mode=%s: must be restrict or detach", mode)
+		}
+		req.Detach = mode == "detach"
+		if len(bytes.TrimSpace(r.body())) > 0 { // ignoring a body such as {"dry_run": true} would delete the object
+			return nil, cli.Usagef("DELETE takes no body").WithHint("pass options as query parameters, such as ?dry_run=true")
+		}
+
+		answer, err := r.write(c, req, nil)
+		if err != nil {
+			return nil, err
+		}
+		return writing.DeletionOf(answer), nil
+	}
+}
+
+// rotateSecret gives a client a new secret: the one in the request body, or a generated one.
+func rotateSecret(c Calls, r *request) (any, error) {
+	req := r.target(mutation.OpClientSecretRotate)
+	if r.query.Has("overlap") {
+		var overlap cli.Duration
+		if err := overlap.Set(r.query.Get("overlap")); err != nil {
+			return nil, cli.Usagef("invalid query parameter overlap: %v", err)
+		}
+		req.Overlap = (*store.Duration)(&overlap)
+	}
+	if len(bytes.TrimSpace(r.body())) > 0 {
+		if _, err := r.readDocument(req); err != nil {
+			return nil, err
+		}
+		if req.Patch != nil {
+			return nil, cli.Usagef(`the body must be empty or {"client_secret": SECRET}`).WithHint("pass options as query parameters, such as ?overlap=1h")
+		}
+	}
+
+	answer, err := r.write(c, req, nil)
+	if err != nil {
+		return nil, err
+	}
+	return writing.AnswerDocument(answer)
+}
+
+// kindOf returns the kind of object that op changes.
+func kindOf(op mutation.Op) string {
+	kind, _, _ := strings.Cut(string(op), ".")
+	return kind
+}
+
+// target returns a request for the object that the URL names.
+func (r *request) target(op mutation.Op) *mutation.Request {
+	tenant := r.PathValue("tenant")
+	return &mutation.Request{Op: op, Tenant: tenant, Name: cmp.Or(r.PathValue("name"), tenant)}
+}
+
+// body returns the request body.
+func (r *request) body() []byte {
+	if r.content == nil {
+		r.content, _ = io.ReadAll(r.Body) // cannot fail, because the RPC server has buffered the body
+	}
+	return r.content
+}
+
+// readDocument parses the one object in the request body, and stores its fields and its secret in req.
+func (r *request) readDocument(req *mutation.Request) (*manifest.Document, error) {
+	parseMu.Lock()
+	defer parseMu.Unlock()
+	docs, err := manifest.Parse("body", r.body())
+	if err != nil {
+		return nil, explainForm(r, err)
+	}
+	if len(docs) > 1 || bytes.HasPrefix(bytes.TrimSpace(r.body()), []byte("[")) {
+		return nil, cli.Usagef("the body must be one object, not a list").
+			WithHint(`PATCH takes a JSON merge patch, such as {"enabled": false}; for several objects, use POST /v1/apply?owner=NAME`)
+	}
+
+	doc := docs[0]
+	members, err := doc.Members(kindOf(req.Op))
+	if err != nil {
+		return nil, err
+	}
+	if len(members) > 0 {
+		req.Patch = output.Object(members)
+	}
+	if doc.Secret != nil {
+		if kindOf(req.Op) != "client" {
+			return nil, doc.Invalid("client_secret", "is not a field of a "+kindOf(req.Op))
+		}
+		secret, err := doc.Secret.Read(nil) // the secret is inline, so no file is read
+		if err != nil {
+			return nil, err
+		}
+		req.Secret = &secret
+	}
+	return doc, nil
+}
+
+// write adds the options that all changes share to req, sends it, and sets the response headers. doc
+// is the parsed request body, or nil.
+func (r *request) write(c Calls, req *mutation.Request, doc *manifest.Document) (*mutation.Answer, error) {
+	key, given, err := r.idempotencyKey()
+	if err != nil {
+		return nil, err
+	}
+	req.ID, req.Again, req.DryRun = key, given, r.isTrue("dry_run")
+	if err := r.readIfMatch(req); err != nil {
+		return nil, err
+	}
+
+	answer, err := c.(writer).Write(r.Context(), *req)
+	if errors.Is(err, store.ErrConflict) && req.IfRevision != nil {
+		return nil, failedPrecondition(err)
+	}
+	if err != nil {
+		parseMu.Lock()
+		defer parseMu.Unlock()
+		return nil, doc.Locate(addRetryHint(fields.SuggestNames(kindOf(req.Op), err), key))
+	}
+
+	r.responseHeader.Set("Cache-Control", "no-store") // the response may contain a secret
+	r.note(answer.Note)
+	if !answer.DryRun && !answer.Changed {
+		r.setETag(answer.Document)
+	}
+	return answer, nil
+}
+
+// setETag sets the ETag of a tenant, client or scope. It consists of the revision and the uid, so that
+// it never matches another object with the same name.
+func (r *request) setETag(doc json.RawMessage) {
+	var version struct {
+		Revision uint64 `json:"revision"`
+		UID      string `json:"uid"`
+	}
+	if json.Unmarshal(doc, &version) == nil && version.UID != "" {
+		r.responseHeader.Set("ETag", fmt.Sprintf(`"%d-%s"`, version.Revision, version.UID))
+	}
+}
+
+// readIfMatch converts the If-Match header to conditions that the leader checks. An empty header is an
+// error, because it usually comes from an unset variable.
+func (r *request) readIfMatch(req *mutation.Request) error {
+	values := r.Header["If-Match"]
+	tag := strings.Join(values, ",")
+	if values == nil || tag == "*" { // every change except a create requires that the object exists
+		return nil
+	}
+	if tag == "" || strings.Contains(tag, ",") {
+		return cli.Usagef("If-Match must contain exactly one ETag")
+	}
+
+	number, uid, _ := strings.Cut(strings.Trim(tag, `"`), "-")
+	revision, err := strconv.ParseUint(number, 10, 64)
+	if err != nil || uid == "" {
+		return failedPrecondition(store.Errorf(store.CodeConflict, "If-Match is not the object's ETag"))
+	}
+	req.IfRevision, req.IfUID = &revision, uid
+	return nil
+}
+
+// preconditionError is a conflict with the If-Match header.
+type preconditionError struct{ error }
+
+func (e preconditionError) Unwrap() error { return e.error }
+
+func failedPrecondition(conflict error) error {
+	if typed, ok := errors.AsType[*store.Error](conflict); ok {
+		conflict = typed.WithHint("nothing was changed; GET the object and use its ETag header")
+	}
+	return preconditionError{conflict}
+}

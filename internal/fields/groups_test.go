@@ -92,3 +92,18 @@ func TestGroupsMatchTheRequirementsOfTheReader(t *testing.T) {
 		}
 	}
 }
+
+// The reader cannot import package store, so it has its own list of the schemes that validation rejects.
+func TestAppSchemesOfTheReaderExcludeThoseThatValidationRejects(t *testing.T) {
+	f, _ := Lookup("client", "redirect_uris")
+	list, _, _ := strings.Cut(f.Form.Or.Unlike, "):")
+	schemes := strings.Split(list, "|")[1:]
+	if !slices.Contains(schemes, "javascript") {
+		t.Fatalf("the rejected schemes are %q", schemes)
+	}
+	for _, scheme := range append(schemes, "", "HTTP", "https") {
+		if reader.IsAppScheme(scheme) {
+			t.Errorf("%q is an app scheme", scheme)
+		}
+	}
+}

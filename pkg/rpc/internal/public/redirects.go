@@ -7,21 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
-)
-
-var (
-	// systemSchemes start a program or open a network share on Windows, macOS, iOS or Linux. An item
-	// that ends in "-" or "." is a prefix.
-	systemSchemes = []string{
-		"ms-", "microsoft-edge", "microsoft-edge-", "microsoft.windows.", "search", "search-ms", "shell", "hcp", "its", "mk", "mhtml", "res",
-		"x-apple-", "x-apple.", "x-man-page", "applescript", "shortcuts", "workflow", "help", "prefs", "app-prefs", "itms", "itms-", "itmss",
-		"facetime", "facetime-", "callto", "telprompt", "apt", "appstream", "man", "info", "ghelp", "jnlp", "jnlps",
-		"smb", "cifs", "afp", "nfs", "dav", "davs", "webdav", "webdavs", "ftps", "ldaps", "vnc", "rdp",
-	}
-
-	// brokerSchemes match a prefix above, but are how Windows returns a login to an app.
-	brokerSchemes = []string{"ms-app", "ms-appx-web"}
 )
 
 // schemeOf returns the scheme of uri in lowercase.
@@ -30,12 +17,7 @@ func schemeOf(uri string) string {
 	return strings.ToLower(scheme)
 }
 
-func isSystemScheme(scheme string) bool {
-	return !slices.Contains(brokerSchemes, scheme) && slices.ContainsFunc(systemSchemes, func(s string) bool {
-		isPrefix := strings.HasSuffix(s, "-") || strings.HasSuffix(s, ".")
-		return scheme == s || (isPrefix && strings.HasPrefix(scheme, s))
-	})
-}
+func hasCustomScheme(uri string) bool { return schemeOf(uri) != "http" && schemeOf(uri) != "https" }
 
 // checkSchemes rejects redirect URIs that would let a caller use the authorization server to start an
 // operating system handler on a user's machine. current is the client to update, or nil. It may keep
@@ -46,7 +28,7 @@ func checkSchemes(c, current *store.Client) error {
 		known = slices.Concat(current.RedirectURIs, current.PostLogoutRedirectURIs)
 	}
 	for _, uri := range slices.Concat(c.RedirectURIs, c.PostLogoutRedirectURIs) {
-		if scheme := schemeOf(uri); isSystemScheme(scheme) && !slices.Contains(known, uri) {
+		if scheme := schemeOf(uri); hasCustomScheme(uri) && !reader.IsAppScheme(scheme) && !slices.Contains(known, uri) {
 			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri",
 				"the scheme "+scheme+" belongs to an operating system; use a scheme of your application, such as com.example.app")
 		}
@@ -59,8 +41,7 @@ func checkSchemes(c, current *store.Client) error {
 func (reg *registration) detectNativeApp() {
 	var uris []string
 	_ = json.Unmarshal(reg.sent["redirect_uris"], &uris) // validation reports a malformed list
-	isCustom := func(uri string) bool { return schemeOf(uri) != "http" && schemeOf(uri) != "https" }
-	if reg.text("token_endpoint_auth_method") == store.AuthNone && slices.ContainsFunc(uris, isCustom) {
+	if reg.text("token_endpoint_auth_method") == store.AuthNone && slices.ContainsFunc(uris, hasCustomScheme) {
 		reg.patch["application_type"] = encode("native")
 	}
 }

@@ -1,91 +1,179 @@
 package zitadel
 
 import (
-	"net/url"
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
 	"slices"
-	"time"
+	"strings"
+	"sync"
 
 	"github.com/zitadel/oidc/v3/pkg/oidc"
-	"github.com/zitadel/oidc/v3/pkg/op"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// client adapts a cpctl client to [op.Client].
+// client is a client that may be used, with its tenant.
 type client struct {
-	doc    *reader.Client
+	*reader.Client
 	tenant *reader.Tenant
 }
 
-var _ op.Client = client{}
-
-func (c client) GetID() string                    { return c.doc.ClientID }
-func (c client) RedirectURIs() []string           { return c.doc.RedirectURIs }
-func (c client) PostLogoutRedirectURIs() []string { return c.doc.PostLogoutRedirectURIs }
-func (c client) AuthMethod() oidc.AuthMethod      { return oidc.AuthMethod(c.doc.TokenEndpointAuthMethod) }
-func (c client) ResponseTypes() []oidc.ResponseType {
-	return convert[oidc.ResponseType](c.doc.ResponseTypes)
-}
-func (c client) GrantTypes() []oidc.GrantType         { return convert[oidc.GrantType](c.doc.GrantTypes) }
-func (c client) IsScopeAllowed(scope string) bool     { return slices.Contains(c.doc.Scopes, scope) }
-func (c client) IDTokenUserinfoClaimsAssertion() bool { return false }
-func (c client) ClockSkew() time.Duration             { return 0 }
-
-func (c client) RestrictAdditionalIdTokenScopes() func([]string) []string     { return keepAllScopes }
-func (c client) RestrictAdditionalAccessTokenScopes() func([]string) []string { return keepAllScopes }
-
-// ApplicationType returns Web only for confidential clients, because the library treats every Web
-// client as confidential.
-func (c client) ApplicationType() op.ApplicationType {
+// client returns a client if it is currently usable. Every request that involves a client goes
+// through it. The error is invalid_client or errUnavailable.
+func (p *Provider) client(ctx context.Context, id string) (client, error) {
+	if id == "" {
+		return client{}, oidc.ErrInvalidClient()
+	}
+	doc, tenant, err := p.files.Usable(tenantOf(ctx).Slug, id)
+	c := client{doc, tenant}
 	switch {
-	case c.doc.ApplicationType == "native":
-		return op.ApplicationTypeNative
-	case c.isPublic():
-		return op.ApplicationTypeUserAgent
+	case errors.Is(err, reader.ErrNotFound):
+		if c, err = p.documentClient(ctx, id); err != nil {
+			return client{}, err
+		}
+	case errors.Is(err, reader.ErrDisabled), errors.Is(err, reader.ErrSuspended):
+		return client{}, oidc.ErrInvalidClient()
+	case err != nil:
+		return client{}, unavailable(ctx, err)
 	}
-	return op.ApplicationTypeWeb
-}
-
-// DevMode makes the library allow http redirect URIs. cpctl accepts those only for loopback hosts.
-func (c client) DevMode() bool { return true }
-
-// LoginURL returns the URL of the login page under the tenant's issuer. The library passes no
-// context here, which is why client holds its tenant.
-func (c client) LoginURL(id string) string {
-	return c.tenant.Issuer + "/login?id=" + url.QueryEscape(id)
-}
-
-func (c client) AccessTokenType() op.AccessTokenType {
-	if c.doc.AccessTokenFormat == "opaque" {
-		return op.AccessTokenTypeBearer
+	if err := p.checkRequirements(ctx, c); err != nil {
+		return client{}, err
 	}
-	return op.AccessTokenTypeJWT
+	return c, nil
 }
 
-func (c client) IDTokenLifetime() time.Duration {
-	_, id, _ := c.doc.Lifetimes(c.tenant)
-	return id
+// applicationFeatures maps each value of [Options.Handles] to the metadata that advertises it.
+var applicationFeatures = map[string]map[string]any{
+	"subject_type":            {"subject_types_supported": []string{"public", "pairwise"}},
+	"backchannel_logout_uri":  {"backchannel_logout_supported": true, "backchannel_logout_session_supported": true},
+	"frontchannel_logout_uri": {"frontchannel_logout_supported": true, "frontchannel_logout_session_supported": true},
+	"identity_providers":      nil,
 }
 
-func (c client) isPublic() bool { return c.doc.TokenEndpointAuthMethod == "none" }
+// dependentFields maps fields that only refine another field to that field. Handling one covers both.
+var dependentFields = map[string]string{
+	"sector_identifier_uri":                "subject_type",
+	"backchannel_logout_session_required":  "backchannel_logout_uri",
+	"frontchannel_logout_session_required": "frontchannel_logout_uri",
+}
 
-// allowed returns the scopes that the client is allowed to request, without duplicates.
-func (c client) allowed(scopes []string) []string {
+// checkRequirements rejects a client that requires something that it would not get.
+func (p *Provider) checkRequirements(ctx context.Context, c client) error {
+	reject := func(field string) error {
+		p.warned.once(ctx, c, field, "rejecting a client that requires an unsupported feature")
+		return oidc.ErrInvalidClient().WithDescription("this server does not support the client's %s", field)
+	}
+	for _, required := range c.Requirements() {
+		field := cmp.Or(dependentFields[required.Field], required.Field)
+		switch {
+		case !required.Application:
+			return reject(field)
+		case slices.Contains(p.options.Handles, field):
+			continue
+		case p.options.Strict:
+			return reject(field)
+		}
+		p.warned.once(ctx, c, field, "a client sets a field that the application must handle; see Options.Handles")
+	}
+
+	if alg := c.IDTokenSignedResponseAlg; alg != "" {
+		offered, err := p.signingAlgorithms(ctx, c.tenant)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(offered, alg) {
+			return reject("id_token_signed_response_alg")
+		}
+	}
+	return nil
+}
+
+// warnings remembers which warnings have been logged.
+type warnings struct {
+	mu     sync.Mutex
+	logged map[[3]string]bool
+}
+
+// maxWarnings bounds the memory that self-registered clients can occupy.
+const maxWarnings = 10_000
+
+// once logs a warning about a client's field, unless it has been logged before.
+func (w *warnings) once(ctx context.Context, c client, field, message string) {
+	key := [3]string{c.tenant.UID, c.UID, field}
+	w.mu.Lock()
+	logged := w.logged[key]
+	if !logged && (w.logged == nil || len(w.logged) >= maxWarnings) {
+		w.logged = map[[3]string]bool{}
+	}
+	w.logged[key] = true
+	w.mu.Unlock()
+	if !logged {
+		slog.WarnContext(ctx, message, "tenant", c.tenant.Slug, "client", c.ClientID, "field", field)
+	}
+}
+
+func (c client) isPublic() bool { return c.TokenEndpointAuthMethod == string(oidc.AuthMethodNone) }
+
+func (c client) hasGrantType(t oidc.GrantType) bool { return slices.Contains(c.GrantTypes, string(t)) }
+
+// allowed returns those of the scopes that the client may request, without duplicates.
+func (c client) allowed(scopes []string) []string { return intersect(scopes, c.Scopes) }
+
+// intersect returns the elements of list that are also in allowed, in order and without duplicates.
+func intersect(list, allowed []string) []string {
 	out := []string{}
-	for _, s := range scopes {
-		if c.IsScopeAllowed(s) && !slices.Contains(out, s) {
+	for _, s := range list {
+		if slices.Contains(allowed, s) && !slices.Contains(out, s) {
 			out = append(out, s)
 		}
 	}
 	return out
 }
 
-func keepAllScopes(scopes []string) []string { return scopes }
-
-func convert[T ~string](in []string) []T {
-	out := make([]T, len(in))
-	for i, s := range in {
-		out[i] = T(s)
+// requestedScopes returns the scopes to grant for a request's scope parameter.
+func (p *Provider) requestedScopes(ctx context.Context, c client, parameter string) ([]string, error) {
+	requested := strings.Fields(parameter)
+	if len(requested) == 0 {
+		return p.defaultScopes(ctx, c)
 	}
-	return out
+	scopes := c.allowed(requested)
+	if len(scopes) == 0 {
+		return nil, oidc.ErrInvalidScope().WithDescription("none of the requested scopes is allowed for this client")
+	}
+	return scopes, nil
+}
+
+// defaultScopes returns the scopes for a request that specifies none: the client's default_scopes,
+// or else those of its scopes that the tenant marks as default, or else all of its scopes.
+func (p *Provider) defaultScopes(ctx context.Context, c client) ([]string, error) {
+	if len(c.DefaultScopes) > 0 {
+		return c.allowed(c.DefaultScopes), nil
+	}
+	var defaults []string
+	for _, name := range c.Scopes {
+		scope, err := p.scope(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if scope != nil && scope.Default {
+			defaults = append(defaults, name)
+		}
+	}
+	// No operator chooses defaults for a self-registered client, and openid alone opens no API.
+	useless := c.Registered && slices.Equal(defaults, []string{oidc.ScopeOpenID})
+	if len(defaults) == 0 || useless {
+		return c.allowed(c.Scopes), nil
+	}
+	return defaults, nil
+}
+
+// scope returns one of the tenant's scopes, or nil if it has been deleted.
+func (p *Provider) scope(ctx context.Context, name string) (*reader.Scope, error) {
+	scope, err := p.files.Scope(tenantOf(ctx).Slug, name)
+	if err != nil && !errors.Is(err, reader.ErrNotFound) {
+		return nil, unavailable(ctx, err)
+	}
+	return scope, nil
 }

@@ -3,89 +3,81 @@ package zitadel
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"sync"
-	"time"
+	"slices"
 
 	"github.com/go-jose/go-jose/v4"
-
-	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/zitadel/oidc/v3/pkg/oidc"
 )
 
-// clientKeys caches the public keys of clients that have a jwks_uri.
-type clientKeys struct {
-	mu   sync.Mutex
-	sets map[string]fetchedKeys // by URL
-}
-
-type fetchedKeys struct {
-	jose.JSONWebKeySet
-	at time.Time
-}
-
-// keysAge is how long fetched keys are cached. keysPause is the minimum delay before an unknown kid
-// triggers another fetch.
+// Size limits for the key set at a jwks_uri, in bytes.
 const (
-	keysAge   = 15 * time.Minute
-	keysPause = 10 * time.Second
+	maxTrustedKeysSize   = 1 << 20
+	maxUntrustedKeysSize = 64 << 10
 )
 
-// keysClient does not follow redirects, so that a client cannot point it at another host.
-var keysClient = &http.Client{
-	Timeout:       5 * time.Second,
-	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+// maxKeysTried limits the signature checks that one request can cause.
+const maxKeysTried = 20
+
+// clientKeys returns a client's public signing keys. A key set at a jwks_uri is fetched again early
+// if it lacks the given kid, because the client may have rotated its keys.
+func (p *Provider) clientKeys(ctx context.Context, c client, kid string) ([]jose.JSONWebKey, error) {
+	hasKey := func(keys []jose.JSONWebKey) bool {
+		return slices.ContainsFunc(keys, func(k jose.JSONWebKey) bool { return kid == "" || k.KeyID == kid })
+	}
+	var keys []jose.JSONWebKey
+	var err error
+	switch {
+	case c.JWKSURI == "":
+		keys, err = parseKeys("", c.JWKS)
+	case c.Registered:
+		keys, err = p.untrustedKeys.get(ctx, c.JWKSURI, hasKey)
+	default:
+		keys, err = p.trustedKeys.get(ctx, c.JWKSURI, hasKey)
+	}
+	switch {
+	case errors.Is(err, errTemporary):
+		return nil, errUnavailable
+	case err != nil:
+		return nil, oidc.ErrInvalidClient().WithDescription("cannot load the client's public keys")
+	}
+	return keys, nil
 }
 
-// find returns the client's key with the given kid, or nil. An empty kid matches only if the client
-// has exactly one key.
-func (k *clientKeys) find(ctx context.Context, c *reader.Client, kid string) (*jose.JSONWebKey, error) {
-	if c.JWKSURI == "" {
-		var set jose.JSONWebKeySet
-		err := json.Unmarshal(c.JWKS, &set)
-		return keyIn(set, kid), err
+// parseKeys returns the public signing keys in a JWKS. It ignores keys that it does not understand
+// (RFC 7517 section 5).
+func parseKeys(_ string, text []byte) ([]jose.JSONWebKey, error) {
+	var set struct {
+		Keys []json.RawMessage `json:"keys"`
 	}
-
-	k.mu.Lock()
-	cached := k.sets[c.JWKSURI]
-	k.mu.Unlock()
-	key, age := keyIn(cached.JSONWebKeySet, kid), time.Since(cached.at)
-	if age < keysPause || (key != nil && age < keysAge) {
-		return key, nil
+	if err := json.Unmarshal(text, &set); err != nil {
+		return nil, fmt.Errorf("invalid key set: %w", err)
 	}
-	set, err := fetchKeys(ctx, c.JWKSURI)
-	if err != nil {
-		return key, err
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.sets[c.JWKSURI] = fetchedKeys{set, time.Now()}
-	return keyIn(set, kid), nil
-}
-
-func keyIn(set jose.JSONWebKeySet, kid string) *jose.JSONWebKey {
-	for i, key := range set.Keys {
-		matches := key.KeyID == kid || (kid == "" && len(set.Keys) == 1)
-		if key.IsPublic() && matches {
-			return &set.Keys[i]
+	var keys []jose.JSONWebKey
+	for _, raw := range set.Keys {
+		var key jose.JSONWebKey
+		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
+			keys = append(keys, key)
 		}
 	}
-	return nil
+	return keys, nil
 }
 
-func fetchKeys(ctx context.Context, address string) (set jose.JSONWebKeySet, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
-	if err != nil {
-		return set, err
+// verifySignature returns the payload of jws if one of the keys signed it. If the header has a kid,
+// only keys with that kid are tried.
+func verifySignature(jws *jose.JSONWebSignature, keys []jose.JSONWebKey) (payload []byte, ok bool) {
+	kid, tried := jws.Signatures[0].Header.KeyID, 0
+	for _, key := range keys {
+		if kid != "" && key.KeyID != kid {
+			continue
+		}
+		if payload, err := jws.Verify(key.Key); err == nil {
+			return payload, true
+		}
+		if tried++; tried == maxKeysTried {
+			break
+		}
 	}
-	res, err := keysClient.Do(r)
-	if err != nil {
-		return set, err
-	}
-	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		return set, fmt.Errorf("%s: %s", address, res.Status)
-	}
-	return set, json.NewDecoder(io.LimitReader(res.Body, 1<<20)).Decode(&set)
+	return nil, false
 }

@@ -15,6 +15,7 @@
 //		Store:      zitadel.NewMemory(),
 //		KeyDir:     "/run/cpctl-mirror/keys", // the --keys-dir of "cpctl mirror"
 //		Claims:     users.Claims,
+//		Strict:     true,
 //		Pages:      http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 //			login, err := provider.Login(r)
 //			...
@@ -26,7 +27,28 @@
 //
 // The example directory contains a complete program, including a consent page.
 //
-// Each issuer has these endpoints: /.well-known/openid-configuration, /keys, /authorize,
-// /oauth/token, /oauth/introspect, /userinfo, /revoke and /end_session. The supported grant types
-// are authorization_code, refresh_token and client_credentials.
+// # Endpoints
+//
+// Each issuer has these endpoints: /authorize, /oauth/token, /oauth/introspect, /userinfo, /revoke,
+// /end_session, /keys (also as /jwks.json) and, with [Options.DevicePage], /device_authorization. The
+// metadata is at /.well-known/openid-configuration and /.well-known/oauth-authorization-server, both
+// after the issuer's path and before it. If the tenant allows registration, the metadata names
+// /register, which a proxy must send to a node.
+//
+// The supported grant types are authorization_code, refresh_token, client_credentials and the device
+// grant. Clients come from the published files, or from Client ID Metadata Documents on hosts that
+// the tenant trusts. A client that requires an unsupported feature, such as DPoP, is rejected; see
+// [reader.Client.Requirements] and [Options.Strict].
+//
+// # Design
+//
+// The adapter uses the library's claims, errors and cryptography, but not its handlers. Those always
+// create an ID token, cannot set a token's type, and rotate a refresh token before steps that can fail.
+//
+// A failed request never spends a code or a refresh token. The token endpoint first does everything
+// that can fail, and consumes the code or rotates the token in its last write to the store. All tokens
+// from one login form a family, which is revoked as a whole when its code or refresh token is reused.
+//
+// Start reading at [Provider.ServeHTTP]. The method client in client.go decides whether a client may
+// be used, and authenticate checks its credentials. The file grant.go defines what is stored.
 package zitadel

@@ -1,6 +1,7 @@
 package zitadel
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -8,24 +9,35 @@ import (
 	"time"
 
 	"github.com/zitadel/oidc/v3/pkg/oidc"
-	"github.com/zitadel/oidc/v3/pkg/op"
 )
 
 // grant records the access that a client requested and a user granted. It is the value stored for
-// each login, code and token.
+// each login, code and token. Stored grants outlive upgrades, so a new field must work when it is absent.
 type grant struct {
-	Client   string    `json:"client"`
-	UID      string    `json:"uid"` // the client's UID, so that a recreated client cannot use old grants
-	Subject  string    `json:"subject,omitempty"`
-	AuthTime time.Time `json:"auth_time,omitzero"`
-	Scopes   []string  `json:"scopes"`
+	Client    string   `json:"client"`
+	UID       string   `json:"uid"` // the client's UID, so that a recreated client cannot use old grants
+	Subject   string   `json:"subject,omitempty"`
+	Scopes    []string `json:"scopes"`
+	Resources []string `json:"resources,omitempty"` // empty for the client's whole audience
+
+	AuthTime  time.Time `json:"auth_time,omitzero"`
+	ACR       string    `json:"acr,omitempty"`
+	AMR       []string  `json:"amr,omitempty"`
+	SessionID string    `json:"sid,omitempty"`
+
+	// Family is the same for all tokens that come from one login, so that they can be revoked together.
+	// It is the hash of the part of the refresh token before the dot.
+	Family string `json:"family,omitempty"`
 
 	Request *authRequest `json:"request,omitempty"` // cleared once tokens are issued
 	Secret  string       `json:"secret,omitempty"`  // hash of the newest refresh token
+	LastUse time.Time    `json:"last_use,omitzero"` // of the refresh token
 	Until   time.Time    `json:"until"`
+
+	stored []byte // the value from which the grant was loaded
 }
 
-// authRequest has the parameters of a request to /authorize that are needed later.
+// authRequest has the parameters of an authorization request that are needed later.
 type authRequest struct {
 	RedirectURI   string            `json:"redirect_uri"`
 	ResponseMode  oidc.ResponseMode `json:"response_mode,omitempty"`
@@ -33,24 +45,44 @@ type authRequest struct {
 	Nonce         string            `json:"nonce,omitempty"`
 	CodeChallenge string            `json:"code_challenge,omitempty"`
 
-	Prompt    []string `json:"prompt,omitempty"`
-	MaxAge    *uint    `json:"max_age,omitempty"`
-	LoginHint string   `json:"login_hint,omitempty"`
+	Prompt      []string `json:"prompt,omitempty"`
+	MaxAge      *uint    `json:"max_age,omitempty"`
+	LoginHint   string   `json:"login_hint,omitempty"`
+	HintSubject string   `json:"hint_subject,omitempty"`
+	ACRValues   []string `json:"acr_values,omitempty"`
+	UILocales   []string `json:"ui_locales,omitempty"`
+
+	// Offline means that the client gets a refresh token without the offline_access scope.
+	Offline bool `json:"offline,omitempty"`
+
+	// These are set for the device grant. Device is the hash of the device code.
+	Device   string `json:"device,omitempty"`
+	UserCode string `json:"user_code,omitempty"`
 }
 
 // Kinds of entries in the [Store].
 const (
-	kindLogin   = "login"
-	kindGranted = "granted" // approved by the user, but no code has been issued yet
-	kindCode    = "code"
-	kindAccess  = "access"
-	kindRefresh = "refresh"
+	kindLogin    = "login"
+	kindCode     = "code"
+	kindUsedCode = "used" // a redeemed code, kept to detect its reuse
+	kindAccess   = "access"
+	kindRefresh  = "refresh"
+
+	kindDevice   = "device"   // a device authorization request
+	kindUserCode = "usercode" // the same request, by its user code
+	kindDecision = "decision" // the user's response to it, without a subject if the user declined
+
+	// The values of these kinds are not grants.
+	kindRevoked   = "revoked"   // marks a revoked family
+	kindAssertion = "assertion" // marks a used client assertion
+	kindPoll      = "poll"      // marks a device that has just polled
+	kindLogout    = "logout"    // a logout that is waiting for confirmation
 )
 
 // storeKey returns the [Store] key of an entry. The key depends on the tenant's UID, so a tenant
 // that is deleted and recreated cannot see the old entries.
 func storeKey(ctx context.Context, kind, id string) string {
-	return kind + ":" + hash(callOf(ctx).tenant.UID+" "+id)
+	return kind + ":" + hash(tenantOf(ctx).UID+" "+id)
 }
 
 func hash(s string) string {
@@ -58,10 +90,18 @@ func hash(s string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
+// isMachine reports whether an access token was issued to a client on its own behalf. The subject
+// alone does not tell, because a user may have the same name as a client.
+func (g *grant) isMachine() bool { return g.Family == "" && g.Subject == g.Client }
+
 func (p *Provider) put(ctx context.Context, kind, id string, g *grant) error {
-	text, err := json.Marshal(g)
+	return p.putJSON(ctx, kind, id, g, g.Until)
+}
+
+func (p *Provider) putJSON(ctx context.Context, kind, id string, value any, until time.Time) error {
+	text, err := json.Marshal(value)
 	if err == nil {
-		err = p.options.Store.Put(ctx, storeKey(ctx, kind, id), text, g.Until)
+		err = p.options.Store.Put(ctx, storeKey(ctx, kind, id), text, until)
 	}
 	if err != nil {
 		return unavailable(ctx, err)
@@ -69,84 +109,109 @@ func (p *Provider) put(ctx context.Context, kind, id string, g *grant) error {
 	return nil
 }
 
-func (p *Provider) get(ctx context.Context, kind, id string) (*grant, client, error) {
-	return p.load(ctx, kind, id, p.options.Store.Get)
-}
-
-func (p *Provider) take(ctx context.Context, kind, id string) (*grant, client, error) {
-	return p.load(ctx, kind, id, p.options.Store.Take)
-}
-
-// loadFunc is [Store.Get] or [Store.Take].
-type loadFunc func(ctx context.Context, key string) ([]byte, error)
-
-// load returns a grant and its client. It removes scopes that the client is no longer allowed. If
-// the grant has expired or the client is unusable, it returns invalid_grant or invalid_client.
-func (p *Provider) load(ctx context.Context, kind, id string, from loadFunc) (*grant, client, error) {
-	text, err := from(ctx, storeKey(ctx, kind, id))
+// replace stores g if the entry still has the value old. A nil old means that there must be no entry.
+func (p *Provider) replace(ctx context.Context, kind, id string, old []byte, g *grant) (bool, error) {
+	text, err := json.Marshal(g)
 	if err != nil {
-		return nil, client{}, unavailable(ctx, err)
+		return false, unavailable(ctx, err)
 	}
-	g := &grant{}
+	return p.swap(ctx, storeKey(ctx, kind, id), old, text, g.Until)
+}
+
+// remove deletes an entry and reports whether it existed. Only one of several concurrent callers gets true.
+func (p *Provider) remove(ctx context.Context, kind, id string) (bool, error) {
+	text, err := p.options.Store.Take(ctx, storeKey(ctx, kind, id))
+	if err != nil {
+		return false, unavailable(ctx, err)
+	}
+	return text != nil, nil
+}
+
+// consume deletes an entry, and returns invalid_grant if another request has already done so.
+func (p *Provider) consume(ctx context.Context, kind, id string) error {
+	existed, err := p.remove(ctx, kind, id)
+	if err == nil && !existed {
+		return oidc.ErrInvalidGrant()
+	}
+	return err
+}
+
+// read returns a stored grant. The error is invalid_grant if there is none or it has expired.
+func (p *Provider) read(ctx context.Context, kind, id string) (*grant, error) {
+	text, err := p.options.Store.Get(ctx, storeKey(ctx, kind, id))
+	if err != nil {
+		return nil, unavailable(ctx, err)
+	}
+	g := &grant{stored: text}
 	if text == nil || json.Unmarshal(text, g) != nil || !time.Now().Before(g.Until) {
-		return nil, client{}, oidc.ErrInvalidGrant()
+		return nil, oidc.ErrInvalidGrant()
+	}
+	return g, nil
+}
+
+// get returns a stored grant and its client. The error is invalid_client if the client is unusable.
+func (p *Provider) get(ctx context.Context, kind, id string) (*grant, client, error) {
+	g, err := p.read(ctx, kind, id)
+	if err != nil {
+		return nil, client{}, err
 	}
 	c, err := p.client(ctx, g.Client)
 	if err != nil {
 		return nil, client{}, err
 	}
-	if c.doc.UID != g.UID {
-		return nil, client{}, oidc.ErrInvalidGrant()
+	return g, c, p.validate(ctx, c, g)
+}
+
+// getFor returns a stored grant that belongs to c.
+func (p *Provider) getFor(ctx context.Context, c client, kind, id string) (*grant, error) {
+	g, err := p.read(ctx, kind, id)
+	if err != nil {
+		return nil, err
+	}
+	return g, p.validate(ctx, c, g)
+}
+
+func (c client) owns(g *grant) bool { return g.Client == c.ClientID && g.UID == c.UID }
+
+// validate checks that a grant belongs to c and has not been revoked. It removes the scopes and
+// resources that the client is no longer allowed.
+func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
+	if !c.owns(g) {
+		return oidc.ErrInvalidGrant()
 	}
 	g.Scopes = c.allowed(g.Scopes)
-	return g, c, nil
-}
-
-// tokenRequest adapts a grant to [op.TokenRequest], from which the library creates tokens.
-type tokenRequest struct {
-	*grant
-	scopes   []string // scopes of the access token
-	audience []string // audience of the access token; set only while that token is being created
-}
-
-func newTokenRequest(g *grant) *tokenRequest { return &tokenRequest{grant: g, scopes: g.Scopes} }
-
-func (t *tokenRequest) self() *tokenRequest    { return t }
-func (t *tokenRequest) GetAMR() []string       { return nil }
-func (t *tokenRequest) GetAudience() []string  { return t.audience }
-func (t *tokenRequest) GetAuthTime() time.Time { return t.AuthTime }
-func (t *tokenRequest) GetClientID() string    { return t.Client }
-func (t *tokenRequest) GetScopes() []string    { return t.scopes }
-func (t *tokenRequest) GetSubject() string     { return t.Subject }
-
-// codeRequest is a tokenRequest for the authorization code grant.
-type codeRequest struct {
-	*tokenRequest
-	id string
-}
-
-var _ op.AuthRequest = codeRequest{}
-
-func (c codeRequest) GetID() string                      { return c.id }
-func (c codeRequest) GetACR() string                     { return "" }
-func (c codeRequest) GetNonce() string                   { return c.Request.Nonce }
-func (c codeRequest) GetRedirectURI() string             { return c.Request.RedirectURI }
-func (c codeRequest) GetResponseType() oidc.ResponseType { return oidc.ResponseTypeCode }
-func (c codeRequest) GetResponseMode() oidc.ResponseMode { return c.Request.ResponseMode }
-func (c codeRequest) GetState() string                   { return c.Request.State }
-func (c codeRequest) Done() bool                         { return c.Subject != "" }
-
-func (c codeRequest) GetCodeChallenge() *oidc.CodeChallenge {
-	if c.Request.CodeChallenge == "" {
+	if len(g.Resources) > 0 {
+		// An empty list would widen the grant to the client's whole audience.
+		if g.Resources = intersect(g.Resources, c.resources()); len(g.Resources) == 0 {
+			return oidc.ErrInvalidGrant().WithDescription("the client may no longer use the grant's resource")
+		}
+	}
+	if g.Family == "" {
 		return nil
 	}
-	return &oidc.CodeChallenge{Challenge: c.Request.CodeChallenge, Method: oidc.CodeChallengeMethodS256}
+	revoked, err := p.options.Store.Get(ctx, storeKey(ctx, kindRevoked, g.Family))
+	if err != nil {
+		return unavailable(ctx, err)
+	}
+	if revoked != nil {
+		return oidc.ErrInvalidGrant()
+	}
+	return nil
 }
 
-// refreshRequest is a tokenRequest for the refresh token grant.
-type refreshRequest struct{ *tokenRequest }
+// revokeFamily revokes the refresh token and all access tokens that come from one login. It leaves a
+// marker that outlives them, so that a concurrent refresh cannot restore the family.
+func (p *Provider) revokeFamily(ctx context.Context, c client, familyID string) error {
+	access, _, refresh := c.Lifetimes(c.tenant)
+	until := time.Now().Add(refresh + cmp.Or(c.tenant.TokenPolicy.MaxAccessTokenTTL.Std(), access))
+	if err := p.putJSON(ctx, kindRevoked, hash(familyID), true, until); err != nil {
+		return err
+	}
+	_, err := p.remove(ctx, kindRefresh, familyID)
+	return err
+}
 
-var _ op.RefreshTokenRequest = refreshRequest{}
-
-// SetCurrentScopes narrows the scopes of the access token. The refresh token keeps its scopes.
-func (r refreshRequest) SetCurrentScopes(scopes []string) { r.scopes = scopes }
+// rejectFamily revokes a family whose code or refresh token must not be used, and returns invalid_grant.
+func (p *Provider) rejectFamily(ctx context.Context, c client, familyID string) error {
+	return cmp.Or(p.revokeFamily(ctx, c, familyID), error(oidc.ErrInvalidGrant()))
+}

@@ -2,29 +2,30 @@ package zitadel
 
 import (
 	"context"
-	"encoding/json"
+	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
+	"maps"
 	"net/http"
-	"path/filepath"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 
-	"github.com/zitadel/oidc/v3/pkg/oidc"
+	"github.com/go-jose/go-jose/v4"
 	"github.com/zitadel/oidc/v3/pkg/op"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// Options configures a [Provider]. All fields except Logout and Refuse are required.
+// Options configures a [Provider]. SecretKey, Store, KeyDir, Claims and Pages are required.
 type Options struct {
-	// SecretKey encrypts authorization codes and opaque access tokens. It must be 32 random bytes,
-	// and all replicas of the provider must use the same key.
+	// SecretKey encrypts opaque access tokens and derives the IDs of grants. It must be 32 random
+	// bytes, and all replicas of the provider must use the same key.
 	SecretKey [32]byte
 
-	// Store holds logins in progress, authorization codes and tokens.
+	// Store holds logins in progress, authorization codes and tokens. It should also be a [Swapper].
 	Store Store
 
 	// KeyDir is the directory to which "cpctl key export --all --out-dir DIR --follow" writes the
@@ -32,12 +33,13 @@ type Options struct {
 	KeyDir string
 
 	// Claims returns all claims of a user, by name. A client receives only the claims that its
-	// granted scopes list in cpctl.
+	// granted scopes list in cpctl. Claims returns [ErrNoUser] if the user no longer exists. After any
+	// other error, the client can retry with the same code or refresh token.
 	Claims func(ctx context.Context, tenant, subject string) (map[string]any, error)
 
 	// Pages handles every request that is not for a protocol endpoint. URL.Path is relative to the
-	// issuer, so redirects must start with Login.Tenant.Issuer. The provider sends browsers to /login
-	// (see [Provider.Login]), and to / after a logout that has no redirect URI.
+	// issuer, so build redirects with [Provider.URL]. The provider sends browsers to /login (see
+	// [Provider.Login]), and to / after a logout that has no redirect URI.
 	Pages http.Handler
 
 	// Logout is called when a user logs out of a client. It should end the user's sessions.
@@ -46,17 +48,61 @@ type Options struct {
 	// Refuse renders an error page when a login cannot proceed, for example because the client is
 	// disabled. It must not redirect. If Refuse is nil, the error is sent as plain text.
 	Refuse func(w http.ResponseWriter, r *http.Request, status int, reason string)
+
+	// Strict turns on checks that new programs should use, but that an existing program may not pass:
+	//
+	//   - A client that sets a field that is left to the application is rejected, unless the field is
+	//     in Handles. Without Strict, the provider logs a warning.
+	//   - [Provider.Grant] sends login_required if the user's authentication is older than Login.MaxAge.
+	//   - Client credentials and tokens are not accepted in a URL's query.
+	Strict bool
+
+	// Handles lists the client fields that the application implements, from among subject_type,
+	// backchannel_logout_uri, frontchannel_logout_uri and identity_providers. Each includes the fields
+	// that refine it, such as sector_identifier_uri. For pairwise subjects, the application sets
+	// Login.Subject to the pairwise value, and gets that value back in Claims and Logout.
+	Handles []string
+
+	// TypedAccessTokens sets the typ header of all JWT access tokens to at+jwt (RFC 9068). Without it,
+	// only tokens for a resource (RFC 8707) have that type, because Spring Security rejects it by default.
+	TypedAccessTokens bool
+
+	// DevicePage is the path of the page on which users enter the code that a device shows, such as
+	// "/device". Setting it enables the device grant (RFC 8628). See [Provider.DeviceLogin].
+	DevicePage string
+
+	// LogoutPage is the path of the page on which users confirm a logout that has no id_token_hint,
+	// such as "/logout". If it is empty, such a logout fails. See [Provider.LogoutRequest].
+	LogoutPage string
+
+	// AllowedNetworks lists private, loopback or link-local networks from which the provider may fetch
+	// a URL that a caller supplied: a Client ID Metadata Document, or the jwks_uri of a self-registered
+	// client. By default, it connects only to public addresses.
+	AllowedNetworks []netip.Prefix
+
+	// RootCAs verifies the servers of metadata documents and client keys. Nil means the system's CAs.
+	RootCAs *x509.CertPool
 }
+
+// ErrNoUser is returned by [Options.Claims] for a user who has been deleted or locked out. The
+// provider then revokes the grant that the client presented.
+var ErrNoUser = errors.New("the user no longer exists")
 
 // Provider is an OpenID provider for all tenants of a node. It identifies the tenant by the
 // request's host and path, so a reverse proxy must preserve the Host header.
 type Provider struct {
-	options    Options
-	reader     *reader.Reader
-	files      *reader.Cache
-	op         *op.Provider
-	clientKeys clientKeys
-	checks     chan struct{} // limits concurrent secret checks, each of which can need 19 MiB or more
+	options Options
+	reader  *reader.Reader
+	files   *reader.Cache
+	crypto  op.Crypto // encrypts opaque access tokens
+
+	trustedKeys   *fetcher[[]jose.JSONWebKey] // for a jwks_uri that an operator configured
+	untrustedKeys *fetcher[[]jose.JSONWebKey] // for the jwks_uri of a self-registered client
+	documents     *fetcher[*reader.Client]    // Client ID Metadata Documents
+
+	checks   chan struct{} // limits concurrent secret checks, each of which can need 19 MiB or more
+	creating sync.Map      // store keys for which putIfAbsent is running
+	warned   warnings
 }
 
 // New returns a provider for the tenants in a node's published files.
@@ -64,274 +110,140 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 	if o.Store == nil || o.KeyDir == "" || o.Claims == nil || o.Pages == nil || o.SecretKey == [32]byte{} {
 		return nil, errors.New("options SecretKey, Store, KeyDir, Claims and Pages are required")
 	}
+	for name, path := range map[string]string{"DevicePage": o.DevicePage, "LogoutPage": o.LogoutPage} {
+		if path != "" && (path[0] != '/' || strings.ContainsAny(path, "?#")) {
+			return nil, fmt.Errorf("option %s must be a path that starts with a slash, not %q", name, path)
+		}
+	}
+	for _, field := range o.Handles {
+		if _, ok := applicationFeatures[field]; !ok {
+			return nil, fmt.Errorf("option Handles: %q is not one of %v", field, slices.Sorted(maps.Keys(applicationFeatures)))
+		}
+	}
 	if o.Refuse == nil {
 		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) { http.Error(w, reason, status) }
 	}
 
-	p := &Provider{
-		options: o, reader: files, files: reader.NewCache(files),
-		clientKeys: clientKeys{sets: map[string]fetchedKeys{}}, checks: make(chan struct{}, runtime.GOMAXPROCS(0)),
-	}
-	config := &op.Config{
-		CodeMethodS256: true, AuthMethodPost: true, AuthMethodPrivateKeyJWT: true, GrantTypeRefreshToken: true,
-		AuthorizationResponseIssParameterSupported: true,
-	}
-	issuer := func(bool) (op.IssuerFromRequest, error) {
-		return func(r *http.Request) string { return callOf(r.Context()).tenant.Issuer }, nil
-	}
-	algorithms := []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
-	var err error
-	p.op, err = op.NewProvider(config, storage{p}, issuer,
-		op.WithCORSOptions(nil), // the library's defaults allow any origin, with credentials; see allowOrigin
-		op.WithCrypto(crypto{op.NewAES256GCMCrypto(o.SecretKey, "")}),
-		op.WithAccessTokenVerifierOpts(op.WithSupportedAccessTokenSigningAlgorithms(algorithms...)), // the default is only a subset
-		op.WithIDTokenHintVerifierOpts(op.WithSupportedIDTokenHintSigningAlgorithms(algorithms...)))
-	return p, err
+	guarded := newGuard(o.AllowedNetworks).transport(o.RootCAs)
+	return &Provider{
+		options: o, reader: files, files: reader.NewCache(files), crypto: op.NewAES256GCMCrypto(o.SecretKey, ""),
+		trustedKeys:   newFetcher(trustedTransport(o.RootCAs), maxTrustedKeysSize, parseKeys),
+		untrustedKeys: newFetcher(guarded, maxUntrustedKeysSize, parseKeys),
+		documents:     newFetcher(guarded, maxDocumentSize, parseDocument),
+		checks:        make(chan struct{}, runtime.GOMAXPROCS(0)),
+	}, nil
 }
 
-// crypto omits the subject from opaque access tokens, because the library cannot parse a token whose
-// subject contains a colon. The subject is read from the store instead.
-type crypto struct{ op.Crypto }
+// Paths of the protocol endpoints, relative to the issuer.
+const (
+	pathOpenIDMetadata = "/.well-known/openid-configuration"
+	pathOAuthMetadata  = "/.well-known/oauth-authorization-server"
+	pathKeys           = "/keys"
+	pathNodeKeys       = "/jwks.json" // the path in a node's metadata
+	pathAuthorize      = "/authorize"
+	pathToken          = "/oauth/token"
+	pathIntrospect     = "/oauth/introspect"
+	pathUserinfo       = "/userinfo"
+	pathRevoke         = "/revoke"
+	pathEndSession     = "/end_session"
+	pathDevice         = "/device_authorization"
+	pathRegister       = "/register" // the proxy sends it to a node
+)
 
-func (c crypto) Encrypt(s string) (string, error) {
-	if id, _, found := strings.Cut(s, ":"); found {
-		s = id + ":"
-	}
-	return c.Crypto.Encrypt(s)
-}
-
-// call holds per-request state. It travels in the context, because that is all the library passes
-// to the storage methods.
-type call struct {
-	tenant *reader.Tenant
-	w      http.ResponseWriter
-	origin string
-	basic  bool // the request uses HTTP Basic authentication
-	failed bool // a server-side error occurred
-}
-
-type callKey struct{}
-
-func callOf(ctx context.Context) *call { return ctx.Value(callKey{}).(*call) }
+// maxRequestSize limits the body of a request to a protocol endpoint, in bytes.
+const maxRequestSize = 64 << 10
 
 // ServeHTTP implements http.Handler.
 func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	slug, path, err := p.files.Issuer(r.Host, r.URL.Path)
-	var tenant *reader.Tenant
-	if err == nil {
-		tenant, err = p.files.Tenant(slug)
-	}
+	tenant, path, err := p.route(r.Host, r.URL.Path)
 	if err != nil {
 		p.refuse(w, r, err)
 		return
 	}
-
-	_, _, basic := r.BasicAuth()
-	r = r.WithContext(context.WithValue(r.Context(), callKey{}, &call{tenant, w, r.Header.Get("Origin"), basic, false}))
+	r = r.WithContext(context.WithValue(r.Context(), tenantKey{}, tenant))
 	address := *r.URL
 	address.Path, address.RawPath = path, ""
 	r.URL = &address
-	switch path {
-	case "/.well-known/openid-configuration":
-		p.metadata(w, r)
-	case "/keys":
-		p.keys(w, r)
-	case "/authorize":
-		p.authorize(w, r)
-	case "/oauth/token":
-		p.token(w, r)
-	case "/oauth/introspect", "/userinfo", "/revoke", "/end_session":
-		p.delegate(w, r)
-	default:
+
+	serve := p.endpoint(path)
+	switch {
+	case serve == nil:
 		p.options.Pages.ServeHTTP(w, r)
-	}
-}
-
-// refuse renders the error page for err.
-func (p *Provider) refuse(w http.ResponseWriter, r *http.Request, err error) {
-	switch {
-	case errors.Is(err, reader.ErrNotFound):
-		p.options.Refuse(w, r, http.StatusNotFound, "Page not found.")
-	case errors.Is(err, oidc.ErrInvalidClient()):
-		p.options.Refuse(w, r, http.StatusForbidden, "Login is not enabled for this application. Please contact its administrator.")
-	case errors.Is(err, oidc.ErrInvalidGrant()):
-		p.options.Refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
+	case r.Method == http.MethodOptions:
+		preflight(w, r)
 	default:
-		slog.ErrorContext(r.Context(), "request failed", "error", err)
-		p.options.Refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
+		r.Body = http.MaxBytesReader(w, r.Body, maxRequestSize)
+		serve(p, w, r)
 	}
 }
 
-// delegate passes a request to the library, but handles CORS preflight requests itself. A preflight
-// does not identify the client, so it is always allowed. The origin is checked on the actual
-// request; see allowOrigin.
-func (p *Provider) delegate(w http.ResponseWriter, r *http.Request) {
-	if r.Method == http.MethodOptions && r.Header.Get("Access-Control-Request-Method") != "" {
-		h := w.Header()
-		h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
-		h.Set("Access-Control-Allow-Methods", "GET, POST")
-		h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type")
-		h.Add("Vary", "Origin")
-		w.WriteHeader(http.StatusNoContent)
-		return
+// route returns the tenant that a request is for, and the request's path relative to the issuer.
+func (p *Provider) route(host, path string) (*reader.Tenant, string, error) {
+	// RFC 8414 section 3.1 puts the well-known part before the issuer's path.
+	var wellKnown string
+	for _, prefix := range []string{pathOAuthMetadata, pathOpenIDMetadata} {
+		if rest, ok := strings.CutPrefix(path, prefix); ok && strings.HasPrefix(rest, "/") {
+			wellKnown, path = prefix, strings.TrimSuffix(rest, "/")
+		}
 	}
-	w.Header().Set("Cache-Control", "no-store")
-	p.op.ServeHTTP(&retryWriter{ResponseWriter: w, call: callOf(r.Context())}, r)
-}
-
-// retryWriter replaces an error response with a 503 if the cause was a failure of the store or the
-// files. The library would return invalid_grant, which makes clients discard their refresh token.
-type retryWriter struct {
-	http.ResponseWriter
-	call     *call
-	replaced bool
-}
-
-func (a *retryWriter) WriteHeader(status int) {
-	if a.call.failed && status >= http.StatusBadRequest {
-		a.replaced = true
-		tryAgain(a.ResponseWriter)
-		return
-	}
-	a.ResponseWriter.WriteHeader(status)
-}
-
-func (a *retryWriter) Write(b []byte) (int, error) {
-	if a.replaced {
-		return len(b), nil
-	}
-	return a.ResponseWriter.Write(b)
-}
-
-func tryAgain(w http.ResponseWriter) {
-	w.Header().Set("Retry-After", "1")
-	writeJSON(w, http.StatusServiceUnavailable, map[string]string{"error": "temporarily_unavailable"})
-}
-
-// allowOrigin sets the CORS headers if the request's origin is one of the client's allowed origins.
-func (c *call) allowOrigin(doc *reader.Client) {
-	if c.w.Header().Get("Access-Control-Allow-Origin") == "" && c.origin != "" && slices.Contains(doc.AllowedCORSOrigins, c.origin) {
-		c.w.Header().Set("Access-Control-Allow-Origin", c.origin)
-		c.w.Header().Add("Vary", "Origin")
-	}
-}
-
-// token serves the token endpoint. While no signing key is available, as just after "cpctl key
-// revoke", it returns 503 early, so that the code or refresh token is not consumed.
-func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
-	c := callOf(r.Context())
-	if doc, err := p.files.Client(c.tenant.Slug, r.PostFormValue("client_id")); err == nil {
-		c.allowOrigin(doc) // set early, so that a browser app can also read error responses
-	}
-	if _, err := p.signingKey(r.Context()); err != nil && r.Method == http.MethodPost {
-		slog.WarnContext(r.Context(), "cannot issue tokens without a signing key", "error", err)
-		tryAgain(w)
-		return
-	}
-	p.delegate(w, r)
-}
-
-func (p *Provider) signingKey(ctx context.Context) (*reader.SigningKey, error) {
-	slug := callOf(ctx).tenant.Slug
-	return p.files.SigningKey(slug, filepath.Join(p.options.KeyDir, slug+".jwk"))
-}
-
-// authorize validates the client and the redirect URI, whose errors must not cause a redirect, and
-// then passes the request to the library.
-func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
-	err := r.ParseForm()
-	id, uri := r.Form["client_id"], r.Form["redirect_uri"]
-	if err != nil || len(id) != 1 || len(uri) != 1 {
-		p.options.Refuse(w, r, http.StatusBadRequest, "The application sent an invalid login request.")
-		return
-	}
-	c, err := p.client(r.Context(), id[0])
+	slug, rest, err := p.files.Issuer(host, path)
 	if err != nil {
-		p.refuse(w, r, err)
-		return
+		return nil, "", err
 	}
-	if !c.doc.AllowsRedirect(uri[0]) {
-		p.options.Refuse(w, r, http.StatusBadRequest, "The application's redirect URI is not registered: "+uri[0])
-		return
-	}
-
-	if r.Form.Get("scope") == "" { // the library rejects an empty scope
-		r.Form.Set("scope", strings.Join(p.defaultScopes(c), " "))
-	}
-	p.op.ServeHTTP(w, r)
-}
-
-// client returns a client if it is currently usable. It returns only the library's own error type,
-// because the library would expose the text of any other error to the caller.
-func (p *Provider) client(ctx context.Context, id string) (client, error) {
-	doc, tenant, err := p.files.Usable(callOf(ctx).tenant.Slug, id)
+	tenant, err := p.files.Tenant(slug)
 	switch {
-	case err == nil:
-		return client{doc, tenant}, nil
-	case errors.Is(err, reader.ErrNotFound), errors.Is(err, reader.ErrDisabled), errors.Is(err, reader.ErrSuspended):
-		return client{}, oidc.ErrInvalidClient()
+	case err != nil:
+		return nil, "", err
+	case wellKnown != "" && rest != "":
+		return nil, "", reader.ErrNotFound
+	case wellKnown != "":
+		return tenant, wellKnown, nil
+	case strings.HasSuffix(tenant.Issuer, "/") && strings.HasPrefix(rest, "//"):
+		return tenant, rest[1:], nil // the sender appended a path to the issuer without removing its slash
 	}
-	return client{}, unavailable(ctx, err)
+	return tenant, rest, nil
 }
 
-// defaultScopes returns the scopes to use for a request that specifies none.
-func (p *Provider) defaultScopes(c client) []string {
-	if len(c.doc.DefaultScopes) > 0 {
-		return c.doc.DefaultScopes
+// endpoint returns the handler of the protocol endpoint at path, or nil if there is none.
+func (p *Provider) endpoint(path string) func(*Provider, http.ResponseWriter, *http.Request) {
+	switch path {
+	case pathOpenIDMetadata, pathOAuthMetadata:
+		return (*Provider).metadata
+	case pathKeys, pathNodeKeys:
+		return (*Provider).keys
+	case pathAuthorize:
+		return (*Provider).authorize
+	case pathToken:
+		return (*Provider).token
+	case pathIntrospect:
+		return (*Provider).introspect
+	case pathUserinfo:
+		return (*Provider).userinfo
+	case pathRevoke:
+		return (*Provider).revoke
+	case pathEndSession:
+		return (*Provider).endSession
+	case pathDevice:
+		if p.options.DevicePage != "" {
+			return (*Provider).authorizeDevice
+		}
 	}
-	return slices.DeleteFunc(slices.Clone(c.doc.Scopes), func(name string) bool {
-		scope, err := p.files.Scope(c.tenant.Slug, name)
-		return err != nil || !scope.Default
-	})
+	return nil
 }
 
-// unavailable logs an internal error and returns a generic server_error for the client.
-func unavailable(ctx context.Context, err error) *oidc.Error {
-	call := callOf(ctx)
-	call.failed = true
-	slog.ErrorContext(ctx, "cannot access the store or the published files", "tenant", call.tenant.Slug, "error", err)
-	return oidc.ErrServerError()
+type tenantKey struct{}
+
+func tenantOf(ctx context.Context) *reader.Tenant {
+	tenant, _ := ctx.Value(tenantKey{}).(*reader.Tenant)
+	return tenant
 }
 
-// keys serves the tenant's JWKS exactly as the node published it.
-func (p *Provider) keys(w http.ResponseWriter, r *http.Request) {
-	t := callOf(r.Context()).tenant
-	set, err := p.files.JWKS(t.Slug)
-	if err != nil {
-		p.refuse(w, r, err)
-		return
-	}
-	w.Header().Set("Content-Type", "application/jwk-set+json")
-	w.Header().Set("Cache-Control", fmt.Sprintf("public, max-age=%d", int(t.KeyPolicy.JWKSMaxAge.Std().Seconds())))
-	w.Header().Set("Access-Control-Allow-Origin", "*")
-	w.Write(set)
-}
+// Tenant returns the tenant of a request that the provider passed to [Options.Pages]. It returns nil
+// for a request that belongs to no tenant, which [Options.Refuse] can receive.
+func (p *Provider) Tenant(r *http.Request) *reader.Tenant { return tenantOf(r.Context()) }
 
-// metadata serves the tenant's discovery document. The library's would be the same for all tenants.
-func (p *Provider) metadata(w http.ResponseWriter, r *http.Request) {
-	t := callOf(r.Context()).tenant
-	scopes, err := p.reader.Scopes(t.Slug)
-	if err != nil {
-		p.refuse(w, r, err)
-		return
-	}
+// URL returns the absolute URL of a path, such as "/consent", under the issuer of a request that the
+// provider passed to [Options.Pages].
+func (p *Provider) URL(r *http.Request, path string) string { return issuerURL(p.Tenant(r), path) }
 
-	ctx := op.ContextWithIssuer(r.Context(), t.Issuer)
-	m := op.CreateDiscoveryConfig(ctx, p.op, storage{p})
-	m.ScopesSupported = scopes
-	m.ResponseTypesSupported = []string{"code"}
-	m.GrantTypesSupported = []oidc.GrantType{oidc.GrantTypeCode, oidc.GrantTypeRefreshToken, oidc.GrantTypeClientCredentials}
-	m.DeviceAuthorizationEndpoint, m.ClaimsSupported = "", nil
-	assertions := []string{"RS256", "PS256", "ES256"}
-	m.TokenEndpointAuthSigningAlgValuesSupported = assertions
-	m.IntrospectionEndpointAuthSigningAlgValuesSupported = assertions
-	m.RevocationEndpointAuthSigningAlgValuesSupported = assertions
-	w.Header().Set("Access-Control-Allow-Origin", "*")
-	writeJSON(w, http.StatusOK, m)
-}
-
-func writeJSON(w http.ResponseWriter, status int, body any) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(status)
-	json.NewEncoder(w).Encode(body)
-}
+func issuerURL(t *reader.Tenant, path string) string { return strings.TrimSuffix(t.Issuer, "/") + path }

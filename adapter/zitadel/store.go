@@ -1,7 +1,9 @@
 package zitadel
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
@@ -16,6 +18,14 @@ type Store interface {
 	// Take atomically returns and deletes a value. Only one of several concurrent callers may get it,
 	// because codes are single-use.
 	Take(ctx context.Context, key string) ([]byte, error)
+}
+
+// Swapper is an optional interface of a [Store]. With it, a refresh token is rotated in one step, so
+// that it is not lost if a replica dies, and only one replica can accept a given client assertion.
+type Swapper interface {
+	// CompareAndSwap atomically stores value if the current value equals old. A nil old means that the
+	// key must not exist.
+	CompareAndSwap(ctx context.Context, key string, old, value []byte, until time.Time) (swapped bool, err error)
 }
 
 // Memory is an in-memory [Store] for a single process. After a restart, all users must log in again.
@@ -37,6 +47,11 @@ func NewMemory() *Memory { return &Memory{values: map[string]memoryValue{}, swee
 func (m *Memory) Put(_ context.Context, key string, value []byte, until time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.put(key, value, until)
+	return nil
+}
+
+func (m *Memory) put(key string, value []byte, until time.Time) {
 	if len(m.values) >= m.sweep {
 		now := time.Now()
 		for k, v := range m.values {
@@ -47,7 +62,19 @@ func (m *Memory) Put(_ context.Context, key string, value []byte, until time.Tim
 		m.sweep = max(1000, 2*len(m.values))
 	}
 	m.values[key] = memoryValue{value, until}
-	return nil
+}
+
+// CompareAndSwap implements Swapper.
+func (m *Memory) CompareAndSwap(_ context.Context, key string, old, value []byte, until time.Time) (bool, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	current := m.values[key]
+	exists := !time.Now().After(current.until)
+	if exists != (old != nil) || (exists && !bytes.Equal(current.value, old)) {
+		return false, nil
+	}
+	m.put(key, value, until)
+	return true, nil
 }
 
 // Get implements Store.
@@ -71,4 +98,60 @@ func (m *Memory) Take(_ context.Context, key string) ([]byte, error) {
 		return nil, nil
 	}
 	return v.value, nil
+}
+
+// swap is [Swapper.CompareAndSwap] for any store. It runs to its end even if the caller disconnects.
+func (p *Provider) swap(ctx context.Context, key string, old, value []byte, until time.Time) (bool, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), swapTimeout)
+	defer cancel()
+	store := p.options.Store
+
+	var swapped bool
+	var err error
+	switch swapper, ok := store.(Swapper); {
+	case ok:
+		swapped, err = swapper.CompareAndSwap(ctx, key, old, value, until)
+	case old == nil:
+		swapped, err = p.putIfAbsent(ctx, key, value, until)
+	default:
+		swapped, err = takeAndPut(ctx, store, key, old, value, until)
+	}
+	if err == nil {
+		return swapped, nil
+	}
+	// The write may have succeeded although its response was lost.
+	if current, _ := store.Get(ctx, key); bytes.Equal(current, value) {
+		return true, nil
+	}
+	return false, unavailable(ctx, err)
+}
+
+const swapTimeout = 10 * time.Second
+
+// putIfAbsent creates a key in a store that is not a [Swapper]. It is atomic only within this process.
+func (p *Provider) putIfAbsent(ctx context.Context, key string, value []byte, until time.Time) (bool, error) {
+	if _, busy := p.creating.LoadOrStore(key, true); busy {
+		return false, nil
+	}
+	defer p.creating.Delete(key)
+	if current, err := p.options.Store.Get(ctx, key); err != nil || current != nil {
+		return false, err
+	}
+	return true, p.options.Store.Put(ctx, key, value, until)
+}
+
+// takeAndPut replaces a value in a store that is not a [Swapper]. The value is lost if the process
+// dies between the two steps.
+func takeAndPut(ctx context.Context, store Store, key string, old, value []byte, until time.Time) (bool, error) {
+	current, err := store.Take(ctx, key)
+	if err != nil || current == nil {
+		return false, err
+	}
+	if !bytes.Equal(current, old) {
+		return false, store.Put(ctx, key, current, until)
+	}
+	if err := store.Put(ctx, key, value, until); err != nil {
+		return false, errors.Join(err, store.Put(ctx, key, old, until))
+	}
+	return true, nil
 }

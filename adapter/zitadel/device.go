@@ -1,0 +1,190 @@
+package zitadel
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/zitadel/oidc/v3/pkg/oidc"
+	"github.com/zitadel/oidc/v3/pkg/op"
+)
+
+const (
+	// deviceTime is the lifetime of a device code and its user code.
+	deviceTime = 10 * time.Minute
+	// expiredDeviceTime is how long an expired device code is kept, to respond with expired_token.
+	expiredDeviceTime = 5 * time.Minute
+
+	// pollInterval is the delay that a device must leave between polls. pollTolerance allows for
+	// requests that are delayed in the network.
+	pollInterval  = 5 * time.Second
+	pollTolerance = time.Second
+
+	// A user code has the form BCDF-GHJK, which gives 34 bits (RFC 8628 section 6.1).
+	userCodeLength = 8
+)
+
+// authorizeDevice serves the device authorization endpoint (RFC 8628 section 3.1).
+func (p *Provider) authorizeDevice(w http.ResponseWriter, r *http.Request) {
+	response, err := p.startDevice(w, r)
+	if err != nil {
+		writeError(w, r, err)
+		return
+	}
+	writeJSON(w, http.StatusOK, response)
+}
+
+func (p *Provider) startDevice(w http.ResponseWriter, r *http.Request) (*oidc.DeviceAuthorizationResponse, error) {
+	ctx := r.Context()
+	form, err := p.credentialsForm(r)
+	if err != nil {
+		return nil, err
+	}
+	c, err := p.authenticate(w, r, form)
+	if err != nil {
+		return nil, err
+	}
+	if !c.hasGrantType(oidc.GrantTypeDeviceCode) {
+		return nil, oidc.ErrUnauthorizedClient().WithDescription("the client may not use the device grant")
+	}
+	deviceCode := rand.Text() + rand.Text()
+	request := &authRequest{Device: hash(deviceCode)}
+	g, err := p.newUserGrant(ctx, c, request, form)
+	if err != nil {
+		return nil, err
+	}
+
+	if request.UserCode, err = op.NewUserCode([]rune(op.CharSetBase20), userCodeLength, userCodeLength/2); err != nil {
+		return nil, unavailable(ctx, err)
+	}
+	g.Until = time.Now().Add(deviceTime)
+	unique, err := p.replace(ctx, kindUserCode, normalizeUserCode(request.UserCode), nil, g)
+	if err != nil || !unique {
+		return nil, errUnavailable // a collision is so rare that the client's retry is enough
+	}
+	g.Until = g.Until.Add(expiredDeviceTime)
+	if err := p.put(ctx, kindDevice, request.Device, g); err != nil {
+		return nil, err
+	}
+
+	page := p.URL(r, p.options.DevicePage)
+	return &oidc.DeviceAuthorizationResponse{
+		DeviceCode: deviceCode, UserCode: request.UserCode,
+		VerificationURI: page, VerificationURIComplete: page + "?user_code=" + request.UserCode,
+		ExpiresIn: int(deviceTime.Seconds()), Interval: int(pollInterval.Seconds()),
+	}, nil
+}
+
+// normalizeUserCode ignores the case, spaces and punctuation of a code that a user typed.
+func normalizeUserCode(code string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsLetter(r) && !unicode.IsDigit(r) {
+			return -1
+		}
+		return unicode.ToUpper(r)
+	}, code)
+}
+
+// DeviceLogin starts a login for the code that a user entered on [Options.DevicePage]. It returns
+// [ErrNoLogin] if the code is wrong, expired or used. User codes are short, so the page should limit
+// the rate of wrong guesses.
+//
+// The login continues like any other, as in /login?id=ID. [Provider.Grant] and [Provider.Deny] then
+// redirect the browser to the device page with the parameter result=granted or result=denied.
+func (p *Provider) DeviceLogin(r *http.Request, userCode string) (*Login, error) {
+	g, c, err := p.get(r.Context(), kindUserCode, normalizeUserCode(userCode))
+	if err != nil {
+		return nil, pageError(err)
+	}
+	id := rand.Text()
+	g.Until = time.Now().Add(loginTime)
+	if err := p.put(r.Context(), kindLogin, id, g); err != nil {
+		return nil, err
+	}
+	return newLogin(id, c, g), nil
+}
+
+// finishDevice ends a device login and sends the browser to the device page.
+func (p *Provider) finishDevice(w http.ResponseWriter, r *http.Request, loginID string, g *grant, granted bool) {
+	result := "granted"
+	if !granted {
+		result, g.Subject = "denied", ""
+	}
+	if err := p.decideDevice(r.Context(), g); err != nil {
+		p.refuse(w, r, err)
+		return
+	}
+	// The decision is final, so it does no harm if these entries stay until they expire.
+	p.remove(r.Context(), kindUserCode, normalizeUserCode(g.Request.UserCode))
+	p.remove(r.Context(), kindLogin, loginID)
+	redirect(w, r, p.URL(r, p.options.DevicePage+"?result="+result))
+}
+
+// decideDevice stores the user's decision, unless the request has expired or has been decided.
+func (p *Provider) decideDevice(ctx context.Context, decision *grant) error {
+	device, err := p.read(ctx, kindDevice, decision.Request.Device)
+	if err != nil {
+		return err
+	}
+	if device.isExpiredDevice() {
+		return oidc.ErrInvalidGrant()
+	}
+	decision.Until = device.Until
+	first, err := p.replace(ctx, kindDecision, decision.Request.Device, nil, decision)
+	if err == nil && !first {
+		return oidc.ErrInvalidGrant()
+	}
+	return err
+}
+
+func (g *grant) isExpiredDevice() bool { return time.Until(g.Until) <= expiredDeviceTime }
+
+// exchangeDeviceCode implements the device_code grant (RFC 8628 section 3.4).
+func (p *Provider) exchangeDeviceCode(ctx context.Context, c client, form url.Values) (*tokenResponse, error) {
+	code := form.Get("device_code")
+	if code == "" {
+		return nil, invalidRequest("device_code is missing")
+	}
+	id := hash(code)
+	device, err := p.getFor(ctx, c, kindDevice, id)
+	if err != nil {
+		return nil, err
+	}
+	if device.isExpiredDevice() {
+		return nil, &oidc.Error{ErrorType: oidc.ExpiredToken}
+	}
+
+	decision, err := p.getFor(ctx, c, kindDecision, id)
+	switch {
+	case errors.Is(err, oidc.ErrInvalidGrant()):
+		return nil, p.pendingError(ctx, id)
+	case err != nil:
+		return nil, err
+	case decision.Subject == "":
+		return nil, oidc.ErrAccessDenied()
+	}
+	// Each attempt gets its own family, so that the loser of a race cannot replace the winner's token.
+	response, err := p.issueFirstTokens(ctx, c, *decision, rand.Text(), form)
+	if err != nil {
+		return nil, err
+	}
+	return response, p.consume(ctx, kindDevice, id)
+}
+
+// pendingError returns the error for a device whose user has not decided yet.
+func (p *Provider) pendingError(ctx context.Context, id string) error {
+	until := time.Now().Add(pollInterval - pollTolerance)
+	waited, err := p.swap(ctx, storeKey(ctx, kindPoll, id), nil, []byte(rand.Text()), until)
+	switch {
+	case err != nil:
+		return err
+	case !waited:
+		return oidc.ErrSlowDown()
+	}
+	return oidc.ErrAuthorizationPending()
+}

@@ -1,0 +1,115 @@
+package zitadel
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/zitadel/oidc/v3/pkg/oidc"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// errUnavailable is a failure of the store, the files or the application. The client may retry.
+var errUnavailable = oidc.ErrServerError()
+
+// unavailable logs an internal error and returns errUnavailable, which does not reveal the cause.
+func unavailable(ctx context.Context, err error) error {
+	slog.ErrorContext(ctx, "request failed", "tenant", tenantOf(ctx).Slug, "error", err)
+	return errUnavailable
+}
+
+func invalidRequest(description string) error {
+	return &oidc.Error{ErrorType: oidc.InvalidRequest, Description: description}
+}
+
+// parseForm returns the parameters in a request's query and body. Only resource may have several
+// values (RFC 6749 section 3.1, RFC 8707 section 2). The form is usable even if there is an error.
+func parseForm(r *http.Request) (url.Values, error) {
+	if err := r.ParseForm(); err != nil {
+		return r.Form, invalidRequest("the parameters are malformed or larger than 64 KiB")
+	}
+	for name, values := range r.Form {
+		if name != "resource" && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
+			return r.Form, invalidRequest("a parameter has more than one value")
+		}
+	}
+	return r.Form, nil
+}
+
+// credentialsForm is parseForm for a request that carries credentials or tokens.
+func (p *Provider) credentialsForm(r *http.Request) (url.Values, error) {
+	form, err := parseForm(r)
+	if p.options.Strict {
+		return r.PostForm, err
+	}
+	return form, err
+}
+
+// writeJSON sends a response that must not be cached.
+func writeJSON(w http.ResponseWriter, status int, body any) {
+	h := w.Header()
+	h.Set("Content-Type", "application/json")
+	h.Set("Cache-Control", "no-store")
+	h.Set("Pragma", "no-cache")
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(body)
+}
+
+// writeError sends an OAuth error response (RFC 6749 section 5.2). An internal failure becomes a 503,
+// because invalid_grant would make the client discard its refresh token.
+func writeError(w http.ResponseWriter, r *http.Request, err error) {
+	e, ok := errors.AsType[*oidc.Error](err)
+	switch {
+	case !ok || e.ErrorType == oidc.ServerError:
+		w.Header().Set("Retry-After", "1")
+		writeJSON(w, http.StatusServiceUnavailable, map[string]string{"error": "temporarily_unavailable"})
+	case e.ErrorType == oidc.InvalidClient:
+		if _, _, basic := r.BasicAuth(); basic {
+			w.Header().Set("WWW-Authenticate", `Basic realm="clients"`)
+		}
+		writeJSON(w, http.StatusUnauthorized, e)
+	default:
+		writeJSON(w, http.StatusBadRequest, e)
+	}
+}
+
+// refuse renders the error page for err.
+func (p *Provider) refuse(w http.ResponseWriter, r *http.Request, err error) {
+	switch {
+	case errors.Is(err, reader.ErrNotFound):
+		p.options.Refuse(w, r, http.StatusNotFound, "Page not found.")
+	case errors.Is(err, oidc.ErrInvalidClient()):
+		p.options.Refuse(w, r, http.StatusForbidden, "Login is not enabled for this application. Please contact its administrator.")
+	case errors.Is(err, oidc.ErrInvalidGrant()):
+		p.options.Refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
+	default:
+		if !errors.Is(err, errUnavailable) {
+			slog.ErrorContext(r.Context(), "request failed", "error", err)
+		}
+		p.options.Refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
+	}
+}
+
+// preflight allows every CORS preflight request, because a preflight does not identify the client.
+// The origin is checked on the actual request; see allowOrigin.
+func preflight(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+	h.Set("Access-Control-Allow-Methods", "GET, POST")
+	h.Set("Access-Control-Allow-Headers", "Authorization, Content-Type, *")
+	h.Add("Vary", "Origin")
+	w.WriteHeader(http.StatusNoContent)
+}
+
+// allowOrigin sets the CORS headers if the request's origin is one of the client's allowed origins.
+func allowOrigin(w http.ResponseWriter, r *http.Request, c *reader.Client) {
+	if origin := r.Header.Get("Origin"); origin != "" && c.AllowsOrigin(origin) {
+		w.Header().Set("Access-Control-Allow-Origin", origin)
+		w.Header().Add("Vary", "Origin")
+	}
+}

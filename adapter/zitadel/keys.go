@@ -1,0 +1,126 @@
+package zitadel
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"slices"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/zitadel/oidc/v3/pkg/crypto"
+	"github.com/zitadel/oidc/v3/pkg/oidc"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// algorithms are the signature algorithms of tenants' keys and of client assertions.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA,
+}
+
+// Values of a token's typ header.
+const (
+	typeJWT         jose.ContentType = "JWT"
+	typeAccessToken jose.ContentType = "at+jwt"
+)
+
+// keys serves the tenant's JWKS exactly as the node published it.
+func (p *Provider) keys(w http.ResponseWriter, r *http.Request) {
+	t := p.Tenant(r)
+	set, err := p.files.JWKS(t.Slug)
+	if err != nil {
+		p.refuse(w, r, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/jwk-set+json")
+	w.Header().Set("Cache-Control", fmt.Sprintf("public, max-age=%d", int(t.KeyPolicy.JWKSMaxAge.Std().Seconds())))
+	w.Header().Set("Access-Control-Allow-Origin", "*")
+	w.Write(set)
+}
+
+// signingAlgorithms returns the algorithms of the tenant's active keys, followed by the configured
+// algorithms whose keys are not active yet.
+func (p *Provider) signingAlgorithms(ctx context.Context, t *reader.Tenant) ([]string, error) {
+	keys, err := p.files.Keys(t.Slug)
+	if err != nil && !errors.Is(err, reader.ErrNotFound) {
+		return nil, unavailable(ctx, err)
+	}
+	var all []string
+	for _, key := range keys {
+		if key.State == "active" {
+			all = append(all, key.Alg)
+		}
+	}
+	all = slices.Concat(all, []string{t.KeyPolicy.Alg}, t.MoreKeyAlgs)
+	return intersect(all, all), nil
+}
+
+// signingKey returns the tenant's signing key for an algorithm, or its main key if alg is empty.
+func (p *Provider) signingKey(t *reader.Tenant, alg string) (*reader.SigningKey, error) {
+	key, err := p.files.SigningKey(t.Slug, filepath.Join(p.options.KeyDir, t.Slug+".jwk"))
+	if alg == "" || (err == nil && key.Alg == alg) {
+		return key, err
+	}
+	key, err = p.files.SigningKey(t.Slug, filepath.Join(p.options.KeyDir, t.Slug+"."+alg+".jwk"))
+	if err == nil && key.Alg != alg {
+		return nil, fmt.Errorf("the key file for %s contains a key for %s", alg, key.Alg)
+	}
+	return key, err
+}
+
+func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claims accessClaims) (string, error) {
+	key, err := p.signingKey(t, "")
+	if err != nil {
+		return "", err
+	}
+	return sign(key, typ, claims)
+}
+
+func sign(key *reader.SigningKey, typ jose.ContentType, claims any) (string, error) {
+	signer, err := jose.NewSigner(
+		jose.SigningKey{Algorithm: jose.SignatureAlgorithm(key.Alg), Key: jose.JSONWebKey{Key: key.Key, KeyID: key.KID}},
+		new(jose.SignerOptions).WithType(typ))
+	if err != nil {
+		return "", err
+	}
+	return crypto.Sign(claims, signer)
+}
+
+// verifyToken returns the claims of a JWT that the tenant issued, even if it has expired. The error
+// is invalid_grant for any other token.
+func (p *Provider) verifyToken(ctx context.Context, token string) (*oidc.TokenClaims, error) {
+	jws, err := jose.ParseSignedCompact(token, algorithms)
+	if err != nil {
+		return nil, oidc.ErrInvalidGrant()
+	}
+	t := tenantOf(ctx)
+	set, err := p.files.JWKS(t.Slug)
+	if errors.Is(err, reader.ErrNotFound) {
+		return nil, oidc.ErrInvalidGrant()
+	}
+	if err != nil {
+		return nil, unavailable(ctx, err)
+	}
+	keys, err := parseKeys("", set)
+	if err != nil {
+		return nil, unavailable(ctx, err)
+	}
+	var claims oidc.TokenClaims
+	payload, ok := verifySignature(jws, keys)
+	if !ok || json.Unmarshal(payload, &claims) != nil || claims.Issuer != t.Issuer {
+		return nil, oidc.ErrInvalidGrant()
+	}
+	return &claims, nil
+}
+
+// verifyHint is verifyToken for an id_token_hint. It rejects access tokens, which have no azp claim.
+func (p *Provider) verifyHint(ctx context.Context, token string) (*oidc.TokenClaims, error) {
+	claims, err := p.verifyToken(ctx, token)
+	if err == nil && (claims.AuthorizedParty == "" || claims.Subject == "") {
+		return nil, oidc.ErrInvalidGrant()
+	}
+	return claims, err
+}

@@ -1,9 +1,10 @@
-// Package node_test drives the authorization server in Node.js against a real node.
+// Package node_test runs the Node.js servers in this directory and in ../oidc-provider against a real node.
 package node_test
 
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
@@ -37,6 +38,12 @@ type example struct {
 
 func start(t *testing.T) *example {
 	t.Helper()
+	return startServer(t, "server.mjs")
+}
+
+// startServer runs a script with the data directory, the key directory and args as its arguments.
+func startServer(t *testing.T, script string, args ...string) *example {
+	t.Helper()
 	version, err := exec.Command("node", "--version").Output()
 	major, _, _ := strings.Cut(strings.TrimPrefix(string(version), "v"), ".")
 	if n, _ := strconv.Atoi(major); n < 20 {
@@ -52,8 +59,8 @@ func start(t *testing.T) *example {
 	}
 	defer log.Close()
 
-	server := exec.Command("node", "server.mjs", e.node.Dir, e.keys())
-	server.Env = append(os.Environ(), "PORT=0")
+	server := exec.Command("node", append([]string{script, e.node.Dir, e.keys()}, args...)...)
+	server.Env = append(os.Environ(), "PORT=0", "PROVIDER_SECRET="+rand.Text()+rand.Text())
 	server.Stderr = log
 	out, err := server.StdoutPipe()
 	if err == nil {

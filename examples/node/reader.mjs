@@ -93,6 +93,23 @@ export function checkSecret(client, secret) {
   return valid
 }
 
+// signingKey returns the tenant's exported key, or throws if that key must not sign. A retiring key
+// may still sign for jwks_max_age, so tokens can be issued until the new key has been exported.
+// The optional alg selects one of the tenant's more_key_algs.
+export function signingKey(keyDir, tenant, keyset, alg) {
+  const file = `${keyDir}/${tenant.slug}${alg ? `.${alg}` : ''}.jwk`
+  let jwk
+  try {
+    jwk = JSON.parse(readFileSync(file))
+  } catch { // omit the parse error, which could contain key material
+    throw new Error(`${file} is missing or is not a valid key`)
+  }
+  const { state, retiring_at } = [...keyset?.keys ?? [], ...keyset?.more ?? []].find(key => key.kid === jwk.kid) ?? {}
+  const until = Date.parse(retiring_at) + 1000 * seconds(tenant.key_policy.jwks_max_age)
+  if (state === 'active' || (state === 'retiring' && Date.now() < until)) return jwk
+  throw new Error(`the exported key of tenant ${tenant.slug} is not valid for signing`)
+}
+
 // seconds converts a duration such as 1h30m to seconds.
 export function seconds(duration) {
   const unit = { h: 3600, m: 60, s: 1, ms: 0.001 }

@@ -6,10 +6,9 @@
 //   node server.mjs /var/lib/cpctl keys
 //   curl -u batch:SECRET -d grant_type=client_credentials http://127.0.0.1:8080/t/acme/token
 import { constants, createPrivateKey, sign } from 'node:crypto'
-import { readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { unescape } from 'node:querystring'
-import { checkSecret, seconds, view } from './reader.mjs'
+import { checkSecret, seconds, signingKey, view } from './reader.mjs'
 
 const [dataDir, keyDir] = process.argv.slice(2)
 
@@ -46,25 +45,9 @@ async function token(slug, request) {
 
   const now = Math.floor(Date.now() / 1000)
   const ttl = seconds(client.access_token_ttl || tenant.token_policy.access_token_ttl)
-  const jwt = signed(signingKey(tenant, keyset), {
+  const jwt = signed(signingKey(keyDir, tenant, keyset), {
     iss: tenant.issuer, sub: id, client_id: id, aud: client.audience, scope, iat: now, exp: now + ttl })
   return [200, { access_token: jwt, token_type: 'Bearer', expires_in: ttl, scope }]
-}
-
-// signingKey returns the tenant's exported key, or throws if that key must not sign. A retiring key
-// may still sign for jwks_max_age, so tokens can be issued until the new key has been exported.
-function signingKey(tenant, keyset) {
-  const file = `${keyDir}/${tenant.slug}.jwk`
-  let jwk
-  try {
-    jwk = JSON.parse(readFileSync(file))
-  } catch { // omit the parse error, which could contain key material
-    throw new Error(`${file} is missing or is not a valid key`)
-  }
-  const { state, retiring_at } = [...keyset?.keys ?? [], ...keyset?.more ?? []].find(key => key.kid === jwk.kid) ?? {}
-  const until = Date.parse(retiring_at) + 1000 * seconds(tenant.key_policy.jwks_max_age)
-  if (state === 'active' || (state === 'retiring' && Date.now() < until)) return jwk
-  throw new Error(`the exported key of tenant ${tenant.slug} is not valid for signing`)
 }
 
 function signed(jwk, claims) {

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,14 +17,25 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// The configurations in docs/registration.md run in real proxies, in front of three nodes of which one is down.
+// The configurations in docs/registration.md run in real proxies, in front of three nodes and two
+// replicas of an authorization server. One node and one replica are down.
 func TestTheDocumentedProxies(t *testing.T) {
 	t.Parallel()
 	for name, command := range map[string]func(t *testing.T, program, snippet, address string) *exec.Cmd{"nginx": nginx, "Caddy": caddy} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := need(t, strings.ToLower(name))
-			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\\w+\n(.*?)```").FindStringSubmatch(read(t, "../../docs/registration.md"))[1]
+			page := read(t, "../../docs/registration.md")
+			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\\w+\n(.*?)```").FindStringSubmatch(page)[1]
+			patterns := regexp.MustCompile("`(\\S+)` with this one:\n\n```text\n(.*)\n").FindStringSubmatch(page)
+			provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.URL.Path == "/" {
+					w.WriteHeader(http.StatusNotFound)
+				}
+				body, _ := io.ReadAll(r.Body)
+				fmt.Fprintf(w, "provider %s%s %s", r.Host, r.URL.Path, body)
+			}))
+			t.Cleanup(provider.Close)
 
 			c := live.Found(t, 3, publicFlags...)
 			leader := c.Leader()
@@ -39,9 +51,33 @@ func TestTheDocumentedProxies(t *testing.T) {
 			followers[0].Kill()
 			snippet = strings.NewReplacer(
 				"10.0.0.1:7790", freeAddress(t), "10.0.0.2:7790", followers[1].HTTP("public HTTP"), "10.0.0.3:7790", leader.HTTP("public HTTP"),
+				"10.0.1.1:8080", freeAddress(t), "10.0.1.2:8080", provider.Listener.Addr().String(),
 			).Replace(snippet)
+			const registration = `{"redirect_uris": ["https://app.example/cb"]}`
+
+			// As documented first, the nodes get only registrations.
 			address := freeAddress(t)
 			startProxy(t, command(t, program, snippet, address), address)
+			for _, r := range []struct{ path, body string }{
+				{"/jwks.json", ""}, {"/.well-known/openid-configuration", ""}, {"/.well-known/oauth-authorization-server/t/acme", ""},
+				{"/authorize", ""}, {"/registered", ""}, {"/oauth/token", "code=1"}, {"/oauth/token", "code=2"},
+			} {
+				want := "provider id.inner.example:8443" + r.path + " " + r.body
+				if status, body := throughProxy(t, address, "id.inner.example:8443", "", r.path, r.body); body != want {
+					t.Errorf("%s: %d %s, want %s", r.path, status, body, want)
+				}
+			}
+			poll.Until(t, live.Patience, "a node registers a client", func() bool {
+				status, _ := throughProxy(t, address, "id.acme.example", "", "/register", registration)
+				return status == http.StatusCreated
+			})
+			if status, body := throughProxy(t, address, "id.acme.example", "", "/register/unknown", ""); status != http.StatusUnauthorized {
+				t.Errorf("reading a registration without a token: %d %s", status, body)
+			}
+
+			// With the other pattern, they also serve the metadata and the keys.
+			address = freeAddress(t)
+			startProxy(t, command(t, program, strings.Replace(snippet, patterns[1], patterns[2], 1), address), address)
 
 			// Reads succeed from the start, and registrations once the proxy has noticed the failure.
 			for i := range 12 {
@@ -49,7 +85,6 @@ func TestTheDocumentedProxies(t *testing.T) {
 					t.Fatalf("read %d: %d %s", i, status, body)
 				}
 			}
-			const registration = `{"redirect_uris": ["https://app.example/cb"]}`
 			for i := range 12 {
 				if status, body := throughProxy(t, address, "id.acme.example", "", "/register", registration); status != 201 {
 					t.Fatalf("registration %d: %d %s", i, status, body)
@@ -82,7 +117,7 @@ func nginx(t *testing.T, program, snippet, address string) *exec.Cmd {
 		t.Skipf("nginx does not run here: %v\n%s", err, out) // an unpacked package may lack its libraries
 	}
 	dir := t.TempDir()
-	upstream, location, _ := strings.Cut(snippet, "\n")
+	upstream, location, _ := strings.Cut(snippet, "\n\n")
 	var config strings.Builder
 	fmt.Fprintf(&config, "daemon off; master_process off; pid %s/pid; error_log stderr; events {}\nhttp {\naccess_log off;\n", dir)
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {

@@ -134,9 +134,13 @@ func (ch *change) revoke(certificates []mutation.Certificate, line bool, why str
 	return nil
 }
 
-// revokeTenantBindings revokes the certificates and tokens that are bound to a deleted tenant, so
-// that they are not valid for a future tenant with the same slug.
+// revokeTenantBindings revokes the certificates and tokens that are bound to a deleted tenant, and
+// deletes its trusts, so that they are not valid for a future tenant with the same slug.
 func (ch *change) revokeTenantBindings(slug string) error {
+	if err := ch.deleteTenantTrusts(slug); err != nil {
+		return err
+	}
+
 	var certs []mutation.Certificate
 	for c := range ch.certificates() {
 		if c.Tenant == slug && !c.Revoked {

@@ -15,16 +15,19 @@ import (
 
 // systemDocuments is everything that the cluster keeps of itself, with its type.
 var systemDocuments = map[string]reflect.Type{
-	ClusterPath:         reflect.TypeFor[mutation.Found](),
-	EpochPath:           reflect.TypeFor[mutation.Epoch](),
-	CertPath("0a"):      reflect.TypeFor[mutation.Certificate](),
-	ExportsPath("acme"): reflect.TypeFor[mutation.Exports](),
-	TokenPath("0a"):     reflect.TypeFor[mutation.TokenRecord](),
-	MirrorPath("0a"):    reflect.TypeFor[mutation.MirrorRecord](),
-	RekeyPath:           reflect.TypeFor[mutation.Rollover](),
-	LeavingPath:         reflect.TypeFor[mutation.LeavingNodes](),
-	AutoremovePath:      reflect.TypeFor[mutation.Autoremove](),
-	"system/stage.json": reflect.TypeFor[store.Stage](),
+	ClusterPath:                           reflect.TypeFor[mutation.Found](),
+	EpochPath:                             reflect.TypeFor[mutation.Epoch](),
+	CertPath("0a"):                        reflect.TypeFor[mutation.Certificate](),
+	ExportsPath("acme"):                   reflect.TypeFor[mutation.Exports](),
+	TokenPath("0a"):                       reflect.TypeFor[mutation.TokenRecord](),
+	MirrorPath("0a"):                      reflect.TypeFor[mutation.MirrorRecord](),
+	TrustPath("ci"):                       reflect.TypeFor[mutation.TrustRecord](),
+	TrustStatusPath("0a"):                 reflect.TypeFor[mutation.TrustStatus](),
+	LoginPath(mutation.Login{Hash: "0a"}): reflect.TypeFor[mutation.Login](),
+	RekeyPath:                             reflect.TypeFor[mutation.Rollover](),
+	LeavingPath:                           reflect.TypeFor[mutation.LeavingNodes](),
+	AutoremovePath:                        reflect.TypeFor[mutation.Autoremove](),
+	"system/stage.json":                   reflect.TypeFor[store.Stage](),
 }
 
 // TestSystemDocumentsStayAsTheyWere reads each document as an earlier version

@@ -24,6 +24,7 @@ var everyKind = []mutation.Kind{
 	mutation.SysRekey, mutation.SysRewrap, mutation.SysCA, mutation.SysRecover,
 	mutation.SysLeave, mutation.SysVote, mutation.SysAutoremove,
 	mutation.SysChange, mutation.SysSettings, mutation.SysTime, mutation.SysTokenMirror,
+	mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire,
 }
 
 // TestTheFuzzerKnowsEveryKind holds the list to the golden entries, of which

@@ -104,6 +104,14 @@ func (ch *change) applySystem(m *mutation.Mutation) error {
 		return ch.updateSettings(*p)
 	case *mutation.TimeSet:
 		return ch.setTime(*p)
+	case *mutation.Trust:
+		return ch.createTrust(*p)
+	case *mutation.TrustDelete:
+		return ch.deleteTrust(p.ID)
+	case *mutation.Login:
+		return ch.recordLogin(*p)
+	case *mutation.LoginExpiry:
+		return ch.expireLogins()
 	}
 
 	return store.Errorf(store.CodeInternal, "no applier for %s", m.Kind) // unreachable: the decoder rejects unknown kinds

@@ -62,6 +62,9 @@ func (ch *change) createToken(t mutation.Token) error {
 func (ch *change) revokeToken(r mutation.TokenRevoke) error {
 	var mirror mutation.MirrorRecord
 	if ch.System(MirrorPath(r.ID), &mirror) {
+		if mirror.OfTrust() {
+			return store.Errorf(store.CodeRefused, "%s is the ID of a trust, not of a token", r.ID).WithHint("to revoke it: cpctl trust delete %s", mirror.Name)
+		}
 		return ch.revokeMirrorToken(mirror)
 	}
 

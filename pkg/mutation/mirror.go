@@ -32,6 +32,10 @@ type MirrorRecord struct {
 	RevokedBy string     `json:"revoked_by,omitempty"`
 }
 
+// OfTrust reports whether the record stands for the [Trust] with the same ID. Such a record has no
+// secret, and is revoked when the trust is deleted.
+func (r *MirrorRecord) OfTrust() bool { return r.Hash == "" }
+
 // State returns TokenOpen, TokenExpired or TokenRevoked.
 func (r *MirrorRecord) State(now store.Time) string {
 	switch {

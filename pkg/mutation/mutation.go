@@ -51,6 +51,10 @@ const (
 	SysChange      Kind = "sys.change"       // change several documents atomically
 	SysSettings    Kind = "sys.settings"     // change cluster-wide settings
 	SysTime        Kind = "sys.time"         // move the cluster's time backward
+	SysTrust       Kind = "sys.trust"        // create a trust
+	SysTrustDelete Kind = "sys.trust.delete" // delete a trust
+	SysLogin       Kind = "sys.login"        // mark a JWT as used
+	SysLoginExpire Kind = "sys.login.expire" // forget the used JWTs that have expired
 )
 
 // kinds maps each mutation kind to the cluster level that introduced it. A command created at a
@@ -67,6 +71,7 @@ var kinds = map[Kind]uint32{
 	SysChange: 2, SysSettings: 2,
 	SysTime:        3,
 	SysTokenMirror: MirrorLevel,
+	SysTrust:       TrustLevel, SysTrustDelete: TrustLevel, SysLogin: TrustLevel, SysLoginExpire: TrustLevel,
 }
 
 // levelOf returns the cluster level that introduced a kind, or 0 if the kind is unknown.

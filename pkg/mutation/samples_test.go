@@ -95,6 +95,17 @@ func samples(t testing.TB) map[string][]Command {
 		"mirror-all-tenants": atLevel(4, sys(SysTokenMirror, MirrorToken{ID: "00112233445566ff", Hash: strings.Repeat("ab", 32), Name: "login",
 			AllTenants: true, Authority: strings.Repeat("cd", 32)})),
 
+		"sys.trust": atLevel(4, sys(SysTrust, Trust{ID: "00112233445566ff", Name: "staff", Issuer: "https://sso.example", Audience: "cpctl",
+			Claims: []Claim{{"groups", "ops"}}, ClientID: "cpctl", Scopes: []string{"groups"}, IssuerCA: "PEM", IssuerTokenFile: "/run/token",
+			Role: "operator", Tenant: "acme", TTL: 900e9, Authority: strings.Repeat("cd", 32)})),
+		"trust-for-mirrors": atLevel(4, sys(SysTrust, Trust{ID: "00112233445566ff", Name: "pods", Issuer: "https://k8s.example", Audience: "cpctl://c1",
+			Claims: []Claim{{"sub", "pod"}}, JWKS: `{"keys":[]}`, Role: "mirror", TTL: 3600e9,
+			Mirror: &TrustedMirrors{Tenants: []string{"acme"}, SigningKeys: true}, Authority: strings.Repeat("cd", 32)})),
+		"sys.trust.delete": atLevel(4, sys(SysTrustDelete, TrustDelete{ID: "00112233445566ff"})),
+		"sys.login": atLevel(4, sys(SysLogin, Login{Trust: "00112233445566ff", Hash: strings.Repeat("ab", 32), ExpiresAt: sampleTime + 9,
+			PublicKey: strings.Repeat("cd", 32), NotAfter: sampleTime + 99})),
+		"sys.login.expire": atLevel(4, sys(SysLoginExpire, LoginExpiry{})),
+
 		"restore-expecting": sys(SysStageCommit, StageCommit{Stage: "st1", Base: 7, Digest: strings.Repeat("ab", 32), Revision: 40, Expect: &seven}),
 
 		"no-command":  {},

@@ -37,7 +37,7 @@ func (f *Found) Bundle() string { return f.OldCA + f.CA + f.NextCA }
 // trusted.
 func (k Kind) Trust() bool {
 	switch k {
-	case SysFound, SysRecover, SysCert, SysEnrol, SysRevoke, SysCA,
+	case SysFound, SysRecover, SysCert, SysEnrol, SysRevoke, SysCA, SysTrustDelete,
 		TenantDelete, SysChange, SysStageCommit: // these revoke the certificates of the tenants that they remove
 		return true
 	}

@@ -211,6 +211,10 @@ var payloads = map[Kind]func() any{
 	SysChange:      newPayload[Change],
 	SysSettings:    newPayload[Settings],
 	SysTime:        newPayload[TimeSet],
+	SysTrust:       newPayload[Trust],
+	SysTrustDelete: newPayload[TrustDelete],
+	SysLogin:       newPayload[Login],
+	SysLoginExpire: newPayload[LoginExpiry],
 }
 
 func newPayload[T any]() any { return new(T) }

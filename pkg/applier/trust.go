@@ -1,0 +1,143 @@
+package applier
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// TrustsPrefix is the path prefix of trusts, and LoginsPrefix that of used JWTs.
+	TrustsPrefix = "system/trusts/"
+	LoginsPrefix = "system/logins/"
+
+	maxTrusts = 1000
+)
+
+// TrustPath returns the path of a [mutation.TrustRecord].
+func TrustPath(name string) string { return TrustsPrefix + name + ".json" }
+
+// TrustStatusPath returns the path of a [mutation.TrustStatus].
+func TrustStatusPath(id string) string { return "system/trust-ids/" + id + ".json" }
+
+// LoginPath returns the path of the record of a used JWT. The paths sort by expiry, so the expired
+// records can be found without reading the others.
+func LoginPath(l mutation.Login) string {
+	return fmt.Sprintf("%s%016x-%s.json", LoginsPrefix, uint64(l.ExpiresAt), l.Hash)
+}
+
+// UnknownTrust returns the error for a name that no trust has.
+func UnknownTrust(name string) *store.Error {
+	return store.Errorf(store.CodeNotFound, "trust %.64q not found", name).WithHint("an admin can list the trusts with: cpctl trust list")
+}
+
+// createTrust applies sys.trust. It is idempotent, so a caller whose response was lost can retry.
+func (ch *change) createTrust(t mutation.Trust) error {
+	var existing mutation.TrustRecord
+	exists := ch.System(TrustPath(t.Name), &existing)
+	switch {
+	case exists && existing.ID == t.ID:
+		return nil
+	case exists:
+		return store.Errorf(store.CodeExists, "trust %q already exists", t.Name).
+			WithHint("to change a trust, delete it and create it again; see: cpctl trust get %s", t.Name)
+	case ch.Get(TrustStatusPath(t.ID)) != nil:
+		return store.Errorf(store.CodeExists, "trust ID %s was already used", t.ID)
+	}
+	if err := ch.checkBinding(t.Tenant); err != nil {
+		return err
+	}
+	if count := len(slices.Collect(ch.Scan(TrustsPrefix))); count >= maxTrusts {
+		return store.Errorf(store.CodeRefused, "the cluster has reached its limit of %s", plural(count, "trust")).
+			WithHint("delete the ones that are not needed: cpctl trust list")
+	}
+
+	// Mirrors are served according to a mirror token without a secret, which has the trust's ID.
+	if m := t.Mirror; m != nil {
+		token := mutation.MirrorToken{ID: t.ID, Name: t.Name, AllTenants: m.AllTenants, Tenants: m.Tenants, SigningKeys: m.SigningKeys}
+		if err := ch.createMirrorToken(token); err != nil {
+			return err
+		}
+	}
+
+	status := mutation.TrustStatus{Name: t.Name, Tenant: t.Tenant, TenantUID: ch.bindingUID(t.Tenant)}
+	if err := ch.PutSystem(TrustStatusPath(t.ID), status); err != nil {
+		return err
+	}
+	return ch.PutSystem(TrustPath(t.Name), mutation.TrustRecord{Trust: t, CreatedAt: ch.Time, CreatedBy: ch.Actor})
+}
+
+// deleteTrust applies sys.trust.delete, which also revokes the trust's certificates. It is
+// idempotent.
+func (ch *change) deleteTrust(id string) error {
+	var status mutation.TrustStatus
+	if !ch.System(TrustStatusPath(id), &status) {
+		return store.Errorf(store.CodeNotFound, "no trust has the ID %q", id).WithHint("see: cpctl trust list")
+	}
+	if status.DeletedAt != 0 {
+		return nil
+	}
+
+	var mirror mutation.MirrorRecord
+	if ch.System(MirrorPath(id), &mirror) && mirror.OfTrust() {
+		if err := ch.revokeMirrorToken(mirror); err != nil {
+			return err
+		}
+	}
+	ch.DeleteSystem(TrustPath(status.Name))
+	status.DeletedAt, status.DeletedBy = ch.Time, ch.Actor
+	return ch.PutSystem(TrustStatusPath(id), status)
+}
+
+// deleteTenantTrusts deletes the trusts that are bound to a tenant.
+func (ch *change) deleteTenantTrusts(slug string) error {
+	for _, t := range slices.Collect(records[mutation.TrustRecord](ch, TrustsPrefix)) {
+		if t.Tenant != slug {
+			continue
+		}
+		if err := ch.deleteTrust(t.ID); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordLogin applies sys.login. Of several logins with one JWT, only the first succeeds. A retry
+// with the same trust and public key changes nothing.
+func (ch *change) recordLogin(l mutation.Login) error {
+	var status mutation.TrustStatus
+	if !ch.System(TrustStatusPath(l.Trust), &status) || status.DeletedAt != 0 {
+		return store.Errorf(store.CodeDenied, "the trust was deleted")
+	}
+
+	// This also covers a JWT whose record was removed by a leader with a faster clock.
+	if l.ExpiresAt <= ch.Time {
+		return store.Errorf(store.CodeDenied, "the JWT expired at %s", l.ExpiresAt)
+	}
+
+	var first mutation.Login
+	if !ch.System(LoginPath(l), &first) {
+		return ch.PutSystem(LoginPath(l), l)
+	}
+	if first.Trust != l.Trust || first.PublicKey != l.PublicKey {
+		return store.Errorf(store.CodeDenied, "the JWT was already used")
+	}
+	return nil
+}
+
+// expireLogins applies sys.login.expire.
+func (ch *change) expireLogins() error {
+	var expired []string
+	for l := range records[mutation.Login](ch, LoginsPrefix) {
+		if l.ExpiresAt > ch.Time {
+			break
+		}
+		expired = append(expired, LoginPath(l))
+	}
+	for _, path := range expired {
+		ch.DeleteSystem(path)
+	}
+	return nil
+}

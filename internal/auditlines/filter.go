@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -80,7 +81,8 @@ func tenantOf(name string) string {
 
 // TenantOfActor returns the tenant to which an actor is bound, or "".
 func TenantOfActor(actor string) string {
-	_, tenant, _ := strings.Cut(actor, "@")
+	holder, _ := access.CutSubject(actor)
+	_, tenant, _ := strings.Cut(holder, "@")
 	return tenant
 }
 

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/cpctl/cpctl/pkg/access"
 )
 
 // Filter selects changes. The zero value matches every change.
@@ -48,10 +50,18 @@ func (f *Filter) lineFilter() func(line []byte) bool {
 }
 
 // IsBy reports whether who matches an actor such as operator/ana@acme. who may omit the role, the
-// tenant, or both.
+// tenant, or both. An actor from a trust also matches its subject, or the subject's first word, such
+// as the repository.
 func IsBy(actor, who string) bool {
-	_, name, _ := strings.Cut(actor, "/")
-	for _, form := range []string{actor, name} {
+	holder, subject := access.CutSubject(actor)
+	if subject != "" {
+		if firstWord, _, _ := strings.Cut(subject, " "); who == actor || who == subject || who == firstWord {
+			return true
+		}
+	}
+
+	_, name, _ := strings.Cut(holder, "/")
+	for _, form := range []string{holder, name} {
 		withoutTenant, _, _ := strings.Cut(form, "@")
 		if who == form || who == withoutTenant {
 			return true

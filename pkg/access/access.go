@@ -7,6 +7,7 @@ package access
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -49,6 +50,11 @@ type Actor struct {
 	Tenant string `json:"tenant,omitempty"` // tenant that the actor is bound to, if any
 	Serial string `json:"serial,omitempty"` // certificate serial; empty on the Unix socket
 	Source string `json:"source,omitempty"` // "unix", or the caller's address as seen by the node that it connected to
+
+	// Trust and Subject are set if the certificate was issued in exchange for a JWT. Trust is the ID
+	// of the trust, Name is its name, and Subject names the caller according to the JWT.
+	Trust   string `json:"trust,omitempty"`
+	Subject string `json:"subject,omitempty"`
 }
 
 // Unix is the [Actor.Source] of a caller on a node's Unix socket.
@@ -66,15 +72,27 @@ func Newcomer(token, source string) Actor {
 }
 
 // String returns the name used in commands, logs and audit records, such as "unix/1000", "node/n1",
-// "operator/ana", "reader/ci@acme" or "token/00112233445566ff".
+// "operator/ana", "reader/ci@acme" or "token/00112233445566ff". A subject follows in parentheses:
+// "operator/shop-ci@acme (acme/shop run 42)".
 func (a Actor) String() string {
-	switch {
-	case a.Source == Unix:
+	if a.Source == Unix {
 		return "unix/" + a.Name
-	case a.Tenant != "":
-		return string(a.Role) + "/" + a.Name + "@" + a.Tenant
 	}
-	return string(a.Role) + "/" + a.Name
+	s := string(a.Role) + "/" + a.Name
+	if a.Tenant != "" {
+		s += "@" + a.Tenant
+	}
+	if a.Subject != "" {
+		s += " (" + a.Subject + ")"
+	}
+	return s
+}
+
+// CutSubject splits the result of [Actor.String] into the subject, if any, and what precedes it.
+// Call it before parsing the rest, because a subject may contain any printable character.
+func CutSubject(actor string) (holder, subject string) {
+	holder, subject, _ = strings.Cut(actor, " (")
+	return holder, strings.TrimSuffix(subject, ")")
 }
 
 // Check returns nil if the actor may perform the action in the tenant, and otherwise a
@@ -90,6 +108,9 @@ func Check(a Actor, do Action, tenant string) error {
 			return nil
 		case !r.Allows(a.Role):
 			return denied(a, "%s may not %s", a, r.Words)
+		case a.Trust != "" && slices.Contains(lasting, do):
+			return store.Errorf(store.CodeDenied, "%s may not %s: its certificate is from a trust", a, r.Words).
+				WithHint("a login with a trust cannot lead to longer access; log in again, or use a node's socket")
 		case a.Tenant == "", r.Bound && a.Tenant == tenant:
 			return nil
 		case r.Bound && tenant != "":

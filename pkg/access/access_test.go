@@ -61,6 +61,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 		{Inspect, "acme", admins},
 		{Members, "", admins},
 		{Tokens, "", admins},
+		{Trusts, "", admins},
+		{Grant, "", admins},
 		{Certs, "", admins},
 		{Rotate, "", admins},
 		{Policy, "", admins},
@@ -83,8 +85,8 @@ func TestWhoMayDoWhat(t *testing.T) {
 			}
 		}
 	}
-	if rows := len(Table()); rows != 18 {
-		t.Errorf("the table has %d rows; the test above knows 18", rows)
+	if rows := len(Table()); rows != 20 {
+		t.Errorf("the table has %d rows; the test above knows 20", rows)
 	}
 }
 

@@ -29,7 +29,13 @@ const (
 	Rotate   Action = "rotate"   // rotate the cluster key or the CA
 	Auditing Action = "auditing" // read the audit log
 	Policy   Action = "policy"   // set cluster-wide restrictions for operators
+	Trusts   Action = "trusts"   // list, test and delete trusts
+	Grant    Action = "grant"    // create tokens and trusts, and admit nodes
 )
+
+// lasting lists the actions that yield a credential that could outlive the caller's certificate.
+// They are denied to a certificate from a trust, whatever its role.
+var lasting = []Action{Renew, Grant}
 
 // Row lists the roles that may perform one action.
 type Row struct {
@@ -60,6 +66,8 @@ var table = []Row{
 	{Export, "export private keys through a node's socket", []Role{Admin}, false, nil},
 	{Members, "add, remove or promote members, or transfer leadership", []Role{Admin}, false, nil},
 	{Tokens, "create, list or revoke tokens", []Role{Admin}, false, nil},
+	{Trusts, "list, test or delete trusts", []Role{Admin}, false, nil},
+	{Grant, "create tokens or trusts, or admit nodes", []Role{Admin}, false, nil},
 	{Certs, "list or revoke certificates", []Role{Admin}, false, nil},
 	{Rotate, "rotate the cluster key or the CA", []Role{Admin}, false, nil},
 	{Policy, "change the cluster policy", []Role{Admin}, false, nil},

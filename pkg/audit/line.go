@@ -36,7 +36,7 @@ type Line struct {
 // ellipsis. Valid names always fit, but a rejected request can contain names of any length.
 const (
 	maxShort   = 64  // request IDs, types, results, serials and node names
-	maxActor   = 192 // a role, a 64-byte name and a 63-byte tenant
+	maxActor   = 256 // a role, a 64-byte name, a 63-byte tenant and a subject
 	maxTarget  = 384 // a kind, a 63-byte tenant and a 255-byte name
 	maxMessage = 256
 	maxNames   = 60 << 10 // the list of changed objects; their names are already validated

@@ -44,6 +44,11 @@ type Authorities struct {
 	Signs   string   `json:"signs"`   // ID of the CA that signs certificates
 	Other   string   `json:"other"`   // ID of the other CA during a rotation, or empty
 	Waiting []string `json:"waiting"` // while Phase is CAAnnounced, the members that are unreachable or do not trust both CAs yet
+
+	// Trusts names the trusts that were created before the new CA, whose callers need Fingerprint
+	// once the previous CA is retired. Both are set during a rotation, and when it ends.
+	Trusts      []string `json:"trusts,omitempty"`
+	Fingerprint string   `json:"fingerprint,omitempty"`
 }
 
 // RenewRequest requests a new certificate for the caller.

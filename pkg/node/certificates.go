@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/certs"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/node/internal/trusts"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -28,7 +29,7 @@ func (n *Node) loadCredentials() error {
 	n.keys = n.newKeys()
 	n.keys.Use(ring)
 
-	n.open = &port.Conns{Dialer: n.dialTCP}
+	n.open = &port.Conns{Dialer: n.dialTCP, Now: n.cfg.Now}
 	options := certs.Options{
 		Node:        host{n},
 		Identity:    n.self,
@@ -49,6 +50,7 @@ func (n *Node) loadCredentials() error {
 	}
 	n.holder = certs.NewHolder(options)
 	n.issuer = certs.NewIssuer(options, n.holder)
+	n.trusts = trusts.New(n.issuer)
 
 	n.open.Check = n.holder.CheckPeer
 	n.open.Met = func(peer pki.Identity, err error) {

@@ -184,7 +184,8 @@ func (n *Node) level() uint32 { return complete.Level(n.Image()) }
 func (n *Node) system(ctx context.Context, id, actor string, ms ...mutation.Mutation) (applier.Result, uint64, error) {
 	s := n.proposer.Propose(ctx, func(now store.Time) (*mutation.Command, error) {
 		switch ms[0].Kind {
-		case mutation.SysToken, mutation.SysTokenMirror, mutation.SysTokenRevoke, mutation.SysEnrol: // tokens expire by wall-clock time
+		case mutation.SysToken, mutation.SysTokenMirror, mutation.SysTokenRevoke, mutation.SysEnrol,
+			mutation.SysTrust, mutation.SysTrustDelete, mutation.SysLogin, mutation.SysLoginExpire: // tokens and JWTs expire by wall-clock time
 			now = complete.Real(now, n.clock.ForCommand())
 		}
 		return &mutation.Command{ID: id, Op: string(ms[0].Kind), Actor: actor, Time: now, Level: n.level(), Mutations: ms}, nil
@@ -228,6 +229,7 @@ func (n *Node) tend(l *leaderTerm) {
 		n.members.PromoteReady(l.over)
 		n.members.RemoveLost(l.over)
 		n.issuer.AdvanceRollover(n.alive)
+		n.trusts.ExpireLogins(n.alive)
 		n.handover.Yield(&yielding)
 	}
 }

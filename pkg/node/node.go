@@ -37,6 +37,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/node/internal/restore"
+	"github.com/cpctl/cpctl/pkg/node/internal/trusts"
 	"github.com/cpctl/cpctl/pkg/node/internal/write"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -163,8 +164,9 @@ type Node struct {
 
 	baseline *history.Baseline // never changes after Open
 
-	holder *certs.Holder // manages this node's certificate
-	issuer *certs.Issuer // signs certificates while this node is the leader
+	holder *certs.Holder   // manages this node's certificate
+	issuer *certs.Issuer   // signs certificates while this node is the leader
+	trusts *trusts.Service // exchanges JWTs for certificates while this node is the leader
 
 	logs      *raftlog.Store
 	committed *publish.CommittedMarker

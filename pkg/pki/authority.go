@@ -117,8 +117,9 @@ func (a *Authority) PrivateKey() ([]byte, error) { return x509.MarshalPKCS8Priva
 // skew, and expires after ttl or when the CA expires, whichever comes first.
 //
 // Sign verifies the signature of the certificate request and uses only its public key; names in the
-// request are ignored. The serial consists of 128 random bits and identifies the certificate for
-// revocation. An invalid request results in a [*store.Error] with CodeInvalid.
+// request are ignored. The serial identifies the certificate for revocation. It consists of 128
+// random bits, or of the trust's ID and 64 random bits.
+// An invalid request results in a [*store.Error] with CodeInvalid.
 func (a *Authority) Sign(csrDER []byte, id Identity, ttl time.Duration, now time.Time) (certificate []byte, serial string, err error) {
 	csr, err := x509.ParseCertificateRequest(csrDER)
 	if err != nil {
@@ -151,6 +152,9 @@ func (a *Authority) Sign(csrDER []byte, id Identity, ttl time.Duration, now time
 	}
 
 	number := newSerial()
+	if id.Trust != "" {
+		number.SetString(id.Trust+serialOf(number)[len(id.Trust):], 16) // id.check has validated the digits
+	}
 	template := &x509.Certificate{
 		SerialNumber:          number,
 		Subject:               pkix.Name{CommonName: id.Name},

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/x509"
 	"fmt"
 	"math/big"
@@ -18,8 +19,11 @@ import (
 //
 //	cpctl://<cluster-id>/<generation>/<role>/<node-id or tenant or ->/<name>
 //
+// A certificate from a trust has two more segments, /<trust-id>/<subject>. Its name is the trust's,
+// and its serial number begins with the trust's ID.
+//
 // In a recovered cluster, the generation is <number>.<recovery>. The name is also the certificate's
-// common name. In the last two segments, every byte outside A-Z a-z 0-9 . _ ~ - is percent-encoded
+// common name. In the segments after the role, every byte outside A-Z a-z 0-9 . _ ~ - is percent-encoded
 // in uppercase hex. A value of "-", "." or ".." is percent-encoded entirely, so a literal "-" always
 // means "none". Only this canonical encoding is accepted.
 type Identity struct {
@@ -31,7 +35,17 @@ type Identity struct {
 	Serial     string // 32 lower-case hex digits; set by Sign and IdentityOf
 	Generation uint64 // 1 for a new cluster; increases with each recovery
 	Recovery   string // ID of the latest disaster recovery; "" if there has been none
+	Trust      string // ID of the trust that issued the certificate; "" for other certificates
+	Subject    string // the caller according to the JWT, in 1 to MaxSubject printable bytes; set with Trust
 }
+
+// MaxSubject is the maximum length of [Identity.Subject]. With it, the longest actor fits into the
+// 256 bytes that a log entry allows.
+const MaxSubject = 112
+
+// TrustOfSerial returns the ID that a certificate's trust has if the certificate is from a trust. For
+// other certificates the result is random, and matches no trust.
+func TrustOfSerial(serial string) string { return serial[:min(len(serial), 2*tokenIDBytes)] }
 
 const uriScheme = "cpctl"
 
@@ -57,6 +71,9 @@ func IdentityOf(cert *x509.Certificate) (Identity, error) {
 	}
 
 	id.Serial = serialOf(cert.SerialNumber)
+	if !strings.HasPrefix(id.Serial, id.Trust) {
+		return Identity{}, denied("certificate %s: the serial number does not match the trust", id.Serial)
+	}
 	return id, nil
 }
 
@@ -66,7 +83,7 @@ func (id Identity) String() string { return id.Actor("").String() }
 // Actor returns the identity as an actor for access decisions. source is the address of
 // the connection.
 func (id Identity) Actor(source string) access.Actor {
-	return access.Actor{Role: id.Role, Name: id.Name, Tenant: id.Tenant, Serial: id.Serial, Source: source}
+	return access.Actor{Role: id.Role, Name: id.Name, Tenant: id.Tenant, Serial: id.Serial, Source: source, Trust: id.Trust, Subject: id.Subject}
 }
 
 // uri encodes the identity, which must be valid.
@@ -79,7 +96,11 @@ func (id Identity) uri() string {
 	if bound != "" {
 		segment = escape(bound)
 	}
-	return fmt.Sprintf("%s://%s/%s/%s/%s/%s", uriScheme, id.ClusterID, id.generation(), id.Role, segment, escape(id.Name))
+	uri := fmt.Sprintf("%s://%s/%s/%s/%s/%s", uriScheme, id.ClusterID, id.generation(), id.Role, segment, escape(id.Name))
+	if id.Trust != "" {
+		uri += "/" + id.Trust + "/" + escape(id.Subject)
+	}
+	return uri
 }
 
 // check returns an error if the identity cannot be encoded in a certificate.
@@ -92,6 +113,14 @@ func (id Identity) check() error {
 	}
 	if err := checkText("name", id.Name); err != nil {
 		return err
+	}
+	if id.Trust != "" || id.Subject != "" {
+		if !TokenID(id.Trust) || id.Role == access.Node {
+			return fmt.Errorf("trust %q cannot grant role %s", id.Trust, id.Role)
+		}
+		if err := checkTextUpTo("subject", id.Subject, MaxSubject); err != nil {
+			return err
+		}
 	}
 
 	switch id.Role {
@@ -109,7 +138,7 @@ func (id Identity) check() error {
 			return fmt.Errorf("role backup cannot be bound to a tenant")
 		}
 	case access.Mirror:
-		if id.Tenant != "" || !TokenID(id.Name) {
+		if id.Tenant != "" || !TokenID(cmp.Or(id.Trust, id.Name)) {
 			return fmt.Errorf("a mirror's certificate must name a token and no tenant")
 		}
 	case access.Operator, access.Reader, access.Verifier, access.Auditor:
@@ -129,9 +158,11 @@ func (id Identity) check() error {
 }
 
 // checkText returns an error unless s consists of 1 to 64 bytes of printable text.
-func checkText(field, s string) error {
-	if s == "" || len(s) > 64 {
-		return fmt.Errorf("%s must be 1 to 64 bytes long, got %d", field, len(s))
+func checkText(field, s string) error { return checkTextUpTo(field, s, 64) }
+
+func checkTextUpTo(field, s string, limit int) error {
+	if s == "" || len(s) > limit {
+		return fmt.Errorf("%s must be 1 to %d bytes long, got %d", field, limit, len(s))
 	}
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
 		return fmt.Errorf("%s %q contains non-printable characters", field, s)
@@ -143,7 +174,7 @@ func checkText(field, s string) error {
 func parseURI(s string) (Identity, error) {
 	rest, ok := strings.CutPrefix(s, uriScheme+"://")
 	parts := strings.Split(rest, "/")
-	if !ok || len(parts) != 5 {
+	if !ok || (len(parts) != 5 && len(parts) != 7) {
 		return Identity{}, fmt.Errorf("invalid identity URI %q", s)
 	}
 
@@ -168,6 +199,12 @@ func parseURI(s string) (Identity, error) {
 	id.Name, err = url.PathUnescape(parts[4])
 	if err != nil {
 		return Identity{}, err
+	}
+	if len(parts) == 7 {
+		id.Trust = parts[5]
+		if id.Subject, err = url.PathUnescape(parts[6]); err != nil {
+			return Identity{}, err
+		}
 	}
 	if err := id.check(); err != nil {
 		return Identity{}, err

@@ -30,9 +30,37 @@ func Enrol(ctx context.Context, servers []string, token pki.Token, req cluster.E
 func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string) ([]string, error), servers []string, token pki.Token, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	req.Token = token.ID
 	req.Secret = token.Secret[:]
+
+	var e *cluster.Enrolment
+	config := func() *tls.Config { return pki.NewcomerTLS(token.CA, wire.ProtocolEnrol) }
+	err := callAnonymously(ctx, lookup, servers, config, func(conn net.Conn, server endpoint) error {
+		var reply wire.Reply[*cluster.Enrolment]
+		if err := exchangeAnonymously(ctx, conn, wire.EnrolRequest{Args: req}, &reply); err != nil {
+			return err
+		}
+		if reply.Err != nil {
+			return reply.Err
+		}
+		if e = reply.Value; e == nil {
+			return store.Errorf(store.CodeInternal, "server %s sent no certificate", server)
+		}
+		_, err := pki.CheckEnrolment(token.CA, req.CSR, e.CertPEM, e.CAPEM)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// callAnonymously connects to one server after another without a client certificate, and calls
+// attempt with each that config authenticates. It returns when an attempt succeeds or fails
+// permanently, or when ctx is done.
+func callAnonymously(ctx context.Context, lookup func(ctx context.Context, host string) ([]string, error), servers []string,
+	config func() *tls.Config, attempt func(net.Conn, endpoint) error) error {
 	for _, server := range servers {
 		if _, _, err := net.SplitHostPort(server); err != nil || strings.HasPrefix(server, "unix:") {
-			return nil, store.Errorf(store.CodeInvalid, "invalid server %q: must be HOST:PORT", server)
+			return store.Errorf(store.CodeInvalid, "invalid server %q: must be HOST:PORT", server)
 		}
 	}
 
@@ -42,22 +70,21 @@ func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string
 		all := resolveServers(ctx, lookup, servers) // resolve again on every pass, because addresses may change
 		var foreign *store.Error
 		for _, server := range all {
-			conn, err := dialForEnrolment(ctx, server, token.CA)
+			conn, err := dialForEnrolment(ctx, server, config())
 			if errors.As(err, &foreign) {
 				continue // another server may belong to the cluster
 			}
 
-			var e *cluster.Enrolment
 			if err == nil {
-				e, err = requestEnrolment(ctx, conn, server, token.CA, req)
+				err = attempt(conn, server)
 			}
 			if err == nil {
-				return e, nil
+				return nil
 			}
 
 			var refusal *store.Error
 			if errors.As(err, &refusal) && !errors.Is(err, store.ErrUnavailable) && !errors.Is(err, store.ErrUnknown) {
-				return nil, refusal
+				return refusal
 			}
 			if ctx.Err() == nil || failures[server.String()] == "" {
 				failures[server.String()] = wire.Reason(err)
@@ -65,60 +92,46 @@ func EnrolWith(ctx context.Context, lookup func(ctx context.Context, host string
 		}
 
 		if foreign != nil {
-			return nil, foreign
+			return foreign
 		}
 		if !waitRetry(ctx, &pause, 0) {
-			return nil, (&Client{opts: Options{Servers: servers}, servers: all}).timedOut(failures, time.Since(began))
+			return (&Client{opts: Options{Servers: servers}, servers: all}).timedOut(failures, time.Since(began))
 		}
 	}
 }
 
-// requestEnrolment sends the request to a verified server, and closes the connection.
-func requestEnrolment(ctx context.Context, conn net.Conn, server endpoint, ca [32]byte, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
+// exchangeAnonymously sends a request to a verified server, reads the reply, and closes the
+// connection.
+func exchangeAnonymously(ctx context.Context, conn net.Conn, req wire.EnrolRequest, reply any) error {
 	defer conn.Close()
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
-	req := wire.EnrolRequest{Args: args, TimeoutMS: wire.EnrolWork.Milliseconds()}
+	req.TimeoutMS = wire.EnrolWork.Milliseconds()
 	deadline := time.Now().Add(wire.EnrolWork + dialTimeout)
 	if at, ok := ctx.Deadline(); ok && at.Before(deadline) {
 		deadline = at
 		req.TimeoutMS = max((time.Until(at) - wire.AnswerTime).Milliseconds(), 1)
 	}
 	if err := conn.SetDeadline(deadline); err != nil {
-		return nil, err
+		return err
 	}
 	if err := wire.WriteJSON(conn, req); err != nil {
-		return nil, wire.Broken(err)
+		return wire.Broken(err)
 	}
-
-	var reply wire.Reply[*cluster.Enrolment]
-	if err := wire.ReadJSON(conn, wire.MaxHead, &reply); err != nil {
-		return nil, wire.Broken(err)
+	if err := wire.ReadJSON(conn, wire.MaxHead, reply); err != nil {
+		return wire.Broken(err)
 	}
-	if reply.Err != nil {
-		return nil, reply.Err
-	}
-	if reply.Value == nil {
-		return nil, store.Errorf(store.CodeInternal, "server %s sent no certificate", server)
-	}
-
-	e := reply.Value
-	if _, err := pki.CheckEnrolment(ca, args.CSR, e.CertPEM, e.CAPEM); err != nil {
-		return nil, err
-	}
-	return e, nil
+	return nil
 }
 
-// dialForEnrolment connects to a server and verifies that its certificate was issued by the CA with
-// the given fingerprint.
-func dialForEnrolment(ctx context.Context, server endpoint, ca [32]byte) (net.Conn, error) {
+// dialForEnrolment connects to a server and authenticates it with cfg.
+func dialForEnrolment(ctx context.Context, server endpoint, cfg *tls.Config) (net.Conn, error) {
 	if server.err != nil {
 		return nil, server.err
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	cfg := pki.NewcomerTLS(ca, wire.ProtocolEnrol)
 	cfg.ServerName, _, _ = net.SplitHostPort(server.name) // for proxies that route by SNI
 	conn, err := (&tls.Dialer{Config: cfg}).DialContext(ctx, "tcp", server.address)
 	var alert *net.OpError // a TLS alert, for example about the protocol

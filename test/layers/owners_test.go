@@ -26,6 +26,7 @@ var owners = []struct {
 	{"go.etcd.io/bbolt", []string{"pkg/node/internal/raftlog"}},
 	{"github.com/hashicorp/go-hclog", []string{"pkg/node"}},
 	{"github.com/hashicorp/raft", []string{"pkg/fsm", "pkg/node"}},
+	{"github.com/coreos/go-oidc", []string{"pkg/node/internal/trusts"}},
 	{"net/rpc", []string{"pkg/rpc"}},
 	{"github.com/klauspost/compress", []string{"pkg/snapshot", "pkg/mutation", "internal/requests", "internal/history"}},
 	{"github.com/tidwall/btree", []string{"pkg/store", "internal/requests"}},

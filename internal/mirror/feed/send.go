@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
-	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -213,7 +212,7 @@ func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item) (frames []
 func (s *session) event(it *item, eventType, target string) audit.Event {
 	m := s.report()
 	return audit.Event{
-		Actor: access.Actor{Role: access.Mirror, Name: m.TokenID}.String(), Serial: s.identity.Serial, Source: m.Address,
+		Actor: s.identity.String(), Serial: s.identity.Serial, Source: m.Address,
 		Type: eventType, Target: target, Index: it.index, Result: audit.OK,
 		Message: fmt.Sprintf("mirror %q on host %q", m.TokenName, m.Host),
 	}
@@ -222,6 +221,9 @@ func (s *session) event(it *item, eventType, target string) audit.Event {
 // connectEvent returns the audit event for a new connection that receives the given keys.
 func (s *session) connectEvent(it *item, keys []store.Ref) audit.Event {
 	e := s.event(it, "mirror.connect", "token/"+s.token.ID)
+	if s.token.OfTrust() {
+		e.Target = "trust/" + s.token.Name
+	}
 	if len(keys) == 0 {
 		return e
 	}

@@ -37,8 +37,8 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	if err != nil || id.Role != access.Mirror {
 		return reject(conn, goodbyef(protocol.Invalid, "the certificate is not a mirror's"))
 	}
-	streams := f.shares.add(id.Name, 1)
-	defer f.shares.add(id.Name, -1)
+	streams := f.shares.add(tokenID(id), 1)
+	defer f.shares.add(tokenID(id), -1)
 	if streams > maxPerToken {
 		return reject(conn, goodbyef(protocol.Busy, "node %s has reached its limit of %d mirrors per token", f.Node.Name(), maxPerToken))
 	}
@@ -100,14 +100,14 @@ func (f *Feed) readHello(ctx context.Context, s *session, cert *x509.Certificate
 	// A revocation is final, so it is reported without the leader, and even by a node that is behind.
 	id := s.identity
 	var behind error
-	if known, _ := readToken(f.inbox.latest(), id.Name); known.RevokedAt == 0 {
+	if known, _ := readToken(f.inbox.latest(), tokenID(id)); known.RevokedAt == 0 {
 		behind = f.CatchUp(ctx)
 	}
 	if goodbye := f.checkNode(); goodbye != nil {
 		return nil, goodbye
 	}
 	img := f.inbox.latest()
-	token, goodbye := readToken(img, id.Name)
+	token, goodbye := readToken(img, tokenID(id))
 	revoked := goodbye != nil && goodbye.Reason == protocol.Revoked
 	switch {
 	case behind != nil && !revoked:
@@ -150,7 +150,7 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	if goodbye := f.checkNode(); goodbye != nil {
 		return goodbye
 	}
-	token, goodbye := readToken(f.img, s.identity.Name)
+	token, goodbye := readToken(f.img, tokenID(s.identity))
 	if goodbye != nil {
 		return goodbye
 	}

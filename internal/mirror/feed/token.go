@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -84,6 +85,10 @@ func (f *Feed) checkNode() *protocol.Goodbye {
 	return nil
 }
 
+// tokenID returns the ID of the record that governs a mirror's certificate. A trust for mirrors has
+// such a record too.
+func tokenID(id pki.Identity) string { return cmp.Or(id.Trust, id.Name) }
+
 // readToken returns the record of a mirror token in img, and a goodbye unless the token is valid.
 func readToken(img *store.Image, id string) (*mutation.MirrorRecord, *protocol.Goodbye) {
 	token := new(mutation.MirrorRecord)
@@ -96,6 +101,9 @@ func readToken(img *store.Image, id string) (*mutation.MirrorRecord, *protocol.G
 func checkToken(token *mutation.MirrorRecord) *protocol.Goodbye {
 	switch token.State(store.TimeOf(time.Now())) {
 	case mutation.TokenRevoked:
+		if token.OfTrust() {
+			return goodbyef(protocol.Revoked, "trust %q was deleted at %s", token.Name, token.RevokedAt)
+		}
 		return goodbyef(protocol.Revoked, "mirror token %s was revoked at %s", token.ID, token.RevokedAt)
 	case mutation.TokenExpired:
 		return goodbyef(protocol.Expired, "mirror token %s expired at %s", token.ID, token.ExpiresAt)

@@ -58,10 +58,41 @@ func (e *AdmitError) Unwrap() error { return e.Err }
 // token pins if bundle is empty. Callers should pass the latest [Cluster.CA] that they received with
 // this same token, so that they follow CA rotations and stop trusting a retired CA.
 func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, bundle []byte) (pki.Credentials, error) {
+	var trusted [32]byte
+	return admit(ctx, dial, address, admissionTLS(token, bundle, &trusted), &trusted, token.ID, func(csr []byte) map[string]any {
+		return map[string]any{"args": cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]}}
+	})
+}
+
+// TrustLogin is what a mirror needs in order to log in with a trust.
+type TrustLogin struct {
+	Trust        string // name
+	JWT          string
+	Fingerprints [][32]byte // of the CAs to trust until the mirror has a bundle
+}
+
+// AdmitWithTrust is like [Admit], but exchanges a JWT, and needs a leader. The error wraps a
+// [*store.Error] with CodeNotFound if the leader has confirmed that the trust does not exist, and
+// with CodeDenied if the trust does not accept the JWT.
+func AdmitWithTrust(ctx context.Context, dial DialFunc, address string, login TrustLogin, bundle []byte) (pki.Credentials, error) {
+	if len(login.JWT) > cluster.MaxJWT {
+		return pki.Credentials{}, store.Errorf(store.CodeInvalid, "the JWT has %d bytes; the limit is %d", len(login.JWT), cluster.MaxJWT)
+	}
+	var trusted [32]byte
+	config := pki.FingerprintTLS(fingerprintsOf(bundle, login.Fingerprints...), enrolALPN, &trusted)
+	return admit(ctx, dial, address, config, &trusted, login.Trust, func(csr []byte) map[string]any {
+		return map[string]any{"login": cluster.LoginRequest{Mirror: true, CSR: csr, Trust: login.Trust, JWT: login.JWT}}
+	})
+}
+
+// admit sends the request that newRequest builds for a new key. The handshake with config must store
+// the fingerprint of the node's CA in trusted. name is the token's ID or the trust's name.
+func admit(ctx context.Context, dial DialFunc, address string, config *tls.Config, trusted *[32]byte, name string,
+	newRequest func(csr []byte) map[string]any) (pki.Credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 
-	csr, key, err := pki.NewCSR(token.ID)
+	csr, key, err := pki.NewCSR(name)
 	if err != nil {
 		return pki.Credentials{}, err
 	}
@@ -70,8 +101,7 @@ func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, 
 		return pki.Credentials{}, err
 	}
 
-	var trusted [32]byte
-	conn, err := dialTLS(ctx, dial, address, admissionTLS(token, bundle, &trusted))
+	conn, err := dialTLS(ctx, dial, address, config)
 	if err != nil {
 		return pki.Credentials{}, err
 	}
@@ -82,34 +112,37 @@ func Admit(ctx context.Context, dial DialFunc, address string, token pki.Token, 
 	if err != nil {
 		return pki.Credentials{}, err
 	}
-	e, err := requestAdmission(conn, cluster.EnrolRequest{Mirror: true, CSR: csr, Token: token.ID, Secret: token.Secret[:]})
+	e, err := requestAdmission(conn, newRequest(csr))
 	if err != nil {
 		return pki.Credentials{}, &AdmitError{ClusterID: node.ClusterID, Err: err}
 	}
-	id, err := pki.CheckEnrolment(trusted, csr, e.CertPEM, e.CAPEM)
+	id, err := pki.CheckEnrolment(*trusted, csr, e.CertPEM, e.CAPEM)
 	if err != nil {
 		return pki.Credentials{}, err
 	}
 	if id.Role != access.Mirror { // an older version ignores EnrolRequest.Mirror
-		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + token.ID + " is for " + id.String() + ", not for a mirror"}
+		return pki.Credentials{}, &Goodbye{UnknownToken, "token " + name + " is for " + id.String() + ", not for a mirror"}
 	}
 	return pki.Credentials{CertPEM: e.CertPEM, KeyPEM: keyPEM, CAPEM: e.CAPEM}, nil
+}
+
+// fingerprintsOf returns the fingerprints of the CAs in bundle, or pinned if there are none.
+func fingerprintsOf(bundle []byte, pinned ...[32]byte) (fingerprints [][32]byte) {
+	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
+		fingerprints = append(fingerprints, sha256.Sum256(block.Bytes))
+	}
+	if len(fingerprints) == 0 {
+		return pinned
+	}
+	return fingerprints
 }
 
 // admissionTLS returns the TLS configuration for [Admit]. The handshake stores the fingerprint of
 // the CA that authenticated the node in trusted.
 func admissionTLS(token pki.Token, bundle []byte, trusted *[32]byte) *tls.Config {
-	var fingerprints [][32]byte
-	for block, rest := pem.Decode(bundle); block != nil; block, rest = pem.Decode(rest) {
-		fingerprints = append(fingerprints, sha256.Sum256(block.Bytes))
-	}
-	if len(fingerprints) == 0 {
-		fingerprints = append(fingerprints, token.CA)
-	}
-
 	config := pki.NewcomerTLS(token.CA, enrolALPN)
 	config.VerifyConnection = func(state tls.ConnectionState) (err error) {
-		for _, *trusted = range fingerprints {
+		for _, *trusted = range fingerprintsOf(bundle, token.CA) {
 			if err = pki.NewcomerTLS(*trusted, enrolALPN).VerifyConnection(state); err == nil {
 				break
 			}
@@ -119,8 +152,9 @@ func admissionTLS(token pki.Token, bundle []byte, trusted *[32]byte) *tls.Config
 	return config
 }
 
-func requestAdmission(conn net.Conn, req cluster.EnrolRequest) (*cluster.Enrolment, error) {
-	request, err := json.Marshal(map[string]any{"args": req, "timeout_ms": setupTimeout.Milliseconds() / 2})
+func requestAdmission(conn net.Conn, fields map[string]any) (*cluster.Enrolment, error) {
+	fields["timeout_ms"] = setupTimeout.Milliseconds() / 2
+	request, err := json.Marshal(fields)
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,9 @@ func (i *Issuer) Enrol(ctx context.Context, req cluster.EnrolRequest, by access.
 	if err := i.Node.Authorize(by, access.Members, ""); err != nil {
 		return nil, err
 	}
+	if err := access.Check(by, access.Grant, ""); err != nil {
+		return nil, err
+	}
 	if err := records.CheckNodeName(req.Name); err != nil {
 		return nil, err
 	}
@@ -113,7 +116,7 @@ func (i *Issuer) useToken(ctx context.Context, req cluster.EnrolRequest, by acce
 
 	// 1. Validate the token. Before rejecting the token or returning a previously issued
 	// certificate, make sure that the state includes everything committed before the request.
-	now := i.now()
+	now := i.Now()
 	t, again, err := checkTokenUse(i.Node.Image(), req, key, now)
 	if again || err != nil {
 		if err := i.Node.ConfirmLeadership(ctx); err != nil {
@@ -175,8 +178,8 @@ func (i *Issuer) enrolWith(ctx context.Context, t *mutation.TokenRecord, req clu
 	return err
 }
 
-// now returns the timestamp for token commands. Tokens expire by wall-clock time.
-func (i *Issuer) now() store.Time {
+// Now returns the time by which tokens and JWTs expire. It follows the wall clock.
+func (i *Issuer) Now() store.Time {
 	return complete.Real(i.Node.Now(), store.TimeOf(i.Clock().Add(-i.ClockOffset())))
 }
 
@@ -188,7 +191,7 @@ func (i *Issuer) checkBeforeLog(ctx context.Context, change mutation.Mutation, b
 		return applier.Check(img, &mutation.Command{
 			Op:        string(change.Kind),
 			Actor:     by.String(),
-			Time:      i.now(),
+			Time:      i.Now(),
 			Level:     max(img.Counters().Level, 1),
 			Mutations: []mutation.Mutation{change},
 		}).Refusal

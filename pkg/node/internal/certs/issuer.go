@@ -68,3 +68,23 @@ func (i *Issuer) sign(csr []byte, id pki.Identity) (*cluster.Enrolment, mutation
 	}
 	return e, record, nil
 }
+
+// SignWithoutRecord issues a certificate that names a mirror token or a trust. It needs no record,
+// because every use of it is checked against the token or trust. SignWithoutRecord adds the cluster
+// and the generation to id.
+func (i *Issuer) SignWithoutRecord(csr []byte, id pki.Identity, notAfter time.Time) (*cluster.Enrolment, error) {
+	img := i.Node.Image()
+	ca, err := records.Authority(img, i.ClusterKeys())
+	if err != nil {
+		return nil, store.Errorf(store.CodeUnavailable, "node %s cannot sign certificates: %v", i.Node.Name(), err)
+	}
+
+	id.ClusterID, id.Generation, id.Recovery = i.Identity.ClusterID, i.Identity.Generation, i.Identity.Recovery
+	now := i.Clock()
+	certPEM, _, err := ca.Sign(csr, id, notAfter.Sub(now), now)
+	if err != nil {
+		return nil, err
+	}
+	f := records.Found(img)
+	return &cluster.Enrolment{ClusterID: id.ClusterID, Generation: id.Generation, CertPEM: certPEM, CAPEM: []byte(f.Bundle())}, nil
+}

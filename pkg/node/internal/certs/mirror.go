@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxMirrorLife limits the lifetime of a mirror's certificate.
-	maxMirrorLife = time.Hour
+	// MaxMirrorLife limits the lifetime of a mirror's certificate.
+	MaxMirrorLife = time.Hour
 
 	// maxMirrorTenants limits the tenants that a mirror token lists, so that it fits into a command.
 	maxMirrorTenants = 1000
@@ -49,13 +49,13 @@ func (i *Issuer) createMirrorToken(ctx context.Context, req cluster.TokenRequest
 	defer i.rollover.Unlock()
 	token.Authority = pki.AuthorityID([]byte(records.Found(i.Node.Image()).CA))
 	if req.TTL != 0 {
-		token.ExpiresAt = i.now().Add(req.TTL)
+		token.ExpiresAt = i.Now().Add(req.TTL)
 	}
 	return i.changeToken(ctx, req.ID, by, mutation.SysTokenMirror, token)
 }
 
-// checkMirrorScope validates the parts of a token request that are specific to the role mirror.
-func checkMirrorScope(req cluster.TokenRequest) error {
+// CheckMirrorScope validates the parts of a token request that are specific to the role mirror.
+func CheckMirrorScope(req cluster.TokenRequest) error {
 	scope := req.Mirror
 	switch {
 	case scope == nil, req.Tenant != "", scope.AllTenants == (len(scope.Tenants) > 0):
@@ -96,23 +96,11 @@ func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, err
 	if _, err := pki.CSRKey(csr); err != nil {
 		return nil, err
 	}
-	img := i.Node.Image()
-	ca, err := records.Authority(img, i.ClusterKeys())
-	if err != nil {
-		return nil, store.Errorf(store.CodeUnavailable, "node %s cannot sign certificates: %v", i.Node.Name(), err)
-	}
 
 	// Vary the lifetime, so that mirrors that started together do not keep reconnecting together.
-	life := min(i.TTL, maxMirrorLife)
+	life := min(i.TTL, MaxMirrorLife)
 	life -= rand.N(life / 4)
-
-	id := pki.Identity{Role: access.Mirror, Name: tokenID, ClusterID: i.Identity.ClusterID, Generation: i.Identity.Generation, Recovery: i.Identity.Recovery}
-	certPEM, _, err := ca.Sign(csr, id, life, i.Clock())
-	if err != nil {
-		return nil, err
-	}
-	f := records.Found(img)
-	return &cluster.Enrolment{ClusterID: id.ClusterID, Generation: id.Generation, CertPEM: certPEM, CAPEM: []byte(f.Bundle())}, nil
+	return i.SignWithoutRecord(csr, pki.Identity{Role: access.Mirror, Name: tokenID}, i.Clock().Add(life))
 }
 
 // mirrorTokensOfOldCA describes the valid mirror tokens that pin a CA other than the active one. A
@@ -120,10 +108,10 @@ func (i *Issuer) SignMirror(tokenID string, csr []byte) (*cluster.Enrolment, err
 func (i *Issuer) mirrorTokensOfOldCA(f mutation.Found) (tokens []string) {
 	img := i.Node.Image()
 	active := pki.AuthorityID([]byte(f.CA))
-	now := i.now()
+	now := i.Now()
 	for doc := range img.Scan(applier.MirrorsPrefix) {
 		var t mutation.MirrorRecord
-		if img.System(doc.Path, &t) && t.Authority != active && t.State(now) == mutation.TokenOpen {
+		if img.System(doc.Path, &t) && !t.OfTrust() && t.Authority != active && t.State(now) == mutation.TokenOpen {
 			tokens = append(tokens, t.Name+" ("+t.ID+")")
 		}
 	}

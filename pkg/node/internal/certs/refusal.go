@@ -8,11 +8,14 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Refusal returns an error if, in state img, a certificate is revoked, its tenant was replaced, or
-// its node was removed. nodeID is empty for a user's certificate.
+// Refusal returns an error if, in state img, a certificate is revoked, its tenant was replaced, its
+// trust was deleted, or its node was removed. nodeID is empty for a user's certificate.
 func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed bool) {
 	record := records.Certificate(img, serial)
-	if record.Serial == "" && nodeID != "" { // the certificate is newer than the state, or the node signed it itself
+	if record.Serial == "" && nodeID == "" {
+		return trustRefusal(img, serial), false
+	}
+	if record.Serial == "" { // the certificate is newer than the state, or the node signed it itself
 		record = records.Nodes(img)[nodeID]
 	}
 	if !record.Revoked {
@@ -32,16 +35,35 @@ func Refusal(img *store.Image, serial, nodeID string) (why *store.Error, removed
 	return store.Errorf(store.CodeDenied, "certificate %s %s", serial, record.Fate()).WithHint("%s", hint), record.Removed()
 }
 
+// trustRefusal returns an error if a certificate is from a trust that no longer grants access.
+func trustRefusal(img *store.Image, serial string) *store.Error {
+	trust, known := records.TrustOf(img, serial)
+	switch {
+	case !known:
+		return nil
+	case trust.DeletedAt != 0:
+		return store.Errorf(store.CodeDenied, "certificate %s was revoked: trust %q was deleted at %s", serial, trust.Name, trust.DeletedAt).
+			WithHint("log in again, with a trust that exists")
+	case trust.Tenant != "" && trust.TenantUID != img.TenantUID(trust.Tenant):
+		return applier.FormerTenant("trust "+trust.Name, trust.Tenant)
+	}
+	return nil
+}
+
 // CheckActor validates an actor's certificate against img, which must be the latest state. Actors
 // that use a socket or a token have no certificate and always pass. A user's certificate must have
-// a record in the state, because records are kept until after the certificate expires. A node's
-// certificate has no record if the node signed it itself.
+// a record in the state, because records are kept until after the certificate expires, or be from a
+// trust in the state. A node's certificate has no record if the node signed it itself.
 func CheckActor(img *store.Image, by access.Actor) error {
 	if by.Serial == "" {
 		return nil
 	}
 	if why, _ := Refusal(img, by.Serial, ""); why != nil {
 		return why
+	}
+
+	if _, known := records.TrustOf(img, by.Serial); known && by.Trust != "" {
+		return nil
 	}
 
 	record := records.Certificate(img, by.Serial)

@@ -31,6 +31,10 @@ func (i *Issuer) Revoke(ctx context.Context, serial string, by access.Actor) (mu
 	// 1. Find the certificate.
 	img := i.Node.Image()
 	c := records.Certificate(img, serial)
+	if trust, known := records.TrustOf(img, serial); known && c.Serial == "" {
+		return c, 0, store.Errorf(store.CodeRefused, "certificate %q is from trust %q and cannot be revoked on its own", serial, trust.Name).
+			WithHint("to revoke all certificates of the trust: cpctl trust delete %s", trust.Name)
+	}
 	if c.Serial == "" {
 		return c, 0, store.Errorf(store.CodeNotFound, "certificate %q not found", serial).WithHint("see: cpctl cert list")
 	}

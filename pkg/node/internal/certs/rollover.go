@@ -1,6 +1,7 @@
 package certs
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -47,7 +48,33 @@ func (i *Issuer) Rotate(ctx context.Context, req cluster.RotateRequest, by acces
 	if err != nil {
 		return nil, err
 	}
-	return i.authorities(), nil
+
+	a := i.authorities()
+	if f.OldCA != "" || a.Phase != cluster.CAOne {
+		i.addOutdatedTrusts(a)
+	}
+	return a, nil
+}
+
+// NewestAuthority returns the ID of the next CA if one is announced, and otherwise of the active CA.
+func NewestAuthority(f mutation.Found) string { return pki.AuthorityID([]byte(cmp.Or(f.NextCA, f.CA))) }
+
+// addOutdatedTrusts adds the trusts whose callers may not have the fingerprint of the newest CA. They
+// do not block the retirement of the previous CA, because the cluster cannot tell when the callers
+// have been updated.
+func (i *Issuer) addOutdatedTrusts(a *cluster.Authorities) {
+	img := i.Node.Image()
+	f := records.Found(img)
+	newest := NewestAuthority(f)
+	for doc := range img.Scan(applier.TrustsPrefix) {
+		var t mutation.TrustRecord
+		if img.System(doc.Path, &t) && t.Authority != newest {
+			a.Trusts = append(a.Trusts, t.Name)
+		}
+	}
+	if fingerprints := pki.FormatFingerprints(f.CA, f.NextCA); len(a.Trusts) > 0 {
+		a.Fingerprint = fingerprints[len(fingerprints)-1]
+	}
 }
 
 // authorities returns the progress of the CA rotation.

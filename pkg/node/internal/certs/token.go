@@ -29,6 +29,9 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 	if err := core.MayDo(ctx, i.Node, by, access.Tokens, ""); err != nil {
 		return nil, err
 	}
+	if err := access.Check(by, access.Grant, ""); err != nil {
+		return nil, err
+	}
 	if err := checkToken(req); err != nil {
 		return nil, err
 	}
@@ -48,7 +51,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req cluster.TokenRequest, by a
 		Role:      req.Role,
 		Name:      req.Name,
 		Tenant:    req.Tenant,
-		ExpiresAt: i.now().Add(req.TTL),
+		ExpiresAt: i.Now().Add(req.TTL),
 	})
 }
 
@@ -111,7 +114,7 @@ func checkToken(req cluster.TokenRequest) error {
 		if err := records.CheckName("mirror name", req.Name); err != nil {
 			return err
 		}
-		return checkMirrorScope(req)
+		return CheckMirrorScope(req)
 	}
 	if req.Mirror != nil {
 		return store.Errorf(store.CodeInvalid, "only role mirror can have a list of tenants or receive signing keys")

@@ -9,7 +9,9 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -26,7 +28,10 @@ type Conns struct {
 	// Dialer opens the connection underneath TLS. If nil, [DialTCP] is used.
 	Dialer func(ctx context.Context, address string) (net.Conn, error)
 
-	mu   sync.Mutex // guards open
+	// Now returns the time by which certificates expire. If nil, [time.Now] is used.
+	Now func() time.Time
+
+	mu   sync.Mutex // guards open and each Conn.expiry
 	open map[*Conn]bool
 }
 
@@ -37,8 +42,9 @@ type Conn struct {
 	Peer pki.Identity
 	Cert *x509.Certificate // the peer's certificate
 
-	conns *Conns
-	turn  chan struct{} // the pacer's semaphore, while this connection's handshake holds a slot in it; otherwise nil
+	conns  *Conns
+	turn   chan struct{} // the pacer's semaphore, while this connection's handshake holds a slot in it; otherwise nil
+	expiry *time.Timer   // closes the connection when a certificate from a trust expires; otherwise nil
 }
 
 // DialTCP connects to an address, without TLS.
@@ -77,6 +83,14 @@ func (c *Conns) add(conn *Conn, state tls.ConnectionState) error {
 		c.open = map[*Conn]bool{}
 	}
 	c.open[conn] = true
+	// An open connection must not extend a login with a trust. A mirror's stream ends by itself.
+	if id.Trust != "" && id.Role != access.Mirror {
+		now := time.Now
+		if c.Now != nil {
+			now = c.Now
+		}
+		conn.expiry = time.AfterFunc(conn.Cert.NotAfter.Sub(now()), func() { conn.Close() })
+	}
 	c.mu.Unlock()
 
 	if c.Check == nil {
@@ -93,6 +107,9 @@ func (c *Conns) remove(conn *Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.open, conn)
+	if conn.expiry != nil {
+		conn.expiry.Stop()
+	}
 }
 
 // CloseIf closes the connections for which bad is true, and returns their peers.

@@ -9,10 +9,11 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Bindings holds the valid certificates and tokens that are bound to a set of tenants.
+// Bindings holds the valid certificates, tokens and trusts that are bound to a set of tenants.
 type Bindings struct {
 	certificates []mutation.Certificate // one per renewal chain
 	tokens       []mutation.TokenRecord
+	trusts       []mutation.TrustRecord // exist only at level 4, where the applier deletes them itself
 }
 
 // BindingsOf returns the bindings of the tenants for which selected returns true.
@@ -38,6 +39,12 @@ func BindingsOf(img *store.Image, now store.Time, selected func(slug string) boo
 			b.tokens = append(b.tokens, t)
 		}
 	}
+	for doc := range img.Scan(applier.TrustsPrefix) {
+		var t mutation.TrustRecord
+		if img.System(doc.Path, &t) && t.Tenant != "" && selected(t.Tenant) {
+			b.trusts = append(b.trusts, t)
+		}
+	}
 	return b
 }
 
@@ -49,6 +56,9 @@ func (b Bindings) Fields() []store.Field {
 	}
 	for _, t := range b.tokens {
 		fields = append(fields, store.Field{Object: "tenant/" + t.Tenant, Path: "token " + t.ID, Message: t.Role + "/" + t.Name})
+	}
+	for _, t := range b.trusts {
+		fields = append(fields, store.Field{Object: "tenant/" + t.Tenant, Path: "trust " + t.Name, Message: t.Role + "/" + t.Name})
 	}
 	return fields
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -19,6 +20,12 @@ func Found(img *store.Image) (f mutation.Found) {
 func Certificate(img *store.Image, serial string) (c mutation.Certificate) {
 	img.System(applier.CertPath(serial), &c)
 	return c
+}
+
+// TrustOf returns the status of the trust that issued a certificate, if there is one.
+func TrustOf(img *store.Image, serial string) (status mutation.TrustStatus, known bool) {
+	known = img.System(applier.TrustStatusPath(pki.TrustOfSerial(serial)), &status)
+	return status, known
 }
 
 // Nodes returns the record of each node's newest certificate, by the ID of the node.

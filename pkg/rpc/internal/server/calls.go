@@ -55,7 +55,7 @@ var Calls = table(
 
 	// Members.
 	leaderAfter("Enrol", handlerChecks, (*Server).enrol, nodeHandler(Node.Enrol), enrolEvent),
-	leader("Admit", may(access.Members), (*Server).admitHere, admitEvent),
+	leader("Admit", may(access.Members, access.Grant), (*Server).admitHere, admitEvent),
 	changes("Peer.Join", anyNode, (*Server).join, admitEvent),
 	leader("Promote", handlerChecks, (*Server).promoteHere, promoteEvent),
 	leader("Transfer", may(access.Members), nodeHandler(Node.Transfer), transferEvent),
@@ -79,6 +79,13 @@ var Calls = table(
 	leader("Renew", handlerChecks, (*Server).renewHere, renewEvent),
 	leader("Revoke", handlerChecks, (*Server).revokeHere, revokeEvent),
 	leader("Rotate", handlerChecks, nodeHandler(Node.Rotate), rotateEvent),
+
+	// Trusts. Logins arrive without a certificate; see [Server.login].
+	reads("Cluster.Trusts", may(access.Trusts), (*Server).listTrusts),
+	trustCall("CreateTrust", may(access.Grant), trustNode.CreateTrust, createTrustEvent),
+	trustCall("DeleteTrust", may(access.Trusts), trustNode.DeleteTrust, deleteTrustEvent),
+	trustCall("TestTrust", may(access.Trusts), trustNode.TestTrust, nil),
+	changes("Peer.Login", anyNode, trustHandler(trustNode.Login), loginEvent),
 
 	// Change history.
 	reads("Cluster.History", handlerChecks, (*Server).history),
@@ -114,9 +121,16 @@ var (
 	anyNode       right // any node may make the call, for itself or on behalf of an actor
 )
 
-// may requires a cluster-wide permission.
-func may(do access.Action) right {
-	return func(_ context.Context, _ *Server, by access.Actor) error { return access.Check(by, do, "") }
+// may requires cluster-wide permissions.
+func may(actions ...access.Action) right {
+	return func(_ context.Context, _ *Server, by access.Actor) error {
+		for _, do := range actions {
+			if err := access.Check(by, do, ""); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 // mayInTenant requires a permission in the actor's tenant, or cluster-wide if the actor has none.

@@ -86,17 +86,22 @@ func admitEvent(a *cluster.AdmitRequest) audit.Event {
 func createTokenEvent(a *cluster.TokenRequest) audit.Event {
 	holder := access.Actor{Role: access.Role(a.Role), Name: a.Name, Tenant: a.Tenant}
 	e := audit.Event{Type: "token.create", Target: "token/" + a.ID, Message: "for " + holder.String()}
-	if m := a.Mirror; m != nil {
-		tenants := strings.Join(m.Tenants, ", ")
-		if m.AllTenants {
-			tenants = "all tenants"
-		}
-		if m.SigningKeys {
-			e.Message += " with the signing keys"
-		}
-		e.Message += " of " + tenants
+	if a.Mirror != nil {
+		e.Message += describeMirrorScope(a.Mirror)
 	}
 	return e
+}
+
+// describeMirrorScope returns a phrase such as " with the signing keys of acme, globex".
+func describeMirrorScope(m *cluster.MirrorScope) string {
+	tenants := strings.Join(m.Tenants, ", ")
+	if m.AllTenants {
+		tenants = "all tenants"
+	}
+	if m.SigningKeys {
+		return " with the signing keys of " + tenants
+	}
+	return " of " + tenants
 }
 
 func revokeTokenEvent(a *cluster.TokenRef) audit.Event {

@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
@@ -91,19 +89,8 @@ func (s *Server) recordRejectedMirror(by access.Actor, goodbye *protocol.Goodbye
 		return
 	}
 
-	ok, dropped := s.record.newcomers.Take(1, time.Now())
-	if !ok {
-		return
-	}
-	s.log.Warn("rejected a mirror", "by", by.String(), "from", by.Source, "error", goodbye)
-	if !s.hasAuditLog() {
-		return
-	}
-	e := audit.Event{Actor: by.String(), Source: by.Source, Type: "connect", Target: protocol.ALPN, Result: string(store.CodeDenied), Message: goodbye.Message}
-	if dropped > 0 {
-		e.Message = fmt.Sprintf("%d earlier rejected join or login requests omitted; %s", dropped, e.Message)
-	}
-	s.record.Record(e)
+	s.recordAnonymous("rejected a mirror", audit.Event{Actor: by.String(), Source: by.Source, Type: "connect", Target: protocol.ALPN,
+		Result: string(store.CodeDenied), Message: goodbye.Message})
 }
 
 // catchUpForMirror implements [feed.Options.CatchUp].

@@ -15,7 +15,7 @@ import (
 )
 
 // Limits on callers without a certificate. Such callers can hold only a few connections. Each
-// connection may send at most 8 KiB and stay open for a few seconds.
+// connection may send at most 40 KiB and stay open for a few seconds.
 const (
 	enrolConnections = 128 // in total
 	// EnrolWaiting limits the connections that have not sent a request yet. At the limit the oldest one
@@ -25,14 +25,16 @@ const (
 	EnrolAtOnce  = 4               // concurrent requests; each costs the leader a signature and a log entry
 )
 
-// newcomers limits callers that authenticate with a join or login token.
+// newcomers limits callers that authenticate with a join or login token, or with a JWT.
 type newcomers struct {
-	slots   chan struct{}
-	waiting limit.Conns // connections that have not sent a request
+	slots   chan struct{} // semaphore for requests with a token
+	logins  chan struct{} // semaphore for requests with a JWT
+	retries limit.Once    // suppresses the audit records of repeated requests with a JWT
+	waiting limit.Conns   // connections that have not sent a request
 }
 
 func newNewcomers() *newcomers {
-	return &newcomers{slots: make(chan struct{}, EnrolAtOnce), waiting: limit.Conns{Most: EnrolWaiting}}
+	return &newcomers{slots: make(chan struct{}, EnrolAtOnce), logins: make(chan struct{}, loginsAtOnce), waiting: limit.Conns{Most: EnrolWaiting}}
 }
 
 // serveNewcomer serves the single enrollment request on a connection.
@@ -56,7 +58,9 @@ func (s *Server) serveNewcomer(conn net.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
 	var reply any
-	if source := conn.RemoteAddr().String(); req.Args.Mirror {
+	if source := conn.RemoteAddr().String(); req.Login != nil {
+		reply = s.login(ctx, *req.Login, source)
+	} else if req.Args.Mirror {
 		reply = s.admitMirror(ctx, req.Args, source)
 	} else if e, err := EnrolNewcomer(ctx, s, req.Args, source); err != nil {
 		reply = wire.Reply[*cluster.Enrolment]{Err: wire.ErrorOf(err)}

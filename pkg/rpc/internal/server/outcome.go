@@ -41,6 +41,8 @@ func setOutcome(e *audit.Event, reply any, err error) {
 		e.Index, e.Revision = v.Index, v.Revision()
 	case *cluster.ChangedToken:
 		e.Index = v.Index
+	case *cluster.ChangedTrust:
+		e.Index = v.Index
 	case *cluster.TokenAnswer:
 		e.Index = v.Index
 	case *cluster.Enrolment:

@@ -155,6 +155,23 @@ func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Eve
 	return v, err
 }
 
+// recordAnonymous logs and records the rejection of an anonymous caller. All such records share one
+// rate limit.
+func (s *Server) recordAnonymous(logMessage string, e audit.Event) {
+	ok, dropped := s.record.newcomers.Take(1, time.Now())
+	if !ok {
+		return
+	}
+	s.log.Warn(logMessage, "by", e.Actor, "from", e.Source, "error", e.Message)
+	if !s.hasAuditLog() {
+		return
+	}
+	if dropped > 0 {
+		e.Message = fmt.Sprintf("%d earlier rejected join or login requests omitted; %s", dropped, e.Message)
+	}
+	s.record.Record(e)
+}
+
 // tokenKnown reports whether the cluster has a record of the token.
 func (s *Server) tokenKnown(ctx context.Context, id string) (bool, error) {
 	path := applier.TokenPath(id)

@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -65,6 +66,10 @@ func (s *Server) eventTenantUID(e *audit.Event) string {
 		// currently has the slug.
 		var cert mutation.Certificate
 		known := img.System(applier.CertPath(e.Serial), &cert)
+		var trust mutation.TrustStatus
+		if !known && img.System(applier.TrustStatusPath(pki.TrustOfSerial(e.Serial)), &trust) {
+			cert.TenantUID = trust.TenantUID
+		}
 		if !known || cert.Revoked || cert.TenantUID != "" {
 			return cmp.Or(cert.TenantUID, history.UnknownTenant)
 		}

@@ -79,7 +79,7 @@ func (s *Server) listTokens(ctx context.Context, by Caller, args cluster.ReadOpt
 	now := s.now()
 	for d := range img.Scan(applier.MirrorsPrefix) {
 		var r mutation.MirrorRecord
-		if img.System(d.Path, &r) && (r.RevokedAt == 0 || r.RevokedAt.Add(applier.TokenMemory) > now) {
+		if img.System(d.Path, &r) && !r.OfTrust() && (r.RevokedAt == 0 || r.RevokedAt.Add(applier.TokenMemory) > now) {
 			out.Items = append(out.Items, mirrorTokenOf(&r, img, now))
 		}
 	}

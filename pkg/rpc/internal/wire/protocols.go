@@ -1,6 +1,9 @@
 package wire
 
-import "github.com/cpctl/cpctl/pkg/cluster"
+import (
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
 
 // Protocols of a node. They are selected by ALPN on the port, and by the first line of
 // a connection to the socket.
@@ -14,12 +17,25 @@ const (
 // response, each encoded as a length (uint32, big endian) followed by JSON.
 const ProtocolEnrol = "cpctl-enrol/1"
 
-// MaxEnrolRequest is the maximum size of an [EnrolRequest], which holds a base64-encoded CSR and a
-// few names.
-const MaxEnrolRequest = 8 << 10
+// MaxEnrolRequest is the maximum size of an [EnrolRequest], which holds a base64-encoded CSR, a few
+// names, and possibly a JWT.
+const MaxEnrolRequest = 8<<10 + cluster.MaxJWT
 
 // EnrolRequest asks for a certificate in exchange for a join or login token.
 type EnrolRequest struct {
 	TimeoutMS int64                `json:"timeout_ms"`
 	Args      cluster.EnrolRequest `json:"args"`
+
+	// Login is set instead of Args for a login with a trust. The response is a [LoginReply].
+	Login *cluster.LoginRequest `json:"login,omitempty"`
+}
+
+// LoginReply is the response to a login with a trust. Mirrors read it as an admission.
+type LoginReply struct {
+	// Trusts is always true. An earlier version ignores [EnrolRequest.Login] and does not set it.
+	Trusts bool `json:"trusts"`
+
+	Enrolment *cluster.Enrolment `json:"value,omitempty"`
+	Info      *cluster.TrustInfo `json:"info,omitempty"`
+	Err       *store.Error       `json:"err,omitempty"`
 }

@@ -1,0 +1,136 @@
+package trusts
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/limit"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/node/internal/certs"
+	"github.com/cpctl/cpctl/pkg/node/internal/core"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// Service manages trusts and handles logins.
+type Service struct {
+	node   core.Node
+	issuer *certs.Issuer
+	log    *slog.Logger
+
+	keys   *keyCache
+	logins limit.Buckets // by trust ID
+
+	// nextExpiry is the earliest time for ExpireLogins to write to the log again.
+	nextExpiry time.Time
+}
+
+// New returns a service that signs certificates with issuer.
+func New(issuer *certs.Issuer) *Service {
+	s := &Service{node: issuer.Node, issuer: issuer, log: issuer.Log, keys: newKeyCache(issuer.Node.Go, issuer.Log)}
+	s.logins.Rate = loginRate
+	s.logins.Most = applier.MaxTokens
+	return s
+}
+
+// Create records a trust, and raises the cluster's level first if necessary.
+func (s *Service) Create(ctx context.Context, t mutation.Trust, by access.Actor) (*cluster.ChangedTrust, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Grant, ""); err != nil {
+		return nil, err
+	}
+	// Otherwise a remote admin could make the node send one of its files to any server.
+	if t.IssuerTokenFile != "" && by.Source != access.Unix {
+		return nil, store.Errorf(store.CodeDenied, "--issuer-token-file names a file on the nodes, so it can be used only through a node's socket").
+			WithHint("run the command on a node, or store the issuer's keys with --jwks-file")
+	}
+	if err := normalize(&t, records.Found(s.node.Image()).ClusterID); err != nil {
+		return nil, err
+	}
+
+	// The level cannot be lowered again, so do not raise it for a mistyped tenant.
+	if err := s.node.ConfirmLeadership(ctx); err != nil {
+		return nil, err
+	}
+	tenants := []string{t.Tenant}
+	if t.Mirror != nil {
+		tenants = t.Mirror.Tenants
+	}
+	for _, slug := range tenants {
+		if slug != "" && s.node.Image().TenantUID(slug) == "" {
+			return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: slug})
+		}
+	}
+	if err := s.issuer.RaiseLevel(ctx, mutation.TrustLevel, "a trust"); err != nil {
+		return nil, err
+	}
+
+	found := records.Found(s.node.Image())
+	t.Authority = certs.NewestAuthority(found)
+	index, err := core.Record(ctx, s.node, by.String(), mutation.SysTrust, t)
+	if err != nil {
+		return nil, err
+	}
+	record := new(mutation.TrustRecord)
+	if !s.node.Image().System(applier.TrustPath(t.Name), record) || record.ID != t.ID {
+		return nil, store.Errorf(store.CodeConflict, "trust %q was deleted in the meantime", t.Name)
+	}
+	return &cluster.ChangedTrust{Index: index, Trust: record, Fingerprints: pki.FormatFingerprints(found.CA, found.NextCA)}, nil
+}
+
+// Delete deletes a trust, which revokes its certificates.
+func (s *Service) Delete(ctx context.Context, ref cluster.TrustRef, by access.Actor) (*cluster.ChangedTrust, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
+		return nil, err
+	}
+	var status mutation.TrustStatus
+	if !s.node.Image().System(applier.TrustStatusPath(ref.ID), &status) || status.Name != ref.Name {
+		return nil, applier.UnknownTrust(ref.Name)
+	}
+
+	index, err := core.Record(ctx, s.node, by.String(), mutation.SysTrustDelete, mutation.TrustDelete{ID: ref.ID})
+	if err != nil {
+		return nil, err
+	}
+	return &cluster.ChangedTrust{Index: index}, nil
+}
+
+// Test reports the result of each check that a login with a JWT would make. It changes nothing.
+func (s *Service) Test(ctx context.Context, req cluster.TrustTestRequest, by access.Actor) (*cluster.TrustTest, error) {
+	if err := core.MayDo(ctx, s.node, by, access.Trusts, ""); err != nil {
+		return nil, err
+	}
+	t, err := s.find(ctx, req.Name)
+	if err != nil {
+		return nil, err
+	}
+
+	v := verify(ctx, s.keys, t, req.JWT, s.issuer.Now().Std())
+	if v.temporary {
+		return nil, store.Errorf(store.CodeUnavailable, "%s", v.failed().Detail)
+	}
+	if v.failed() == nil && t.Mirror == nil {
+		used := s.node.Image().Get(applier.LoginPath(v.login)) != nil
+		v.check(checkReplay, !used, "the JWT has not been used", "the JWT was already used")
+	}
+	return &cluster.TrustTest{Accepted: v.failed() == nil, Subject: v.subject, Checks: v.checks}, nil
+}
+
+// find returns the trust with the given name. Before it reports that there is none, it confirms
+// that the state is current, because a mirror withdraws its files in response.
+func (s *Service) find(ctx context.Context, name string) (*mutation.Trust, error) {
+	if s.node.Image().Get(applier.TrustPath(name)) == nil {
+		if err := s.node.ConfirmLeadership(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var record mutation.TrustRecord
+	if !s.node.Image().System(applier.TrustPath(name), &record) {
+		return nil, applier.UnknownTrust(name)
+	}
+	return &record.Trust, nil
+}

@@ -106,6 +106,7 @@ func commandsFor(args []string) []topCommand {
 		{"demo", "cluster", newDemo},
 		{"cluster", "cluster", members.NewCluster},
 		{"token", "cluster", members.NewToken},
+		{"trust", "cluster", members.NewTrust},
 		{"cert", "cluster", members.NewCert},
 		{"login", "cluster", people.NewLogin},
 		{"context", "cluster", people.NewContext},

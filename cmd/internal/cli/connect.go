@@ -53,6 +53,11 @@ type Cluster interface {
 	ListTokens(context.Context, cluster.ReadOptions) (*cluster.TokenList, error)
 	RevokeToken(ctx context.Context, id string) (*cluster.ChangedToken, error)
 
+	CreateTrust(context.Context, mutation.Trust) (*cluster.ChangedTrust, error)
+	Trusts(context.Context, cluster.TrustsRequest) (*cluster.TrustList, error)
+	DeleteTrust(context.Context, cluster.TrustRef) (*cluster.ChangedTrust, error)
+	TestTrust(context.Context, cluster.TrustTestRequest) (*cluster.TrustTest, error)
+
 	History(context.Context, cluster.HistoryRequest) (*cluster.HistoryAnswer, error)
 	Audit(context.Context, cluster.AuditRequest) (*cluster.AuditAnswer, error)
 	AuditCheck(context.Context, cluster.AuditCheckRequest) (*cluster.AuditCheckAnswer, error)

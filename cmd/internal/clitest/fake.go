@@ -80,10 +80,12 @@ type Fake struct {
 	transfers   []cluster.TransferRequest
 	Transferred *cluster.Transferred
 
-	CertInfos   []cluster.CertInfo
-	CertRevoked string
-	Rotated     []cluster.RotateRequest
-	Authorities []cluster.Authorities // what a roll-over comes to, one by one
+	CertInfos    []cluster.CertInfo
+	TrustRecords []mutation.TrustRecord
+	TrustTest    cluster.TrustTest
+	CertRevoked  string
+	Rotated      []cluster.RotateRequest
+	Authorities  []cluster.Authorities // what a roll-over comes to, one by one
 }
 
 func (f *Fake) CheckSecret(_ context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {

@@ -127,6 +127,22 @@ func (r recorder) RevokeToken(ctx context.Context, id string) (*cluster.ChangedT
 	return answer, err
 }
 
+func (r recorder) CreateTrust(ctx context.Context, t mutation.Trust) (*cluster.ChangedTrust, error) {
+	answer, err := r.Cluster.CreateTrust(ctx, t)
+	if err == nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
+func (r recorder) DeleteTrust(ctx context.Context, ref cluster.TrustRef) (*cluster.ChangedTrust, error) {
+	answer, err := r.Cluster.DeleteTrust(ctx, ref)
+	if err == nil {
+		r.changes.add(answer.Index)
+	}
+	return answer, err
+}
+
 func (r recorder) Revoke(ctx context.Context, args cluster.RevokeRequest) (*cluster.RevokeAnswer, error) {
 	answer, err := r.Cluster.Revoke(ctx, args)
 	if err == nil {

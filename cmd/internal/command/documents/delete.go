@@ -21,8 +21,8 @@ func newDelete(env *cli.Env, n *noun) *cobra.Command {
 		Args: cli.SeveralArgs(n.arg), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
 	}
 	if n.kind == "tenant" {
-		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates and tokens that are\n" +
-			"bound to it are revoked.\n\n" +
+		cmd.Long = "Delete a tenant with all its clients, scopes and keys. Certificates, tokens and trusts\n" +
+			"that are bound to it are revoked.\n\n" +
 			"The leader first saves an archive of the state, and the command prints how to restore the tenant\n" +
 			"from it. If the archive cannot be written, the command deletes the tenant anyway and warns you."
 	}

@@ -35,7 +35,10 @@ The second step fails while anyone's newest certificate was issued by the old CA
 retires the CA anyway and lists the people who must log in again with a new token.
 
 A mirror token pins the CA that was active when it was created. --retire also fails while a
-valid mirror token pins the old CA: give its mirrors a new token, then revoke the old one.`,
+valid mirror token pins the old CA: give its mirrors a new token, then revoke the old one.
+
+Callers that log in with a trust pin the CA with --ca-fingerprint. Both steps name the trusts
+whose callers need the new fingerprint, and --retire asks for confirmation if there are any.`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.RotateRequest
@@ -44,7 +47,7 @@ valid mirror token pins the old CA: give its mirrors a new token, then revoke th
 	fs.BoolVar(&args.Retire, "retire", false, "stop trusting the previous CA")
 	fs.BoolVar(&args.Force, "force", false, "with --retire, retire the CA even if its certificates or mirror tokens are still in use")
 	fs.BoolVar(&wait, "wait", false, "wait until the new CA starts issuing certificates")
-	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --force")
+	fs.BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt of --retire")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runRotateCA(cmd.Context(), env, args, wait, yes) }
 	return cmd
 }
@@ -53,12 +56,38 @@ func runRotateCA(ctx context.Context, env *cli.Env, args cluster.RotateRequest, 
 	if args.Force && !args.Retire {
 		return cli.Usagef("--force requires --retire")
 	}
-	if args.Force {
-		if err := confirmRetirement(ctx, env, yes); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case args.Force:
+		err = confirmRetirement(ctx, env, yes)
+	case args.Retire && !yes:
+		err = confirmOutdatedTrusts(ctx, env)
+	}
+	if err != nil {
+		return err
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return rotateCA(ctx, env, c, args, wait) })
+}
+
+// confirmOutdatedTrusts asks for confirmation if the callers of some trusts may lack the new CA's
+// fingerprint.
+func confirmOutdatedTrusts(ctx context.Context, e *cli.Env) error {
+	var all *cluster.Authorities
+	err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
+		all, err = c.Rotate(ctx, cluster.RotateRequest{Look: true})
+		return err
+	})
+	if err != nil || all.Phase != cluster.CASwitched || len(all.Trusts) == 0 {
+		return err
+	}
+	noteOutdatedTrusts(e, all)
+	return e.Confirm(ctx, false, "retire the previous CA", "callers that have only the previous fingerprint can no longer log in", "")
+}
+
+func noteOutdatedTrusts(e *cli.Env, a *cluster.Authorities) {
+	if len(a.Trusts) > 0 {
+		e.Note("the callers of these trusts need --ca-fingerprint %s: %s", a.Fingerprint, strings.Join(a.Trusts, ", "))
+	}
 }
 
 // confirmRetirement asks for confirmation and lists the people whose certificates
@@ -90,6 +119,8 @@ func confirmRetirement(ctx context.Context, e *cli.Env, yes bool) error {
 	}
 	if yes {
 		e.Note("%s", warning)
+	} else {
+		noteOutdatedTrusts(e, a)
 	}
 
 	return e.Confirm(ctx, yes, "retire the previous CA", warning, "")
@@ -138,6 +169,7 @@ func rotateCA(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.Rotat
 	if err != nil {
 		return err
 	}
+	noteOutdatedTrusts(e, a)
 	return e.Show(writing.Document("authority", a), "authority/"+a.Signs, func() error {
 		switch a.Phase {
 		case "announced":

@@ -84,5 +84,8 @@ active private keys if the token was created with --signing-keys. It allows noth
 The node role is for cluster members. When a member forwards a request, the role of the
 original caller applies.
 
+A certificate from a trust (cpctl trust create) cannot be renewed, and cannot create tokens or
+trusts or admit nodes, whatever its role.
+
 To grant a role, create a token: cpctl token create --role ROLE --name NAME
 `

@@ -115,16 +115,28 @@ func runTokenCreate(ctx context.Context, env *cli.Env, args cluster.TokenRequest
 	// Use only an explicit -t. A default tenant would restrict the token by accident.
 	given := env.Flags.TenantGiven
 	switch mirror := args.Mirror; {
-	case mirror != nil && given && mirror.AllTenants:
-		return cli.Usagef("--tenant and --all-tenants cannot be used together")
-	case mirror != nil && !given && !mirror.AllTenants:
-		return cli.Usagef("--role mirror requires --tenant or --all-tenants").WithHint("pass -t SLUG, which can be repeated, or -A for all tenants")
-	case mirror != nil && given:
-		mirror.Tenants = env.Flags.Tenants
+	case mirror != nil:
+		if err := checkMirrorTenants(given, mirror.AllTenants); err != nil {
+			return err
+		}
+		if given {
+			mirror.Tenants = env.Flags.Tenants
+		}
 	case given:
 		args.Tenant = env.Flags.Tenant
 	}
 	return env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error { return createToken(ctx, env, c, args, out) })
+}
+
+// checkMirrorTenants requires exactly one of --tenant and --all-tenants.
+func checkMirrorTenants(some, all bool) error {
+	switch {
+	case some && all:
+		return cli.Usagef("--tenant and --all-tenants cannot be used together")
+	case !some && !all:
+		return cli.Usagef("--role mirror requires --tenant or --all-tenants").WithHint("pass -t SLUG, which can be repeated, or -A for all tenants")
+	}
+	return nil
 }
 
 func createToken(ctx context.Context, e *cli.Env, c cli.Cluster, args cluster.TokenRequest, out string) error {
@@ -219,19 +231,25 @@ func lostToken(id string, err error) error {
 		WithHint("nobody received the token; revoke it with: cpctl token revoke %s", id)
 }
 
-// nextStep returns the command that the token's holder should run. It includes the members'
-// addresses if the cluster returns them quickly.
-func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, file string) string {
-	servers := "HOST:PORT"
+// serverAddresses returns the members' addresses if the cluster reports them quickly, and otherwise
+// a placeholder.
+func serverAddresses(ctx context.Context, c cli.Cluster) string {
 	ctx, cancel := context.WithTimeout(ctx, cli.Patience)
 	defer cancel()
-	if st, err := c.Status(ctx); err == nil && len(st.Nodes) > 0 {
-		var all []string
-		for _, n := range st.Nodes {
-			all = append(all, n.Address)
-		}
-		servers = strings.Join(all, ",")
+	st, err := c.Status(ctx)
+	if err != nil || len(st.Nodes) == 0 {
+		return "HOST:PORT"
 	}
+	var all []string
+	for _, n := range st.Nodes {
+		all = append(all, n.Address)
+	}
+	return strings.Join(all, ",")
+}
+
+// nextStep returns the command that the token's holder should run.
+func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, file string) string {
+	servers := serverAddresses(ctx, c)
 	if args.Role == string(access.Node) {
 		return fmt.Sprintf("on the new node: cpctl node --name %s --listen HOST:PORT --join %s --token-file %s", args.Name, servers, file)
 	}

@@ -1,0 +1,206 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// maxTrustFile limits --jwks-file and --issuer-ca-file. The leader has a lower limit for what it
+// stores of them.
+const maxTrustFile = 256 << 10
+
+// trustRoles lists the roles that a trust can grant.
+var trustRoles = []string{
+	string(access.Admin), string(access.Operator), string(access.Verifier), string(access.Reader),
+	string(access.Auditor), string(access.Backup), string(access.Mirror),
+}
+
+// trustFlags holds the flags of "cpctl trust create".
+type trustFlags struct {
+	trust            mutation.Trust
+	mirrors          mutation.TrustedMirrors
+	claims           []string
+	ttl              cli.Duration
+	caFile, jwksFile string
+}
+
+func newTrustCreate(env *cli.Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "create NAME", Short: "Create a trust",
+		Long: "Create a trust, and print the command that logs in with it.\n\n" +
+			"A JWT must be from --issuer, be for the audience, and meet every --claim. At least one claim\n" +
+			"must identify the caller; for GitHub, that is repository_id or repository_owner_id. A claim\n" +
+			"that is a list must contain the value. Use . or / to name a nested claim.\n\n" +
+			"Use -t SLUG to bind an operator, verifier, reader or auditor to one tenant. A trust for mirrors\n" +
+			"is for the tenants given by -t, which can be repeated, or for --all-tenants.",
+		Example: "  cpctl trust create shop-ci --issuer github --claim repository_id=456789 --role operator -t acme\n" +
+			"  cpctl trust create staff --issuer https://sso.example.com --client-id cpctl --claim groups=ops --role admin",
+		Args: cli.ExactArgs("NAME"), ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	var f trustFlags
+	t, fs := &f.trust, cmd.Flags()
+	fs.StringVar(&t.Issuer, "issuer", "", "https `URL` in the JWT's iss claim, or github for GitHub Actions")
+	fs.StringArrayVar(&f.claims, "claim", nil, "require the claim `NAME=VALUE` (repeatable; all must match)")
+	fs.StringVar(&t.Audience, "audience", "", "require this `AUDIENCE` (default: cpctl://CLUSTER-ID)")
+	fs.StringVar(&t.ClientID, "client-id", "", "for people: `ID` of the SSO's public client for the device flow, which is also the audience")
+	fs.StringArrayVar(&t.Scopes, "scope", nil, "for people: request `SCOPE` in addition to openid and email (repeatable)")
+	fs.StringVar(&t.Role, "role", "", "`ROLE` of the callers: "+strings.Join(trustRoles, ", "))
+	cli.CompleteFlag(cmd, "role", cli.CompleteWords(trustRoles...))
+	fs.Var(&f.ttl, "ttl", "`DURATION` until a certificate expires, at most 24h (default: 15m; 8h for people; 1h, the maximum, for mirrors)")
+	fs.Lookup("ttl").DefValue = "0" // keeps the help from adding another default
+	fs.BoolVarP(&f.mirrors.AllTenants, "all-tenants", "A", false, "for mirrors: send all current and future tenants, and the platform's own keyset")
+	fs.BoolVar(&f.mirrors.SigningKeys, "signing-keys", false, "for mirrors: also send the active private signing keys")
+	fs.StringVar(&f.jwksFile, "jwks-file", "", "store the issuer's public keys from `FILE`, and never contact the issuer")
+	fs.StringVar(&f.caFile, "issuer-ca-file", "", "verify the issuer's TLS certificate with the CAs in `FILE` instead of the system's")
+	fs.StringVar(&t.IssuerTokenFile, "issuer-token-file", "", "absolute `PATH` on every node of a bearer token for fetching the keys (only through a node's socket)")
+	writing.AddWait(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if fs.Changed("ttl") && f.ttl <= 0 {
+			return cli.Usagef("--ttl must be greater than 0")
+		}
+		// An unset shell variable must not select a default or widen the trust.
+		for _, name := range []string{"audience", "client-id", "jwks-file", "issuer-ca-file", "issuer-token-file"} {
+			if flag := fs.Lookup(name); flag.Changed && flag.Value.String() == "" {
+				return cli.Usagef("--%s must not be empty", name)
+			}
+		}
+		if err := f.complete(env, args[0]); err != nil {
+			return err
+		}
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error { return createTrust(ctx, env, c, f.trust) })
+	}
+	return cmd
+}
+
+// complete fills in the rest of f.trust. The leader validates the values.
+func (f *trustFlags) complete(e *cli.Env, name string) (err error) {
+	t := &f.trust
+	switch {
+	case t.Issuer == "":
+		return cli.Usagef("--issuer is required").WithHint("pass --issuer github, or the issuer's https URL")
+	case t.Role == "":
+		return cli.Usagef("--role is required").WithHint("pass --role with one of %s", strings.Join(trustRoles, ", "))
+	}
+	if t.Name, err = trustName(name); err != nil {
+		return err
+	}
+	t.TTL = store.Duration(f.ttl)
+
+	for _, claim := range f.claims {
+		name, value, _ := strings.Cut(claim, "=")
+		if name == "" || value == "" {
+			return cli.Usagef("--claim must be NAME=VALUE, not %q", claim)
+		}
+		t.Claims = append(t.Claims, mutation.Claim{Name: name, Value: value})
+	}
+
+	// Use only an explicit -t. A default tenant would restrict the trust by accident.
+	switch given := e.Flags.TenantGiven; {
+	case access.Role(t.Role) == access.Mirror:
+		if err := checkMirrorTenants(given, f.mirrors.AllTenants); err != nil {
+			return err
+		}
+		if t.Mirror = &f.mirrors; given {
+			t.Mirror.Tenants = e.Flags.Tenants
+		}
+	case f.mirrors.AllTenants || f.mirrors.SigningKeys:
+		return cli.Usagef("--all-tenants and --signing-keys require --role mirror")
+	case given && len(e.Flags.Tenants) > 1:
+		return cli.Usagef("only a trust for mirrors can have several tenants").WithHint("create one trust for each tenant")
+	case given:
+		t.Tenant = e.Flags.Tenant
+	}
+
+	if t.JWKS, err = readTrustFile(e, f.jwksFile); err != nil {
+		return err
+	}
+	if t.IssuerCA, err = readTrustFile(e, f.caFile); err != nil {
+		return err
+	}
+	token, err := pki.NewToken() // only for its random ID
+	t.ID = token.ID
+	return err
+}
+
+// readTrustFile returns the text of a file, or "" if path is empty.
+func readTrustFile(e *cli.Env, path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	b, err := e.ReadText(path, maxTrustFile)
+	if err == nil && len(b) == 0 {
+		err = cli.Usagef("%s is empty", cli.InputName(path))
+	}
+	return string(b), err
+}
+
+func createTrust(ctx context.Context, e *cli.Env, c cli.Cluster, wanted mutation.Trust) error {
+	created, err := c.CreateTrust(ctx, wanted)
+	if err != nil {
+		return err
+	}
+
+	t := created.Trust
+	command := trustLoginCommand(ctx, e, c, &t.Trust, created.Fingerprints)
+	doc := writing.Document("trust", t, output.Field{"ca_fingerprints", created.Fingerprints}, output.Field{"command", command}, output.Field{"index", created.Index})
+	return e.Show(doc, "trust/"+t.Name, func() error {
+		where := "in the job, run:"
+		switch {
+		case t.Mirror != nil:
+			where = "with a JWT for the audience " + t.Audience + ", run:"
+		case t.ClientID != "":
+			where = "each person runs:"
+		case !isGitHub(&t.Trust):
+			where = "in the job, with a JWT for the audience " + t.Audience + ", run:"
+		}
+		return printCommand(e, "trust/"+t.Name+" created; "+where, command)
+	})
+}
+
+// printCommand prints a line of text and then a command, which is never wrapped.
+func printCommand(e *cli.Env, text, command string) error {
+	if err := e.Line(text); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintln(e.Out, "  "+output.Clean(command))
+	return err
+}
+
+// isGitHub reports whether "cpctl login" can request the trust's JWTs from GitHub Actions.
+func isGitHub(t *mutation.Trust) bool { return strings.HasPrefix(t.Issuer, "https://token.actions.") }
+
+// trustLoginCommand returns the command that logs in with a trust.
+func trustLoginCommand(ctx context.Context, e *cli.Env, c cli.Cluster, t *mutation.Trust, fingerprints []string) string {
+	flags := serverAddresses(ctx, c) + " --trust " + t.Name
+	for _, fingerprint := range fingerprints {
+		flags += " --ca-fingerprint " + fingerprint
+	}
+	if t.ClientID == "" && !isGitHub(t) {
+		flags += " --token-file FILE"
+	}
+
+	if t.Mirror != nil {
+		flags += " --data-dir DIR"
+		if t.Mirror.SigningKeys {
+			flags += " --keys-dir KEYS_DIR"
+		}
+		return "cpctl mirror --server " + flags
+	}
+	// The admin's own name for the cluster suits the callers too.
+	name := t.Name
+	if current, err := e.CurrentContext(); err == nil && current != nil {
+		name = current.Name
+	}
+	return "cpctl login " + flags + " --name " + store.ShellWord(name)
+}

@@ -49,9 +49,8 @@ func System() *Env { return cli.System() }
 // SIGHUP cancels the command's context so that it can clean up. A second signal terminates
 // the process.
 func Main(env *Env, args []string) int {
-	ctx, stop := signal.NotifyContext(context.Background(), cancelSignals()...)
+	ctx, stop := cli.SignalContext(cancelSignals()...)
 	defer stop()
-	context.AfterFunc(ctx, stop)
 	return Run(ctx, env, args)
 }
 

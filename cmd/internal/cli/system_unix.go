@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"context"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -42,14 +41,29 @@ func GiveWay() {
 	}
 }
 
-// Shell returns a command that runs text in sh, with args as $1, $2 and so on. When ctx is done,
-// the shell and its child processes are killed.
-func Shell(ctx context.Context, text string, args ...string) *exec.Cmd {
-	c := exec.CommandContext(ctx, "sh", append([]string{"-c", text, "sh"}, args...)...)
-	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	c.WaitDelay = time.Second
-	return c
+// stopGracefully implements the signals of [newChild]. [exec.Cmd.Wait] does not return before c.Cancel
+// does, so the grace period also covers the children of a shell that exits first.
+func stopGracefully(c *exec.Cmd, ownGroup bool) {
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: ownGroup}
+	send := func(s syscall.Signal) error {
+		if ownGroup {
+			return syscall.Kill(-c.Process.Pid, s)
+		}
+		return c.Process.Signal(s)
+	}
+	c.Cancel = func() error {
+		const pollInterval = 10 * time.Millisecond
+		if send(syscall.SIGTERM) != nil {
+			return os.ErrProcessDone
+		}
+		for deadline := time.Now().Add(gracePeriod); time.Now().Before(deadline); time.Sleep(pollInterval) {
+			if send(0) != nil { // all processes have exited
+				return nil
+			}
+		}
+		_ = send(syscall.SIGKILL) // fails only if they have just exited
+		return nil
+	}
 }
 
 // openToOthers reports whether other users can read a file.

@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"context"
 	"io/fs"
 	"os/exec"
-	"time"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -12,12 +10,8 @@ import (
 // GiveWay does nothing, because nodes do not run on Windows.
 func GiveWay() {}
 
-// Shell returns a command that runs text in sh, with args as $1, $2 and so on.
-func Shell(ctx context.Context, text string, args ...string) *exec.Cmd {
-	c := exec.CommandContext(ctx, "sh", append([]string{"-c", text, "sh"}, args...)...)
-	c.WaitDelay = time.Second
-	return c
-}
+// stopGracefully does nothing. Windows has no SIGTERM, so the process is killed at once.
+func stopGracefully(*exec.Cmd, bool) {}
 
 // stdoutLostReason returns "". On Windows, a broken pipe is detected only on the first write.
 func stdoutLostReason() string { return "" }

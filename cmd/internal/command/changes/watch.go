@@ -391,10 +391,9 @@ func (w *watch) print(lines []byte) error {
 // execute runs the --exec command, and retries until it succeeds.
 func (w *watch) execute(ctx context.Context, lines []byte) error {
 	for pause := firstRetry; ; pause = min(2*pause, lastRetry) {
-		command := cli.Shell(ctx, w.command)
-		command.Stdin = bytes.NewReader(lines)
-		command.Stdout, command.Stderr = w.env.Err, w.env.Err
-		err := command.Run()
+		hook := cli.Hook{Flag: "--exec", Command: w.command, Input: bytes.NewReader(lines), Output: w.env.Err}
+		hook.Warn = func(message string) { w.env.Note("%s", message) }
+		err := hook.Run(ctx)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

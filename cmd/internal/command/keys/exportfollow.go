@@ -164,11 +164,9 @@ func (f *keyFollower) startCommandIfDue(ctx context.Context) {
 
 // execute runs the --exec command and waits for it to exit.
 func (f *keyFollower) execute(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, execTimeout)
-	defer cancel()
-	command := cli.Shell(ctx, f.command)
-	command.Stdout, command.Stderr = f.env.Err, f.env.Err
-	return command.Run()
+	hook := cli.Hook{Flag: "--exec", Command: f.command, Output: f.env.Err, Timeout: execTimeout}
+	hook.Warn = func(message string) { f.env.Note("%s", message) }
+	return hook.Run(ctx)
 }
 
 // report notifies the node that the --exec command failed, so that the failure appears in the node's

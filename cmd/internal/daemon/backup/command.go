@@ -12,17 +12,15 @@ import (
 
 // run runs the copy command with path as its argument.
 func (k *Keeper) run(ctx context.Context, path string) error {
-	ctx, cancel := context.WithTimeout(ctx, max(k.Every, maxAge))
-	defer cancel()
 	text := k.Exec
 	if !strings.Contains(text, "$1") {
 		text += ` "$1"`
 	}
 
 	var out lastBytes
-	command := cli.Shell(ctx, text, path)
-	command.Stdout, command.Stderr = &out, &out
-	err := command.Run()
+	hook := cli.Hook{Flag: "--backup-exec", Command: text, Args: []string{path}, Output: &out, Timeout: max(k.Every, maxAge)}
+	hook.Warn = func(message string) { k.Log.Warn(message) }
+	err := hook.Run(ctx)
 	switch {
 	case errors.Is(err, exec.ErrNotFound):
 		return errors.New("--backup-exec requires a shell, but sh was not found: copy the backup directory from another container, or use an image with a shell")

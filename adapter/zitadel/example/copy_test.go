@@ -59,6 +59,16 @@ func TestCopyBuildsInAnotherModule(t *testing.T) {
 	if usage, err := exec.Command(filepath.Join(module, "login"), "-h").CombinedOutput(); err != nil || !bytes.Contains(usage, []byte("-data-dir")) {
 		t.Errorf("the copy does not run: %v\n%s", err, usage)
 	}
+
+	// Without the demo, the copy still builds, and no longer contains a node.
+	for _, file := range files {
+		if strings.HasPrefix(file.Name(), "demo") {
+			os.Remove(filepath.Join(module, file.Name()))
+		}
+	}
+	if packages := goCommand(t, module, env, "list", "-export", "-deps", "."); strings.Contains(packages, cpctlModule+"/pkg/node") {
+		t.Error("the provider imports the node without the demo")
+	}
 }
 
 // publishModule adds the module in dir to a file-based GOPROXY.

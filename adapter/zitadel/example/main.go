@@ -1,167 +1,108 @@
 //go:build linux
 
-// Example runs a complete login setup: a cpctl node, two tenants, an OpenID provider, and a shop
-// that users log in to. It uses a temporary directory, listens only on the loopback interface, and
-// stops on Ctrl-C.
+// Example is an OpenID provider for all tenants of a mirror. Copy this directory to start your own.
+//
+// Without flags, it runs a demo: a cpctl node, two tenants, the provider, and a shop that users log
+// in to. The demo uses a temporary directory, listens only on the loopback interface, and stops on
+// Ctrl-C. With only -data-dir and -keys-dir, the demo uses a running mirror instead of its own node.
 //
 //	go -C adapter/zitadel run ./example
 //
-// With -data-dir and -keys-dir, it starts no node and uses the files and keys of a running mirror
-// instead; see docs/mirrors.md#log-in-through-a-mirror.
+// With -listen, it runs only the provider; see docs/authorization-server.md.
 //
-// Start reading at pages.go, which contains the provider's login page. The shop is in app.go.
+//	example -listen 127.0.0.1:8080 -data-dir /var/lib/cpctl-mirror -keys-dir /run/cpctl-mirror/keys \
+//		-redis redis://redis.internal:6379 -secret-key-file secret.key
+//
+// In your copy, replace users.go, whose users have no passwords, and delete the tests and the files
+// whose names start with "demo". Start reading at provider.go and login.go.
 package main
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 	"time"
-
-	"github.com/cpctl/cpctl/adapter/zitadel"
-	"github.com/cpctl/cpctl/adapter/zitadel/node"
-	"github.com/cpctl/cpctl/pkg/reader"
 )
 
+// demo is set by demo.go, if that file exists.
+var demo struct {
+	start func()
+	run   func(context.Context, io.Writer, config) error
+}
+
 func main() {
-	node.Main()
-	dataDir := flag.String("data-dir", "", "read the published files of the mirror in `DIR` instead of starting a node")
-	keysDir := flag.String("keys-dir", "", "read the mirror's signing keys from `DIR`")
-	flag.Parse()
+	if demo.start != nil {
+		demo.start()
+	}
+	c, err := parseFlags(os.Args[1:], os.Stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return
+	}
+	if err != nil {
+		os.Exit(2) // parseFlags has printed the error
+	}
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
-	restore := node.Foreground()
-	slog.SetLogLoggerLevel(slog.LevelError) // the library logs every rejected request
-	var err error
-	if *dataDir != "" || *keysDir != "" {
-		err = runOnMirror(ctx, os.Stdout, *dataDir, *keysDir)
+	if c.listen != "" {
+		err = runProvider(ctx, os.Stdout, c)
 	} else {
-		err = run(ctx, os.Stdout)
+		err = demo.run(ctx, os.Stdout, c)
 	}
-	restore()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "example:", err)
 		os.Exit(1)
 	}
 }
 
-// run starts the node, the provider and the shop, and serves until ctx is done.
-func run(ctx context.Context, out io.Writer) (err error) {
-	fmt.Fprintln(out, "Starting a node with two tenants, an OpenID provider and a shop.")
-	n, err := node.Start()
+// runProvider serves the provider until ctx is done.
+func runProvider(ctx context.Context, out io.Writer, c config) error {
+	address, err := net.ResolveTCPAddr("tcp", c.listen)
+	if err != nil {
+		return fmt.Errorf("-listen: %w", err)
+	}
+	if !checksPasswords && !address.IP.IsLoopback() {
+		return errors.New("-listen must be a loopback address, such as 127.0.0.1:8080, until users.go checks passwords")
+	}
+	handler, closeStore, err := newServer(ctx, c)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, n.Remove()) }()
+	defer closeStore()
 
-	forProvider, err := net.Listen("tcp", "127.0.0.1:0")
+	listener, err := net.ListenTCP("tcp", address)
 	if err != nil {
 		return err
 	}
-	defer forProvider.Close()
-	forShop, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	defer forShop.Close()
-	provider, shop := "http://"+forProvider.Addr().String(), "http://"+forShop.Addr().String()
-
-	app := newShop(shop)
-	for _, t := range []struct{ slug, name string }{{"acme", "Acme Inc."}, {"globex", "Globex"}} {
-		secret, err := createTenant(n, t.slug, t.name, provider, shop)
-		if err != nil {
-			return err
-		}
-		app.tenants = append(app.tenants, &seller{Slug: t.slug, Name: t.name, issuer: provider + "/" + t.slug, secret: secret})
-	}
-	if err := n.FollowKeys(); err != nil {
-		return err
-	}
-	files, err := n.Files(ctx)
-	if err != nil {
-		return err
-	}
-	pages, err := newProvider(files, n.KeyDir())
-	if err != nil {
-		return err
-	}
-
-	fmt.Fprintf(out, `
-Open the shop and log in:
-
-  %s
-
-Then disable the shop's client in a second terminal, and try to log in again:
-
-  export PATH=%s:$PATH CPCTL_SERVER=%s CPCTL_TENANT=acme
-  cpctl client update shop --enabled=false
-
-Press Ctrl-C to stop the example and remove its files.
-`, shop, n.Dir, n.Server())
-
-	if err := serve(ctx, map[net.Listener]http.Handler{forProvider: pages, forShop: app}); err != nil {
-		return err
-	}
-	fmt.Fprintln(out, "\nStopped the node and removed its files.")
-	return nil
+	fmt.Fprintf(out, "ready: http://%s\n", listener.Addr())
+	return serve(ctx, map[net.Listener]http.Handler{listener: handler})
 }
 
-// serve serves each handler on its listener until ctx is done or a server fails.
+// serve serves each handler on its listener until ctx is done or a server fails. It then lets
+// running requests finish, so that a restart loses no token responses.
 func serve(ctx context.Context, handlers map[net.Listener]http.Handler) error {
-	ended := make(chan error, len(handlers))
+	failed := make(chan error, len(handlers))
 	for listener, handler := range handlers {
-		web := &http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second}
-		defer web.Close()
-		go func() { ended <- web.Serve(listener) }()
+		server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: 2 * time.Minute}
+		go func() { failed <- server.Serve(listener) }()
+		defer func() {
+			grace, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+			defer cancel()
+			server.Shutdown(grace)
+			server.Close()
+		}()
 	}
 	select {
-	case err := <-ended:
+	case err := <-failed:
 		return err
 	case <-ctx.Done():
 		return nil
 	}
-}
-
-// createTenant creates a tenant with a client named shop, and returns the client's secret.
-func createTenant(n *node.Node, slug, name, provider, shop string) (secret string, err error) {
-	file := filepath.Join(n.Dir, slug+".secret")
-	for _, args := range [][]string{
-		{"tenant", "create", slug, "--display-name", name, "--issuer", provider + "/" + slug},
-		{"scope", "create", "orders:read", "-t", slug, "--display-name", "Your orders",
-			"--description", "Your order history."},
-		{"client", "create", "shop", "-t", slug, "--name", name + " Shop", "--confidential", "--secret-out", file,
-			"--redirect-uri", shop + "/callback", "--set", `post_logout_redirect_uris=["` + shop + `/"]`,
-			"--set", "logo_uri=" + shop + "/logo.svg",
-			"--scope", "openid", "--scope", "profile", "--scope", "orders:read"},
-		{"key", "rotate", "-t", slug},
-	} {
-		if _, err := n.Cpctl(args...); err != nil {
-			return "", err
-		}
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	return string(text[:len(text)-1]), nil
-}
-
-// newProvider returns the OpenID provider for all tenants, including its login pages.
-func newProvider(files *reader.Reader, keyDir string) (_ http.Handler, err error) {
-	p := &pages{}
-	o := zitadel.Options{Store: zitadel.NewMemory(), KeyDir: keyDir, Claims: claims, Pages: p, Refuse: refuse}
-	rand.Read(o.SecretKey[:])
-	p.provider, err = zitadel.New(files, o)
-	return p.provider, err
 }

@@ -3,88 +3,68 @@
 package main
 
 import (
-	"context"
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
 	"errors"
 	"html/template"
+	"log/slog"
 	"net/http"
-	"net/url"
-	"slices"
-	"strings"
 
 	"github.com/cpctl/cpctl/adapter/zitadel"
-	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// pages serves the provider's login and consent pages.
-type pages struct{ provider *zitadel.Provider }
-
-// claims returns a user's claims. In this example, the only one is the name entered at login.
-func claims(_ context.Context, _, subject string) (map[string]any, error) {
-	return map[string]any{"name": subject, "preferred_username": subject}, nil
+// pages serves everything that users see. Its paths are relative to the tenant's issuer.
+type pages struct {
+	provider *zitadel.Provider
+	sessions sessions
+	guesses  guessLimiter
 }
 
-func (p *pages) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if r.URL.Path != "/login" && r.URL.Path != "/consent" {
-		refuse(w, r, http.StatusNotFound, "Page not found.")
-		return
+// maxFormSize limits the body of a request for a page.
+const maxFormSize = 16 << 10
+
+// handler routes requests to the pages. It rejects forms that another site submits.
+func (p *pages) handler() http.Handler {
+	routes := map[string]func(http.ResponseWriter, *http.Request) error{
+		"": p.home, "/": p.home, "/login": p.login, "/consent": p.consent, "/logout": p.logout, "/device": p.device,
 	}
-	login, err := p.provider.Login(r)
-	switch {
-	case errors.Is(err, zitadel.ErrNoLogin):
-		refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
-	case err != nil:
-		refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
-	case r.URL.Path == "/login":
-		p.login(w, r, login)
-	default:
-		p.consent(w, r, login)
-	}
+	router := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		page := routes[r.URL.Path]
+		if page == nil {
+			refuse(w, r, http.StatusNotFound, "Page not found.")
+			return
+		}
+		switch err := page(w, r); {
+		case errors.Is(err, zitadel.ErrNoLogin):
+			refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and start again.")
+		case err != nil:
+			slog.ErrorContext(r.Context(), "cannot serve a page", "path", r.URL.Path, "error", err)
+			refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
+		}
+	})
+	return http.NewCrossOriginProtection().Handler(http.MaxBytesHandler(router, maxFormSize))
 }
 
-// login asks for the user's name. A real login page would also check a password.
-func (p *pages) login(w http.ResponseWriter, r *http.Request, login *zitadel.Login) {
-	name := strings.TrimSpace(r.PostFormValue("name"))
-	if slices.Contains(login.Prompt, "none") {
-		p.provider.Deny(w, r, login) // this example has no sessions, so a silent login always fails
-		return
-	}
-	if r.Method != http.MethodPost || name == "" || len(name) > 100 {
-		show(w, http.StatusOK, "login", login)
-		return
-	}
-	if err := p.provider.SignIn(r, login, name); err != nil {
-		refuse(w, r, http.StatusGone, "This page has expired. Please go back to the application and log in again.")
-		return
-	}
-	http.Redirect(w, r, login.Tenant.Issuer+"/consent?id="+url.QueryEscape(login.ID), http.StatusSeeOther)
+// redirect sends the browser to another page of the same tenant.
+func (p *pages) redirect(w http.ResponseWriter, r *http.Request, path string) {
+	http.Redirect(w, r, p.provider.URL(r, path), http.StatusSeeOther)
 }
 
-// consent asks the user to approve the scopes that the client requested.
-func (p *pages) consent(w http.ResponseWriter, r *http.Request, login *zitadel.Login) {
-	asked, err := p.provider.Consent(r, login)
-	switch {
-	case login.Subject == "":
-		refuse(w, r, http.StatusForbidden, "Please log in first.")
-	case err != nil:
-		refuse(w, r, http.StatusServiceUnavailable, "Login is temporarily unavailable. Please try again later.")
-	case r.PostFormValue("answer") == "no":
-		p.provider.Deny(w, r, login)
-	case r.PostFormValue("answer") == "yes" || len(asked) == 0:
-		p.provider.Grant(w, r, login)
-	default:
-		show(w, http.StatusOK, "consent", struct {
-			*zitadel.Login
-			Asked []*reader.Scope
-		}{login, asked})
+// refuse renders an error page that explains why the user cannot log in or out.
+func refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
+	title := "You cannot log in"
+	if r.URL.Path == "/end_session" || r.URL.Path == "/logout" {
+		title = "You cannot log out"
 	}
+	show(w, status, "message", message{title, reason})
 }
 
-// refuse renders an error page that explains why the user cannot log in.
-func refuse(w http.ResponseWriter, _ *http.Request, status int, reason string) {
-	show(w, status, "refused", reason)
+// message is the data of a page with one paragraph.
+type message struct{ Title, Text string }
+
+func showMessage(w http.ResponseWriter, title, text string) {
+	show(w, http.StatusOK, "message", message{title, text})
 }
 
 var (
@@ -94,7 +74,8 @@ var (
 	style string
 
 	templates = template.Must(template.New("").Funcs(template.FuncMap{
-		"style": func() template.CSS { return template.CSS(style) },
+		"style":   func() template.CSS { return template.CSS(style) },
+		"explain": explainScope,
 	}).Parse(pagesHTML))
 	styleHash = sha256.Sum256([]byte(style))
 )
@@ -107,7 +88,7 @@ func show(w http.ResponseWriter, status int, name string, data any) {
 	h.Set("Content-Security-Policy", "default-src 'none'; img-src https: http://127.0.0.1:*; "+
 		"frame-ancestors 'none'; base-uri 'none'; style-src 'sha256-"+base64.StdEncoding.EncodeToString(styleHash[:])+"'")
 	h.Set("Cache-Control", "no-store")
-	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Referrer-Policy", "same-origin") // "no-referrer" would also hide the origin of our own forms
 	w.WriteHeader(status)
 	templates.ExecuteTemplate(w, name, data) // ignore errors: the browser may have disconnected
 }

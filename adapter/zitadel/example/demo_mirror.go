@@ -17,9 +17,6 @@ import (
 // runOnMirror runs the provider and the shop on the files and keys of an existing mirror, until ctx
 // is done. The provider listens at the tenant's issuer, and the shop at its client's redirect URI.
 func runOnMirror(ctx context.Context, out io.Writer, dataDir, keysDir string) error {
-	if dataDir == "" || keysDir == "" {
-		return errors.New("-data-dir and -keys-dir must be used together")
-	}
 	files, err := reader.Open(dataDir)
 	if err != nil {
 		return err
@@ -28,7 +25,7 @@ func runOnMirror(ctx context.Context, out io.Writer, dataDir, keysDir string) er
 	if err != nil {
 		return err
 	}
-	pages, err := newProvider(files, keysDir)
+	pages, err := newDemoProvider(files, keysDir)
 	if err != nil {
 		return err
 	}

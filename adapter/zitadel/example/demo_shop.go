@@ -8,6 +8,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"html/template"
 	"net/http"
 	"net/url"
 	"strings"
@@ -43,8 +44,14 @@ type session struct {
 	idToken        string
 }
 
-//go:embed logo.svg
-var logo []byte
+var (
+	//go:embed demo_logo.svg
+	logo []byte
+	//go:embed demo_shop.html
+	shopHTML string
+)
+
+func init() { template.Must(templates.Parse(shopHTML)) }
 
 func newShop(address string) *shop {
 	s := &shop{ServeMux: http.NewServeMux(), address: address, sessions: map[string]*session{}}

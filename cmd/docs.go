@@ -11,11 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
 )
 
-// newDocs returns the hidden command that generates completions/, man/, docs/fields.md and docs/openapi.json.
+// newDocs returns the hidden command that generates completions/, man/ and the reference pages in docs/.
 func newDocs() *cobra.Command {
 	return &cobra.Command{
 		Use: "docs DIR", Short: "Generate completions, manual pages and reference docs in a directory", Hidden: true, Args: cli.ExactArgs("DIR"),
@@ -72,6 +73,9 @@ func generated() ([]generatedFile, error) {
 		return nil, err
 	}
 	files = append(files, pages...)
+	for _, page := range rules.Pages() {
+		files = append(files, generatedFile{"docs/import/" + page.Name, []byte(page.Text)})
+	}
 
 	openAPI, err := api.OpenAPI()
 	if err != nil {

@@ -65,7 +65,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 		if env.Flags.TenantGiven {
 			tenant = env.Flags.Tenant
 		}
-		result, err := importing.Convert(format, files, tenant, env.CurrentTime())
+		result, err := importing.Convert(files, importing.Options{Format: format, Tenant: tenant, Now: env.CurrentTime()})
 		if err != nil {
 			return err
 		}
@@ -281,5 +281,5 @@ func writeReport(to io.Writer, r *importing.Result) {
 		fmt.Fprintln(to, output.Clean(line))
 	}
 	t := r.Totals()
-	fmt.Fprintf(to, "%s (%s): %d imported (%d with notes, %d disabled), %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Carried, t.Noted, t.Disabled, t.Refused)
+	fmt.Fprintf(to, "%s (%s): %d imported (%d with notes, %d disabled), %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Imported, t.Noted, t.Disabled, t.Rejected)
 }

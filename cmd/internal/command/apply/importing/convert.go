@@ -9,80 +9,73 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Formats are the names of the formats.
-func Formats() (names []string) {
-	for _, f := range formats() {
-		names = append(names, f.name)
-	}
-	return slices.Compact(names)
+// Options configures [Convert].
+type Options struct {
+	// Format is one of [Formats]. If it is empty, the format is detected.
+	Format string
+	// Tenant is the slug of the tenant. If it is empty, each Keycloak realm becomes a tenant.
+	Tenant string
+	// Now is the time against which the expiry of secrets is checked.
+	Now time.Time
 }
 
-// Convert turns the documents of files into manifests. name is their format; "": that of each file is recognized.
-// tenant is the slug that all of them get; "": that of the realm.
-func Convert(name string, files [][]json.RawMessage, tenant string, now time.Time) (*Result, error) {
-	exports, err := read(name, files)
+// Result holds the converted objects.
+type Result struct {
+	Format string
+	// Objects lists the tenants, then the scopes, then the clients, each sorted by name.
+	Objects []*Object
+
+	options *Options
+	byName  map[string]*Object
+}
+
+// Convert converts the documents of another server's files to manifests.
+func Convert(files [][]json.RawMessage, options Options) (*Result, error) {
+	exports, err := readExports(files, options.Format)
 	if err != nil {
 		return nil, err
 	}
 
-	r := &Result{named: map[string]*Object{}, now: now}
+	r := &Result{options: &options, byName: map[string]*Object{}}
 	for _, e := range exports {
-		slug := tenant
-		if realm := textOf(e.around["realm"]); slug == "" && realm != "" {
+		slug := options.Tenant
+		if realm := e.realm(); slug == "" && realm != "" {
 			slug = strings.ToLower(hostLabel(realm))
 		}
 		if slug == "" {
-			return nil, store.Errorf(store.CodeInvalid, "which tenant do the clients go to?").WithHint("name it with -t SLUG")
+			return nil, store.Errorf(store.CodeInvalid, "the clients need a tenant").WithHint("use -t SLUG")
 		}
 		if err := r.addExport(e, slug); err != nil {
 			return nil, err
 		}
 	}
 
-	slices.SortStableFunc(r.Objects, func(a, b *Object) int { // tenants, scopes, clients
-		return cmp.Or(strings.Compare(b.Ref.Kind, a.Ref.Kind), strings.Compare(a.Name, b.Name))
+	kinds := []string{"tenant", "scope", "client"}
+	slices.SortStableFunc(r.Objects, func(a, b *Object) int {
+		return cmp.Or(slices.Index(kinds, a.Ref.Kind)-slices.Index(kinds, b.Ref.Kind), strings.Compare(a.Name, b.Name))
 	})
 	for _, o := range r.Objects {
 		if o.Ref.Kind == "tenant" {
-			r.allow(o)
+			r.widenPolicy(o)
 		}
 	}
-	return r, r.settle(r.Objects)
+	return r, r.validate(r.Objects)
 }
 
-// addExport converts an export. Clients rely on the settings around them, so a tenant takes those of one server.
+// addExport converts an export into the tenant with the given slug.
 func (r *Result) addExport(e *export, slug string) error {
-	if err := store.CheckSlug(slug); err != nil {
+	tenant, err := r.addTenant(e, slug)
+	if err != nil {
 		return err
 	}
-	f := e.format
-	r.Format = f.name
-	tenant := (&Object{Ref: store.Ref{Tenant: slug}, format: f, now: r.now}).newObject("tenant", f.around, e.around)
-	if e.alike != nil {
-		tenant.note("format", Changed, decide+"read as %s, though %s fits as well: name the format", f.title, e.alike.title)
-	}
-	tenant.members["realm"] = e.around["realm"] // tells it from that of another realm
-	for _, item := range entries(tenant.of(f.scopes)) {
-		r.addScope(tenant, item)
-	}
-
-	switch first := r.named[tenant.Name]; {
-	case first == nil:
-		r.add(tenant)
-	case first.format != f || e.around != nil && !reflect.DeepEqual(first.members, tenant.members):
-		return store.Errorf(store.CodeInvalid, "two configurations with other settings cannot both become the tenant %s", slug).
-			WithHint("import each with another -t; realms get tenants of their own without it")
-	default:
-		tenant = first // of the realm, or of another page
-	}
-
-	for i, item := range e.clients {
-		client := tenant.newObject("client", f.client, item)
-		client.Name = fmt.Sprintf("client %d", i+1) // until it has an id
-		client.finish()
+	for i, source := range e.clients {
+		client := newObject("client", tenant, e.format.client, source)
+		client.Name = fmt.Sprintf("client %d", i+1) // for a client without an ID
+		client.finishClient()
 		r.add(client)
 		for _, name := range client.list("scopes") {
 			r.addScope(tenant, map[string]any{"name": name})
@@ -91,45 +84,67 @@ func (r *Result) addExport(e *export, slug string) error {
 	return nil
 }
 
-// add adds an object. Of several with one name the first counts that can be carried.
+// addTenant converts the settings and scopes of an export, and returns the tenant for its clients.
+// Clients depend on those settings, so exports can share a tenant only if their settings agree.
+func (r *Result) addTenant(e *export, slug string) (*Object, error) {
+	if err := store.CheckSlug(slug); err != nil {
+		return nil, err
+	}
+	f := e.format
+	r.Format = f.Name
+	root := &Object{Ref: store.Ref{Tenant: slug}, format: f, options: r.options}
+	tenant := newObject("tenant", root, f.server, e.settings)
+	if e.runnerUp != nil {
+		tenant.note("format", Changed, rules.Decision, "read as %s, but %s fits equally well; specify the format", f.Title, e.runnerUp.Title)
+	}
+	tenant.target["realm"] = e.settings["realm"] // not written, but makes different realms compare unequal
+	for _, source := range entries(tenant.get(f.ScopePath)) {
+		r.addScope(tenant, source)
+	}
+
+	existing := r.byName[tenant.Name]
+	if existing == nil {
+		r.add(tenant)
+		return tenant, nil
+	}
+	settingsDiffer := e.settings != nil && !reflect.DeepEqual(existing.target, tenant.target)
+	if existing.format != f || settingsDiffer {
+		return nil, store.Errorf(store.CodeInvalid, "two configurations with different settings cannot both become the tenant %s", slug).
+			WithHint("import each with its own -t, or omit -t to create a tenant for each Keycloak realm")
+	}
+	return existing, nil
+}
+
+// add adds an object. If several have the same name, the first one that is not rejected is imported.
 func (r *Result) add(o *Object) {
-	if first := r.named[o.Name]; first != nil && first.Refused == "" {
-		o.refuse("has the id of another client in the export, and the first one counts")
+	if existing := r.byName[o.Name]; existing != nil && existing.Rejected == "" {
+		o.reject("has the same ID as an earlier client")
 	} else {
-		r.named[o.Name] = o
+		r.byName[o.Name] = o
 	}
 	r.Objects = append(r.Objects, o)
 }
 
-// newObject makes an object in o of what the export has of it.
-func (o *Object) newObject(kind string, t *table, export any) *Object {
-	ref := store.Ref{Kind: kind, Tenant: o.Ref.Tenant}
-	made := &Object{Ref: ref, Name: ref.String(), Notes: []Note{}, format: o.format, around: o, now: o.now}
-	made.fields = map[string]field{}
-	made.members = map[string]any{"kind": kind, "tenant": o.Ref.Tenant, "slug": o.Ref.Tenant, "localized": map[string]any{}}
-	made.take(t, export)
-	return made
-}
-
-// addScope adds a scope, unless it is there already, comes with every tenant or is for the other server alone.
-func (r *Result) addScope(tenant *Object, export any) {
-	o := tenant.newObject("scope", tenant.format.scope, export)
-	o.Ref.Name = textOf(cmp.Or(o.members["name"], inside(export, "name")))
-	o.Name, o.members["name"] = o.Ref.String(), o.Ref.Name
-	for _, s := range store.SystemScopes("") {
-		if s.Name == o.Ref.Name {
-			o.add("claims", s.Claims...)
-			if len(o.list("claims")) == len(s.Claims) { // else the export has more in it
+// addScope adds a scope, unless it already exists, is internal to the other server, or is a system
+// scope without additional claims.
+func (r *Result) addScope(tenant *Object, source any) {
+	o := newObject("scope", tenant, tenant.format.scope, source)
+	o.Ref.Name = textOf(cmp.Or(o.target["name"], valueAt(source, "name")))
+	o.Name, o.target["name"] = o.Ref.String(), o.Ref.Name
+	for _, system := range store.SystemScopes("") {
+		if system.Name == o.Ref.Name {
+			o.add("claims", system.Claims...)
+			if len(o.list("claims")) == len(system.Claims) {
 				return
 			}
 		}
 	}
-	if o.Refused != "" || r.named[o.Name] != nil {
+	if o.Rejected != "" || r.byName[o.Name] != nil {
 		return
 	}
 
 	if err := store.CheckScopeName(o.Ref.Name); err != nil {
-		o.refuse("%v", err)
+		o.reject("%v", err)
 	}
 	r.add(o)
 }

@@ -21,7 +21,7 @@ func convert(format string, documents ...string) (*Result, error) {
 	for _, document := range documents {
 		all = append(all, json.RawMessage(document))
 	}
-	return Convert(format, [][]json.RawMessage{all}, "acme", now)
+	return Convert([][]json.RawMessage{all}, Options{Format: format, Tenant: "acme", Now: now})
 }
 
 func TestFormatsAreRecognized(t *testing.T) {
@@ -46,8 +46,7 @@ func TestFormatsAreRecognized(t *testing.T) {
 	}
 }
 
-// Files are as kubectl, oc and terraform print them, or whole configurations.
-func TestClientsAreFoundInWhatProgramsPrint(t *testing.T) {
+func TestConvertFindsClientsInTheOutputOfTools(t *testing.T) {
 	for _, document := range []string{
 		`{"kind":"List","items":[{"apiVersion":"dex.coreos.com/v1","kind":"OAuth2Client","metadata":{"name":"x"},"id":"a","secret":"s","redirectURIs":["https://a.example/cb"]}]}`,
 		`{"kind":"List","items":[{"kind":"OAuth2Client","metadata":{"name":"a"},"spec":{"grantTypes":["client_credentials"],"scope":"jobs","secretName":"s"}}]}`,
@@ -69,14 +68,14 @@ func TestClientsAreFoundInWhatProgramsPrint(t *testing.T) {
 			t.Errorf("%s: %v", document, err)
 			continue
 		}
-		if o := r.Objects[len(r.Objects)-1]; o.Name != "client/acme/a" || o.Refused != "" {
-			t.Errorf("%s gives %s: %s", document, o.Name, o.Refused)
+		if o := r.Objects[len(r.Objects)-1]; o.Name != "client/acme/a" || o.Rejected != "" {
+			t.Errorf("%s gives %s: %s", document, o.Name, o.Rejected)
 		}
 	}
 }
 
-// A client with few fields is of the same server as the others in its list.
-func TestAListHasOneFormat(t *testing.T) {
+// A client with few fields gets the format of the others in its list.
+func TestDetectUsesOneFormatPerList(t *testing.T) {
 	r, err := convert("", `{"client_id":"a","client_secret":"x"}`, `{"client_id":"b","authorization_policy":"one_factor"}`)
 	if err != nil {
 		t.Fatal(err)
@@ -88,14 +87,14 @@ func TestAListHasOneFormat(t *testing.T) {
 	}
 }
 
-func TestOneStrayFieldDoesNotOverruleTheNamedFormat(t *testing.T) {
+func TestDetectKeepsTheSpecifiedFormatDespiteAStrayField(t *testing.T) {
 	const client = `{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"],`
 	for format, stray := range map[string]string{"hydra": "scopes", "authelia": "scope"} {
 		r, err := convert(format, client+`"`+stray+`":"openid"}`)
 		if err != nil {
 			t.Fatalf("%s: %v", format, err)
 		}
-		if report := fmt.Sprint(r.Report()); r.Format != format || !strings.Contains(report, stray+": is not known of") {
+		if report := fmt.Sprint(r.Report()); r.Format != format || !strings.Contains(report, stray+": not a known field of") {
 			t.Errorf("read as %s, want %s with a line about %s: %s", r.Format, format, stray, report)
 		}
 	}
@@ -104,29 +103,29 @@ func TestOneStrayFieldDoesNotOverruleTheNamedFormat(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeConverted(t *testing.T) {
+func TestConvertRejectsUnusableInput(t *testing.T) {
 	hundred := strings.Split(strings.TrimSuffix(strings.Repeat(`{"name":"x","app_type":"spa"} `, 100), " "), " ")
 	for _, c := range []struct {
 		why, format string
 		documents   []string
 	}{
-		{"no clients of a known server", "", []string{`{"some": "thing"}`}},
-		{"no clients of dex are in it: the fields are those of Keycloak", "dex", []string{`{"clientId":"web"}`}},
+		{"cannot detect the format", "", []string{`{"some": "thing"}`}},
+		{"not in the format dex: its fields are those of Keycloak", "dex", []string{`{"clientId":"web"}`}},
 		{"those of Keycloak", "auth0", []string{`{"realm":"a","clients":[{"clientId":"web","name":"Web"}]}`}},
 		{"those of Keycloak", "hydra", []string{`{"clientId":"web","publicClient":true,"redirectUris":["https://a.example/cb"]}`}},
-		{"no clients of a known server", "", []string{`{"description":"web"}`}},
+		{"cannot detect the format", "", []string{`{"description":"web"}`}},
 		{"a list of objects", "", []string{`7`}},
-		{"no clients in it", "keycloak", []string{`{"realm":"acme","clients":[]}`}},
-		{"two configurations with other settings cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"realm":"b","clients":[{"clientId":"web"}]}`}},
+		{"contains no clients", "keycloak", []string{`{"realm":"acme","clients":[]}`}},
+		{"two configurations with different settings cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"realm":"b","clients":[{"clientId":"web"}]}`}},
 		{"cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"clients":[{"clientId":"x"}]}`, `{"realm":"b","clients":[{"clientId":"web"}]}`}},
 		{"cannot both become the tenant acme", "", []string{`{"realm":"a","clients":[{"clientId":"web"}]}`, `{"issuer":"https://a.example","staticClients":[{"id":"x"}]}`}},
-		{"one page of several", "", []string{`{"items":[{"client_id":"web"}],"next_page_token":"x"}`}},
-		{"one page of several", "", []string{`{"items":[{"client_id":"web"}],"is_last_page":false}`}},
-		{"one page of several", "", []string{`{"items":[{"client_id":"a"}],"next_page_token":"x"}`, `{"client_id":"b","scope":"x"}`}},
-		{"one page of several", "auth0", hundred},
-		{"one page of several", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"start":0,"limit":1,"total":2}`}},
-		{"one page of several", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"next":"x"}`}},
-		{"one page of several", "", []string{`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`}},
+		{"it has more pages", "", []string{`{"items":[{"client_id":"web"}],"next_page_token":"x"}`}},
+		{"it has more pages", "", []string{`{"items":[{"client_id":"web"}],"is_last_page":false}`}},
+		{"it has more pages", "", []string{`{"items":[{"client_id":"a"}],"next_page_token":"x"}`, `{"client_id":"b","scope":"x"}`}},
+		{"it has more pages", "auth0", hundred},
+		{"it has more pages", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"start":0,"limit":1,"total":2}`}},
+		{"it has more pages", "", []string{`{"clients":[{"client_id":"a","app_type":"spa"}],"next":"x"}`}},
+		{"it has more pages", "", []string{`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`}},
 	} {
 		if _, err := convert(c.format, c.documents...); err == nil || !strings.Contains(err.Error(), c.why) {
 			t.Errorf("%.80s: %v, want %q", c.documents, err, c.why)
@@ -143,7 +142,7 @@ func TestWhatCannotBeConverted(t *testing.T) {
 	}
 }
 
-// What stands for a secret never is one.
+// A placeholder or a masked value never becomes a secret.
 func TestSecrets(t *testing.T) {
 	for text, want := range map[string]string{
 		"a secret": "a secret", "$plaintext$a secret": "a secret", "{noop}a secret": "a secret", "p$ssw0rd": "p$ssw0rd",
@@ -154,7 +153,7 @@ func TestSecrets(t *testing.T) {
 		"$dex.web.secret": "", "!ENV WEB": "", "ENC[AES256_GCM,data:YWJj]": "", "ref+vault://dex#/web": "", "<path:dex#web>": "", "%WEB%": "",
 		`{{ secret "/run/web" }}`: "", "${vault.web}": "", "$(file:web)": "", "*****": "", "REDACTED": "", "<redacted>": "", "$scrypt$ln=14$c2FsdA$aGFzaA": "",
 	} {
-		r, err := convert("hydra", `{"client_id":"web","redirect_uris":["https://a.example/cb"],"client_secret":`+string(encoded(text))+`}`)
+		r, err := convert("hydra", `{"client_id":"web","redirect_uris":["https://a.example/cb"],"client_secret":`+string(encode(text))+`}`)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,21 +174,21 @@ func TestClients(t *testing.T) {
 	for document, wants := range map[string][]string{
 		`{"client_id":"a","client_secret":"s","authorization_policy":"one_factor","consent_mode":"implicit","scopes":["offline_access"],"redirect_uris":["https://a.example/cb"]}`: {"!first_party", "consent_mode: users were asked"},
 		`{"client_id":"a","client_secret":"s","authorization_policy":"one_factor","consent_mode":"implicit","scopes":["openid"],"redirect_uris":["https://a.example/cb"]}`:         {`"first_party":true`},
-		dex + `,"grantTypes":["client_credentials"],"requirePkce":true}]}`:                                                                                                                                          {"authorization_code", "refresh_token", `"require_pkce":false`, "grantTypes: is not known of Dex", `"name":"groups","claims":["groups"]`, "absoluteLifetime: such tokens had no end"},
+		dex + `,"grantTypes":["client_credentials"],"requirePkce":true}]}`:                                                                                                                                          {"authorization_code", "refresh_token", `"require_pkce":false`, "grantTypes: not a known field of Dex", `"name":"groups","claims":["groups"]`, "absoluteLifetime: these tokens had no lifetime"},
 		realm + `,"publicClient":true,"standardFlowEnabled":false,"attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                                                               {"has no grant type"},
 		realm + `,"standardFlowEnabled":false,"serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"2592000"}}]}`:                                                                                    {`"access_token_ttl":"10h"`},
-		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"before you go on a: m: the authorization server has to make the same subjects"},
+		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"before you go on a: m: the authorization server must generate the same `sub`"},
 		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "before you go on tenant: issuer: must use https"},
-		realm + `,"clientAuthenticatorType":"client-jwt","attributes":{"jwt.credential.public.key":"MCowBQYDK2VuAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZmI="}}]}`:                                              {"no public key that can be read"},
+		realm + `,"clientAuthenticatorType":"client-jwt","attributes":{"jwt.credential.public.key":"MCowBQYDK2VuAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZmI="}}]}`:                                              {"no readable public key"},
 		realm + `,"enabled":false,"redirectUris":["https://a.example/*"]}]}`:                                                                                                                                        {`"enabled":false`, "!take out"},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"before you go on a: Expiration: the secret was to end on 2031-01-01"},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"one"},{"Value":"two","Expiration":"2031-01-01T00:00:00"}]}`:                                                          {"!was to end", "this further secret was good, too"},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Type":"Thumbprint","Value":"00112233"}]}`:                                                                                    {"its Thumbprint is no secret"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"before you go on a: Expiration: the secret was due to expire on 2031-01-01"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"one"},{"Value":"two","Expiration":"2031-01-01T00:00:00"}]}`:                                                          {"!was due to expire", "additional secrets are not imported"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Type":"Thumbprint","Value":"00112233"}]}`:                                                                                    {"a credential of type Thumbprint"},
 		realm + `,"attributes":{"oauth2.device.authorization.grant.enabled":"TRUE"}}]}`:                                                                                                                             {"grant-type:device_code"},
-		realm + `,"attributes":{"access.token.lifespan":"$(env:TTL)"}}]}`:                                                                                                                                           {"!10h", `"access_token_ttl":"5m"`, "so the default of Keycloak counts"},
+		realm + `,"attributes":{"access.token.lifespan":"$(env:TTL)"}}]}`:                                                                                                                                           {"!10h", `"access_token_ttl":"5m"`, "the default of Keycloak is used"},
 		`{"realm":"r","accessTokenLifespan":"${TTL}","clients":[{"clientId":"a"}]}`:                                                                                                                                 {"!10h", `"access_token_ttl":"5m"`},
-		`{"client_id":"a","app_type":"spa","refresh_token":{"expiration_type":"##END##"}}`:                                                                                                                          {`expiration_type is "##END##", which cannot be read`},
-		`{"clients":[{"client_id":"a","scope":"x","grant_types":["client_credentials"]}]}`:                                                                                                                          {"!is not known of"},
+		`{"client_id":"a","app_type":"spa","refresh_token":{"expiration_type":"##END##"}}`:                                                                                                                          {`expiration_type has the invalid value "##END##"`},
+		`{"clients":[{"client_id":"a","scope":"x","grant_types":["client_credentials"]}]}`:                                                                                                                          {"!not a known field of"},
 		`{"jwt":{"token":{"policy":{"accessTokenValiditySeconds":120}}},"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                                                                 {`"access_token_ttl":"2m"`, "!12h"},
 		`{"client_id":"a","token_endpoint_auth_method":"private_key_jwt","jwks_uri":"https://a.example/k","grant_types":["implicit"]}`:                                                                              {`"token_endpoint_auth_method":"private_key_jwt"`},
 		realm + `,"publicClient":"yes","attributes":{"oauth2.device.authorization.grant.enabled":"yes"}}]}`:                                                                                                         {`"token_endpoint_auth_method":"none"`, "!device_code"},
@@ -204,7 +203,7 @@ func TestClients(t *testing.T) {
 		`{"client_id":"a","authorized_grant_types":["authorization_code"],"redirect_uri":["https://a.example/cb"],"lastModified":1}`:                                                                                {"client_secret_basic", "without a secret"},
 		`{"client_id":"a","authorized-grant-types":"client_credentials","scope":"uaa.admin","authorities":"jobs.read","secret":"s"}`:                                                                                {`"scopes":["jobs.read"]`},
 		`{"kind":"OAuthClient","apiVersion":"oauth.openshift.io/v1","metadata":{"name":"a"},"redirectURIs":["https://a.example/"],"grantMethod":"deny"}`:                                                            {`"enabled":false`},
-		`{"client_id":"a","label":"A","type":"service","token_endpoint_auth_method":"private_key_jwt","jwks":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":null}]}`: {"private_key_jwt", "!not carried"},
+		`{"client_id":"a","label":"A","type":"service","token_endpoint_auth_method":"private_key_jwt","jwks":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":null}]}`: {"private_key_jwt", "!1 not imported"},
 	} {
 		r, err := convert("", `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"apps"}}`, `{"realm":"r","users":[{}]}`, document)
 		if err != nil {
@@ -242,8 +241,8 @@ func TestLifetimes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o := r.named["client/acme/a"]
-		got, _ := o.members["id_token_ttl"].(store.Duration)
+		o := r.byName["client/acme/a"]
+		got, _ := o.target["id_token_ttl"].(store.Duration)
 		isAtTheTop := slices.ContainsFunc(o.Notes, func(n Note) bool { return n.Decide && strings.HasSuffix(n.Field, "_seconds") })
 		if got.String() != cmp.Or(want, "10h") || isAtTheTop != (want == "") {
 			t.Errorf("%s is %q, want %q; notes: %v", text, got, want, o.Notes)
@@ -251,20 +250,20 @@ func TestLifetimes(t *testing.T) {
 	}
 }
 
-// Whatever makes logins weaker or longer begins the report, also if it cannot be read or apply would refuse it.
-func TestWeightyLossesComeFirst(t *testing.T) {
+// This includes values that cannot be parsed and values that apply would reject.
+func TestReportStartsWithSecurityLosses(t *testing.T) {
 	const client = `{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb","https://b.example/cb"],`
 	for document, want := range map[string]string{
 		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                                                    "tenant: issuer: is a placeholder",
-		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`:                                   `tenant: oauth2.pkce.enforce: "$PKCE" cannot be read`,
+		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`:                                   `tenant: oauth2.pkce.enforce: the invalid value "$PKCE"`,
 		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:                                         "a: allowedConnectors: ${LDAP} is a placeholder",
-		`{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"]}`:                         "format: read as Ory Hydra, though Authelia fits",
-		`{"client_id":"a","lifespan":"short","authorization_policy":"one_factor"}`:                               "a: lifespan: the file has no lifetimes of this name",
-		`{"client_id":"a","scope":"openid","grant_types":["implicit"],"redirect_uris":["https://a.example/cb"]}`: "a: implicit: it needed no secret",
+		`{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"]}`:                         "format: read as Ory Hydra, but Authelia fits",
+		`{"client_id":"a","lifespan":"short","authorization_policy":"one_factor"}`:                               "a: lifespan: the file defines no lifespan with this name",
+		`{"client_id":"a","scope":"openid","grant_types":["implicit"],"redirect_uris":["https://a.example/cb"]}`: "a: implicit: the client needed no secret",
 		`{"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                            "tenant: issuer address: ",
 		client + `"default_max_age":"soon"}`:                                                                     "a: default_max_age: ",
 		client + `"backchannel_logout_uri":"/logout"}`:                                                           "a: backchannel_logout_uri: ",
-		client + `"client_secret_expires_at":2e9}`:                                                               "a: client_secret_expires_at: the secret was to end on 2033-05-18",
+		client + `"client_secret_expires_at":2e9}`:                                                               "a: client_secret_expires_at: the secret was due to expire on 2033-05-18",
 	} {
 		r, err := convert("", document)
 		if err != nil {
@@ -278,7 +277,7 @@ func TestWeightyLossesComeFirst(t *testing.T) {
 	}
 }
 
-func TestTheReportCountsAndNamesEveryClientOfATask(t *testing.T) {
+func TestReportCoversEveryAffectedClient(t *testing.T) {
 	var clients, names []string
 	for i := range 40 {
 		names = append(names, fmt.Sprintf("app%02d", i))
@@ -297,8 +296,8 @@ func TestTheReportCountsAndNamesEveryClientOfATask(t *testing.T) {
 	}
 }
 
-// The refusal of one page has the command that gets all, and so have the docs.
-func TestOnePageIsRefusedWithTheCommandThatGetsAll(t *testing.T) {
+// The manual must show the same command.
+func TestMissingPagesErrorHasTheExportCommand(t *testing.T) {
 	docs, err := os.ReadFile("../../../../../docs/moving-in.md")
 	if err != nil {
 		t.Fatal(err)
@@ -319,7 +318,7 @@ func TestOnePageIsRefusedWithTheCommandThatGetsAll(t *testing.T) {
 	}
 }
 
-func TestASecretThatHasEndedDoesNotComeAlong(t *testing.T) {
+func TestExpiredSecretsAreNotImported(t *testing.T) {
 	for _, document := range []string{
 		`{"client_id":"a","scope":"x","grant_types":["client_credentials"],"client_secret":"s","client_secret_expires_at":1.5e9}`,
 		`{"client_id":"a","scope":"x","grant_types":["client_credentials"],"client_secret":"${S}","client_secret_expires_at":1500000000}`,
@@ -331,14 +330,14 @@ func TestASecretThatHasEndedDoesNotComeAlong(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o := r.named["client/acme/a"]; o.Secret+o.SecretEnv != "" || !o.NeedsSecret {
-			t.Errorf("%s has the secret %q; %s", document, o.Secret+o.SecretEnv, o.Refused)
+		if o := r.byName["client/acme/a"]; o.Secret+o.SecretEnv != "" || !o.NeedsSecret {
+			t.Errorf("%s has the secret %q; %s", document, o.Secret+o.SecretEnv, o.Rejected)
 		}
 	}
 }
 
-// A refused client does not keep the others out, and the report says what apply would refuse.
-func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
+// A rejected client does not affect the others, and the report lists what was dropped.
+func TestValidateDropsWhatApplyWouldReject(t *testing.T) {
 	r, err := convert("hydra", `{"items":[
 		{"client_id":"good","client_secret":"s","redirect_uris":["https://a.example/cb"],"post_logout_redirect_uris":["https://a.example/*","https://b.example/*","http://a.example/bye"],"scope":"openid a\"b","logo_uri":"ftp://a.example/logo","tos_uri":"https://a.example/tos"},
 		{"client_id":"twice","grant_types":["client_credentials"],"logo_uri":"ftp://a.example/logo"}, {"client_id":"twice","grant_types":["client_credentials"]},
@@ -346,22 +345,22 @@ func TestWhatApplyWouldRefuseIsLeftOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if totals := r.Totals(); totals.Clients != 5 || totals.Carried != 2 || totals.Noted != 2 || totals.Refused != 3 {
+	if totals := r.Totals(); totals.Clients != 5 || totals.Imported != 2 || totals.Noted != 2 || totals.Rejected != 3 {
 		t.Errorf("%+v", totals)
 	}
 	good := r.Objects[slices.IndexFunc(r.Objects, func(o *Object) bool { return o.Ref.Name == "good" })]
-	if uris := fmt.Sprint(good.members["post_logout_redirect_uris"]); uris != "[http://a.example/bye]" {
+	if uris := fmt.Sprint(good.target["post_logout_redirect_uris"]); uris != "[http://a.example/bye]" {
 		t.Errorf("after a logout: %s", uris)
 	}
 	report := strings.Join(r.Report(), "\n")
-	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must contain only`, "twice: has the id of another client in the export", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks "} {
+	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must contain only`, "twice: has the same ID as an earlier client", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks: "} {
 		if !strings.Contains(report, line) {
 			t.Errorf("%q is not in\n%s", line, report)
 		}
 	}
 }
 
-// A secret that has ended never comes along, however its end is written.
+// An expired secret is never imported, whatever the format of its expiry.
 func TestSecretsOfIdentityServer(t *testing.T) {
 	for secret, want := range map[string]string{
 		`{"Value":"a"}`: "a", `{"value":"a","expiration":"2031-01-01T00:00:00"}`: "a", `{"Value":"a","Expiration":"2031-01-01T00:00:00+02:00"}`: "a",
@@ -373,25 +372,24 @@ func TestSecretsOfIdentityServer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if o := r.Objects[len(r.Objects)-1]; o.Secret != want || o.Refused != "" {
-			t.Errorf("%s gives %q, want %q; %s", secret, o.Secret, want, o.Refused)
+		if o := r.Objects[len(r.Objects)-1]; o.Secret != want || o.Rejected != "" {
+			t.Errorf("%s gives %q, want %q; %s", secret, o.Secret, want, o.Rejected)
 		}
 	}
 }
 
-// What a client loses is said, even if the field is carried in part.
-func TestLossesAreSaid(t *testing.T) {
+func TestReportMentionsPartialLosses(t *testing.T) {
 	for document, want := range map[string]string{
-		`{"client_id":"a","authorized-grant-types":"authorization_code,client_credentials","scope":"openid","authorities":"openid,admin","redirect-uri":"https://a.example/cb"}`:           "its users would get these scopes, too",
-		`{"clientId":"a","redirectUris":["https://a.example/*","https://a.example/cb"]}`:                                                                                                   "name those that you make exact in post_logout_redirect_uris",
-		`{"metadata":{"name":"a"},"grantMethod":"auto","redirectURIs":["https://a.example/cb"]}`:                                                                                           "list those that it needs",
-		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   `enabled is "maybe", which cannot be read`,
-		`{"client_id":"a","name":"A","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"HS256"}}`:                                                                            "has to accept its algorithm",
-		`{"clientId":"a","secret":"s","redirectUris":["https://a.example/cb"],"attributes":{"id.token.signed.response.alg":"HS256"}}`:                                                      "this is signed with the key of the tenant",
+		`{"client_id":"a","authorized-grant-types":"authorization_code,client_credentials","scope":"openid","authorities":"openid,admin","redirect-uri":"https://a.example/cb"}`:           "users would get these scopes too",
+		`{"clientId":"a","redirectUris":["https://a.example/*","https://a.example/cb"]}`:                                                                                                   "add exact ones to post_logout_redirect_uris",
+		`{"metadata":{"name":"a"},"grantMethod":"auto","redirectURIs":["https://a.example/cb"]}`:                                                                                           "add the ones that it needs",
+		`{"clientId":"a","enabled":"maybe","publicClient":true,"redirectUris":["https://a.example/cb"]}`:                                                                                   `enabled has the invalid value "maybe"`,
+		`{"client_id":"a","name":"A","callbacks":["https://a.example/cb"],"jwt_configuration":{"alg":"HS256"}}`:                                                                            "must accept its algorithm",
+		`{"clientId":"a","secret":"s","redirectUris":["https://a.example/cb"],"attributes":{"id.token.signed.response.alg":"HS256"}}`:                                                      "signed with the tenant's key",
 		`{"clientId":"a","redirectUris":["https://a.example/cb"],"attributes":{"minimum.acr.value":"1"}}`:                                                                                  "logins below this level",
 		`{"clients":[{"client_id":"a","name":"A","callbacks":["https://a.example/cb"]}],"guardianFactors":[{"name":"sms","enabled":false},{"name":"otp","enabled":true}]}`:                 "users have these second factors",
-		`{"identity_providers":{"oidc":{"cors":{"endpoints":["token"],"allowed_origins":["*"]},"clients":[{"client_id":"a","redirect_uris":["https://a.example/cb"]}]}}}`:                  "lets in every page",
-		`{"ClientId":"a","AllowedGrantTypes":["authorization_code"],"AllowedScopes":["openid"],"RedirectUris":["https://a.example/cb"],"ClientSecrets":[{"Value":"one"},{"Value":"two"}]}`: "this further secret was good, too",
+		`{"identity_providers":{"oidc":{"cors":{"endpoints":["token"],"allowed_origins":["*"]},"clients":[{"client_id":"a","redirect_uris":["https://a.example/cb"]}]}}}`:                  "allows every site",
+		`{"ClientId":"a","AllowedGrantTypes":["authorization_code"],"AllowedScopes":["openid"],"RedirectUris":["https://a.example/cb"],"ClientSecrets":[{"Value":"one"},{"Value":"two"}]}`: "additional secrets are not imported",
 	} {
 		r, err := convert("", document)
 		if err != nil {
@@ -403,8 +401,8 @@ func TestLossesAreSaid(t *testing.T) {
 	}
 }
 
-// What comes out has what went in: texts with commas, long numbers, units, and the newer of two names.
-func TestValuesStayAsTheyAre(t *testing.T) {
+// The cases cover commas in strings, long numbers, units, and fields with an old and a new name.
+func TestConvertPreservesValues(t *testing.T) {
 	for document, want := range map[string]string{
 		`{"clientId":"a","publicClient":true,"redirectUris":["https://a.example/cb?x=1,2"],"attributes":{"default.acr.values":"1"}}`:                                                `https://a.example/cb?x=1,2 "default_acr_values":["1"]`,
 		`{"staticClients":[{"id":"a","secret":"s","redirectURIs":["/dex/device/callback","https://a.example/cb?x=1,2"]}]}`:                                                          `https://a.example/cb?x=1,2`,
@@ -425,8 +423,7 @@ func TestValuesStayAsTheyAre(t *testing.T) {
 	}
 }
 
-// The settings of a realm count, wherever its file stands among others.
-func TestARealmCountsBeforeClientsAlone(t *testing.T) {
+func TestRealmSettingsApplyInAnyFileOrder(t *testing.T) {
 	r, err := convert("keycloak", `{"clientId":"alone","publicClient":true}`, `{"realm":"a","displayName":"Acme","enabled":true,"clients":[{"clientId":"web"}]}`)
 	if err != nil {
 		t.Fatal(err)
@@ -436,7 +433,7 @@ func TestARealmCountsBeforeClientsAlone(t *testing.T) {
 	}
 }
 
-func TestALifetimeOfZeroIsTheDefaultOfItsServer(t *testing.T) {
+func TestLifetimeOfZeroUsesTheServersDefault(t *testing.T) {
 	for document, want := range map[string]string{
 		`{"realm":"a","ssoSessionIdleTimeout":0,"clients":[{"clientId":"web"}]}`:                                                  `"refresh_token_ttl":"30m"`,
 		`{"identity_providers":{"oidc":{"lifespans":{"refresh_token":0},"clients":[{"client_id":"web","redirect_uris":["x"]}]}}}`: `"refresh_token_ttl":"1h30m"`,
@@ -451,10 +448,10 @@ func TestALifetimeOfZeroIsTheDefaultOfItsServer(t *testing.T) {
 	}
 }
 
-// FuzzConvert reads what files of others have. What comes out apply takes, or there is a reason.
+// FuzzConvert checks that every object has either a manifest or a reason for its rejection.
 func FuzzConvert(f *testing.F) {
 	for _, format := range formats() {
-		f.Add(format.name, `{"client_id":"x","clientId":"x","id":"x","redirect_uris":["*"],"secret":7}`)
+		f.Add(format.Name, `{"client_id":"x","clientId":"x","id":"x","redirect_uris":["*"],"secret":7}`)
 	}
 	f.Add("keycloak", `{"realm":"x","clientScopes":[{"name":1}],"clients":[{"clientId":"x","attributes":{"jwks.string":"{"}}]}`)
 	f.Add("keycloak", `{"clientId":"x","protocolMappers":[{"protocolMapper":"oidc-audience-mapper","config":{"access.token.claim":"true"}}]}`)
@@ -466,10 +463,10 @@ func FuzzConvert(f *testing.F) {
 			return
 		}
 		for _, o := range r.Objects {
-			if (o.Refused == "") != (o.Manifest != nil) {
-				t.Fatalf("%s is refused (%q) and has the manifest %s", o.Name, o.Refused, o.Manifest)
+			if (o.Rejected == "") != (o.Manifest != nil) {
+				t.Fatalf("%s is refused (%q) and has the manifest %s", o.Name, o.Rejected, o.Manifest)
 			}
-			if o.Refused != "" && o.NeedsSecret {
+			if o.Rejected != "" && o.NeedsSecret {
 				t.Fatalf("%s is refused and needs a secret", o.Name)
 			}
 		}

@@ -1,7 +1,15 @@
-// Package importing turns the clients of other servers into manifests, and says of every field what became of it.
+// Package importing converts the clients of other servers to manifests, and reports what happened to
+// every field.
 //
-// The rules are the pages in the folder tables, which people read as well: what a field becomes here, what its server
-// does without it, and how much its loss matters. What a table cannot say stands in servers.go. Begin with Convert:
-// read finds the clients and their server, take hands each field to its row, finish settles what follows from several
-// fields, and settle leaves out what "cpctl apply" would refuse.
+// What each field means is data, in package [rules]. This package applies that data in five steps.
+// Start reading at [Convert], which runs them:
+//
+//  1. input.go finds the clients in the files and detects their format.
+//  2. source.go collects the fields of each object and fills in the other server's defaults.
+//  3. apply.go applies the rules, which set manifest fields through target.go. converters.go has the
+//     conversions that need code.
+//  4. client.go and tenant.go resolve what depends on several fields.
+//  5. validate.go removes whatever "cpctl apply" would reject.
+//
+// Each step records notes on the [Object], and report.go turns them into the report.
 package importing

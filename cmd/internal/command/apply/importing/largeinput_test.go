@@ -21,7 +21,7 @@ func TestConvertIsLinearInTheLengthOfLists(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			client := r.named["client/acme/web"]
+			client := r.byName["client/acme/web"]
 			if got := client.list("allowed_cors_origins"); len(got) != 1 || got[0] != "https://a.example" {
 				t.Errorf("origins: %q", got)
 			}
@@ -31,7 +31,7 @@ func TestConvertIsLinearInTheLengthOfLists(t *testing.T) {
 
 func TestConvertFixesClientsInEveryBatch(t *testing.T) {
 	var clients []string
-	for i := range 2*settleBatch + 1 {
+	for i := range 2*validateBatch + 1 {
 		clients = append(clients, fmt.Sprintf(`{"clientId":"c%d","publicClient":true,"redirectUris":["https://a.example/cb"],`+
 			`"name":%q,"description":%q,"baseUrl":"ftp://a.example"}`, i, strings.Repeat("x", 400), strings.Repeat("x", 3000)))
 	}
@@ -40,9 +40,9 @@ func TestConvertFixesClientsInEveryBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range clients {
-		o := r.named[fmt.Sprint("client/acme/c", i)]
-		if manifest := string(o.Manifest); o.Refused != "" || strings.Contains(manifest, "xxx") || strings.Contains(manifest, "ftp:") {
-			t.Fatalf("%s: %q, %.200s", o.Name, o.Refused, manifest)
+		o := r.byName[fmt.Sprint("client/acme/c", i)]
+		if manifest := string(o.Manifest); o.Rejected != "" || strings.Contains(manifest, "xxx") || strings.Contains(manifest, "ftp:") {
+			t.Fatalf("%s: %q, %.200s", o.Name, o.Rejected, manifest)
 		}
 	}
 }

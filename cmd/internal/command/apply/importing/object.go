@@ -1,258 +1,124 @@
 package importing
 
 import (
-	"cmp"
 	"encoding/json"
-	"maps"
-	"slices"
+	"fmt"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/fields"
-	"github.com/cpctl/cpctl/internal/lazy"
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// field is a field of an export.
-type field struct {
-	path   string // as it is spelled there
-	value  any
-	unsaid bool // the export does not have it: the value is what the server makes of that
+// Object is a converted tenant, client or scope. Its JSON form is part of the report.
+type Object struct {
+	Ref store.Ref `json:"-"`
+	// Name identifies the object, for example client/acme/web.
+	Name string `json:"name"`
+	// Rejected is the reason why the object is not imported, if any.
+	Rejected string `json:"refused,omitempty"`
+	// Disabled is true if the importer disabled the client because it has no valid redirect URI.
+	Disabled bool `json:"disabled,omitempty"`
+	// NeedsSecret is true if the client authenticates with a secret that the source lacks.
+	NeedsSecret bool   `json:"needs_secret,omitempty"`
+	Notes       []Note `json:"fields"`
+
+	// Manifest is nil if the object was rejected. It never contains the secret.
+	Manifest json.RawMessage `json:"-"`
+	// Secret is the client's secret or its hash. Alternatively, SecretEnv names the environment
+	// variable that holds it.
+	Secret    string `json:"-"`
+	SecretEnv string `json:"-"`
+
+	options *Options
+	format  *format
+	// tenant is the tenant of a client or scope. For a tenant, it is an empty object.
+	tenant *Object
+	// source has the fields of the other server, by normalized path.
+	source map[string]sourceField
+	// target has the fields of the manifest, by path.
+	target map[string]any
+	// indexes speeds up [Object.add] for the lists in target.
+	indexes map[string]*listIndex
+	// usedImplicit is true if the client had the implicit grant.
+	usedImplicit bool
 }
 
-var separators = strings.NewReplacer("-", "", "_", "")
-
-// plainName is a field's name in lower case, without what separates its words.
-func plainName(field string) string { return separators.Replace(strings.ToLower(field)) }
-
-// addFields adds the members of an object to the fields, with the members of those objects in it of which
-// the table knows more. In a list of objects the first one counts that has a member.
-func (o *Object) addFields(t *table, prefix string, value any) {
-	for _, item := range objects(value) {
-		o.addFields(t, prefix, item)
+// newObject converts source to an object of the given kind that belongs to tenant.
+func newObject(kind string, tenant *Object, set *ruleSet, source any) *Object {
+	slug := tenant.Ref.Tenant
+	ref := store.Ref{Kind: kind, Tenant: slug}
+	o := &Object{
+		Ref: ref, Name: ref.String(), Notes: []Note{},
+		options: tenant.options, format: tenant.format, tenant: tenant,
+		source: map[string]sourceField{},
+		target: map[string]any{"kind": kind, "tenant": slug, "slug": slug, "localized": map[string]any{}},
 	}
-	object, _ := value.(map[string]any)
-	for _, name := range sortedKeys(object) {
-		path := plainName(prefix + name)
-		if !isOn(o.of(path)) {
-			o.fields[path] = field{path: prefix + name, value: object[name]}
-		}
-		if t.within[path] {
-			o.addFields(t, prefix+name+".", object[name])
-		}
-	}
+	o.readSource(set, source)
+	o.applyRules(set)
+	return o
 }
 
-// of returns the value of a field: if it is not given, what the server makes of that.
-func (o *Object) of(path string) any { return o.fields[plainName(path)].value }
+// Outcome is what happened to a field.
+type Outcome string
 
-// lookUp returns the value of a field of the object, or else of one around it.
-func (o *Object) lookUp(path string) any { return cmp.Or(o.of(path), o.around.of(path)) }
+// The outcomes. Scripts depend on these values.
+const (
+	Imported    Outcome = "carried"
+	Changed     Outcome = "changed"
+	NotImported Outcome = "left_out"
+)
 
-// put gives a field another value than the export has.
-func (o *Object) put(path string, value any) {
-	o.fields[plainName(path)] = field{path: path, value: value}
+// Note records what happened to a field of the source.
+type Note struct {
+	Field   string  `json:"field"`
+	Outcome Outcome `json:"outcome"`
+	Detail  string  `json:"detail,omitempty"`
+	// Minor is true if the difference affects neither applications nor access.
+	Minor bool `json:"minor,omitempty"`
+	// Decide is true if the difference needs attention before the manifests are applied.
+	Decide bool `json:"decide,omitempty"`
+
+	// target is the manifest field that the value was meant for.
+	target string
 }
 
-// take fills an object from its export. Each field goes to its row, a missing one with the default of its server.
-func (o *Object) take(t *table, export any) {
-	o.addFields(t, "", export)
-	named := inside(o.around.of("identity_providers.oidc.lifespans.custom"), textOf(o.of("lifespan"))) // of Authelia
-	o.addFields(t, "lifespan.", named)
-
-	missing := map[string]field{}
-	for _, r := range t.rows {
-		o.assume(&r, missing)
-	}
-	maps.Copy(o.fields, missing)
-
-	for _, r := range t.rows { // of several names the first one that is given counts
-		at := slices.IndexFunc(r.fields, func(name string) bool { return !o.isMissing(o.of(name)) })
-		o.follow(&r, o.fields[plainName(r.fields[max(at, 0)])])
-	}
-	for _, name := range sortedKeys(o.fields) {
-		if given := o.fields[name]; !isEmpty(given.value) && (strings.Contains(name, "#") || !t.knows(name) && t.rows != nil) {
-			o.takeOther(t, given)
-		}
-	}
+// set replaces the outcome, severity and text of a note.
+func (n *Note) set(outcome Outcome, severity rules.Severity, format string, args ...any) {
+	n.Outcome, n.Detail = outcome, fmt.Sprintf(format, args...)
+	n.Minor, n.Decide = false, false
+	n.raise(severity)
 }
 
-// takeOther takes a field without a row of its own. It may be one of a family, such as otpPolicy*.
-func (o *Object) takeOther(t *table, f field) {
-	at := slices.IndexFunc(t.rows, func(r row) bool { return matches([]string{plainName(r.fields[0])}, plainName(f.path)) })
-	switch {
-	case strings.Contains(f.path, "#"): // client_name#ja
-		o.members["localized"].(map[string]any)[f.path] = textOf(f.value)
-	case at >= 0:
-		o.follow(&t.rows[at], f)
-	case o.format.name == "other" && o.Ref.Kind == "client":
-		o.refuse("%s is not known of %s; take it out of the file if the application does not need it", f.path, o.format.title)
-	default:
-		o.note(f.path, LeftOut, "is not known of %s", o.format.title)
-	}
+// raise gives a note a severity, unless it already has a more important one.
+func (n *Note) raise(severity rules.Severity) {
+	n.Decide = n.Decide || severity == rules.Decision
+	n.Minor = !n.Decide && (n.Minor || severity == rules.Minor)
 }
 
-// checkValue makes a switch true or false, and takes out a lifetime that cannot be read, so that its default counts.
-// A choice that cannot be read would be a guess: its client is refused.
-func (o *Object) checkValue(r *row, f field) {
-	if _, err := lifetime(f.path, f.value); err != nil && r.isLifetime {
-		o.note(f.path, LeftOut, decide+"%v, so the default of %s counts", err, o.format.title)
-		o.put(f.path, nil)
-	}
+// isSignificant reports whether a note describes a difference that is not minor.
+func (n Note) isSignificant() bool { return n.Outcome != Imported && !n.Minor }
 
-	text := strings.ToLower(textOf(f.value))
-	isAttribute := strings.HasPrefix(f.path, "attributes.") // Keycloak reads any text but true there as false
-	on := text == "true" || !isAttribute && slices.Contains([]string{"1", "yes", "on"}, text)
-	isUnreadable := r.isSwitch && !on && !slices.Contains(off, text) && !isAttribute
-	switch {
-	case r.isLifetime || !isUnreadable && !template().MatchString(text):
-	case o.Ref.Kind == "client":
-		o.refuse("%s is %.40q, which cannot be read: write its value into the file", f.path, textOf(f.value))
-	default:
-		o.note(f.path, LeftOut, decide+"%.40q cannot be read, and counts as off", textOf(f.value))
-	}
-	if r.isSwitch {
-		o.put(f.path, on)
-	}
-}
-
-// assume checks the field of a row, and if it is missing adds it with the value that the server takes.
-func (o *Object) assume(r *row, missing map[string]field) {
-	for _, name := range r.fields {
-		if (r.isSwitch || r.isLifetime || len(r.values) > 1) && !isEmpty(o.of(name)) {
-			o.checkValue(r, o.fields[plainName(name)])
-		}
-		if !o.isMissing(o.of(name)) && (!r.isLifetime || isOn(o.of(name))) { // a lifetime of 0 is as none
-			return
-		}
-	}
-	if at := slices.IndexFunc(r.missing, func(s source) bool { return o.meets(s.when) }); at >= 0 {
-		value := cmp.Or(o.lookUp(r.missing[at].field), any(r.missing[at].value))
-		missing[plainName(r.fields[0])] = field{r.fields[0], value, true}
-	}
-}
-
-func (o *Object) isMissing(value any) bool {
-	return isEmpty(value) && (o.format.emptyIsMissing || textOf(value) != "[]")
-}
-
-// meets reports whether other fields say what a row asks for.
-func (o *Object) meets(all []condition) bool {
-	return !slices.ContainsFunc(all, func(c condition) bool {
-		value := o.lookUp(c.field)
-		if len(c.values) == 0 {
-			return isOn(value) == c.not
-		}
-		return slices.ContainsFunc(words(value), func(word string) bool { return matches(c.values, word) }) == c.not
-	})
-}
-
-// follow does with a field what its row says.
-func (o *Object) follow(r *row, f field) {
-	if o.isMissing(f.value) || !o.meets(r.when) {
-		return
-	}
-
-	n := Note{Field: f.path, Outcome: Carried}
-	switch rule, value := rules[r.fields[0]], r.valueFor(f.value); {
-	case r.star && rule == nil: // code looks at it elsewhere
-	case r.star:
-		rule(o, &n, f.value)
-	case r.verb != "" && r.changesNothing(f.value), value == nil:
-	case r.verb == "refused":
-		o.refuse("%s", r.text)
-	case r.verb == "nothing":
-		n.become(LeftOut, "%s", r.text)
-	default:
-		for _, member := range r.codes {
-			o.set(member, &n, value)
-			o.drop(member, r.without...)
-		}
-		if r.decide && isOn(f.value) {
-			n.become(Changed, "%s", r.text)
-		}
-	}
-
-	n.Minor = n.Minor || r.minor && n.Outcome != Carried
-	n.Decide = n.Decide || r.decide && n.Outcome != Carried || n.Outcome == LeftOut && weighty().MatchString(n.member)
-	switch text := textOf(f.value); {
-	case f.unsaid && (n.Outcome == Carried || n.Minor): // nothing is lost
-		return
-	case text == "on" || text == "true" || len(text) > 40 || strings.ContainsAny(text, "[,"):
-	case f.unsaid:
-		n.Detail += " (" + text + " by default)"
-	case n.Decide:
-		n.Detail += " (" + text + ")"
-	}
+// note adds a note to the object.
+func (o *Object) note(field string, outcome Outcome, severity rules.Severity, format string, args ...any) {
+	n := Note{Field: field}
+	n.set(outcome, severity, format, args...)
 	o.Notes = append(o.Notes, n)
 }
 
-// weighty matches the members without which logins are weaker or longer, or users are others.
-var weighty = lazy.Regexp(`issuer|_ttl|max_age|require_|acr_|_providers|_encrypt|channel_logout|subject_type|sector_`)
-
-// set gives a member a value, by its type.
-func (o *Object) set(member string, n *Note, value any) {
-	n.member = member
-	p, _ := fields.Lookup(o.Ref.Kind, member)
-	if list, isList := value.([]any); isList && !p.List && member != "jwks" {
-		value = append(list, "")[0]
-	}
-	text := textOf(value)
-	switch number := numberOf(value); {
-	case member == "client_secret":
-		o.takeSecret(n, text)
-	case member == "jwks":
-		o.takeKeys(n, value)
-	case p.List:
-		var out []string
-		taken := map[string]bool{} // one item, such as Keycloak's "+", may stand for many
-		for _, item := range words(value) {
-			if taken[item] {
-				continue
-			}
-			taken[item] = true
-			if why := o.takeItem(member, item); why != "" {
-				out = append(out, why)
-			}
-		}
-		if len(out) > 0 {
-			n.become(LeftOut, "%s", strings.Join(out, "; "))
-		}
-	case p.Type == store.TypeBoolean:
-		o.members[member] = isOn(value) || o.members[member] == true // of several fields one is enough
-	case p.Type == store.TypeDuration:
-		o.setLifetime(member, n, value)
-	case p.Type == store.TypeInteger && json.Valid([]byte(number)):
-		o.members[member] = json.Number(number)
-	case p.Type != store.TypeString:
-		o.members[member] = value
-	case member == "id_token_signed_response_alg" && text == "none",
-		strings.HasSuffix(member, "_signed_response_alg") && strings.HasPrefix(text, "HS"):
-		n.become(Changed, "this is signed with the key of the tenant: the application has to accept its algorithm")
-	case strings.HasSuffix(member, "_alg") && text == "none", text == "any", text == "": // any is of Keycloak
-	case template().MatchString(text) && member != "client_id": // which is refused
-		n.become(LeftOut, "is a placeholder")
-	case member == "default_language":
-		o.members[member] = strings.ReplaceAll(text, "_", "-")
-	default:
-		o.members[member] = text
+// reject marks the object as not imported. The first reason is kept.
+func (o *Object) reject(format string, args ...any) {
+	if o.Rejected == "" {
+		o.Rejected = fmt.Sprintf(format, args...)
 	}
 }
 
-// setLifetime takes a lifetime. Where the export has several for one member, the shortest counts.
-func (o *Object) setLifetime(member string, n *Note, value any) {
-	ttl, err := lifetime(n.Field, value)
-	before, _ := o.members[member].(store.Duration)
-	switch {
-	case err != nil:
-		n.become(LeftOut, "%v", err)
-	case ttl < 0:
-		n.become(Changed, "such tokens had no end of their own, and here they have one")
-	case ttl == 0 || ttl == before: // 0 is as without it
-	case before != 0:
-		o.members[member] = min(before, ttl)
-		n.Minor = before < ttl && (n.Minor || n.Outcome == Carried)
-		n.become(Changed, "there is one %s here; of several the shortest is taken, %s", member, min(before, ttl))
-	default:
-		o.members[member] = ttl
+// whyMissing explains why values for the manifest fields that message mentions were not imported.
+func (o *Object) whyMissing(message string) string {
+	var reasons []string
+	for _, n := range o.Notes {
+		if n.Outcome == NotImported && n.target != "" && strings.Contains(message, n.target) {
+			reasons = append(reasons, n.Field+": "+n.Detail)
+		}
 	}
+	return strings.Join(reasons, "; ")
 }

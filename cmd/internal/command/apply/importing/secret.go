@@ -14,60 +14,77 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
 
-// variable matches the names of variables: of shells, Keycloak, keycloak-config-cli, Dex, Authelia and deploy tools.
-var variable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*)?\}|\$\(env:NAME(?::[^)]*)?\)`+
+// secretVariable matches a value that is exactly one variable, in the syntax of shells, Keycloak,
+// keycloak-config-cli, Dex, Authelia or deployment tools. One of its groups captures the name.
+var secretVariable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*)?\}|\$\(env:NAME(?::[^)]*)?\)`+
 	`|\$([A-Z_][A-Z0-9_]*)|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_]\w*)`))
 
-// template matches a text with a part that a program fills in.
-var template = lazy.Regexp(`\{\{.*\}\}|[$#]\{.*\}|\$\(.*\)|\(\(\S+\)\)|##\w+##|@@\w+@@|^![\w/]+ `)
-
-// hidden matches what else stands in the place of a secret: stars, hints for people, references and ciphertexts.
-var hidden = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|\{".*` +
+// maskedSecret matches other stand-ins for a secret: asterisks, instructions, references and ciphertext.
+var maskedSecret = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|\{".*` +
 	`|[\w+]+://.*|vault:.*|ENC[\[(].*|\$ANSIBLE_VAULT.*|\$base64\$.*)$`)
 
-// takeSecret takes the secret of a client, or its hash. What stands for a secret never is one.
-func (o *Object) takeSecret(n *Note, secret string) {
-	secret = strings.TrimPrefix(strings.TrimPrefix(secret, "$plaintext$"), "{noop}") // of Authelia and Spring
-	names := variable().FindStringSubmatch(secret)
+func (o *Object) hasSecret() bool { return o.Secret != "" || o.SecretEnv != "" }
+
+// setSecret imports a client's secret or its hash. A stand-in never becomes the secret.
+func (o *Object) setSecret(n *Note, secret string) {
+	secret = strings.TrimPrefix(secret, "$plaintext$") // Authelia
+	secret = strings.TrimPrefix(secret, "{noop}")      // Spring
+	variable := secretVariable().FindStringSubmatch(secret)
 	switch _, _, err := secrethash.Read(secret); {
-	case o.Secret != "" || o.SecretEnv != "":
-		n.become(LeftOut, "this further secret was good, too; applications that use it need the first one")
-	case names != nil:
-		o.SecretEnv = strings.Join(names[1:], "") // all but one are empty
-	case template().MatchString(secret) || hidden().MatchString(secret):
-		n.become(LeftOut, "the export has something else in its place")
+	case o.hasSecret():
+		n.set(NotImported, rules.Notice, "additional secrets are not imported; applications must use the first one")
+	case variable != nil:
+		o.SecretEnv = strings.Join(variable[1:], "") // only one group is not empty
+	case hasPlaceholder(secret) || maskedSecret().MatchString(secret):
+		n.set(NotImported, rules.Notice, "the value is a placeholder or is masked, so it is not used as the secret")
 	case err != nil:
-		n.become(LeftOut, "the hash of the secret %v", err)
+		n.set(NotImported, rules.Notice, "the hash of the secret %v", err)
 	default:
 		o.Secret = secret
 	}
 }
 
-// takeEndOfSecret takes the time at which a secret ends: seconds since 1970, or a time of RFC 3339, which .NET writes
-// without the zone of UTC. A secret does not come along if it has ended, or if that cannot be told.
-func takeEndOfSecret(o *Object, n *Note, value any) {
-	seconds, _ := strconv.ParseInt(numberOf(value), 10, 64)
-	zoned, _ := time.Parse(time.RFC3339, textOf(value))
-	utc, _ := time.Parse(time.RFC3339, textOf(value)+"Z")
-	switch end := time.Unix(max(seconds, zoned.Unix(), utc.Unix()), 0).UTC(); {
-	case !isOn(value):
-	case end.After(o.now):
-		n.become(Changed, decide+"the secret was to end on %s; here it is good until it is replaced", end.Format(time.DateOnly))
-	default:
-		n.become(LeftOut, "a secret is no longer good: it ended %s", textOf(value))
+func convertSecretVariable(o *Object, _ *Note, name any) { o.SecretEnv = textOf(name) }
+
+// convertSecretExpiry discards the client's secret if it has expired.
+func convertSecretExpiry(o *Object, n *Note, expiry any) {
+	field := n.Field
+	*n = expiryNote(expiry, o.options.Now)
+	n.Field = field
+	if n.Outcome == NotImported {
 		o.Secret, o.SecretEnv = "", ""
 	}
 }
 
-// takeKeys takes public keys. Exports have a set as it is, also as text or as a list of its keys; or keys and
-// certificates in PEM, or the base64 of that.
-func (o *Object) takeKeys(n *Note, value any) {
+// expiryNote describes what happens to a secret with the given expiry: a Unix time, or an RFC 3339 time
+// with or without a zone (.NET omits it). An expiry that cannot be parsed counts as past.
+func expiryNote(expiry any, now time.Time) Note {
+	n := Note{Outcome: Imported}
+	if !isOn(expiry) {
+		return n
+	}
+
+	seconds, _ := strconv.ParseInt(numberOf(expiry), 10, 64)
+	zoned, _ := time.Parse(time.RFC3339, textOf(expiry))
+	utc, _ := time.Parse(time.RFC3339, textOf(expiry)+"Z")
+	if end := time.Unix(max(seconds, zoned.Unix(), utc.Unix()), 0).UTC(); end.After(now) {
+		n.set(Changed, rules.Decision, "the secret was due to expire on %s, but now stays valid until you rotate it", end.Format(time.DateOnly))
+	} else {
+		n.set(NotImported, rules.Notice, "a secret has expired (%s)", textOf(expiry))
+	}
+	return n
+}
+
+// setKeys imports public keys. The value is a JWKS, a JWK or a list of JWKs, possibly encoded as a
+// string, or it has keys and certificates in PEM or base64.
+func (o *Object) setKeys(n *Note, value any) {
 	if text, isText := value.(string); isText && json.Unmarshal([]byte(text), &value) != nil {
-		value = map[string]any{"key": text, "kid": o.of("attributes.jwt.credential.kid")} // of Keycloak
+		value = map[string]any{"key": text, "kid": o.get("attributes.jwt.credential.kid")} // Keycloak
 	}
 
 	keys := []any{}
@@ -75,25 +92,29 @@ func (o *Object) takeKeys(n *Note, value any) {
 		switch set, isSet := key["keys"].([]any); {
 		case isSet:
 			keys = append(keys, set...)
-		case key["kty"] != nil: // a JWK, of which Terraform has the members of all kinds
+		case key["kty"] != nil: // Terraform writes the fields of all key types, most of them empty
 			maps.DeleteFunc(key, func(_ string, v any) bool { return textOf(v) == "" })
 			keys = append(keys, key)
 		default:
-			public, kid := readPublicKey(cmp.Or(textOf(key["key"]), textOf(key["pem"])))
-			jwk := jose.JSONWebKey{Key: public, KeyID: cmp.Or(textOf(key["key_id"]), textOf(key["kid"]), kid),
-				Use: cmp.Or(textOf(key["use"]), "sig"), Algorithm: cmp.Or(textOf(key["algorithm"]), textOf(key["alg"]))}
-			if _, err := jwk.MarshalJSON(); err != nil { // also of a kind that no JWK has
-				n.become(LeftOut, "the export has no public key that can be read; put it into jwks")
+			public, kid := parsePublicKey(cmp.Or(textOf(key["key"]), textOf(key["pem"])))
+			jwk := jose.JSONWebKey{
+				Key:       public,
+				KeyID:     cmp.Or(textOf(key["key_id"]), textOf(key["kid"]), kid),
+				Use:       cmp.Or(textOf(key["use"]), "sig"),
+				Algorithm: cmp.Or(textOf(key["algorithm"]), textOf(key["alg"])),
+			}
+			if _, err := jwk.MarshalJSON(); err != nil { // no key, or a type that JWK cannot represent
+				n.set(NotImported, rules.Notice, "the source has no readable public key; add it to `jwks`")
 				return
 			}
 			keys = append(keys, jwk)
 		}
-		o.members["jwks"] = map[string]any{"keys": keys}
+		o.target["jwks"] = map[string]any{"keys": keys}
 	}
 }
 
-// readPublicKey reads a public key or a certificate. Its kid is that of Keycloak.
-func readPublicKey(text string) (key any, kid string) {
+// parsePublicKey parses a public key or a certificate. It computes the kid as Keycloak does.
+func parsePublicKey(text string) (key any, kid string) {
 	der, _ := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(text), ""))
 	if block, _ := pem.Decode([]byte(text)); block != nil {
 		der = block.Bytes

@@ -1,20 +1,19 @@
 package importing
 
 import (
-	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/cpctl/cpctl/internal/text"
-	"github.com/cpctl/cpctl/pkg/store"
 )
+
+// The functions in this file read decoded JSON. They accept any value, and treat one of the wrong type
+// as empty.
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// objects returns the objects of a list.
+// objects returns the objects in a list.
 func objects(value any) (all []map[string]any) {
 	list, _ := value.([]any)
 	for _, item := range list {
@@ -25,8 +24,8 @@ func objects(value any) (all []map[string]any) {
 	return all
 }
 
-// inside returns the member at a path, nil if there is none.
-func inside(value any, path string) any {
+// valueAt returns the value at a dotted path, or nil.
+func valueAt(value any, path string) any {
 	for name := range strings.SplitSeq(path, ".") {
 		object, _ := value.(map[string]any)
 		value = object[name]
@@ -34,7 +33,8 @@ func inside(value any, path string) any {
 	return value
 }
 
-// entries returns the items of a list, or those of an object, each with its key as the field "entry name".
+// entries returns the items of a list, or the values of an object. In the second case, each value gets
+// its key as the field "entry name".
 func entries(value any) (all []any) {
 	all, _ = value.([]any)
 	object, _ := value.(map[string]any)
@@ -47,10 +47,10 @@ func entries(value any) (all []any) {
 	return all
 }
 
-// isEmpty reports whether there is nothing in a field.
+// isEmpty reports whether a value is null or an empty string, list or object.
 func isEmpty(value any) bool { return slices.Contains([]string{"", "[]", "{}"}, textOf(value)) }
 
-// textOf returns a value as text.
+// textOf returns a string without surrounding space, "" for null, and any other value as JSON.
 func textOf(value any) string {
 	switch v := value.(type) {
 	case nil:
@@ -58,15 +58,15 @@ func textOf(value any) string {
 	case string:
 		return strings.TrimSpace(v)
 	}
-	return string(encoded(value))
+	return string(encode(value))
 }
 
-func encoded(value any) []byte {
-	b, _ := json.Marshal(value) // cannot fail: it was decoded from JSON
+func encode(value any) []byte {
+	b, _ := json.Marshal(value) // cannot fail, because the value was decoded from JSON
 	return b
 }
 
-// numberOf returns a number without an exponent, 2592000 for 2.592e+06, and "" for other values.
+// numberOf returns a number without an exponent, such as 2592000 for 2.592e+06, or "" for other values.
 func numberOf(value any) string {
 	if n, err := strconv.ParseFloat(textOf(value), 64); err == nil {
 		return strconv.FormatFloat(n, 'f', -1, 64)
@@ -74,44 +74,33 @@ func numberOf(value any) string {
 	return ""
 }
 
-// off are the texts of a switch that is off.
-var off = []string{"false", "0", "no", "off"}
+// The spellings of booleans.
+var (
+	trueWords  = []string{"true", "1", "yes", "on"}
+	falseWords = []string{"false", "0", "no", "off"}
+)
 
-// isOn reports whether a field says something: it is no switch that is off, not none and not 0s.
+// isOn reports whether a value is anything but empty, false, "none" or a zero duration.
 func isOn(value any) bool {
-	ttl, err := lifetime("", value)
 	text := strings.ToLower(textOf(value))
-	return !isEmpty(value) && !slices.Contains(off, text) && text != "none" && (err != nil || ttl != 0)
+	if isEmpty(text) || slices.Contains(falseWords, text) || text == "none" {
+		return false
+	}
+	ttl, err := parseLifetime("", value)
+	return err != nil || ttl != 0
 }
 
-// words reads a list of texts, or a text with spaces or commas between its words.
+// words returns the items of a list, or splits a string at spaces, commas and Keycloak's "##".
 func words(value any) (all []string) {
 	list, isList := value.([]any)
 	if !isList {
-		text := strings.ReplaceAll(textOf(value), "##", " ") // of Keycloak
+		text := strings.ReplaceAll(textOf(value), "##", " ")
 		return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,\r\n\t", r) })
 	}
 	for _, item := range list {
-		all = append(all, textOf(item))
+		if text := textOf(item); text != "" {
+			all = append(all, text)
+		}
 	}
-	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
-}
-
-// lifetime reads a length of time: a number of seconds, also as text, 1h30m, "2 days" or PT5M. The names of some
-// fields say another unit. It is below 0 if it has no end.
-func lifetime(field string, value any) (store.Duration, error) {
-	s := cmp.Or(numberOf(value), textOf(value))
-	switch field = plainName(field); {
-	case numberOf(value) == "":
-	case strings.HasPrefix(s, "-"):
-		return -1, nil
-	case strings.HasSuffix(field, "minutes"):
-		s += "m"
-	case strings.HasSuffix(field, "timetolive"): // of Spring
-		s += "ms"
-	}
-	if count, inMonths := strings.CutSuffix(s, "M"); inMonths && !strings.HasPrefix(s, "P") { // of Authelia
-		s = count + " months"
-	}
-	return store.ParseDuration(cmp.Or(text.Span(s), s))
+	return all
 }

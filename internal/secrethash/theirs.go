@@ -1,6 +1,7 @@
 package secrethash
 
 import (
+	"crypto/fips140"
 	"crypto/pbkdf2"
 	"crypto/sha1"
 	"crypto/sha256"
@@ -99,6 +100,9 @@ func parseDigest(text string) (verifier, error) {
 		return nil, errForm
 	}
 	return func(secret []byte) bool {
+		if part[0] == "sha1" && fips140.Enforced() { // SHA-1 would panic
+			return false
+		}
 		h := digest()
 		h.Write(prefix)
 		h.Write(secret)

@@ -6,6 +6,7 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/base64"
@@ -88,12 +89,19 @@ func parsePEM(block *pem.Block) (any, error) {
 	return key, nil
 }
 
+// unmarshalJWK decodes a JWK or a JWKS. go-jose checks the parameter x5t with SHA-1, which would panic
+// with GODEBUG=fips140=only. Nothing relies on that thumbprint.
+func unmarshalJWK(text []byte, v any) (err error) {
+	fips140.WithoutEnforcement(func() { err = json.Unmarshal(text, v) })
+	return err
+}
+
 // readJWKs reads a JWK or a JWKS.
 func readJWKs(text []byte, alg string) ([]mutation.ImportedKey, error) {
 	var set jose.JSONWebKeySet
-	if err := json.Unmarshal(text, &set); err != nil || len(set.Keys) == 0 {
+	if err := unmarshalJWK(text, &set); err != nil || len(set.Keys) == 0 {
 		var one jose.JSONWebKey
-		if err := json.Unmarshal(text, &one); err != nil {
+		if err := unmarshalJWK(text, &one); err != nil {
 			return nil, store.Errorf(store.CodeInvalid, "no valid JWK found in the file")
 		}
 		set.Keys = []jose.JSONWebKey{one}
@@ -174,7 +182,7 @@ func usualAlg(public any) (string, error) {
 // the public JWK in its published form, with k.KID as the kid, and the key's thumbprint.
 func CheckImportedKey(k *mutation.ImportedKey) (public json.RawMessage, thumbprint string, err error) {
 	var jwk jose.JSONWebKey
-	if err := json.Unmarshal(k.Public, &jwk); err != nil || !jwk.IsPublic() {
+	if err := unmarshalJWK(k.Public, &jwk); err != nil || !jwk.IsPublic() {
 		return nil, "", store.Errorf(store.CodeInvalid, "the public key is missing or invalid")
 	}
 	if k.Private != nil {

@@ -3,14 +3,16 @@ package pki
 import (
 	"crypto/aes"
 	"crypto/cipher"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/binary"
 
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-const sealEnc = "A256GCM"
+const (
+	sealEnc   = "A256GCM"
+	nonceSize = 12
+)
 
 // Seal encrypts plain with AES-256-GCM, using a key derived from k and a random 96-bit nonce. That
 // is safe for 2^32 values per cluster key (NIST SP 800-38D section 8.3).
@@ -20,19 +22,18 @@ const sealEnc = "A256GCM"
 // the key ID and the aad strings. Each has a 4-byte big-endian length prefix, so that the
 // boundaries between them are unambiguous.
 func (k ClusterKey) Seal(plain []byte, aad ...string) (store.Sealed, error) {
-	var nonce [12]byte
-	rand.Read(nonce[:]) // never fails
 	aead, err := k.aead()
 	if err != nil {
 		return store.Sealed{}, err
 	}
 
 	id := k.ID()
+	sealed := aead.Seal(nil, nil, plain, additionalData(id, aad))
 	return store.Sealed{
 		Enc:        sealEnc,
 		KeyID:      id,
-		Nonce:      base64.RawURLEncoding.EncodeToString(nonce[:]),
-		Ciphertext: base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nonce[:], plain, additionalData(id, aad))),
+		Nonce:      base64.RawURLEncoding.EncodeToString(sealed[:nonceSize]),
+		Ciphertext: base64.RawURLEncoding.EncodeToString(sealed[nonceSize:]),
 	}, nil
 }
 
@@ -50,7 +51,7 @@ func (k ClusterKey) Open(s store.Sealed, aad ...string) ([]byte, error) {
 	}
 
 	nonce, err := decodeBase64(base64.RawURLEncoding, s.Nonce)
-	if err != nil || len(nonce) != 12 {
+	if err != nil || len(nonce) != nonceSize {
 		return nil, damaged("invalid encrypted value: the nonce must be 12 bytes")
 	}
 
@@ -64,20 +65,21 @@ func (k ClusterKey) Open(s store.Sealed, aad ...string) ([]byte, error) {
 		return nil, err
 	}
 
-	plain, err := aead.Open(nil, nonce, text, additionalData(id, aad))
+	plain, err := aead.Open(nil, nil, append(nonce, text...), additionalData(id, aad))
 	if err != nil {
 		return nil, damaged("cannot decrypt the value: it was modified, or was encrypted for a different object")
 	}
 	return plain, nil
 }
 
-// aead returns the cipher for encrypted values.
+// aead returns the cipher for encrypted values. It generates the nonce itself and prepends it to the
+// ciphertext, which is the only use of GCM that GODEBUG=fips140=only allows.
 func (k ClusterKey) aead() (cipher.AEAD, error) {
 	block, err := aes.NewCipher(k.derive(labelSeal))
 	if err != nil {
 		return nil, err
 	}
-	return cipher.NewGCM(block)
+	return cipher.NewGCMWithRandomNonce(block)
 }
 
 // additionalData returns the additional data of an encrypted value.

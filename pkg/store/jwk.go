@@ -4,6 +4,7 @@ import (
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
@@ -55,7 +56,9 @@ func readJWK(raw []byte) (*jsontree.Node, *jose.JSONWebKey, error) {
 	}
 
 	var k jose.JSONWebKey
-	if err := k.UnmarshalJSON(raw); err != nil {
+	var err error
+	fips140.WithoutEnforcement(func() { err = k.UnmarshalJSON(raw) }) // checking x5t needs SHA-1, which would panic
+	if err != nil {
 		return nil, nil, fmt.Errorf("is not a valid JWK: %w", err)
 	}
 

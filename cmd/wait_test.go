@@ -27,7 +27,7 @@ var withoutWait = slices.Concat(
 		"client get", "client list", "client secret list", "client verify-secret",
 		"key get", "key list", "key jwks", "key check", "key export",
 		"export", "import", "diff", "lint", "history", "watch", "request get", "audit",
-		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "token list", "cert list",
+		"cluster status", "cluster members", "cluster mirrors", "cluster health", "cluster check", "cluster export-key", "token list", "cert list",
 		"trust list", "trust get", "trust test",
 		"snapshot save", "snapshot inspect", "snapshot verify", "snapshot diff", "snapshot list",
 		"login", "logout", "whoami", "context list", "context use", "context set", "context show", "context delete", "context export",

@@ -62,9 +62,12 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tokens, mountPath: /tokens, readOnly: true}
+            - {name: unlock, mountPath: /unlock, readOnly: true}
       volumes:
         - name: tokens
           secret: {secretName: cpctl-tokens, optional: true, defaultMode: 0400}
+        - name: unlock # see docs/encryption.md
+          secret: {secretName: cpctl-unlock, optional: true, defaultMode: 0400}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

@@ -22,9 +22,9 @@ type ClusterKeyRequest struct {
 	KeyID string `json:"key_id"`
 }
 
-// ClusterKeyAnswer contains a cluster key. It is sent only between nodes.
+// ClusterKeyAnswer contains a cluster key. It is sent only between nodes and over the Unix socket.
 type ClusterKeyAnswer struct {
-	Key []byte `json:"key"` // a line of the file cluster.key
+	Key []byte `json:"key"` // one or two lines of a plain cluster.key
 }
 
 // Wipe overwrites the key.

@@ -26,6 +26,10 @@ func (n *Node) loadCredentials() error {
 		return err
 	}
 
+	if err := n.convertKeys(); err != nil {
+		return err
+	}
+
 	n.keys = n.newKeys()
 	n.keys.Use(ring)
 

@@ -2,13 +2,16 @@ package node
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/clusterkeys"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
+	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -29,6 +32,22 @@ func (n *Node) newKeys() *clusterkeys.Keys {
 		Term:    func() uint64 { return n.raft().CurrentTerm() },
 		OnDisk:  n.onDisk,
 	})
+}
+
+// convertKeys encrypts, re-encrypts or decrypts the keys in the data directory, as Config.Unlock
+// requires.
+func (n *Node) convertKeys() error {
+	changed, err := n.dir.Convert(n.self)
+	switch {
+	case err != nil:
+		return fmt.Errorf("convert the keys in %s: %w", n.dir.Path, err)
+	case changed && n.cfg.Unlock.Encrypts():
+		n.cfg.Log.Info("encrypted the private keys in the data directory with the first unlock key; keep a copy of that key off this machine",
+			"unlock_key", n.cfg.Unlock.ID(), "file", n.cfg.Unlock.File())
+	case changed:
+		n.cfg.Log.Warn("decrypted the private keys in the data directory; the node no longer needs an unlock file")
+	}
+	return nil
 }
 
 // pollSoon makes watch poll the members without waiting for its next tick.
@@ -57,6 +76,25 @@ func (n *Node) Rekey(ctx context.Context, roll string, by access.Actor) (*cluste
 // ClusterKey returns the encoded cluster key with the given ID. The caller must have verified that
 // the recipient is a node of this cluster.
 func (n *Node) ClusterKey(id string) ([]byte, error) { return n.keys.Key(id) }
+
+// ExportClusterKey returns the plaintext of cluster.key. The caller must authorize and audit the
+// export, and zero the result after use.
+func (n *Node) ExportClusterKey() []byte { return n.keys.Ring().Encode() }
+
+// EncryptedClusterKey returns the cluster keys that decrypt an archive of img, encrypted with the
+// unlock key. It returns nil if the node does not encrypt its keys.
+func (n *Node) EncryptedClusterKey(img *store.Image) ([]byte, error) {
+	if !n.cfg.Unlock.Encrypts() {
+		return nil, nil
+	}
+
+	// During a rekey, the node may not have the new key yet, or may have just deleted the old one.
+	ring := n.keys.Ring()
+	if err := records.CheckSealed(img, ring, func(string) error { return nil }); err != nil {
+		return nil, fmt.Errorf("the node's cluster key does not match its state: %w", err)
+	}
+	return n.cfg.Unlock.Encrypt(unlock.ClusterKey, ring.Encode())
+}
 
 // RecordExport commits a record that a private signing key is about to be exported through a node's
 // socket, and returns the key ID and the log index.

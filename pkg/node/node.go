@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -79,6 +80,10 @@ type Config struct {
 	Stop func(error)      // called once when the node has to stop; ends the process (see ExitCode)
 
 	Join Joiner // used by a new node to join a cluster; if nil, the node creates a new cluster
+
+	// Unlock encrypts the private keys in Dir. Open converts existing keys to the form that it
+	// requires. If it is nil, Dir must not be encrypted.
+	Unlock *unlock.Keys
 
 	hostName bool // Name was defaulted to the host name
 

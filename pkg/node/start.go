@@ -48,10 +48,14 @@ func Open(ctx context.Context, cfg Config) (n *Node, err error) {
 	if err := disks.CheckNewFilesDir(cfg.Dir, cfg.FilesDir); err != nil {
 		return nil, err
 	}
+	if err := home.CheckUnlock(cfg.Dir, cfg.Unlock); err != nil {
+		return nil, err
+	}
 	dir, err := home.Open(cfg.disk, cfg.Dir, cfg.Group != 0)
 	if err != nil {
 		return nil, err
 	}
+	dir.Unlock = cfg.Unlock
 	if dir.Warning != "" {
 		cfg.Log.Warn("the data directory is accessible to other users", "path", cfg.Dir, "reason", dir.Warning)
 	}

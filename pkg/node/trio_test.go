@@ -22,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/internal/network"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -61,6 +62,7 @@ type trio struct {
 	logged     func()        // is called after each transaction of their raft.db
 	stuck      time.Duration // after which they restart a raft that refuses every change; as in Config
 	keptLog    int64         // of the nodes that are opened from now on
+	unlock     *unlock.Keys  // likewise
 	replay     int64         // likewise
 	behind     time.Duration // that a member of them may be before it lags; as in a cluster if zero
 	standstill time.Duration // of a leader's log, after which it lets another one lead; as in Config
@@ -174,6 +176,7 @@ func (c *trio) open(name string, join bool) *Node {
 	}
 	cfg.keptLog, cfg.logged, cfg.stuck, cfg.replayed = c.keptLog, c.logged, c.stuck, c.replay
 	cfg.behind, cfg.standstill = c.behind, c.standstill
+	cfg.Unlock = c.unlock
 	if c.log != nil {
 		cfg.Log = c.log
 	}

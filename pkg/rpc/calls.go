@@ -153,6 +153,11 @@ func (c *Client) Export(ctx context.Context, args cluster.ExportRequest) (*clust
 	return callRetrying[cluster.ExportRequest, *cluster.ExportAnswer](ctx, c, "Cluster.Export", args)
 }
 
+// ExportClusterKey returns the plaintext of the node's cluster.key. It works only over the Unix socket.
+func (c *Client) ExportClusterKey(ctx context.Context) (*cluster.ClusterKeyAnswer, error) {
+	return callRetrying[struct{}, *cluster.ClusterKeyAnswer](ctx, c, "Cluster.ExportClusterKey", struct{}{})
+}
+
 // Enrol obtains the certificate for a new node.
 func (c *Client) Enrol(ctx context.Context, args cluster.EnrolRequest) (*cluster.Enrolment, error) {
 	return callRetrying[cluster.EnrolRequest, *cluster.Enrolment](ctx, c, "Cluster.Enrol", args)

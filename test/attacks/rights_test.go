@@ -80,6 +80,7 @@ func admins() []attempt {
 		{"to enrol a node", "Cluster.Enrol", rpc.EnrolArgs{NodeID: "evil", Name: "evil", CSR: []byte("x")}},
 		{"to admit a node", "Cluster.Admit", rpc.AdmitArgs{NodeID: "evil", Address: "127.0.0.1:1"}},
 		{"to export a private key", "Cluster.Export", rpc.ExportArgs{Tenant: "acme"}},
+		{"to export the cluster key", "Cluster.ExportClusterKey", struct{}{}},
 		{"to make a token", "Cluster.CreateToken", tokenArgs("eve", "")},
 		{"to revoke a token", "Cluster.RevokeToken", rpc.TokenRef{ID: "0123456789abcdef"}},
 		{"to list tokens", "Cluster.ListTokens", rpc.ReadOptions{}},

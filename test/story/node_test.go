@@ -71,6 +71,9 @@ func runNode(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: node start|mirror|stop|kill9|restart|again|pause|resume|exited NAME...")
 	}
 	f, name := ts.Value(fleetKey{}).(*fleet), args[1]
+	if setting := "GODEBUG=" + ts.Getenv("GODEBUG"); setting != "GODEBUG=" && !slices.Contains(f.vars, setting) {
+		f.vars = append(slices.Clip(f.vars), setting) // nodes see no other variable that a script sets
+	}
 	switch args[0] {
 	case "start":
 		ts.Check(f.start(name, args[2:]))

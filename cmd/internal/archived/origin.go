@@ -9,6 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/text"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/snapshot"
@@ -22,7 +23,7 @@ unauthenticated: the command prints a warning and continues, or exits with 11 if
 --require-authentic.`
 
 // maxClusterKey is the maximum size of cluster.key in bytes. A valid file has at most two lines of
-// 80 bytes.
+// 80 bytes, or about 300 bytes if it is encrypted.
 const maxClusterKey = 1 << 10
 
 // Origin checks whether the archives that a command reads are authentic, which means that a holder of
@@ -51,7 +52,7 @@ type Origin struct {
 // NewOrigin adds --cluster-key-file and --require-authentic to a command.
 func NewOrigin(env *cli.Env, cmd *cobra.Command) *Origin {
 	o := &Origin{env: env}
-	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key that the archive was saved with")
+	cmd.Flags().StringVar(&o.keyFile, "cluster-key-file", "", "`FILE` with a copy of the cluster.key that the archive was saved with; if it is encrypted, add --unlock-file")
 	cmd.Flags().BoolVar(&o.require, "require-authentic", false, "reject an archive that cannot be authenticated with the cluster key")
 	cmd.PostRun = func(*cobra.Command, []string) { o.PrintLabels() }
 	return o
@@ -64,6 +65,9 @@ func (o *Origin) Flags() (words []string) {
 	}
 	if o.keyFile != "" {
 		words = append(words, "--cluster-key-file", o.keyFile)
+		for _, file := range o.env.Flags.UnlockFiles {
+			words = append(words, "--unlock-file", file)
+		}
 	}
 	return words
 }
@@ -79,8 +83,22 @@ func (o *Origin) ReadKeys() error {
 		return err
 	}
 
-	ring, err := pki.ParseKeyring(bytes.TrimSpace(text.Lines(b)))
-	clear(b)
+	defer clear(b)
+
+	content := bytes.TrimSpace(text.Lines(b))
+	if unlock.IsEncrypted(content) {
+		keys, err := o.env.UnlockKeys()
+		if err != nil {
+			return err
+		}
+		content, err = keys.Decrypt(unlock.ClusterKey, cli.InputName(o.keyFile), content)
+		if err != nil {
+			return err
+		}
+		defer clear(content)
+	}
+
+	ring, err := pki.ParseKeyring(content)
 	if err != nil {
 		return fmt.Errorf("%s: %w", o.keyFile, err)
 	}

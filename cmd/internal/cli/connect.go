@@ -48,6 +48,7 @@ type Cluster interface {
 	Revoke(context.Context, cluster.RevokeRequest) (*cluster.RevokeAnswer, error)
 	Renew(ctx context.Context, csr []byte) (*cluster.Enrolment, error)
 	Rotate(context.Context, cluster.RotateRequest) (*cluster.Authorities, error)
+	ExportClusterKey(ctx context.Context) (*cluster.ClusterKeyAnswer, error)
 	Rekey(ctx context.Context, tell func(*cluster.Rekeyed)) (*cluster.Rekeyed, error)
 	CreateToken(context.Context, cluster.TokenRequest) (*cluster.ChangedToken, error)
 	ListTokens(context.Context, cluster.ReadOptions) (*cluster.TokenList, error)

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/cpctl/cpctl/internal/text"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -36,6 +37,10 @@ type GlobalFlags struct {
 
 	set    *pflag.FlagSet  // all global flags, after they are parsed
 	filled map[string]bool // flags whose value comes from the environment
+
+	// UnlockFiles has every value of --unlock-file. See [Env.UnlockKeys].
+	UnlockFiles []string
+	unlockKeys  *unlock.Keys
 
 	// Tenants has every value of a repeated --tenant. Tenant has the last one.
 	Tenants []string
@@ -82,6 +87,7 @@ func (g *GlobalFlags) Add(fs *pflag.FlagSet) {
 	fs.StringVar(&g.Cert, "cert", "", "PEM `FILE` with your client certificate (default: from the context)")
 	fs.StringVar(&g.Key, "key", "", "PEM `FILE` with the private key for --cert (default: from the context)")
 	fs.StringVar(&g.DataDir, "data-dir", "", "use `DIR` as the local node's data directory (default: /var/lib/cpctl for root, otherwise ~/.local/state/cpctl)")
+	fs.StringArrayVar(&g.UnlockFiles, "unlock-file", nil, "`FILE` with the key that encrypts a node's private keys on disk (repeatable)")
 	fs.VarP(tenantFlag{g}, "tenant", "t", "tenant `SLUG` for client, scope and key commands (default: from the context)")
 	fs.StringVarP(&g.Output, "output", "o", FormatTable, "output `FORMAT`: "+strings.Join(Formats, ", "))
 	fs.BoolVar(&g.NoHeaders, "no-headers", false, "print tables without the header row")
@@ -105,7 +111,7 @@ func (f tenantFlag) Set(slug string) error {
 }
 
 // EnvironmentFlags lists the global flags that can also be set through environment variables.
-var EnvironmentFlags = []string{"server", "data-dir", "tenant", "output", "timeout", "color", "no-input", "context", "config", "ca", "cert", "key"}
+var EnvironmentFlags = []string{"server", "data-dir", "unlock-file", "tenant", "output", "timeout", "color", "no-input", "context", "config", "ca", "cert", "key"}
 
 // EnvVariable returns the environment variable for a flag.
 func EnvVariable(flag string) string {

@@ -320,6 +320,13 @@ func (f *Fake) Export(_ context.Context, a cluster.ExportRequest) (*cluster.Expo
 // PrivateKey stands for one.
 const PrivateKey = "{\"d\":\"PRIVATE\"}\n"
 
+func (f *Fake) ExportClusterKey(context.Context) (*cluster.ClusterKeyAnswer, error) {
+	if f.Fail != nil {
+		return nil, f.Fail
+	}
+	return &cluster.ClusterKeyAnswer{Key: pki.ClusterKey{1}.Encode()}, nil
+}
+
 func (f *Fake) Rekey(_ context.Context, tell func(*cluster.Rekeyed)) (*cluster.Rekeyed, error) {
 	for i := range f.RekeyAnswers {
 		if f.RekeyAnswers[i].Done {

@@ -70,6 +70,10 @@ SIGTERM stops it and leaves the files and keys in place.`,
 			if err := env.FillFlags(cmd.Flags(), MirrorFlagNames...); err != nil {
 				return err
 			}
+			if cmd.Flags().Changed("unlock-file") {
+				return cli.Usagef("a mirror does not support --unlock-file: it has no cluster key").
+					WithHint("to keep its signing keys off the disk, put --keys-dir on a tmpfs")
+			}
 			f.config.Version = version()
 			ignoreHangups()
 

@@ -24,6 +24,10 @@ Joining through the socket of a member on the same machine (--join unix:PATH) ne
 To join over the network, create a join token on a member ("cpctl token create --role node
 --name NAME"). The token works once, and its file must be readable only by you (mode 0600).
 
+With --unlock-file FILE, the cluster key and the node's TLS key are encrypted on disk. FILE has
+32 random bytes, raw or in hex or base64, and must be outside the data directory. An existing
+node converts its keys when it starts. To rotate, put a new key before the old one in FILE.
+
 The node logs to stderr, and prints one line to stdout when it is ready for commands. There may
 be no leader yet at that point: use "cpctl cluster health --wait" to wait for one.
 
@@ -57,6 +61,7 @@ the terminal does not stop it: SIGHUP only reopens the audit log.`,
 	fs.Var(&f.ElectionTimeout, "election-timeout", "retry an election after `DURATION` without a majority (default 500ms, or the heartbeat timeout if that is longer)")
 	fs.Var(&f.CertTTL, "cert-ttl", "issue certificates that are valid for `DURATION` (default 90d); they are renewed automatically")
 	fs.Uint32Var(&f.Config.MaxLevel, "max-level", mutation.Level, "keep the cluster level at or below `LEVEL` while this node is a member, so that you can still downgrade")
+	fs.BoolVar(&f.DecryptKeys, "decrypt-keys", false, "decrypt the keys in the data directory with --unlock-file, so that later starts need no unlock file")
 	fs.BoolVar(&f.AuditRequired, "audit-required", false, "reject a request if its audit record cannot be written before the request runs")
 	fs.Var(&f.HistoryKeep, "history-keep", "keep changes for `DURATION` so that they can be shown and undone; 0 disables the history")
 	fs.Var(&f.HistorySize, "history-size", "limit the history to `SIZE` on disk by removing the oldest changes")
@@ -79,11 +84,11 @@ the terminal does not stop it: SIGHUP only reopens the audit log.`,
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
 	cli.AddFlagGroup(c, "Backup Flags", "backup-dir", "backup-every", "backup-keep", "backup-exec")
 	cli.AddFlagGroup(c, "History Flags", "history-keep", "history-size")
-	cli.AddFlagGroup(c, "Security Flags", "cert-ttl", "audit-required")
+	cli.AddFlagGroup(c, "Security Flags", "cert-ttl", "audit-required", "decrypt-keys")
 	cli.AddFlagGroup(c, "Raft Tuning Flags", "heartbeat-timeout", "election-timeout", "snapshot-interval", "snapshot-threshold", "trailing-logs")
 	return c
 }
 
 // NodeFlagNames lists the flags of "cpctl node" that environment variables can set.
 var NodeFlagNames = []string{"name", "listen", "advertise", "join", "token-file", "non-voter", "files-group", "files-dir", "snapshot-interval", "snapshot-threshold",
-	"trailing-logs", "heartbeat-timeout", "election-timeout", "cert-ttl", "max-level", "audit-required", "history-keep", "history-size", "http", "public", "public-proxy", "backup-dir", "backup-every", "backup-keep", "backup-exec", "log-level", "log-format"}
+	"trailing-logs", "heartbeat-timeout", "election-timeout", "cert-ttl", "max-level", "audit-required", "decrypt-keys", "history-keep", "history-size", "http", "public", "public-proxy", "backup-dir", "backup-every", "backup-keep", "backup-exec", "log-level", "log-format"}

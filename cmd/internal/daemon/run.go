@@ -16,6 +16,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/daemon/api"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/backup"
 	"github.com/cpctl/cpctl/cmd/internal/daemon/monitor"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/pkg/rpc"
@@ -33,6 +34,7 @@ type Options struct {
 	HeartbeatTimeout  cli.Duration
 	ElectionTimeout   cli.Duration
 	AuditRequired     bool // reject changes that cannot be written to the audit log first
+	DecryptKeys       bool // store the private keys in plaintext although there is an unlock file
 	CertTTL           cli.Duration
 	LogLevel          string
 	LogFormat         string
@@ -110,7 +112,20 @@ func (f *Options) nodeConfig(env *cli.Env) (node.Config, error) {
 		return c, cli.Usagef("--trailing-logs %d is too low: a follower that briefly falls behind would need a full snapshot", c.TrailingLogs).WithHint("use at least 1024")
 	}
 
-	return c, nil
+	c.Unlock, err = f.unlockKeys(env, dir)
+	return c, err
+}
+
+// unlockKeys returns the keys for --unlock-file and --decrypt-keys, or nil without these flags.
+func (f *Options) unlockKeys(env *cli.Env, dataDir string) (*unlock.Keys, error) {
+	keys, err := env.UnlockKeysOutside(dataDir, f.Backup.Dir)
+	if err != nil || !f.DecryptKeys {
+		return keys, err
+	}
+	if keys == nil {
+		return nil, cli.Usagef("--decrypt-keys requires --unlock-file").WithHint("if the keys are already decrypted, omit --decrypt-keys")
+	}
+	return keys.DecryptOnly(), nil
 }
 
 // newLogger returns the logger for --log-level and --log-format.

@@ -106,6 +106,7 @@ func (t *sideTasks) addBackups(o backup.Options, n *node.Node, config node.Confi
 		return
 	}
 	o.Node = n
+	o.EncryptedKey = n.EncryptedClusterKey
 	o.Now = config.Now
 	o.Log = config.Log
 	t.backups = backup.New(o)

@@ -49,6 +49,15 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 		return err
 	}
 
+	unlockKeys, err := e.UnlockKeysOutside(dir)
+	if err != nil {
+		return err
+	}
+	next := "cpctl node --data-dir " + store.ShellWord(dir)
+	if unlockKeys != nil {
+		next += " --unlock-file " + store.ShellWord(unlockKeys.File())
+	}
+
 	return archived.WithFile(e, file, func(path string) error {
 		c, err := archived.Read(path)
 		if err != nil {
@@ -59,7 +68,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 			return err
 		}
 
-		o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Archive: c, Now: e.CurrentTime()}
+		o := node.Offline{Dir: dir, Name: f.name, Keys: origin.Keys, Unlock: unlockKeys, Archive: c, Now: e.CurrentTime()}
 		do := o.Found
 		if dryRun {
 			do = o.Check
@@ -79,7 +88,7 @@ func restoreOffline(ctx context.Context, e *cli.Env, file string, f *offlineFlag
 
 		out := foundedFrom{FormatVersion: store.FormatVersion, Kind: "offline_restore", Archive: file, SHA256: c.SHA256, From: c.Manifest.ClusterID,
 			ClusterID: r.ClusterID, Node: r.Name, NodeID: r.NodeID, DataDir: o.Dir, Revision: r.Revision, Digest: c.Manifest.Digest, KeyID: r.KeyID,
-			Counts: c.Image.Counts(), DryRun: dryRun, Next: "cpctl node --data-dir " + store.ShellWord(o.Dir), Authenticity: checked.Authenticity}
+			Counts: c.Image.Counts(), DryRun: dryRun, Next: next, Authenticity: checked.Authenticity}
 		return e.ShowUnless(dryRun, out, "node/"+r.Name, func() error { return showFounded(e, &out, archived.OriginText(checked)) })
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/archived"
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -158,6 +159,9 @@ func noteClusterKey(e *cli.Env, c store.Counts) {
 		file := filepath.Join(filepath.Dir(socket), "cluster.key")
 		if _, err := os.Stat(file); local && err == nil {
 			where = file
+			if stored, _ := os.ReadFile(file); unlock.IsEncrypted(stored) {
+				where += " and of the node's unlock file"
+			}
 			break
 		}
 	}

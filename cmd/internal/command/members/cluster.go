@@ -16,7 +16,7 @@ func NewCluster(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "cluster", Short: "Inspect and manage the cluster and its members"},
 		newClusterStatus(env), newClusterMembers(env), newClusterMirrors(env), newClusterHealth(env), newClusterCheck(env),
 		newClusterRemove(env), newClusterPromote(env), newClusterLeave(env), newClusterAutoremove(env),
-		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newRotateCA(env))
+		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newClusterExportKey(env), newRotateCA(env))
 }
 
 // recoverHint is shown when no majority of the voters is reachable.

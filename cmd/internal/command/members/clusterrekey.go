@@ -27,7 +27,7 @@ func newClusterRekey(env *cli.Env) *cobra.Command {
 			"is already in progress, the command joins it.\n\n" +
 			"Existing archives stay encrypted with the old key, and so do old log entries until the log is\n" +
 			"compacted. Anyone who has them and the old cluster.key can read the private keys in them.\n" +
-			"After a rekey, save a new archive and copy the new cluster.key from a node's data directory.\n" +
+			"After a rekey, save a new archive and copy the new cluster.key (cpctl cluster export-key).\n" +
 			"Keep the old key offline for as long as you may need the old archives, because no other key\n" +
 			"decrypts them. If the old key has leaked, also revoke the signing keys (cpctl key revoke) and\n" +
 			"destroy the old archives.",

@@ -25,7 +25,7 @@ func keyHint(s *node.Survivor) string {
 // startCommand returns the command that starts a node on the data directory s, with the addresses
 // that the node had before.
 func startCommand(s *node.Survivor) string {
-	command := "cpctl node --data-dir " + store.ShellWord(s.Dir)
+	command := "cpctl node --data-dir " + store.ShellWord(s.Dir) + unlockFlag(s)
 	if s.Listen != "" {
 		command += " --listen " + store.ShellWord(s.Listen)
 	}
@@ -40,7 +40,7 @@ func nextCommands(o *node.Outlook) (commands []string) {
 	commands = []string{}
 	switch {
 	case o.Best.Begun != 0:
-		return []string{"cpctl recover run --dir " + store.ShellWord(o.Best.Dir)}
+		return []string{"cpctl recover run --dir " + store.ShellWord(o.Best.Dir) + unlockFlag(o.Best)}
 	case o.Later() != nil:
 		return commands
 	case o.Majority, len(o.Answers) > 0:

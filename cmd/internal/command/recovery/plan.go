@@ -28,6 +28,8 @@ The command tries each member's last known address for up to two seconds, and li
 that respond ("running"). If any does, "recover run" refuses to recover the cluster. It also
 lists directories that end at the same log entry but have different states ("mismatch").
 
+For encrypted directories, pass --unlock-file, once for each node that has its own unlock file.
+
 In JSON output, each entry of "directories" has "dir", "node", "last_term", "last_index",
 "snapshot_index", "shown_index" (0 if unknown), "revision", "digest", "state_digest",
 "last_command_at", "whole" and "faults". The other fields are "best", "why", "chosen" (if --node
@@ -42,7 +44,7 @@ version.`,
   cpctl recover plan --dir /srv/n1 --dir /mnt/from-n2/cpctl -o wide`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o, release, err := surveyDirs(dirs)
+			o, release, err := surveyDirs(env, dirs)
 			if err != nil {
 				return err
 			}

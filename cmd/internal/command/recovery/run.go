@@ -53,7 +53,7 @@ have unfinished recoveries.`,
   cpctl recover run --dir /var/lib/cpctl --yes && cpctl node`,
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			o, release, err := surveyDirs(dirs)
+			o, release, err := surveyDirs(env, dirs)
 			if err != nil {
 				return err
 			}

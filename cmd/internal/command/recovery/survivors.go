@@ -13,7 +13,7 @@ import (
 
 // surveyDirs reads and compares the surviving data directories. They stay locked until release is
 // called.
-func surveyDirs(dirs []string) (o *node.Outlook, release func(), err error) {
+func surveyDirs(env *cli.Env, dirs []string) (o *node.Outlook, release func(), err error) {
 	if len(dirs) == 0 {
 		return nil, nil, cli.Usagef("--dir is required").WithHint("pass each remaining data directory with --dir DIR")
 	}
@@ -33,6 +33,11 @@ func surveyDirs(dirs []string) (o *node.Outlook, release func(), err error) {
 		seen[path] = true
 	}
 
+	unlockKeys, err := env.UnlockKeys()
+	if err != nil {
+		return nil, nil, err
+	}
+
 	var all []*node.Survivor
 	release = func() {
 		for _, s := range all {
@@ -40,7 +45,7 @@ func surveyDirs(dirs []string) (o *node.Outlook, release func(), err error) {
 		}
 	}
 	for _, dir := range dirs {
-		s, err := node.Survey(dir)
+		s, err := node.SurveyUnlocked(dir, unlockKeys)
 		if err != nil {
 			release()
 			return nil, nil, err
@@ -65,11 +70,25 @@ func resolveSymlinks(path string) (string, error) {
 	return to, err
 }
 
-// dirFlags returns the directories as --dir flags, for use in a suggested command.
+// dirFlags returns the directories as --dir flags and their unlock files as --unlock-file flags, for
+// use in a suggested command.
 func dirFlags(all []*node.Survivor) string {
 	var b strings.Builder
 	for _, s := range all {
 		b.WriteString(" --dir " + store.ShellWord(s.Dir))
 	}
+	for _, s := range all {
+		if flag := unlockFlag(s); !strings.Contains(b.String()+" ", flag+" ") {
+			b.WriteString(flag)
+		}
+	}
 	return b.String()
+}
+
+// unlockFlag returns the --unlock-file flag that the directory needs, or "".
+func unlockFlag(s *node.Survivor) string {
+	if s.UnlockFile == "" {
+		return ""
+	}
+	return " --unlock-file " + store.ShellWord(s.UnlockFile)
 }

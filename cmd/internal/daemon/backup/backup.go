@@ -40,6 +40,10 @@ type Options struct {
 	Node  Node
 	Now   func() time.Time
 	Log   *slog.Logger
+
+	// EncryptedKey returns the encrypted cluster key to save next to an archive of img, or nil if the
+	// node has no unlock file. EncryptedKey itself may be nil.
+	EncryptedKey func(img *store.Image) ([]byte, error)
 }
 
 // maxAge is how long a node may be without a leader and still save backups. Without this limit, a
@@ -149,6 +153,13 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 
 	// 2. Write the archive, verify it, and rename it.
 	img := k.Node.Image()
+	var key []byte
+	if k.EncryptedKey != nil {
+		key, err = k.EncryptedKey(img) // before the slow steps, during which a rekey could retire the key
+		if err != nil {
+			return "", err
+		}
+	}
 	scratch := k.file(unfinished)
 	if err := k.write(scratch, img); err != nil {
 		return "", errors.Join(err, remove(scratch))
@@ -158,13 +169,20 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	}
 	now := k.Now().UTC()
 	path = k.file(fmt.Sprintf("-%s-r%d.tgz", now.Format("20060102T150405Z"), img.Revision()))
+	files := []string{path}
+	if key != nil { // the key comes first, so that no archive is ever without it
+		files = []string{keyFile(path), path}
+		if err := disk.Save(disk.Real{}, keyFile(path), key); err != nil {
+			return "", errors.Join(err, remove(scratch))
+		}
+	}
 	if err := disk.Move(disk.Real{}, scratch, path); err != nil {
-		return "", errors.Join(err, remove(scratch))
+		return "", errors.Join(err, remove(scratch), remove(keyFile(path)))
 	}
 
 	// 3. Run the copy command. The backup counts as successful only if the command succeeds.
 	if k.Exec != "" {
-		if err := k.copy(ctx, path); err != nil {
+		if err := k.copy(ctx, path, files); err != nil {
 			return "", err
 		}
 	}
@@ -177,20 +195,21 @@ func (k *Keeper) Save(ctx context.Context) (path string, err error) {
 	return path, nil
 }
 
-// copy runs the copy command for path. If the command fails, the file is renamed so that it does not
-// count as a backup. Every failure uses the same new name and overwrites the previous file. Repeated
-// failures therefore neither push out old backups nor fill the directory.
-func (k *Keeper) copy(ctx context.Context, path string) error {
+// copy runs the copy command for each of the files of the backup at path. If the command fails, the
+// backup is renamed so that it does not count. Every failure uses the same new name and overwrites the
+// previous backup. Repeated failures therefore neither push out old backups nor fill the directory.
+func (k *Keeper) copy(ctx context.Context, path string, files []string) error {
 	mark := k.file(unfinished) // lets the next start detect that the copy was interrupted
 	if err := os.WriteFile(mark, nil, 0o600); err != nil {
 		return err
 	}
 
-	failed := k.run(ctx, path)
-	if failed == nil {
-		return errors.Join(remove(k.file(notCopied)), remove(mark))
+	for _, file := range files {
+		if err := k.run(ctx, file); err != nil {
+			return errors.Join(err, moveBackup(path, k.file(notCopied)), remove(mark))
+		}
 	}
-	return errors.Join(failed, disk.Move(disk.Real{}, path, k.file(notCopied)), remove(mark))
+	return errors.Join(removeBackup(k.file(notCopied)), remove(mark))
 }
 
 func (k *Keeper) write(path string, img *store.Image) error {

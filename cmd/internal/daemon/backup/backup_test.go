@@ -217,3 +217,35 @@ func TestABackupIsNotReplacedByAWorseOne(t *testing.T) {
 	k.Dir = filepath.Join(dir, "none")
 	fails("a directory that does not exist", "does not exist")
 }
+
+func TestEncryptedKeyAccompaniesEachBackup(t *testing.T) {
+	clock := time.Date(2026, 1, 5, 9, 0, 0, 0, time.UTC)
+	dir, elsewhere := t.TempDir(), t.TempDir()
+	k := newKeeper(dir, &node{}, &clock)
+	k.EncryptedKey = func(img *store.Image) ([]byte, error) { return fmt.Append(nil, "key for ", img.Revision()), nil }
+	k.Exec = "cp -t " + elsewhere
+
+	var all []string
+	for range 3 {
+		archive := save(t, k, &clock)
+		all = append(all, archive, keyFile(archive))
+	}
+	kept := all[2:]
+	expectFiles(t, "kept", dir, slices.Clone(kept)...)
+	expectFiles(t, "copied", elsewhere, slices.Clone(all)...)
+	if key, err := os.ReadFile(filepath.Join(dir, "cpctl-3c1e8f2a-n1-20260105T120000Z-r3.key")); err != nil || string(key) != "key for 3" {
+		t.Errorf("the newest key file has %q, %v", key, err)
+	}
+
+	// A backup whose key was not copied has failed.
+	k.Exec = `case "$1" in *.key) exit 1;; esac`
+	clock = clock.Add(time.Hour)
+	if _, err := k.Save(t.Context()); err == nil {
+		t.Error("the backup succeeded without its key")
+	}
+	expectFiles(t, "failed", dir, slices.Concat(kept, []string{"cpctl-3c1e8f2a-n1.not-copied.tgz", "cpctl-3c1e8f2a-n1.not-copied.key"})...)
+
+	k.Exec = "true"
+	archive := save(t, k, &clock)
+	expectFiles(t, "repaired", dir, kept[2], kept[3], archive, keyFile(archive))
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/snapshot"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -41,6 +42,26 @@ func (k *Keeper) file(suffix string) string { return filepath.Join(k.Dir, k.pref
 func (k *Keeper) prefix() string {
 	cluster, _, _ := strings.Cut(k.Node.ClusterID(), "-") // the first 8 hex digits of the UUID
 	return "cpctl-" + cluster + "-" + k.Node.Name()
+}
+
+// keyFile returns the path of the encrypted cluster key that belongs to an archive.
+func keyFile(archive string) string { return strings.TrimSuffix(archive, ".tgz") + ".key" }
+
+// removeBackup deletes an archive and then its key file, if there is one.
+func removeBackup(archive string) error {
+	if err := remove(archive); err != nil {
+		return err
+	}
+	return remove(keyFile(archive))
+}
+
+// moveBackup renames an archive and its key file, if there is one.
+func moveBackup(from, to string) error {
+	err := disk.Move(disk.Real{}, keyFile(from), keyFile(to))
+	if errors.Is(err, os.ErrNotExist) {
+		err = remove(keyFile(to))
+	}
+	return errors.Join(err, disk.Move(disk.Real{}, from, to))
 }
 
 // backupFile is a backup in the directory.
@@ -137,7 +158,7 @@ func readManifest(path string) (m snapshot.Manifest, err error) {
 func (k *Keeper) prune(newest string) error {
 	old := slices.DeleteFunc(k.listBackups(), func(f backupFile) bool { return f.path == newest })
 	for _, f := range old[:max(len(old)-(k.Keep-1), 0)] {
-		if err := remove(f.path); err != nil {
+		if err := removeBackup(f.path); err != nil {
 			return err
 		}
 	}

@@ -18,9 +18,9 @@ func (c *check) checkIdentity() {
 		c.result.Add("node.json", false, "%v", err)
 	}
 
-	c.checkContent("cluster.key", c.ClusterKey())
+	c.checkKey(home.ClusterKeyFile, c.ClusterKey())
 	c.Credentials(func(credentials pki.Credentials) {
-		c.checkContent("tls/node.key", credentials.KeyPEM)
+		c.checkKey(home.TLSKeyFile, credentials.KeyPEM)
 		c.checkContent("tls/node.crt", credentials.CertPEM)
 		c.checkContent("tls/ca.crt", credentials.CAPEM)
 	})
@@ -29,6 +29,20 @@ func (c *check) checkIdentity() {
 // checkContent reports the named file if its contents differ from want.
 func (c *check) checkContent(name string, want []byte) {
 	b, err := os.ReadFile(c.Dir.File(name))
+	c.compareContent(name, b, err, want)
+}
+
+// checkKey is like checkContent for a private key, which may be encrypted.
+func (c *check) checkKey(name string, want []byte) {
+	plain, current, err := c.Dir.ReadKey(name)
+	c.compareContent(name, plain, err, want)
+	if err == nil && !current {
+		c.result.Add(name, false, "not encrypted as --unlock-file requires; restart the node to convert it")
+	}
+}
+
+// compareContent reports the named file if reading it failed with err, or if b differs from want.
+func (c *check) compareContent(name string, b []byte, err error, want []byte) {
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		c.result.Add(name, false, "missing")

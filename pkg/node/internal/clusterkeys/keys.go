@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
@@ -21,7 +20,7 @@ import (
 )
 
 // keyFile is the file in the data directory that stores the cluster keys.
-const keyFile = "cluster.key"
+const keyFile = home.ClusterKeyFile
 
 // Options configure [Keys].
 type Options struct {
@@ -89,8 +88,7 @@ func (k *Keys) Ring() pki.Keyring {
 
 // saveLocked writes ring to cluster.key and then activates it.
 func (k *Keys) saveLocked(ring pki.Keyring) error {
-	dir := k.options.Dir
-	if err := disk.Save(dir.Disk, dir.File(keyFile), ring.Encode()); err != nil {
+	if err := k.options.Dir.SaveClusterKeys(ring); err != nil {
 		return err
 	}
 	k.Use(ring)

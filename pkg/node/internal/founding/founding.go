@@ -91,8 +91,8 @@ func End(d *home.Dir, id *home.Identity) error {
 // an archive, or an interrupted first start created it. If the file has two keys, the cluster starts
 // in the middle of a key rotation.
 func clusterKeys(d *home.Dir) (pki.Keyring, error) {
-	path := d.File("cluster.key")
-	b, err := os.ReadFile(path)
+	path := d.File(home.ClusterKeyFile)
+	b, _, err := d.ReadKey(home.ClusterKeyFile)
 	if errors.Is(err, os.ErrNotExist) {
 		key, err := pki.NewClusterKey()
 		return pki.NewKeyring(key), err

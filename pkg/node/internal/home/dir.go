@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/node/internal/disks"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -19,6 +20,9 @@ import (
 type Dir struct {
 	Path string
 	Disk disk.FS
+
+	// Unlock encrypts the private keys in the directory. If it is nil, they are stored in plaintext.
+	Unlock *unlock.Keys
 
 	Warning string // a warning for the operator about the mode of the directory, "" if there is none
 
@@ -120,6 +124,8 @@ func (d *Dir) Tidy(unfinished ...string) error {
 		}
 	}
 
+	left = append(left, d.unsavedAtLinks()...)
+
 	for _, path := range left {
 		if err := disk.Remove(d.Disk, path); err != nil {
 			return err
@@ -127,4 +133,21 @@ func (d *Dir) Tidy(unfinished ...string) error {
 	}
 
 	return nil
+}
+
+// unsavedAtLinks returns the temporary files next to the targets of key files that are symbolic links.
+func (d *Dir) unsavedAtLinks() (paths []string) {
+	for _, name := range []string{ClusterKeyFile, TLSKeyFile} {
+		target := linkTarget(d.File(name))
+		if target == d.File(name) {
+			continue
+		}
+		entries, _ := os.ReadDir(filepath.Dir(target)) // the node may have access to the key alone
+		for _, e := range entries {
+			if strings.HasPrefix(e.Name(), disk.Unsaved+filepath.Base(target)+"-") {
+				paths = append(paths, filepath.Join(filepath.Dir(target), e.Name()))
+			}
+		}
+	}
+	return paths
 }

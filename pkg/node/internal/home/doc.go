@@ -7,6 +7,8 @@
 //	tls/              the credentials: node.key, node.crt, ca.crt
 //	raft/, data/      belong to other packages
 //
+// With unlock keys, cluster.key and tls/node.key are encrypted; see [Dir.Convert].
+//
 // Other packages keep small records in it with SaveRecord. The package does not know
 // the content of raft/ and data/, nor how a node joins or leaves a cluster.
 //

@@ -47,7 +47,7 @@ func (d *Dir) Load() (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id.FormatVersion != store.FormatVersion {
+	if id.FormatVersion != store.FormatVersion && id.FormatVersion != encryptedFormat {
 		return nil, store.Errorf(store.CodeNewer, "%s has format version %q; this version of cpctl supports %s", d.File("node.json"), id.FormatVersion, store.FormatVersion)
 	}
 	return &id, nil
@@ -70,7 +70,7 @@ func (d *Dir) Save(id *Identity) error {
 	if d.gone {
 		return nil
 	}
-	return d.SaveRecord("node.json", id)
+	return d.saveIdentity(*id)
 }
 
 // SavePhase sets the phase in id and in node.json, unless the node is no longer a
@@ -82,7 +82,7 @@ func (d *Dir) SavePhase(id *Identity, phase string) error {
 		return nil
 	}
 	id.Phase = phase
-	return d.SaveRecord("node.json", id)
+	return d.saveIdentity(*id)
 }
 
 // SaveGone records in node.json that the node is no longer a member, and why. node.json
@@ -95,5 +95,13 @@ func (d *Dir) SaveGone(id *Identity, phase, why string) error {
 	last := *id
 	last.Phase = phase
 	last.Gone = why
-	return d.SaveRecord("node.json", &last)
+	return d.saveIdentity(last)
+}
+
+// saveIdentity writes node.json with the format version that matches how the keys are stored.
+func (d *Dir) saveIdentity(id Identity) error {
+	if id.FormatVersion == store.FormatVersion || id.FormatVersion == encryptedFormat {
+		id.FormatVersion = d.formatVersion()
+	}
+	return d.SaveRecord("node.json", &id)
 }

@@ -15,14 +15,19 @@ func (d *Dir) SaveSecrets(ring pki.Keyring, c pki.Credentials) error {
 	if err := disk.MakeAll(d.Disk, d.File("tls")); err != nil {
 		return err
 	}
-	return errors.Join(disk.Save(d.Disk, d.File("cluster.key"), ring.Encode()), d.saveTLS("tls", c))
+	return errors.Join(d.SaveClusterKeys(ring), d.saveTLS("tls", c))
+}
+
+// SaveClusterKeys replaces cluster.key.
+func (d *Dir) SaveClusterKeys(ring pki.Keyring) error {
+	return d.saveKey(ClusterKeyFile, ring.Encode())
 }
 
 // LoadSecrets reads the cluster keys and the credentials, and checks that they are intact and
 // belong to this node. Otherwise corruption would surface much later, as a rejected connection or
 // a value that cannot be decrypted.
 func (d *Dir) LoadSecrets(self *Identity) (ring pki.Keyring, c pki.Credentials, err error) {
-	b, err := d.readRequired("cluster.key")
+	b, err := d.readRequiredKey(ClusterKeyFile)
 	if err != nil {
 		return ring, c, err
 	}
@@ -38,10 +43,14 @@ func (d *Dir) LoadSecrets(self *Identity) (ring pki.Keyring, c pki.Credentials, 
 
 // LoadTLS reads and validates the node's certificate, its TLS key and the CA certificates.
 func (d *Dir) LoadTLS(self *Identity) (c pki.Credentials, err error) {
+	c.KeyPEM, err = d.readRequiredKey(TLSKeyFile)
+	if err != nil {
+		return c, err
+	}
 	for _, f := range []struct {
 		to   *[]byte
 		name string
-	}{{&c.KeyPEM, "node.key"}, {&c.CertPEM, "node.crt"}, {&c.CAPEM, "ca.crt"}} {
+	}{{&c.CertPEM, "node.crt"}, {&c.CAPEM, "ca.crt"}} {
 		*f.to, err = d.readRequired("tls", f.name)
 		if err != nil {
 			return c, err
@@ -60,6 +69,15 @@ func (d *Dir) LoadTLS(self *Identity) (c pki.Credentials, err error) {
 			d.File("tls", "node.crt"), id.NodeID, id.Name, id.ClusterID, d.File("node.json"))
 	}
 	return c, nil
+}
+
+// readRequiredKey reads and decrypts a key without which the node cannot start.
+func (d *Dir) readRequiredKey(name string) ([]byte, error) {
+	stored, err := d.readRequired(name)
+	if err != nil {
+		return nil, err
+	}
+	return d.Unlock.Decrypt(purposeOf(name), d.File(name), stored)
 }
 
 // readRequired reads a file without which the node cannot start.

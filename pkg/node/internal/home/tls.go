@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -83,6 +84,11 @@ func (d *Dir) finishTLS() error {
 		*to = b
 	}
 
+	var err error
+	c.KeyPEM, err = d.Unlock.Decrypt(unlock.TLSKey, d.File(tlsNext, "node.key"), c.KeyPEM)
+	if err != nil {
+		return err
+	}
 	if err := disk.MakeAll(d.Disk, d.File("tls")); err != nil {
 		return err
 	}
@@ -100,7 +106,7 @@ func (d *Dir) finishTLS() error {
 // saveTLS writes the three files of the credentials.
 func (d *Dir) saveTLS(dir string, c pki.Credentials) error {
 	return errors.Join(
-		disk.Save(d.Disk, d.File(dir, "node.key"), c.KeyPEM),
+		d.saveKey(dir+"/node.key", c.KeyPEM),
 		disk.Save(d.Disk, d.File(dir, "node.crt"), c.CertPEM),
 		disk.Save(d.Disk, d.File(dir, "ca.crt"), c.CAPEM),
 	)

@@ -26,15 +26,15 @@ type Applicant struct {
 }
 
 // ApplicantFile stores the identity that an applicant requests.
-const ApplicantFile = "joining.json"
+const ApplicantFile = home.JoiningFile
 
 // wantedIdentity is the identity that a joining node requests. It is kept on disk until the
 // cluster's response is saved. A join token is valid for only one TLS key, so a retry after a crash
 // must use the same key.
 type wantedIdentity struct {
-	NodeID string `json:"node_id"`
-	Name   string `json:"name"`
-	Key    string `json:"key"` // private, PEM
+	NodeID string         `json:"node_id"`
+	Name   string         `json:"name"`
+	Key    home.StoredKey `json:"key"`
 }
 
 // ApplicantName returns the node name of an unfinished join in dir, or "" if there is none.
@@ -55,6 +55,10 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	keyPEM, err := a.Dir.LoadKey(ApplicantFile, wanted.Key)
+	if err != nil {
+		return nil, err
+	}
 
 	answer, err := a.askToEnrol(ctx, cluster.EnrolRequest{NodeID: wanted.NodeID, Name: wanted.Name, CSR: csr, Voter: a.Voter, Level: mutation.Level})
 	if err != nil {
@@ -71,7 +75,7 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("join the cluster: %w", err)
 	}
-	if err := a.Dir.SaveSecrets(ring, pki.Credentials{CertPEM: answer.CertPEM, KeyPEM: []byte(wanted.Key), CAPEM: answer.CAPEM}); err != nil {
+	if err := a.Dir.SaveSecrets(ring, pki.Credentials{CertPEM: answer.CertPEM, KeyPEM: keyPEM, CAPEM: answer.CAPEM}); err != nil {
 		return nil, err
 	}
 
@@ -99,12 +103,7 @@ func (a Applicant) Enrol(ctx context.Context) (*home.Identity, error) {
 func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err error) {
 	found, err := a.Dir.LoadRecord(ApplicantFile, &wanted)
 	if found && err == nil && wanted.Name == a.Name {
-		signer, err := pki.DecodeKeyPEM([]byte(wanted.Key))
-		if err != nil {
-			return wanted, nil, err
-		}
-		csr, err = pki.CSRFor(signer, wanted.Name)
-		return wanted, csr, err
+		return a.resume(wanted)
 	}
 
 	if found && err != nil { // a new identity is safe, because no member knows the old one yet
@@ -121,8 +120,38 @@ func (a Applicant) wantedIdentity() (wanted wantedIdentity, csr []byte, err erro
 		return wanted, nil, err
 	}
 
-	wanted = wantedIdentity{NodeID: uuid.NewString(), Name: a.Name, Key: string(key)}
-	return wanted, csr, a.Dir.SaveRecord(ApplicantFile, wanted)
+	wanted = wantedIdentity{NodeID: uuid.NewString(), Name: a.Name}
+	err = a.save(&wanted, key)
+	return wanted, csr, err
+}
+
+// resume returns the identity of an earlier attempt and its CSR.
+func (a Applicant) resume(wanted wantedIdentity) (wantedIdentity, []byte, error) {
+	keyPEM, err := a.Dir.LoadKey(ApplicantFile, wanted.Key)
+	if err != nil {
+		return wanted, nil, err
+	}
+	signer, err := pki.DecodeKeyPEM(keyPEM)
+	if err != nil {
+		return wanted, nil, err
+	}
+	if !a.Dir.Unlock.IsCurrent([]byte(wanted.Key)) { // that attempt had another unlock file, or none
+		if err := a.save(&wanted, keyPEM); err != nil {
+			return wanted, nil, err
+		}
+	}
+
+	csr, err := pki.CSRFor(signer, wanted.Name)
+	return wanted, csr, err
+}
+
+// save sets the key of wanted and writes [ApplicantFile].
+func (a Applicant) save(wanted *wantedIdentity, keyPEM []byte) (err error) {
+	wanted.Key, err = a.Dir.StoreKey(keyPEM)
+	if err != nil {
+		return err
+	}
+	return a.Dir.SaveRecord(ApplicantFile, wanted)
 }
 
 // askToEnrol retries the request until the cluster responds or ctx is done.

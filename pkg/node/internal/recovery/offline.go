@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
@@ -31,6 +32,7 @@ type Offline struct {
 	Dir     string
 	Name    string       // node name; defaults to the host name
 	Keys    *pki.Keyring // cluster keys that decrypt the archive; nil if none were given
+	Unlock  *unlock.Keys // encrypts the private keys in Dir; nil for none
 	Archive *snapshot.Contents
 	Now     time.Time
 }
@@ -153,6 +155,7 @@ func FoundOn(fs disk.FS, o *Offline) (*FoundedFrom, error) {
 		return nil, err
 	}
 	defer d.Close()
+	d.Unlock = o.Unlock
 	names, err := o.entries()
 	if err != nil {
 		return nil, err

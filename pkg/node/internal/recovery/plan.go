@@ -19,14 +19,14 @@ import (
 //
 // raft.RecoverCluster is not used, because it leaves an unusable directory if it is interrupted.
 const (
-	File           = "recovering.json"
+	File           = home.RecoveringFile
 	UnfinishedRaft = "raft.new"
 )
 
 // plan is the content of File. It describes the directory after the recovery.
 type plan struct {
 	Self    *home.Identity `json:"self"`
-	KeyPEM  string         `json:"key"`
+	Key     home.StoredKey `json:"key"`
 	CertPEM string         `json:"certificate"`
 	CAPEM   string         `json:"ca"`
 	Aside   string         `json:"aside"`  // the name under which the old raft/ is kept
@@ -67,8 +67,13 @@ func Finish(d *home.Dir) (*Recovered, error) {
 
 // finish performs the remaining steps. Each is idempotent, so a crash at any point is safe.
 func (p *plan) finish(d *home.Dir) error {
+	keyPEM, err := d.LoadKey(File, p.Key)
+	if err != nil {
+		return err
+	}
+
 	// 1. Replace raft/.
-	_, err := os.Lstat(d.File(UnfinishedRaft))
+	_, err = os.Lstat(d.File(UnfinishedRaft))
 	if err == nil {
 		if err := keepRaft(d, p.Aside); err != nil {
 			return err
@@ -81,7 +86,7 @@ func (p *plan) finish(d *home.Dir) error {
 	}
 
 	// 2. Replace the credentials and node.json.
-	credentials := pki.Credentials{CertPEM: []byte(p.CertPEM), KeyPEM: []byte(p.KeyPEM), CAPEM: []byte(p.CAPEM)}
+	credentials := pki.Credentials{CertPEM: []byte(p.CertPEM), KeyPEM: keyPEM, CAPEM: []byte(p.CAPEM)}
 	if err := d.ReplaceTLS(credentials); err != nil {
 		return err
 	}

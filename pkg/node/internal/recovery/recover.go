@@ -44,7 +44,7 @@ func (s *Survivor) Recover(now time.Time) (*Recovered, error) {
 
 // RecoverOn is like [Survivor.Recover] but writes through fs.
 func RecoverOn(fs disk.FS, s *Survivor, now time.Time) (*Recovered, error) {
-	d := &home.Dir{Path: s.dir.Path, Disk: fs}
+	d := &home.Dir{Path: s.dir.Path, Disk: fs, Unlock: s.dir.Unlock}
 	if err := home.CheckOwner(d.Path); err != nil {
 		return nil, err
 	}
@@ -128,6 +128,11 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 
 	certificate.Voter = true
 
+	key, err := s.dir.StoreKey(credentials.KeyPEM)
+	if err != nil {
+		return nil, mutation.Certificate{}, err
+	}
+
 	// 3. List the members that are dropped.
 	behind := []string{}
 	for _, m := range s.Members {
@@ -139,7 +144,7 @@ func (s *Survivor) plan(aside string, now time.Time) (*plan, mutation.Certificat
 	found := records.Found(s.Image)
 	return &plan{
 		Self:     &self,
-		KeyPEM:   string(credentials.KeyPEM),
+		Key:      key,
 		CertPEM:  string(credentials.CertPEM),
 		CAPEM:    found.Bundle(),
 		Aside:    aside,

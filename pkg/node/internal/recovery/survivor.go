@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/unlock"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
@@ -27,6 +28,9 @@ type Survivor struct {
 	Recovery   string // ID of the last disaster recovery that this node went through
 	Listen     string // the address that the node listened on
 	Address    string // the node's advertised address
+
+	// UnlockFile is the unlock file that encrypts the directory's keys, or "" if they are plain.
+	UnlockFile string
 
 	LastIndex uint64 // index of the last log entry, committed or not
 	LastTerm  uint64
@@ -53,13 +57,34 @@ type Survivor struct {
 
 // Survey locks and reads a node's data directory. It fails if the node is running or if dir is not
 // a data directory. Damage is reported in the result's Faults.
+//
+// The state of an encrypted directory is readable, but a recovery requires [SurveyUnlocked].
 func Survey(dir string) (*Survivor, error) {
 	locked, err := home.OpenExisting(dir)
 	if err != nil {
 		return nil, err
 	}
+	return surveyLocked(dir, locked)
+}
 
-	s := &Survivor{Dir: dir, dir: locked}
+// SurveyUnlocked is like [Survey], but decrypts the directory's keys, and fails if that requires an
+// unlock key that is not among keys. Treating such a directory as damaged would make a recovery
+// choose an older one.
+func SurveyUnlocked(dir string, keys *unlock.Keys) (*Survivor, error) {
+	locked, err := home.OpenExisting(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := locked.UnlockAsIs(keys); err != nil {
+		locked.Close()
+		return nil, err
+	}
+	return surveyLocked(dir, locked)
+}
+
+// surveyLocked reads a locked directory, and unlocks it on failure.
+func surveyLocked(dir string, locked *home.Dir) (*Survivor, error) {
+	s := &Survivor{Dir: dir, UnlockFile: locked.Unlock.File(), dir: locked}
 	if err := s.read(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
@@ -210,7 +235,7 @@ func (s *Survivor) isOwnState(img *store.Image) bool {
 // decryptCA checks that the CA's private key can be decrypted, since a recovery needs it to issue
 // the node's new certificate. It returns the reason for a failure, or "".
 func (s *Survivor) decryptCA() string {
-	b, err := os.ReadFile(s.dir.File("cluster.key"))
+	b, _, err := s.dir.ReadKey(home.ClusterKeyFile)
 	if errors.Is(err, os.ErrNotExist) {
 		return "cluster.key is missing"
 	}

@@ -39,6 +39,7 @@ var Calls = table(
 	reads("Cluster.CheckKeys", handlerChecks, (*Server).checkKeys),
 	reads("Peer.KeySet", anyNode, (*Server).keySet),
 	leader("Rekey", handlerChecks, nodeHandler(Node.Rekey), rekeyEvent),
+	changes("Cluster.ExportClusterKey", may(access.Export), (*Server).exportClusterKey, clusterKeyExportEvent),
 	changes("Peer.ClusterKey", anyNode, (*Server).clusterKey, clusterKeyEvent),
 
 	// Cluster health.

@@ -134,6 +134,10 @@ func clusterKeyEvent(a *cluster.ClusterKeyRequest) audit.Event {
 	return audit.Event{Type: "clusterkey.give", Target: "clusterkey/" + a.KeyID}
 }
 
+func clusterKeyExportEvent(*struct{}) audit.Event {
+	return audit.Event{Type: "clusterkey.export", Target: "cluster"}
+}
+
 // newcomerEvent returns the event for the use of a join token by a node or a login token by an
 // operator.
 func newcomerEvent(a *cluster.EnrolRequest) audit.Event {

@@ -18,9 +18,8 @@ import (
 // leader only records the export. This node decrypts the key from its own state, so that private
 // keys are never sent between nodes.
 func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest) (*cluster.ExportAnswer, error) {
-	if by.Source != access.Unix {
-		return nil, store.Errorf(store.CodeDenied, "private keys can be exported only through a node's Unix socket").
-			WithHint("run the command on a node's machine, as root or as the node's user")
+	if err := checkAtSocket(by); err != nil {
+		return nil, err
 	}
 
 	r, err := onLeader(ctx, s, by, "Peer.Export", (*Server).exportHere, a)
@@ -43,6 +42,33 @@ func (s *Server) export(ctx context.Context, by Caller, a cluster.ExportRequest)
 
 	s.log.Warn("exported a private key", "tenant", a.Tenant, "kid", r.KID, "actor", by.String(), "index", r.Index)
 	return &cluster.ExportAnswer{Tenant: a.Tenant, KID: r.KID, Index: r.Index, Key: key}, nil
+}
+
+// checkAtSocket denies the export of a private key over the network.
+func checkAtSocket(by Caller) error {
+	if by.Source == access.Unix {
+		return nil
+	}
+	return store.Errorf(store.CodeDenied, "private keys can be exported only through a node's Unix socket").
+		WithHint("run the command on a node's machine, as root or as the node's user")
+}
+
+// clusterKeyExporter is a node whose cluster key can be exported.
+type clusterKeyExporter interface{ ExportClusterKey() []byte }
+
+// exportClusterKey returns the plaintext of cluster.key. It needs no leader, because the key is most
+// urgently needed when the cluster is failing.
+func (s *Server) exportClusterKey(_ context.Context, by Caller, _ struct{}) (*cluster.ClusterKeyAnswer, error) {
+	if err := checkAtSocket(by); err != nil {
+		return nil, err
+	}
+	node, ok := s.node.(clusterKeyExporter)
+	if !ok {
+		return nil, store.Errorf(store.CodeRefused, "this node cannot export its cluster key")
+	}
+
+	s.log.Warn("exported the cluster key", "actor", by.String())
+	return &cluster.ClusterKeyAnswer{Key: node.ExportClusterKey()}, nil
 }
 
 // leaderlessExportDelay is how long a node must have been without a leader before it exports a key

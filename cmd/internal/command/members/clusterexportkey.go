@@ -1,0 +1,69 @@
+package members
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/pkg/pki"
+)
+
+func newClusterExportKey(env *cli.Env) *cobra.Command {
+	var to cli.PrivateOut
+	cmd := &cobra.Command{
+		Use: "export-key", Short: "Export the cluster key for safekeeping",
+		Long: "Write the cluster key in plaintext to a file that only you can read (--out) or to an open file\n" +
+			"descriptor (--fd). The result works with --cluster-key-file, and needs no unlock file. Anyone\n" +
+			"who has it can decrypt the private keys in archives and data directories.\n\n" +
+			"The command works only through a node's socket, and the node records the export in its audit\n" +
+			"log. It needs no leader. During a rekey, the result contains the old and the new key.",
+		Example: "  cpctl cluster export-key --out /safe/cluster.key",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := to.BeginFile(); err != nil { // do not export a key that cannot be written
+				return err
+			}
+			defer to.Discard()
+			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				return runClusterExportKey(ctx, env, c, &to)
+			})
+		},
+	}
+	cmd.Flags().StringVar(&to.Path, "out", "", "write the key to `FILE` atomically, with mode 0600; symlinks are not followed")
+	cmd.Flags().StringVar(&to.FD, "fd", "", "write the key to the open file descriptor `N` (3 or higher)")
+	cmd.MarkFlagsMutuallyExclusive("out", "fd")
+	return cmd
+}
+
+// clusterKeyExport is the JSON output of "cluster export-key". It does not include the key.
+type clusterKeyExport struct {
+	KeyIDs []string `json:"key_ids"` // two during a rekey
+	Out    string   `json:"out"`     // the file, or fd:N
+}
+
+func runClusterExportKey(ctx context.Context, e *cli.Env, c cli.Cluster, to *cli.PrivateOut) error {
+	r, err := c.ExportClusterKey(ctx)
+	if err != nil {
+		return err
+	}
+	defer r.Wipe()
+
+	ring, err := pki.ParseKeyring(r.Key)
+	if err != nil {
+		return err
+	}
+	if err := to.Write(r.Key); err != nil {
+		return fmt.Errorf("the export was logged, but the key could not be written: %w", err)
+	}
+
+	result := clusterKeyExport{Out: to.Name()}
+	for _, key := range ring.Keys() {
+		result.KeyIDs = append(result.KeyIDs, key.ID())
+	}
+	return e.Show(writing.Document("cluster_key_export", result), "cluster-key/"+ring.First().ID(), func() error {
+		return e.Line(fmt.Sprintf("cluster key %s exported to %s", ring.IDs(), to.Name()))
+	})
+}

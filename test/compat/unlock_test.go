@@ -1,0 +1,56 @@
+package compat
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
+)
+
+// An earlier version rejects an encrypted directory as too new, and runs on it again once it is
+// decrypted.
+func TestUnlockFileKeepsEarlierVersionsOut(t *testing.T) {
+	long.Test(t)
+	for _, old := range earlierVersions(t) {
+		t.Run(old.name, func(t *testing.T) {
+			t.Parallel()
+			c := live.New(t)
+			unlockFile := filepath.Join(c.Dir, "unlock.key")
+			if err := os.WriteFile(unlockFile, []byte(strings.Repeat("5c", 32)), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			n := c.Add()
+			startAndStop := func(v version, flags ...string) {
+				v.runs(n)
+				n.Flags = flags
+				n.Start()
+				c.Await(n)
+				n.Stop()
+			}
+			contents := func() map[string][]byte {
+				tree := live.Tree(t, n.Dir)
+				delete(tree, "lock") // has the ID of the last process
+				return tree
+			}
+
+			startAndStop(old)
+			startAndStop(today, "--unlock-file", unlockFile)
+
+			before := contents()
+			old.runs(n)
+			n.Flags = nil
+			n.Start()
+			n.Ends(12)
+			if !strings.Contains(n.LogTail(), `format version "1.0+unlock-file"`) {
+				t.Errorf("the reason is missing:\n%s", n.LogTail())
+			}
+			live.SameTree(t, "the data directory", contents(), before)
+
+			startAndStop(today, "--unlock-file", unlockFile, "--decrypt-keys")
+			startAndStop(old)
+		})
+	}
+}

@@ -95,6 +95,13 @@ func CutSubject(actor string) (holder, subject string) {
 	return holder, strings.TrimSuffix(subject, ")")
 }
 
+// Author returns the result of [Actor.String] as it is stored in documents, without the subject.
+// Documents are published to other servers, which must not learn people's addresses.
+func Author(actor string) string {
+	holder, _ := CutSubject(actor)
+	return holder
+}
+
 // Check returns nil if the actor may perform the action in the tenant, and otherwise a
 // [*store.Error] with CodeDenied. tenant is "" for an action that is not specific to one tenant.
 func Check(a Actor, do Action, tenant string) error {

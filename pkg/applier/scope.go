@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -211,7 +212,7 @@ func editDocument[T any](ch *change, d *store.Doc, edit func(*T) *store.Meta) ([
 func (ch *change) setUpdated(m *store.Meta) {
 	m.Revision = ch.revision
 	m.UpdatedAt = ch.timeOfUpdate(m)
-	m.UpdatedBy = ch.Actor
+	m.UpdatedBy = access.Author(ch.Actor)
 }
 
 // timeOfUpdate returns the update time to store in a document. At cluster level 3 and above, the

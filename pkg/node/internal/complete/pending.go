@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -247,7 +248,7 @@ func (r *PendingRequest) update(c *Completion, doc *store.Doc, next any, meta *s
 			return nil, err
 		}
 	}
-	*meta = store.Meta{CreatedAt: meta.CreatedAt, UpdatedAt: max(meta.CreatedAt, now), UpdatedBy: r.actor}
+	*meta = store.Meta{CreatedAt: meta.CreatedAt, UpdatedAt: max(meta.CreatedAt, now), UpdatedBy: access.Author(r.actor)}
 	m.Payload = store.Encode(next)
 	c.created = doc.CreateRevision
 	c.before = doc.Bytes
@@ -289,7 +290,7 @@ func (r *PendingRequest) patch() []byte {
 
 // newMeta returns the server-managed metadata for a new document.
 func (r *PendingRequest) newMeta(now store.Time) store.Meta {
-	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: r.actor}
+	return store.Meta{CreatedAt: now, UpdatedAt: now, UpdatedBy: access.Author(r.actor)}
 }
 
 // keepExisting handles --if-not-exists. If the document exists, keepExisting changes nothing and

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -55,7 +56,7 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 // raised to [EndedLevel].
 func (r *PendingRequest) rememberEnded(client *store.Client, before []store.Secret, now store.Time) {
 	if !r.OmitNewDefaults || r.level >= EndedLevel {
-		client.RememberEnded(before, now, r.actor)
+		client.RememberEnded(before, now, access.Author(r.actor))
 	}
 }
 

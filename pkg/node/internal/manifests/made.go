@@ -38,7 +38,7 @@ func (a *Applier) newMade(ctx context.Context, key pki.RequestKey, by access.Act
 
 // Meta returns the server-managed metadata for a new or changed document.
 func (m *made) Meta() store.Meta {
-	return store.Meta{CreatedAt: m.now, UpdatedAt: m.now, UpdatedBy: m.by.String()}
+	return store.Meta{CreatedAt: m.now, UpdatedAt: m.now, UpdatedBy: access.Author(m.by.String())}
 }
 
 // UID returns the ID of a new document.

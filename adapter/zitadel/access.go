@@ -69,7 +69,7 @@ func (p *Provider) userinfo(w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case errors.Is(err, errUnavailable):
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 	case err != nil:
 		challenge(w, http.StatusUnauthorized, "invalid_token")
 	default:
@@ -113,13 +113,13 @@ func (p *Provider) introspect(w http.ResponseWriter, r *http.Request) {
 		err = oidc.ErrInvalidClient().WithDescription("a public client cannot introspect tokens")
 	}
 	if err != nil {
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 		return
 	}
 	t, err := p.lookUpAccessToken(r.Context(), token)
 	switch {
 	case errors.Is(err, errUnavailable):
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 	case err != nil || !t.owner.mayIntrospect(caller.ClientID, t.grant):
 		writeJSON(w, http.StatusOK, &oidc.IntrospectionResponse{})
 	default:
@@ -137,7 +137,7 @@ func (p *Provider) revoke(w http.ResponseWriter, r *http.Request) {
 		err = p.revokeToken(r.Context(), c, token)
 	}
 	if err != nil && !errors.Is(err, oidc.ErrInvalidGrant()) {
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 		return
 	}
 	w.Header().Set("Cache-Control", "no-store")

@@ -28,12 +28,6 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 	}
 	c, err := p.client(ctx, presented.clientID)
 	if err != nil {
-		// Let a browser application read why its client was rejected.
-		if presented.clientID != "" && r.Header.Get("Origin") != "" {
-			if doc, err := p.files.Client(tenantOf(ctx).Slug, presented.clientID); err == nil {
-				allowOrigin(w, r, doc)
-			}
-		}
 		return client{}, err
 	}
 	allowOrigin(w, r, c.Client)

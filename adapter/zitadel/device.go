@@ -33,7 +33,7 @@ const (
 func (p *Provider) authorizeDevice(w http.ResponseWriter, r *http.Request) {
 	response, err := p.startDevice(w, r)
 	if err != nil {
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 		return
 	}
 	writeJSON(w, http.StatusOK, response)

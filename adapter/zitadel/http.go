@@ -62,7 +62,15 @@ func writeJSON(w http.ResponseWriter, status int, body any) {
 
 // writeError sends an OAuth error response (RFC 6749 section 5.2). An internal failure becomes a 503,
 // because invalid_grant would make the client discard its refresh token.
-func writeError(w http.ResponseWriter, r *http.Request, err error) {
+func (p *Provider) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	// Let a browser application read the error, even if its client is disabled.
+	id := r.Form.Get("client_id")
+	if id != "" && r.Header.Get("Origin") != "" && w.Header().Get("Access-Control-Allow-Origin") == "" {
+		if c, err := p.files.Client(p.Tenant(r).Slug, id); err == nil {
+			allowOrigin(w, r, c)
+		}
+	}
+
 	e, ok := errors.AsType[*oidc.Error](err)
 	switch {
 	case !ok || e.ErrorType == oidc.ServerError:

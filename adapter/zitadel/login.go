@@ -28,7 +28,8 @@ type Login struct {
 	ID string // pass it to the next page, as in /consent?id=ID; only this user's browser may know it
 
 	// Client is marked as Registered if it registered itself or comes from a metadata document. The
-	// consent page should then say that it is unverified, and show the host of RedirectURI.
+	// consent page should then say that it is unverified, and show the host of RedirectURI. A
+	// client from a metadata document has the document's URL as its ClientID, and no Raw value.
 	Client *reader.Client
 	Tenant *reader.Tenant
 
@@ -140,7 +141,8 @@ func (p *Provider) SignInAt(r *http.Request, l *Login, subject string, authTime 
 func (p *Provider) Grant(w http.ResponseWriter, r *http.Request, l *Login) {
 	p.finish(w, r, l, func(g *grant) error {
 		tooOld := p.options.Strict && !g.isRecent(l.AuthTime.Add(authTimeTolerance))
-		if !g.allowsSubject(l.Subject) || tooOld {
+		lacksAuthTime := l.Client.RequireAuthTime && l.AuthTime.IsZero()
+		if !g.allowsSubject(l.Subject) || tooOld || lacksAuthTime {
 			return oidc.ErrLoginRequired()
 		}
 		return nil

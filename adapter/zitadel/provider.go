@@ -96,6 +96,7 @@ type Provider struct {
 	files   *reader.Cache
 	crypto  op.Crypto // encrypts opaque access tokens
 
+	guard         *guard                      // dials for untrustedKeys and documents
 	trustedKeys   *fetcher[[]jose.JSONWebKey] // for a jwks_uri that an operator configured
 	untrustedKeys *fetcher[[]jose.JSONWebKey] // for the jwks_uri of a self-registered client
 	documents     *fetcher[*reader.Client]    // Client ID Metadata Documents
@@ -124,9 +125,11 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) { http.Error(w, reason, status) }
 	}
 
-	guarded := newGuard(o.AllowedNetworks).transport(o.RootCAs)
+	guard := newGuard(o.AllowedNetworks)
+	guarded := guard.transport(o.RootCAs)
 	return &Provider{
 		options: o, reader: files, files: reader.NewCache(files), crypto: op.NewAES256GCMCrypto(o.SecretKey, ""),
+		guard:         guard,
 		trustedKeys:   newFetcher(trustedTransport(o.RootCAs), maxTrustedKeysSize, parseKeys),
 		untrustedKeys: newFetcher(guarded, maxUntrustedKeysSize, parseKeys),
 		documents:     newFetcher(guarded, maxDocumentSize, parseDocument),

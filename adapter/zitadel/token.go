@@ -22,7 +22,7 @@ import (
 func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	response, err := p.exchange(w, r)
 	if err != nil {
-		writeError(w, r, err)
+		p.writeError(w, r, err)
 		return
 	}
 	writeJSON(w, http.StatusOK, response)

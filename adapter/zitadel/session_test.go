@@ -1,0 +1,199 @@
+package zitadel_test
+
+import (
+	"net/http"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/adapter/zitadel"
+)
+
+func TestAuthorizeValidatesTheRequest(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": {"redirect_uris": []string{callback, callback + "?a=b%20c&iss=x"}}})
+	accessToken := x.tokens("spa").get("access_token")
+	for _, c := range [][3]string{
+		{"request", "e30.e30.", "request_not_supported"},
+		{"request_uri", "https://shop.example/request", "request_uri_not_supported"},
+		{"response_type", "", "invalid_request"},
+		{"response_type", "token", "unsupported_response_type"},
+		{"prompt", "none login", "invalid_request"},
+		{"max_age", "-1", "invalid_request"},
+		{"nonce", "a|b", "invalid_request"},
+		{"scope", "admin", "invalid_scope"},
+		{"id_token_hint", "garbage", "login_required"},
+		{"id_token_hint", accessToken, "login_required"},
+		{"unknown", "parameter", ""},
+	} {
+		r := x.want(x.authorize("spa", c[0], c[1]), 302, c[2])
+		x.equal("state and iss", r.get("state")+" "+r.get("iss"), "s "+x.issuer)
+	}
+	x.want(x.authorize("spa", "redirect_uri", callback+"|https://evil.example/"), 400, "")
+
+	posted := x.want(x.send("/authorize", authorization("spa")), 302, "")
+	x.ok(x.redeem("spa", x.send(posted.location(), nil).get("code")))
+	x.want(x.send(posted.location(), nil), 404, "")
+
+	r := x.authorize("spa", "redirect_uri", callback+"?a=b%20c&iss=x")
+	if !strings.HasPrefix(r.location(), callback+"?a=b%20c&code=") || r.get("iss") != x.issuer {
+		t.Errorf("redirected to %s", r.location())
+	}
+	if to := x.authorize("spa", "response_mode", "fragment").location(); !strings.HasPrefix(to, callback+"#code=") {
+		t.Errorf("redirected to %s", to)
+	}
+}
+
+func TestSessionMustSatisfyTheRequest(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil})
+	hint := x.tokens("spa").get("id_token")
+	x.tokens("spa", "id_token_hint", hint, "prompt", "none")
+
+	loggedIn := time.Now().Add(-time.Minute)
+	x.session = func(l *zitadel.Login) { l.Subject, l.AuthTime = "bert", loggedIn }
+	x.want(x.authorize("spa", "id_token_hint", hint), 302, "login_required")
+	for pair, want := range map[[2]string]bool{
+		{"max_age", "3600"}: true, {"max_age", "30"}: false, {"prompt", "none"}: true, {"prompt", "login"}: false,
+		{"prompt", "select_account"}: false, {"id_token_hint", hint}: false,
+	} {
+		x.authorize("spa", pair[:]...)
+		x.equal("Accepts for "+pair[0]+"="+pair[1], x.lastLogin.Accepts("bert", loggedIn), want)
+	}
+
+	deny := func(pairs ...string) response {
+		return x.send(x.send("/authorize", authorization("spa", pairs...)).location()+"&deny=1", nil)
+	}
+	x.want(deny(), 302, "access_denied")
+	x.want(deny("prompt", "none"), 302, "consent_required")
+	x.want(deny("prompt", "none", "max_age", "30"), 302, "login_required")
+}
+
+func TestSignInAtKeepsTheAuthTime(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil})
+	x.session = func(*zitadel.Login) {}
+	first := x.send("/authorize", authorization("spa")).location()
+	next := x.send(strings.Replace(first, "/login", "/resume", 1), nil).location()
+	x.want(x.send(first, nil), http.StatusNotFound, "")
+	id := claims(t, x.ok(x.redeem("spa", x.send(next, nil).get("code"))).get("id_token"))
+	x.equal("sub, auth_time and acr", []any{id["sub"], id["auth_time"], id["acr"]}, "[bert 1000 gold]")
+}
+
+func TestLogout(t *testing.T) {
+	const bye = "https://shop.example/bye"
+	x := newFixture(t, nil, map[string]object{"spa": {"post_logout_redirect_uris": []string{bye}}, "other": nil})
+	tokens := x.tokens("spa")
+	hint := tokens.get("id_token")
+	logout := func(pairs ...string) response {
+		x.loggedOut = nil
+		return x.send("/end_session?"+form(append([]string{"post_logout_redirect_uri", bye, "state", "s"}, pairs...)...).Encode(), nil)
+	}
+	check := func(r response, target string) {
+		t.Helper()
+		x.equal("the target", r.location(), target)
+		x.equal("the logged-out users", x.loggedOut, "[anna]")
+	}
+	check(logout("id_token_hint", hint), bye+"?state=s")
+	check(logout("id_token_hint", hint, "post_logout_redirect_uri", ""), x.base+"/")
+	x.want(logout("client_id", "spa"), 400, "")
+
+	x.start(zitadel.Options{LogoutPage: "/logout"})
+	for _, invalid := range [][]string{
+		{"id_token_hint", hint[:len(hint)-8] + "AAAAAAAA"}, {"id_token_hint", tokens.get("access_token")},
+		{"id_token_hint", hint, "client_id", "other"}, {"id_token_hint", hint, "post_logout_redirect_uri", bye + "?x=1"},
+		{"client_id", "other"}, {"client_id", "unknown"},
+	} {
+		x.want(logout(invalid...), 400, "")
+		x.equal("the logged-out users", x.loggedOut, "[]")
+	}
+	for id, target := range map[string]string{"spa": bye + "?state=s", "": x.base + "/"} {
+		page := logout("client_id", id).location()
+		if !strings.HasPrefix(page, x.base+"/logout?id=") || x.loggedOut != nil {
+			t.Fatalf("redirected to %s after logging out %v", page, x.loggedOut)
+		}
+		check(x.send(page, form()), target)
+		x.want(x.send(page, form()), 404, "")
+	}
+}
+
+func TestDeviceGrant(t *testing.T) {
+	device := object{"grant_types": []string{deviceGrant, "refresh_token"}, "redirect_uris": nil}
+	x := newFixture(t, nil, map[string]object{"tv": device, "radio": device, "spa": nil})
+	poll := func(id string, started response) response {
+		return x.post("/oauth/token", id, "grant_type", deviceGrant, "device_code", started.get("device_code"))
+	}
+	x.want(x.post("/device_authorization", "tv"), 404, "")
+	x.want(poll("tv", response{}), 400, "unsupported_grant_type")
+
+	x.start(zitadel.Options{DevicePage: "/device"})
+	start := func() response { return x.ok(x.post("/device_authorization", "tv", "scope", "openid offline_access")) }
+	x.want(x.post("/device_authorization", "spa"), 400, "unauthorized_client")
+	x.want(x.post("/device_authorization", "tv", "scope", "admin"), 400, "invalid_scope")
+
+	started := start()
+	x.equal("verification_uri", started.get("verification_uri"), x.base+"/device")
+	x.want(poll("tv", started), 400, "authorization_pending")
+	x.want(poll("tv", started), 400, "slow_down")
+	x.want(x.send("/device?user_code=AAAA-AAAA", nil), 404, "")
+	typed := " " + strings.ToLower(strings.Replace(started.get("user_code"), "-", " – ", 1)) + "\r\n"
+	x.equal("the result", x.send("/device?user_code="+url.QueryEscape(typed), nil).location(), x.base+"/device?result=granted")
+	x.equal("the code on the consent page", x.lastLogin.UserCode, started.get("user_code"))
+	x.want(x.send(started.get("verification_uri_complete"), nil), 404, "")
+
+	x.want(poll("radio", started), 400, "invalid_grant")
+	x.claimsErr = errInjected
+	x.want(poll("tv", started), 503, "temporarily_unavailable")
+	x.claimsErr = nil
+	tokens := x.ok(x.refresh("tv", x.ok(poll("tv", started))))
+	x.equal("sub", claims(t, tokens.get("id_token"))["sub"], "anna")
+	x.want(poll("tv", started), 400, "invalid_grant")
+
+	denied := start()
+	x.equal("the result", x.send(denied.get("verification_uri_complete")+"&deny=1", nil).get("result"), "denied")
+	x.want(poll("tv", denied), 400, "access_denied")
+
+	expired := start()
+	x.age("device", digest(expired.get("device_code")), 10*time.Minute)
+	x.want(x.send(expired.get("verification_uri_complete"), nil), 410, "")
+	x.want(poll("tv", expired), 400, "expired_token")
+}
+
+func TestMetadataDocuments(t *testing.T) {
+	for _, issuer := range []string{"https://paths.example/a/b", "https://slash.example/a/", "https://root.example/"} {
+		x := newFixture(t, object{"issuer": issuer}, map[string]object{"spa": nil})
+		u, _ := url.Parse(x.base)
+		m := x.ok(x.send("/.well-known/openid-configuration", nil))
+		for _, name := range []string{"/.well-known/openid-configuration", "/.well-known/oauth-authorization-server"} {
+			for _, address := range []string{x.base + name, "https://" + u.Host + name + u.Path, "https://" + u.Host + name + u.Path + "/"} {
+				x.equal(address, x.ok(x.send(address, nil)).Body, m.Body)
+			}
+			x.want(x.send("https://"+u.Host+name+u.Path+"/unknown", nil), 404, "")
+		}
+		x.equal("issuer", m.get("issuer"), issuer)
+		x.equal("token_endpoint", m.get("token_endpoint"), x.base+"/oauth/token")
+		x.equal("jwks.json", x.ok(x.send("/jwks.json", nil)).Body, x.send(m.get("jwks_uri"), nil).Body)
+		x.equal("iss", claims(t, x.tokens("spa").get("id_token"))["iss"], issuer)
+
+		// Applications build the URLs of their pages by appending a path to the issuer.
+		id := x.send("/authorize", authorization("spa")).get("id")
+		x.want(x.send(issuer+"/login?id="+id, nil), 302, "")
+	}
+}
+
+func TestMetadataAdvertisesOnlyWhatIsEnabled(t *testing.T) {
+	x := newFixture(t, nil, nil)
+	features := func() []any {
+		m := x.ok(x.send("/.well-known/oauth-authorization-server", nil)).fields
+		return []any{
+			m["grant_types_supported"], m["device_authorization_endpoint"], m["registration_endpoint"],
+			m["client_id_metadata_document_supported"], m["subject_types_supported"], m["request_uri_parameter_supported"],
+		}
+	}
+	x.equal("the features", features(), "[[authorization_code refresh_token client_credentials] <nil> <nil> <nil> [public] false]")
+
+	x.start(zitadel.Options{DevicePage: "/device", Handles: []string{"subject_type"}})
+	x.cpctl("tenant", "update", x.slug, "--set", "registration=open", "--set", `registration_scopes=["openid"]`,
+		"--add", "client_metadata_hosts=app.test", "--set", `oauth_policy.grant_types_allowed=["authorization_code","`+deviceGrant+`"]`)
+	x.equal("the features", features(), []any{
+		[]string{"authorization_code", deviceGrant}, x.base + "/device_authorization", x.base + "/register", true, "[public pairwise]", false,
+	})
+}

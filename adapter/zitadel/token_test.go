@@ -1,0 +1,388 @@
+package zitadel_test
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"math/big"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
+	"github.com/zitadel/oidc/v3/pkg/op"
+
+	"github.com/cpctl/cpctl/adapter/zitadel"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// confidential returns the fields of a client that has a secret and may also act on its own behalf.
+func confidential(fields object) object {
+	all := object{
+		"token_endpoint_auth_method": "client_secret_post",
+		"grant_types":                []string{"authorization_code", "refresh_token", "client_credentials"},
+	}
+	maps.Copy(all, fields)
+	return all
+}
+
+func TestTokenContents(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil, "anna": confidential(nil), "api": {"scopes": []string{"orders"}}})
+	x.equal("typ", header(t, x.tokens("spa").get("access_token"))["typ"], "JWT")
+	x.start(zitadel.Options{TypedAccessTokens: true})
+	tokens := x.tokens("spa")
+	x.equal("typ with the option", header(t, tokens.get("access_token"))["typ"], "at+jwt")
+	x.equal("typ of the ID token", header(t, tokens.get("id_token"))["typ"], "JWT")
+	x.equal("Cache-Control", tokens.Header().Get("Cache-Control"), "no-store")
+
+	// A plain OAuth client gets a refresh token and no ID token.
+	tokens = x.ok(x.refresh("spa", x.tokens("spa", "scope", "orders")))
+	x.equal("the ID token without openid", tokens.get("id_token"), "")
+	x.want(x.userinfo(tokens), 403, "insufficient_scope")
+	x.equal("the refresh token without offline_access", x.tokens("spa", "scope", "openid").get("refresh_token"), "")
+	tokens = x.ok(x.refresh("api", x.tokens("api", "scope", "")))
+	x.equal("the default scope", tokens.get("scope"), "orders")
+
+	// A refresh can narrow the access token, and the refresh token keeps its scopes.
+	tokens = x.ok(x.refresh("spa", x.tokens("spa"), "scope", "profile"))
+	x.equal("the narrowed scope", tokens.get("scope"), "profile")
+	x.want(x.refresh("spa", tokens, "scope", "profile orders"), 400, "invalid_scope")
+	x.equal("the next scope", x.ok(x.refresh("spa", tokens)).get("scope"), "openid profile offline_access")
+
+	// The machine anna is not the user anna.
+	machine := x.ok(x.post("/oauth/token", "anna", "grant_type", "client_credentials", "scope", "openid profile"))
+	x.want(x.userinfo(machine), 403, "insufficient_scope")
+	x.equal("the user's name", x.ok(x.userinfo(x.tokens("anna"))).get("name"), "Name of anna")
+	x.want(x.post("/oauth/token", "anna", "grant_type", "client_credentials", "scope", "admin"), 400, "invalid_scope")
+
+	// Without consent to offline_access, there is no refresh token.
+	x.session = func(l *zitadel.Login) { l.Subject, l.Scopes = "anna", []string{"orders"} }
+	x.equal("the declined refresh token", x.tokens("spa", "scope", "orders offline_access").get("refresh_token"), "")
+}
+
+func TestTokenRequestErrors(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": {"allowed_cors_origins": []string{"https://shop.example"}}, "web": confidential(nil)})
+	x.want(x.post("/oauth/token", "spa"), 400, "invalid_request")
+	x.want(x.post("/oauth/token", "spa", "grant_type", "client_credentials"), 400, "unauthorized_client")
+	x.want(x.post("/oauth/token", "", "grant_type", "client_credentials"), 401, "invalid_client")
+	x.want(x.post("/oauth/token", "web", "grant_type", "client_credentials", "scope", "orders|profile"), 400, "invalid_request")
+	x.want(x.post("/oauth/token", "web", "grant_type", "client_credentials", "padding", strings.Repeat("x", 64<<10)), 400, "invalid_request")
+	r := x.send("/oauth/token", form("grant_type", "password", "client_id", "spa"), "Origin", "https://shop.example")
+	x.equal("the allowed origin", x.want(r, 400, "unsupported_grant_type").Header().Get("Access-Control-Allow-Origin"), "https://shop.example")
+	r = x.send("/oauth/token", form("grant_type", "client_credentials"), "Authorization", "Basic d2ViOng=")
+	x.equal("the challenge", x.want(r, 401, "invalid_client").Header().Get("WWW-Authenticate"), `Basic realm="clients"`)
+
+	// A wrong request does not spend the code, and another client cannot use or revoke anything.
+	code := x.authorize("spa").get("code")
+	x.want(x.redeem("web", code), 400, "invalid_grant")
+	x.want(x.redeem("spa", code, "code_verifier", ""), 400, "invalid_grant")
+	x.want(x.redeem("spa", code, "redirect_uri", callback+"2"), 400, "invalid_grant")
+	tokens := x.ok(x.redeem("spa", code))
+	x.want(x.refresh("web", tokens), 400, "invalid_grant")
+	x.ok(x.post("/revoke", "web", "token", tokens.get("refresh_token")))
+	x.ok(x.post("/revoke", "web", "token", tokens.get("access_token")))
+	x.equal("active for another client", x.isActive("web", tokens), false)
+	x.want(x.post("/oauth/introspect", "spa", "token", tokens.get("access_token")), 401, "invalid_client")
+	x.ok(x.send("/userinfo", form("access_token", tokens.get("access_token"))))
+	x.want(x.send("/userinfo", form("access_token", tokens.get("id_token"))), 401, "invalid_token")
+	x.equal("the challenge without a token", x.want(x.send("/userinfo", nil), 401, "").Header().Get("WWW-Authenticate"), `Bearer realm="userinfo"`)
+
+	inQuery := "/oauth/token?" + form("grant_type", "client_credentials", "client_id", "web", "client_secret", clientSecret("web")).Encode()
+	x.ok(x.send(inQuery, form()))
+	x.start(zitadel.Options{Strict: true})
+	x.want(x.send(inQuery, form()), 400, "invalid_request")
+}
+
+func TestTokenFamilyIsRevokedTogether(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"web": confidential(object{"access_token_format": "opaque"}), "spa": {"audience": []string{"web"}}})
+	for _, id := range []string{"web", "spa"} {
+		unrelated := x.tokens(id)
+		for cause, revoke := range map[string]func(code string, tokens response){
+			"code reuse": func(code string, _ response) { x.want(x.redeem(id, code), 400, "invalid_grant") },
+			"revocation": func(_ string, tokens response) { x.ok(x.post("/revoke", id, "token", tokens.get("refresh_token"))) },
+			"deleted user": func(_ string, tokens response) {
+				x.claimsErr = fmt.Errorf("ldap: %w", zitadel.ErrNoUser)
+				x.want(x.userinfo(tokens), 401, "invalid_token")
+				x.want(x.refresh(id, tokens), 400, "invalid_grant")
+				x.claimsErr = nil
+			},
+		} {
+			t.Log(id, cause)
+			code := x.authorize(id).get("code")
+			first := x.ok(x.redeem(id, code))
+			x.want(x.redeem(id, code, "code_verifier", "stolen code"), 400, "invalid_grant")
+			second := x.ok(x.refresh(id, first))
+			x.equal("active before", x.isActive("web", first), true)
+
+			revoke(code, second)
+			x.want(x.refresh(id, second), 400, "invalid_grant")
+			for _, tokens := range []response{first, second} {
+				x.equal("active after", x.isActive("web", tokens), false)
+				r := x.want(x.userinfo(tokens), 401, "invalid_token")
+				x.equal("the challenge", r.Header().Get("WWW-Authenticate"), `Bearer realm="userinfo", error="invalid_token"`)
+			}
+		}
+		x.ok(x.userinfo(unrelated))
+	}
+}
+
+func TestTokenSurvivesEveryFailure(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil})
+	// failEachStep fails Claims and then each store operation in turn, until the request has none left.
+	failEachStep := func(request func() response) response {
+		x.claimsErr = errInjected
+		x.want(request(), 503, "temporarily_unavailable")
+		x.claimsErr = nil
+		for step := 1; ; step++ {
+			x.store.countdown = step
+			r := request()
+			if x.store.countdown > 0 {
+				x.store.countdown = 0
+				return x.ok(r)
+			}
+			x.want(r, 503, "temporarily_unavailable")
+		}
+	}
+	for _, store := range x.stores() {
+		x.start(zitadel.Options{Store: store})
+		code := x.authorize("spa").get("code")
+		first := failEachStep(func() response { return x.redeem("spa", code) })
+		second := failEachStep(func() response { return x.refresh("spa", first) })
+		x.ok(x.userinfo(x.ok(x.refresh("spa", second))))
+	}
+
+	// With a Swapper, the token is never absent from the store, and a lost response does no harm.
+	x.start(zitadel.Options{})
+	tokens := x.tokens("spa")
+	x.store.takes, x.store.loseSwap = 0, true
+	x.ok(x.refresh("spa", x.ok(x.refresh("spa", tokens))))
+	x.equal("the number of calls to Take", x.store.takes, 0)
+}
+
+// successes sends a request several times at once and counts the successful responses.
+func successes(request func() response) int32 {
+	var count atomic.Int32
+	var wg sync.WaitGroup
+	for range 8 {
+		wg.Go(func() {
+			if request().Code == 200 {
+				count.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	return count.Load()
+}
+
+func TestTokenIsSingleUseUnderConcurrency(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil})
+	for _, store := range x.stores() {
+		x.start(zitadel.Options{Store: store})
+		for range 10 {
+			code, tokens := x.authorize("spa").get("code"), x.tokens("spa")
+			x.equal("redemptions of a code", successes(func() response { return x.redeem("spa", code) }), 1)
+			x.equal("uses of a refresh token", successes(func() response { return x.refresh("spa", tokens) }), 1)
+		}
+	}
+}
+
+func TestRefreshLifetimes(t *testing.T) {
+	x := newFixture(t, object{"token_policy": object{"refresh_token_ttl": "10h", "refresh_token_idle_ttl": "4h"}},
+		map[string]object{"spa": nil, "web": confidential(object{"refresh_token_idle_ttl": "2h"})})
+	refreshAfter := func(id string, tokens response, delay time.Duration) response {
+		family, _, _ := strings.Cut(tokens.get("refresh_token"), ".")
+		x.age("refresh", family, delay)
+		return x.refresh(id, tokens)
+	}
+	for id, idle := range map[string]time.Duration{"spa": 4 * time.Hour, "web": 2 * time.Hour} {
+		x.want(refreshAfter(id, x.tokens(id), idle), 400, "invalid_grant")
+
+		tokens, step := x.tokens(id), idle-time.Minute
+		for age := step; age < 10*time.Hour; age += step {
+			tokens = x.ok(refreshAfter(id, tokens, step))
+		}
+		x.want(refreshAfter(id, tokens, step), 400, "invalid_grant")
+	}
+}
+
+func TestResourceBecomesTheAudience(t *testing.T) {
+	const mcp, files = "https://mcp.example", "https://files.example/v1/"
+	x := newFixture(t, object{"quotas": object{"max_registered_clients": 1}}, map[string]object{
+		"web": confidential(object{"audience": []string{mcp, files}}), "stranger": {"registered": true}, "plain": nil,
+		"mcp": confidential(nil),
+	})
+	audience := func(tokens response) any { return claims(t, tokens.get("access_token"))["aud"] }
+	x.equal("aud without any resources", audience(x.tokens("stranger", "resource", mcp)), []string{"stranger"})
+
+	x.cpctl("tenant", "update", x.slug, "--add", `resources={"uri":"`+mcp+`","introspection_client":"mcp"}`)
+	for _, spelling := range []string{mcp, mcp + "/", "HTTPS://MCP.example"} {
+		tokens := x.tokens("stranger", "resource", spelling)
+		x.equal("aud", audience(x.ok(x.refresh("stranger", tokens, "resource", spelling))), []string{mcp})
+		x.equal("typ", header(t, tokens.get("access_token"))["typ"], "at+jwt")
+		x.equal("the ID token's aud", claims(t, tokens.get("id_token"))["aud"], []string{"stranger"})
+		x.equal("active for the resource", x.isActive("mcp", tokens), true)
+		x.equal("active for another client", x.isActive("web", tokens), false)
+	}
+	for _, wrong := range []string{files, mcp + "/admin", mcp + "#x", mcp + ".evil.example", mcp + "|" + files} {
+		x.want(x.authorize("stranger", "resource", wrong), 302, "invalid_target")
+	}
+	x.want(x.authorize("plain", "resource", mcp), 302, "invalid_target")
+	x.want(x.refresh("stranger", x.tokens("stranger"), "resource", mcp), 400, "invalid_target")
+
+	both := x.tokens("web", "resource", mcp+"|https://files.example/v1")
+	x.equal("the resources on the consent page", x.lastLogin.Resources, []string{mcp, files})
+	narrowed := x.ok(x.refresh("web", both, "resource", files))
+	x.equal("the narrowed aud", audience(narrowed), []string{files})
+	x.equal("active for another resource", x.isActive("mcp", narrowed), false)
+	x.equal("aud after narrowing", audience(x.ok(x.refresh("web", narrowed))), []string{mcp, files})
+	one := x.tokens("web", "resource", mcp)
+	x.want(x.refresh("web", one, "resource", files), 400, "invalid_target")
+	x.equal("a machine's aud", audience(x.ok(x.post("/oauth/token", "web", "grant_type", "client_credentials", "resource", mcp))), []string{mcp})
+	x.want(x.post("/oauth/token", "web", "grant_type", "client_credentials", "resource", "https://other.example"), 400, "invalid_target")
+
+	x.cpctl("client", "update", "web", "-t", x.slug, "--set", `audience=["`+files+`"]`)
+	x.want(x.refresh("web", one), 400, "invalid_grant")
+}
+
+func signJWT(t *testing.T, key any, kid string, payload object) string {
+	t.Helper()
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: jose.JSONWebKey{Key: key, KeyID: kid}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := jwt.Signed(signer).Claims(payload).Serialize()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+// newClientKey returns a key with the kid k, and a key set in which it follows an unsupported key.
+func newClientKey(t *testing.T) (*ecdsa.PrivateKey, object) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	unsupported := object{"kty": "OKP", "crv": "X25519", "use": "enc", "kid": "x", "x": digest("any 32 bytes")}
+	return key, object{"keys": []any{unsupported, jose.JSONWebKey{Key: &key.PublicKey, KeyID: "k", Use: "sig"}}}
+}
+
+// assertion returns the parameters that authenticate a client with its key. A nil claim is omitted.
+func (x *fixture) assertion(key *ecdsa.PrivateKey, id string, changes object) []string {
+	payload := object{"iss": id, "sub": id, "aud": x.issuer, "jti": rand.Text(), "iat": time.Now().Unix(), "exp": time.Now().Unix() + 300}
+	maps.Copy(payload, changes)
+	maps.DeleteFunc(payload, func(_ string, value any) bool { return value == nil })
+	return []string{
+		"client_secret", "", "client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer",
+		"client_assertion", signJWT(x.t, key, "k", payload),
+	}
+}
+
+func TestAssertions(t *testing.T) {
+	key, set := newClientKey(t)
+	x := newFixture(t, nil, map[string]object{
+		"job": confidential(object{"token_endpoint_auth_method": "private_key_jwt", "jwks": set}),
+		"rsa": confidential(object{"token_endpoint_auth_method": "private_key_jwt", "jwks": set, "token_endpoint_auth_signing_alg": "RS256"}),
+		"web": confidential(object{"jwks": set}),
+	})
+	request := func(id string, assertion []string) response {
+		return x.post("/oauth/token", id, append(assertion[:len(assertion):len(assertion)], "grant_type", "client_credentials")...)
+	}
+	now := time.Now().Unix()
+	for _, store := range x.stores() {
+		x.start(zitadel.Options{Store: store})
+		for _, valid := range []object{nil, {"aud": x.base + "/oauth/token"}, {"iat": nil}, {"jti": nil}, {"exp": now + 86400}} {
+			assertion := x.assertion(key, "job", valid)
+			x.equal(fmt.Sprint("uses of ", valid), successes(func() response { return request("job", assertion) }), 1)
+		}
+	}
+	for _, invalid := range []object{
+		{"aud": "https://other.example"}, {"aud": nil}, {"sub": "web"}, {"iss": "rsa"}, {"exp": now - 1}, {"exp": nil}, {"nbf": now + 200},
+		{"iat": now + 200}, {"iat": now - 7200}, {"iat": nil, "exp": now + 86400},
+	} {
+		t.Log(invalid)
+		x.want(request("job", x.assertion(key, "job", invalid)), 401, "invalid_client")
+	}
+	otherKey, _ := newClientKey(t)
+	x.want(request("job", x.assertion(otherKey, "job", nil)), 401, "invalid_client")
+	x.want(request("rsa", x.assertion(key, "rsa", nil)), 401, "invalid_client")
+	x.want(request("web", x.assertion(key, "web", nil)), 401, "invalid_client")
+
+	// Negating s gives another valid ECDSA signature, which must not count as a new assertion.
+	assertion := x.assertion(key, "job", object{"jti": nil})
+	x.ok(request("job", assertion))
+	token := &assertion[len(assertion)-1]
+	dot := strings.LastIndex(*token, ".") + 1
+	signature, _ := base64.RawURLEncoding.DecodeString((*token)[dot:])
+	new(big.Int).Sub(elliptic.P256().Params().N, new(big.Int).SetBytes(signature[32:])).FillBytes(signature[32:])
+	*token = (*token)[:dot] + base64.RawURLEncoding.EncodeToString(signature)
+	x.equal("the error", request("job", assertion).get("error_description"), "client_assertion has already been used")
+}
+
+// The values in this test have the format that version 0.3 of the adapter stores and issues.
+func TestStoredGrantsOfVersion03(t *testing.T) {
+	x := newFixture(t, object{"token_policy": object{"refresh_token_idle_ttl": "1h"}}, map[string]object{"spa": nil, "web": confidential(nil)})
+	until := time.Now().Add(10 * time.Minute)
+	put := func(kind, id, clientID, fields string) {
+		c, err := x.files.Client(x.slug, clientID)
+		if err != nil {
+			t.Fatal(err)
+		}
+		value := fmt.Sprintf(`{"client":%q,"uid":%q,"scopes":["openid","profile","offline_access"],%s,"until":%q}`,
+			clientID, c.UID, fields, until.Format(time.RFC3339Nano))
+		x.store.Put(t.Context(), x.storeKey(kind, id), []byte(value), until)
+	}
+	const anna = `"subject":"anna","auth_time":"2025-01-02T03:04:05Z"`
+	request := fmt.Sprintf(`"request":{"redirect_uri":%q,"state":"s","nonce":"n","code_challenge":%q}`, callback, digest(verifier))
+	encrypt := func(text string) string {
+		token, err := op.NewAES256GCMCrypto([32]byte{1}, "").Encrypt(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+
+	put("login", "LOGIN", "spa", request)
+	x.ok(x.redeem("spa", x.want(x.send("/login?id=LOGIN", nil), 302, "").get("code")))
+
+	code := encrypt("CODE")
+	put("code", code, "spa", anna+","+request)
+	tokens := x.ok(x.redeem("spa", code))
+	x.equal("nonce", claims(t, tokens.get("id_token"))["nonce"], "n")
+	x.ok(x.refresh("spa", tokens))
+
+	for _, id := range []string{"spa", "web"} {
+		old := response{fields: object{"refresh_token": id + "FAMILY.SECRET"}}
+		put("refresh", id+"FAMILY", id, fmt.Sprintf(`%s,"secret":%q`, anna, digest(old.get("refresh_token"))))
+		tokens := x.ok(x.refresh(id, x.ok(x.refresh(id, old))))
+		x.equal("auth_time", claims(t, tokens.get("id_token"))["auth_time"], float64(1735787045))
+		x.ok(x.post("/revoke", id, "token", tokens.get("refresh_token")))
+		x.want(x.userinfo(tokens), 401, "invalid_token")
+	}
+
+	exported, err := os.ReadFile(filepath.Join(testNode.KeyDir(), x.slug+".jwk"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := reader.ParseSigningKey(exported)
+	if err != nil {
+		t.Fatal(err)
+	}
+	signed := signJWT(t, key.Key, key.KID, object{"iss": x.issuer, "sub": "anna", "aud": []string{"web"}, "jti": "ACCESS", "exp": until.Unix()})
+	for _, token := range []string{encrypt("ACCESS:"), signed} {
+		tokens := response{fields: object{"access_token": token}}
+		put("access", "ACCESS", "web", `"subject":"anna"`)
+		x.equal("the name", x.ok(x.userinfo(tokens)).get("name"), "Name of anna")
+		put("access", "ACCESS", "web", `"subject":"web"`)
+		x.want(x.userinfo(tokens), 403, "insufficient_scope")
+		x.equal("active", x.isActive("web", tokens), true)
+	}
+}

@@ -59,4 +59,5 @@ var clientTexts = []text{
 	{"ended_secrets.hash", "salted hash of the secret", "", "", nil},
 	{"ended_secrets.ended_at", "when the secret was revoked or expired", "", "", nil},
 	{"ended_secrets.ended_by", "who revoked or replaced the secret", "Empty if it expired.", "", nil},
+	{"ended_secrets.reason", "why the secret was revoked", "Set with --reason.", "", nil},
 }

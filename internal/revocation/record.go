@@ -84,6 +84,11 @@ func recorded(state State, subjects ...string) []Entry {
 	return entries
 }
 
+// Secrets returns the record's entries for client secrets, including those of deleted clients.
+func Secrets(state State) []Entry {
+	return slices.DeleteFunc(entriesBelow(state, entriesPrefix), func(e Entry) bool { return e.Kind != kindSecret })
+}
+
 func entriesBelow(state State, prefix string) []Entry {
 	var entries []Entry
 	for doc := range state.Scan(prefix) {

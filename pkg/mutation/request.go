@@ -64,7 +64,7 @@ type Request struct {
 	SecretID string          `json:"secret_id,omitempty"` // client.secret.revoke: the secret to revoke
 	Alg      string          `json:"alg,omitempty"`       // key.rotate: algorithm of the new key; defaults to the tenant's policy
 	KID      string          `json:"kid,omitempty"`       // key.revoke: the key to revoke
-	Reason   string          `json:"reason,omitempty"`    // key.revoke, emergency key.rotate: reason for the audit log
+	Reason   string          `json:"reason,omitempty"`    // why a key or secret is revoked
 	Key      *ImportedKey    `json:"key,omitempty"`       // key.import: the key to import
 	Safe     bool            `json:"safe,omitempty"`      // key.rotate: wait until relying parties have had time to fetch the new key
 

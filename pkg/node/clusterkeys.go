@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/core"
 	"github.com/cpctl/cpctl/pkg/node/internal/propose"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -95,6 +96,9 @@ func (n *Node) EncryptedClusterKey(img *store.Image) ([]byte, error) {
 	}
 	return n.cfg.Unlock.Encrypt(unlock.ClusterKey, ring.Encode())
 }
+
+// RequestKey returns the key for the keyed digests of requests and client secrets.
+func (n *Node) RequestKey(img *store.Image) (pki.RequestKey, error) { return n.keys.RequestKey(img) }
 
 // RecordExport commits a record that a private signing key is about to be exported through a node's
 // socket, and returns the key ID and the log index.

@@ -141,6 +141,11 @@ func (c *Client) CheckSecret(ctx context.Context, args cluster.SecretRequest) (*
 	return callRetrying[cluster.SecretRequest, *cluster.SecretAnswer](ctx, c, "Cluster.CheckSecret", args)
 }
 
+// IdentifySecret returns a page of the current and former client secrets that equal a given one.
+func (c *Client) IdentifySecret(ctx context.Context, args cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {
+	return callRetrying[cluster.IdentifyRequest, *cluster.IdentifyAnswer](ctx, c, "Cluster.IdentifySecret", args)
+}
+
 // CheckKeys signs a sample token with each of a tenant's signing keys and verifies the tokens
 // against the JWKS that each member publishes.
 func (c *Client) CheckKeys(ctx context.Context, args cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {

@@ -86,6 +86,7 @@ type EndedSecret struct {
 	Hash    string `json:"hash,omitempty"`
 	EndedAt Time   `json:"ended_at"`
 	EndedBy string `json:"ended_by"` // who revoked or replaced it; empty if it expired
+	Reason  string `json:"reason,omitempty" level:"4"`
 }
 
 // Limits for a client.
@@ -306,6 +307,9 @@ func (c *Client) checkSecrets(errs *fieldErrors) {
 
 	if len(c.EndedSecrets) > maxEndedSecrets {
 		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), maxEndedSecrets)
+	}
+	for i, s := range c.EndedSecrets {
+		checkText(fmt.Sprintf("ended_secrets[%d].reason", i), s.Reason, maxReason, errs)
 	}
 	if active > 1 {
 		errs.add("secrets", "has %d active secrets; at most one is allowed", active)

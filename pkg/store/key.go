@@ -78,7 +78,7 @@ var keyStates = []string{KeyNext, KeyActive, KeyRetiring, KeyRevoked}
 const (
 	maxLiveKeys    = 64 // total keys in the states "next", "active" and "retiring"
 	maxRevokedKeys = 32
-	maxReason      = 200 // characters of revoke_reason
+	maxReason      = 200 // characters of the reason for revoking a key or a secret
 	maxChain       = 10  // certificates per key
 )
 

@@ -190,6 +190,7 @@ func clientLimits() map[string]Limits {
 		"identity_providers":         {Items: maxIdentityProviders, Form: formProvider},
 		"secrets":                    {Items: maxSecrets},
 		"ended_secrets":              {Items: maxEndedSecrets},
+		"ended_secrets.reason":       {Length: maxReason},
 		"secrets.state":              {Values: secretStates},
 		"secrets.hint":               {Length: maxHint},
 

@@ -30,6 +30,7 @@ type Cluster interface {
 	Health(ctx context.Context, wait bool) (*cluster.HealthAnswer, error)
 	Check(context.Context, cluster.CheckRequest) (*cluster.CheckReport, error)
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
+	IdentifySecret(context.Context, cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error)
 	CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error)
 
 	Mirrors(context.Context) (*cluster.MirrorList, error)

@@ -40,6 +40,7 @@ type Fake struct {
 	Next         string            // Continue of lists
 	AgeMS        int64
 	OnWrite      func(context.Context, *mutation.Request) (*mutation.Answer, error)
+	OnIdentify   func(cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error)
 	Fail         error // of every read
 	StatusAnswer *cluster.Status
 	HealthAnswer *cluster.HealthAnswer
@@ -90,6 +91,13 @@ type Fake struct {
 
 func (f *Fake) CheckSecret(_ context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {
 	return &cluster.SecretAnswer{Good: args.Secret == "known", ID: "s1"}, f.Fail
+}
+
+func (f *Fake) IdentifySecret(_ context.Context, args cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {
+	if f.OnIdentify == nil {
+		return new(cluster.IdentifyAnswer), f.Fail
+	}
+	return f.OnIdentify(args)
 }
 
 func (f *Fake) CheckKeys(_ context.Context, args cluster.KeyCheckRequest) (*cluster.KeyCheck, error) {

@@ -81,8 +81,28 @@ func secretDifference(c *history.Change) (fields []store.FieldDifference) {
 		if string(before[id]) != string(after[id]) {
 			fields = append(fields, store.FieldDifference{Path: "secret " + id, Old: before[id], New: after[id]})
 		}
+		if reason := revocationReason(c.After, id); reason != nil {
+			fields = append(fields, store.FieldDifference{Path: "reason for revoking " + id, New: reason})
+		}
 	}
 	return fields
+}
+
+// revocationReason returns the reason that a client document gives for revoking a secret, or nil.
+func revocationReason(doc json.RawMessage, id string) json.RawMessage {
+	var client struct {
+		Ended []struct {
+			ID     string          `json:"id"`
+			Reason json.RawMessage `json:"reason"`
+		} `json:"ended_secrets"`
+	}
+	_ = json.Unmarshal(doc, &client) // doc is nil after a deletion
+	for _, s := range client.Ended {
+		if s.ID == id {
+			return s.Reason
+		}
+	}
+	return nil
 }
 
 func secretStates(doc json.RawMessage) map[string]json.RawMessage {

@@ -21,14 +21,15 @@ import (
 // client.
 func newSecret(env *cli.Env) *cobra.Command {
 	return cli.Group(&cobra.Command{Use: "secret", Short: "Manage client secrets"},
-		newSecretRotate(env), newSecretList(env), newSecretRevoke(env))
+		newSecretRotate(env), newSecretList(env), newSecretRevoke(env), newSecretIdentify(env))
 }
 
 func newSecretRotate(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rotate ID", Short: "Generate a new secret for a client",
 		Long: "Generate a new secret for a client. The old secret stays valid for --overlap, which gives\n" +
-			"you time to deploy the new one. With --overlap 0s, the old secret is revoked immediately.\n\n" +
+			"you time to deploy the new one. With --overlap 0s, the old secret is revoked immediately.\n" +
+			"A secret that is still retiring from an earlier rotation stays valid until it expires.\n\n" +
 			"The new secret is shown only once: on stdout, as client_secret with -o json, or in the\n" +
 			"--secret-out file.",
 		Example: "  cpctl client secret rotate web -t acme --overlap 24h --secret-out web.secret",
@@ -36,6 +37,7 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 	}
 	overlap := cli.Duration(store.DefaultOverlap)
 	cmd.Flags().Var(&overlap, "overlap", "keep the old secret valid for `DURATION`")
+	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for revoking the old secret (requires --overlap 0s)")
 	w, secret := writing.NewFlags(cmd, false), newSecretFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref, err := clients.resolve(env, args[0])
@@ -46,7 +48,12 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 			return err
 		}
 
+		if *reason != "" && overlap != 0 {
+			return cli.Usagef("--reason requires --overlap 0s, because no secret is revoked otherwise")
+		}
+
 		req := w.Request(mutation.OpClientSecretRotate, ref)
+		req.Reason = *reason
 		if cmd.Flags().Changed("overlap") {
 			req.Overlap = (*store.Duration)(&overlap)
 		}
@@ -61,24 +68,29 @@ func newSecretRotate(env *cli.Env) *cobra.Command {
 				return reading.Suggest(ctx, c, ref, err)
 			}
 
-			noteOldSecret(env, ans, ref)
+			noteOldSecrets(env, ans, ref)
 			return showSecretAnswer(env, ans, out)
 		})
 	}
 	return cmd
 }
 
-// noteOldSecret reports how long the previous secret remains valid. JSON and YAML output
-// already includes the expiration time.
-func noteOldSecret(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
+// noteOldSecrets names each secret that a rotation has revoked or left valid. JSON and YAML output
+// already includes them.
+func noteOldSecrets(e *cli.Env, ans *mutation.Answer, ref store.Ref) {
 	if ans.DryRun || e.Flags.Output == cli.FormatJSON || e.Flags.Output == cli.FormatYAML {
 		return
 	}
 
-	secrets, _ := secretsOf(ans.Document) // there is no document if the request was a retry
-
-	for _, s := range secrets {
-		if s.State == "retiring" {
+	var client clientSecrets
+	_ = json.Unmarshal(ans.Document, &client) // there is no document if the request was a retry
+	for _, s := range client.Ended {
+		if s.EndedBy != "" && s.EndedAt == client.UpdatedAt {
+			e.Note("the old secret %s is revoked", s.ID)
+		}
+	}
+	for _, s := range client.Secrets {
+		if s.State == store.SecretRetiring {
 			e.Note("the old secret %s is valid until %s; to revoke it now: cpctl client secret revoke %s %s -t %s",
 				s.ID, s.ExpiresAt.Std().Format(time.RFC3339), ref.Name, s.ID, ref.Tenant)
 		}
@@ -99,6 +111,7 @@ func newSecretList(env *cli.Env) *cobra.Command {
 	arrange := reading.NewListFlags(cmd, secretLayout)
 	arrange.AddAllTenants(cmd)
 	arrange.AddExpiring(cmd, "secrets")
+	revoked := cmd.Flags().Bool("revoked", false, "also list each client's last ten revoked or expired secrets, with the reasons")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if arrange.All {
 			return cli.ExactArgs()(cmd, args)
@@ -110,30 +123,38 @@ func newSecretList(env *cli.Env) *cobra.Command {
 		if err := arrange.Check(env); err != nil {
 			return err
 		}
-		if arrange.All {
-			return from.Read(func(ctx context.Context, c reading.Source) error {
-				secrets, info, err := readAllSecrets(ctx, c, read)
-				if err != nil {
-					return err
-				}
-				return listSecrets(env, secrets, info, read, arrange)
-			})
+		if *revoked && arrange.Columns == "" {
+			arrange.Shown = append(arrange.Shown, revokedByColumn, reasonColumn)
+		}
+		var ref store.Ref
+		if !arrange.All {
+			var err error
+			if ref, err = clients.resolve(env, args[0]); err != nil {
+				return err
+			}
 		}
 
-		ref, err := clients.resolve(env, args[0])
-		if err != nil {
-			return err
-		}
 		return from.Read(func(ctx context.Context, c reading.Source) error {
-			r, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: read.ReadOptions})
-			if err != nil {
-				return reading.Suggest(ctx, c, ref, err)
-			}
-			secrets, err := secretsOf(r.Document)
+			docs, info, err := readClients(ctx, c, ref, read)
 			if err != nil {
 				return err
 			}
-			return listSecrets(env, secrets, r.ReadInfo, read, arrange)
+			reading.NoteAge(env, read, info)
+
+			var secrets []secretItem
+			for _, doc := range docs {
+				var client clientSecrets
+				if err := json.Unmarshal(doc, &client); err != nil {
+					return err
+				}
+				for _, s := range client.items(*revoked) {
+					if arrange.All {
+						s.Tenant, s.ClientID = client.Tenant, client.ClientID
+					}
+					secrets = append(secrets, s)
+				}
+			}
+			return listSecrets(env, secrets, info, arrange)
 		})
 	}
 	return cmd
@@ -147,7 +168,9 @@ type secretItem struct {
 	State     string     `json:"state"`
 	Hint      string     `json:"hint"`
 	CreatedAt store.Time `json:"created_at"`
-	ExpiresAt store.Time `json:"expires_at"`
+	ExpiresAt store.Time `json:"expires_at"` // for a revoked secret, the time of the revocation
+	RevokedBy string     `json:"revoked_by,omitempty"`
+	Reason    string     `json:"reason,omitempty"`
 }
 
 // secretLayout defines the columns of "client secret list".
@@ -160,44 +183,58 @@ var secretLayout = listing.Layout{Document: secretItem{}, Example: "created_at",
 	listing.AgeColumn,
 	{Title: "CREATED", Field: "created_at", Shown: listing.Wide},
 	{Title: "EXPIRES", Field: "expires_at", Shown: listing.Always, Moment: true},
+	revokedByColumn,
+	reasonColumn,
 }}
 
-// secretsOf returns the secrets in a client document.
-func secretsOf(client json.RawMessage) ([]secretItem, error) {
-	var doc struct {
-		Secrets []secretItem `json:"secrets"`
-	}
-	err := json.Unmarshal(client, &doc)
-	return doc.Secrets, err
+// These columns are shown with --revoked.
+var (
+	revokedByColumn = listing.Column{Title: "REVOKED BY", Field: "revoked_by"}
+	reasonColumn    = listing.Column{Title: "REASON", Field: "reason"}
+)
+
+// clientSecrets is the part of a client document that describes its secrets.
+type clientSecrets struct {
+	Tenant    string              `json:"tenant"`
+	ClientID  string              `json:"client_id"`
+	UpdatedAt store.Time          `json:"updated_at"`
+	Secrets   []secretItem        `json:"secrets"`
+	Ended     []store.EndedSecret `json:"ended_secrets"`
 }
 
-// readAllSecrets returns the secrets of all clients, with Tenant and ClientID set.
-func readAllSecrets(ctx context.Context, c reading.Source, read *reading.Flags) ([]secretItem, cluster.ReadInfo, error) {
-	r, err := readList(ctx, c, cluster.ListRequest{Kind: "client", Read: read.ReadOptions}, true)
-	if err != nil {
-		return nil, cluster.ReadInfo{}, err
+// items returns the client's secrets, optionally followed by the revoked and expired ones.
+func (c *clientSecrets) items(withEnded bool) []secretItem {
+	items := c.Secrets
+	if !withEnded {
+		return items
 	}
+	for _, s := range c.Ended {
+		item := secretItem{ID: s.ID, State: "revoked", ExpiresAt: s.EndedAt, RevokedBy: s.EndedBy, Reason: s.Reason}
+		if s.EndedBy == "" {
+			item.State = "expired"
+		}
+		items = append(items, item)
+	}
+	return items
+}
 
-	var all []secretItem
-	for _, doc := range r.Items {
-		secrets, err := secretsOf(doc)
+// readClients returns the document of one client, or those of all clients if ref is zero.
+func readClients(ctx context.Context, c reading.Source, ref store.Ref, read *reading.Flags) ([]json.RawMessage, cluster.ReadInfo, error) {
+	if ref == (store.Ref{}) {
+		r, err := readList(ctx, c, cluster.ListRequest{Kind: "client", Read: read.ReadOptions}, true)
 		if err != nil {
-			return nil, r.ReadInfo, err
+			return nil, cluster.ReadInfo{}, err
 		}
-
-		client := output.RefOf(doc)
-		for _, s := range secrets {
-			s.Tenant = client.Tenant
-			s.ClientID = client.Name
-			all = append(all, s)
-		}
+		return r.Items, r.ReadInfo, nil
 	}
-	return all, r.ReadInfo, nil
+	r, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: read.ReadOptions})
+	if err != nil {
+		return nil, cluster.ReadInfo{}, reading.Suggest(ctx, c, ref, err)
+	}
+	return []json.RawMessage{r.Document}, r.ReadInfo, nil
 }
 
-func listSecrets(e *cli.Env, secrets []secretItem, info cluster.ReadInfo, read *reading.Flags, arrange *reading.ListFlags) error {
-	reading.NoteAge(e, read, info)
-
+func listSecrets(e *cli.Env, secrets []secretItem, info cluster.ReadInfo, arrange *reading.ListFlags) error {
 	var all []reading.Listed
 	for _, s := range secrets {
 		if !arrange.Keeps(e, s.ExpiresAt) {
@@ -226,6 +263,7 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 			"remaining secret becomes active and no longer expires.",
 		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
+	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		ref, err := clients.resolve(env, args[0])
@@ -242,7 +280,7 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		}
 
 		req := w.Request(mutation.OpClientSecretRevoke, ref)
-		req.SecretID = args[1]
+		req.SecretID, req.Reason = args[1], *reason
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 			ans, err := writing.Send(ctx, env, c, req)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
@@ -102,5 +103,22 @@ func TestImportedSecret(t *testing.T) {
 				t.Errorf("%+v, request %+v", r, w.Requests)
 			}
 		})
+	}
+}
+
+func TestIdentifyReportsAnIncompleteSearch(t *testing.T) {
+	t.Parallel()
+	w := clitest.NewWorld()
+	w.Stdin = "hunter2\n"
+	w.OnIdentify = func(args cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {
+		if args.Continue != "" {
+			return nil, context.DeadlineExceeded
+		}
+		return &cluster.IdentifyAnswer{Unchecked: 7, Continue: "-",
+			Matches: []cluster.SecretMatch{{Tenant: "acme", ClientID: "batch", ID: "s1", State: "active"}}}, nil
+	}
+	r := w.Run("client", "secret", "identify")
+	if r.Code == 0 || r.Code == 3 || !strings.Contains(r.Out, "client/acme/batch") || !strings.Contains(r.Err, "7 slow secrets") {
+		t.Errorf("got %+v, want the match and an error that counts the unchecked secrets", r)
 	}
 }

@@ -32,7 +32,7 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 2 {
-			return cli.Usagef("pass the secret on stdin: other users can see command-line arguments").WithHint("see: %s --help", cmd.CommandPath())
+			return secretInArguments(cmd)
 		}
 		return cli.ExactArgs("ID")(cmd, args)
 	}
@@ -59,6 +59,10 @@ func newVerifySecret(env *cli.Env) *cobra.Command {
 		})
 	}
 	return cmd
+}
+
+func secretInArguments(cmd *cobra.Command) error {
+	return cli.Usagef("pass the secret on stdin: other users can see command-line arguments").WithHint("see: %s --help", cmd.CommandPath())
 }
 
 // verifySecretOnNode verifies a secret on the node, for callers that are not allowed to read the hashes.

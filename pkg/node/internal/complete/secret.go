@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/access"
@@ -49,6 +50,7 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 		return nil, err
 	}
 	r.rememberEnded(client, before, now)
+	r.storeReason(c, client, now)
 	return r.update(c, doc, client, &client.Meta, mutation.Mutation{Kind: mutation.ClientUpdate, Tenant: c.Ref.Tenant, Name: c.Ref.Name}, now)
 }
 
@@ -57,6 +59,23 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 func (r *PendingRequest) rememberEnded(client *store.Client, before []store.Secret, now store.Time) {
 	if !r.OmitNewDefaults || r.level >= EndedLevel {
 		client.RememberEnded(before, now, access.Author(r.actor))
+	}
+}
+
+// storeReason attaches the request's reason to the secrets that it has revoked. A reason must not
+// prevent a revocation, so it is dropped if the cluster cannot reach the level that stores it.
+func (r *PendingRequest) storeReason(c *Completion, client *store.Client, now store.Time) {
+	if r.Request.Reason == "" {
+		return
+	}
+	if r.Unrecorded {
+		c.note = strings.TrimPrefix(c.note+"; the reason is recorded only in the audit log", "; ")
+		return
+	}
+	for i, ended := range client.EndedSecrets {
+		if ended.EndedAt == now && ended.EndedBy != "" {
+			client.EndedSecrets[i].Reason = r.Request.Reason
+		}
 	}
 }
 

@@ -29,6 +29,9 @@ func (w *Writer) reachLevel(ctx context.Context, pending *complete.PendingReques
 				return !dryRun, nil
 			}
 			pending.Unrecorded = true
+			if pending.Request.Reason != "" { // the command must not store it at this level
+				return true, nil
+			}
 		}
 	}
 

@@ -56,7 +56,7 @@ func (c *Checks) Find(ctx context.Context, client string, secrets []store.Secret
 		switch {
 		case c.isCached(secret.Hash, text):
 			return secret, nil
-		case !strings.HasPrefix(secret.Hash, "sha256$"):
+		case !isFast(secret.Hash):
 			slow = append(slow, secret)
 		case secrethash.Verify(secret.Hash, []byte(text)):
 			return secret, nil
@@ -86,6 +86,9 @@ func (c *Checks) Find(ctx context.Context, client string, secrets []store.Secret
 	c.guesses.Take(client, 1, time.Now())
 	return nil, nil
 }
+
+// isFast reports whether hash is the hash of a generated secret, which cannot be guessed.
+func isFast(hash string) bool { return strings.HasPrefix(hash, "sha256$") }
 
 func (c *Checks) digest(hash, text string) (d [sha256.Size]byte) {
 	mac := hmac.New(sha256.New, c.key[:])

@@ -31,6 +31,7 @@ var Calls = table(
 	reads("Cluster.Get", handlerChecks, (*Server).get),
 	reads("Cluster.List", handlerChecks, (*Server).list),
 	reads("Cluster.CheckSecret", handlerChecks, (*Server).checkSecret),
+	reads("Cluster.IdentifySecret", handlerChecks, (*Server).identifySecret),
 	reads("Cluster.Request", handlerChecks, (*Server).request),
 	leaderAfter("Write", handlerChecks, (*Server).write, (*Server).writeHere, writeEvent),
 

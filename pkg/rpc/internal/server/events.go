@@ -27,7 +27,8 @@ func writeEvent(r *mutation.Request) audit.Event {
 	}
 
 	e := audit.Event{Type: string(r.Op), Target: target, RequestID: r.ID}
-	if r.Op == mutation.OpKeyRotate { // an emergency rotation has a reason
+	switch r.Op {
+	case mutation.OpKeyRotate, mutation.OpKeyRevoke, mutation.OpClientSecretRotate, mutation.OpClientSecretRevoke:
 		e.Message = r.Reason
 	}
 	return e

@@ -1,11 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/cpctl/cpctl/internal/query"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/secretcheck"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -48,6 +51,49 @@ func (s *Server) checkSecret(ctx context.Context, by Caller, a cluster.SecretReq
 		return &cluster.SecretAnswer{}, nil
 	}
 	return &cluster.SecretAnswer{Good: true, ID: found.ID, State: found.State, ExpiresAt: found.ExpiresAt}, nil
+}
+
+// keyedNode is a node that can compute the keyed digests of client secrets.
+type keyedNode interface {
+	RequestKey(*store.Image) (pki.RequestKey, error)
+}
+
+// identifySecret finds the clients that a secret belongs to. It uses local state, so that it works
+// during an incident that has also cost the cluster its leader.
+func (s *Server) identifySecret(ctx context.Context, by Caller, a cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {
+	a.Tenant = cmp.Or(a.Tenant, by.Actor.Tenant)
+	if err := s.authorizeIn(ctx, by.Actor, access.Verify, a.Tenant); err != nil {
+		return nil, err
+	}
+	if err := s.node.Readable(); err != nil {
+		return nil, err
+	}
+	search := secretcheck.Search{IdentifyRequest: a, Image: s.node.Image(), Now: s.now()}
+	bound, err := s.boundTenant(search.Image, by.Actor)
+	if err != nil {
+		return nil, err
+	}
+	if bound != nil {
+		search.NotBefore = bound.CreatedAt
+	}
+	if a.Tenant != "" && search.Image.TenantUID(a.Tenant) == "" {
+		return nil, store.NotFound(store.Ref{Kind: "tenant", Tenant: a.Tenant})
+	}
+	if node, ok := s.node.(keyedNode); ok {
+		if search.Key, err = node.RequestKey(search.Image); err != nil {
+			return nil, err
+		}
+	}
+
+	answer, err := s.secrets.Identify(ctx, search)
+	if err == nil && a.Continue == "" && len(answer.Matches) == 0 {
+		target := "cluster"
+		if a.Tenant != "" {
+			target = "tenant/" + a.Tenant
+		}
+		s.recordRefusal(by.Actor, "secret.check", target, store.Errorf(store.CodeDenied, "search for an unknown client secret"))
+	}
+	return answer, err
 }
 
 // usableSecrets returns the client's secrets that are valid at the given time.

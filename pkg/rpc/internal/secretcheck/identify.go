@@ -1,0 +1,167 @@
+package secretcheck
+
+import (
+	"cmp"
+	"context"
+	"crypto/subtle"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/query"
+	"github.com/cpctl/cpctl/internal/revocation"
+	"github.com/cpctl/cpctl/internal/secrethash"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+const (
+	// pageTime is the time after which a call of [Checks.Identify] starts no further slow hash.
+	pageTime = time.Second
+
+	// maxMatches keeps a response within one message.
+	maxMatches = 500
+
+	// firstSlowPage sorts before the key of every candidate.
+	firstSlowPage = "-"
+)
+
+// Search is the input to [Checks.Identify].
+type Search struct {
+	cluster.IdentifyRequest
+	Image *store.Image
+	Key   pki.RequestKey // for the keyed digests of imported secrets
+	Now   store.Time
+
+	// NotBefore hides earlier entries of the revocation record, which belong to a previous tenant
+	// with the same slug.
+	NotBefore store.Time
+}
+
+// candidate is a stored secret that may equal the one that is searched for.
+type candidate struct {
+	cluster.SecretMatch
+	hash, mark string
+}
+
+func (c *candidate) client() string {
+	return store.Ref{Kind: "client", Tenant: c.Tenant, Name: c.ClientID}.String()
+}
+
+func (c *candidate) key() string { return c.client() + " " + c.ID + " " + c.ExpiresAt.String() }
+
+// Identify returns one page of the secrets that equal s.Secret. The first page compares fast hashes
+// and keyed digests. Later pages verify slow hashes, within the same limits as [Checks.Find].
+func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswer, error) {
+	// A search is a guess at the secrets of all clients, so it is limited like one.
+	first := s.Continue == ""
+	if first {
+		if ok, _ := c.guesses.Take("search "+s.Tenant, 1, time.Now()); !ok {
+			return nil, store.Errorf(store.CodeUnavailable, "too many searches for secrets: try again shortly")
+		}
+	}
+	candidates, err := s.candidates(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	answer := new(cluster.IdentifyAnswer)
+	var slow []candidate
+	for _, one := range candidates {
+		switch {
+		case first && s.matchesQuickly(&one):
+			answer.Matches = append(answer.Matches, one.SecretMatch)
+		case one.hash != "" && !isFast(one.hash) && one.key() > s.Continue:
+			// A different keyed digest rules nothing out, because it may come from another cluster.
+			slow = append(slow, one)
+		}
+	}
+	slices.SortFunc(slow, func(a, b candidate) int { return strings.Compare(a.key(), b.key()) })
+
+	position := firstSlowPage
+	for began := time.Now(); !first && len(slow) > 0 && time.Since(began) < pageTime; slow = slow[1:] {
+		one := &slow[0]
+		found, err := c.Find(ctx, one.client(), []store.Secret{{Hash: one.hash}}, s.Secret)
+		if err != nil {
+			return nil, err
+		}
+		if found != nil && !s.matchesQuickly(one) { // otherwise it was on the first page
+			answer.Matches = append(answer.Matches, one.SecretMatch)
+		}
+		position = one.key()
+	}
+	if len(slow) > 0 {
+		answer.Unchecked, answer.Continue = len(slow), position
+	}
+	if len(answer.Matches) > maxMatches {
+		return nil, store.Errorf(store.CodeRefused, "%d clients share this secret, which is too many to list", len(answer.Matches)).
+			WithHint("search one tenant at a time with -t")
+	}
+	return answer, nil
+}
+
+func (s *Search) matchesQuickly(c *candidate) bool {
+	if isFast(c.hash) {
+		return secrethash.Verify(c.hash, []byte(s.Secret))
+	}
+	return c.mark != "" && subtle.ConstantTimeCompare([]byte(c.mark), []byte(s.Key.SecretMark(c.Tenant, c.ClientID, s.Secret))) == 1
+}
+
+// candidates returns the current and former secrets in the searched tenants, except those whose hint
+// rules them out.
+func (s *Search) candidates(ctx context.Context) ([]candidate, error) {
+	var all []candidate
+	listed := map[[4]string]bool{} // a document and the revocation record can list the same secret
+	addEnded := func(tenant, client string, e store.EndedSecret) {
+		identity := [4]string{tenant, client, e.ID, cmp.Or(e.Hash, e.Mark)}
+		if listed[identity] {
+			return
+		}
+		listed[identity] = true
+		match := cluster.SecretMatch{Tenant: tenant, ClientID: client, ID: e.ID, State: "revoked", ExpiresAt: e.EndedAt, RevokedBy: e.EndedBy, Reason: e.Reason}
+		if e.EndedBy == "" {
+			match.State = "expired"
+		}
+		all = append(all, candidate{match, e.Hash, e.Mark})
+	}
+
+	hint, noHint := pki.SecretHint(s.Secret), pki.SecretHint("")
+	for _, slug := range query.Tenants(s.Image, "") {
+		if s.Tenant != "" && slug != s.Tenant {
+			continue
+		}
+		for doc := range s.Image.Scan("tenants/" + slug + "/clients/") {
+			var client struct {
+				ID      string              `json:"client_id"`
+				Secrets []store.Secret      `json:"secrets"`
+				Ended   []store.EndedSecret `json:"ended_secrets"`
+			}
+			if err := cmp.Or(ctx.Err(), json.Unmarshal(doc.Bytes, &client)); err != nil {
+				return nil, err
+			}
+			for _, secret := range client.Secrets {
+				hasHint := len(secret.Hint) > len(noHint) && strings.HasPrefix(secret.Hint, noHint)
+				if hasHint && secret.Hint != hint {
+					continue
+				}
+				match := cluster.SecretMatch{Tenant: slug, ClientID: client.ID, ID: secret.ID, State: secret.State, ExpiresAt: secret.ExpiresAt}
+				if secret.ExpiresAt != 0 && secret.ExpiresAt <= s.Now {
+					match.State = "expired"
+				}
+				all = append(all, candidate{match, secret.Hash, secret.Mark})
+			}
+			for _, ended := range client.Ended {
+				addEnded(slug, client.ID, ended)
+			}
+		}
+	}
+
+	for _, e := range revocation.Secrets(s.Image) {
+		if (s.Tenant == "" || e.Tenant == s.Tenant) && e.At >= s.NotBefore {
+			addEnded(e.Tenant, e.Client, store.EndedSecret{ID: e.ID, Mark: e.Mark, Hash: e.Hash, EndedAt: e.At, EndedBy: e.By})
+		}
+	}
+	return all, nil
+}

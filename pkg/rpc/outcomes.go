@@ -29,7 +29,7 @@ func (c *Client) recordAttempt(server string, raw *wire.RawConn, err error) *sto
 		o.refusal = &e
 	case errors.As(err, &goodbye):
 		o.refusal = store.Errorf(store.CodeDenied, "server %s: %s", server, goodbye.Err.Message).
-			WithHint("log in again with a new token: %s", c.loginCommand())
+			WithHint("%s", c.loginHint())
 	case wire.TimeIsOver(err), errors.Is(err, wire.ErrSilent): // reveals nothing about the server
 		return nil
 	case raw == nil:

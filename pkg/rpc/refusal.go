@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -80,11 +81,11 @@ func (c *Client) untrustedServer(server string, err *tls.CertificateVerification
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return store.Errorf(store.CodeDenied, "the certificate of server %s is signed by an unknown CA: the server belongs to another cluster, or the cluster's CA was rotated", server).
-			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), log in again with a new token: %s", c.loginCommand())
+			WithHint("check the server in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s", c.loginHint())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.IsCA:
 		return clockError("the CA certificate of server %s is valid from %s to %s, but the time on this machine is %s",
 			server, formatTime(invalid.Cert.NotBefore), formatTime(invalid.Cert.NotAfter), formatTime(time.Now())).
-			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca on a node,\nthen log in again with a new token: %s", c.loginCommand())
+			WithHint("check this machine's clock; if it is correct, the cluster was created with a wrong clock: run cpctl cluster rotate-ca on a node,\nthen %s", c.loginHint())
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		at := invalid.Cert
 		return clockError("the certificate of server %s is valid from %s to %s, but the time on this machine is %s",
@@ -109,13 +110,16 @@ func (c *Client) explainAlert(server, alert string) *store.Error {
 	switch alert {
 	case alertExpired:
 		return clockError("%v", refused("it has expired or is not yet valid according to the server's clock")).
-			WithHint("compare the clocks of both machines; if the certificate has expired, log in again: %s", c.loginCommand())
+			WithHint("compare the clocks of both machines; if the certificate has expired, %s", c.loginHint())
 	case alertUnknownCA:
 		return refused("it was issued by another cluster, or by a CA that has since been rotated").
-			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), log in again with a new token: %s", c.loginCommand())
+			WithHint("check the server and identity in use: cpctl context show\nif the CA was rotated (cpctl cluster rotate-ca), %s", c.loginHint())
 	case alertBad, alertRevoked, alertUnknown, alertDenied, alertRequired:
+		if c.hasTrust() {
+			return refused("its trust was deleted, or it was issued before the cluster was recovered").WithHint("%s", c.loginHint())
+		}
 		return refused("it was revoked, or was issued before the cluster was recovered").
-			WithHint("log in again with a new token: %s", c.loginCommand())
+			WithHint("%s", c.loginHint())
 	case alertProtocol:
 		return store.Errorf(store.CodeDenied, "server %s does not support the protocol of this cpctl version", server).
 			WithHint("check that the port is a node's --listen port and that the versions match: cpctl version")
@@ -139,6 +143,8 @@ func (c *Client) checkCertificate(own pki.Credentials, now time.Time) error {
 	}
 
 	switch {
+	case now.After(cert.NotAfter) && id.Trust != "":
+		return store.Errorf(store.CodeDenied, "the login of %s expired on %s", id, formatTime(cert.NotAfter)).WithHint("%s", c.loginHint())
 	case now.After(cert.NotAfter):
 		return store.Errorf(store.CodeDenied, "the certificate of %s expired on %s", id, formatTime(cert.NotAfter)).
 			WithHint("log in again with a new token: %s\nan admin can create the token: cpctl token create --role %s --name %s\n(the time on this machine is %s)",
@@ -160,6 +166,23 @@ func clockError(format string, args ...any) *store.Error {
 // clock resolves it.
 func OfClocks(err error) bool {
 	return errors.Is(err, errtext.ErrClock)
+}
+
+// hasTrust reports whether the client's certificate comes from a trust.
+func (c *Client) hasTrust() bool {
+	if c.opts.Credentials == nil {
+		return false
+	}
+	id, err := c.opts.Credentials.Identity()
+	return err == nil && id.Trust != ""
+}
+
+// loginHint tells the user how to obtain new credentials.
+func (c *Client) loginHint() string {
+	if c.hasTrust() { // on its own line, the long command is not wrapped
+		return "log in again:\n" + cmp.Or(c.opts.Login, "cpctl login HOST:PORT --trust NAME --ca-fingerprint FINGERPRINT")
+	}
+	return "log in again with a new token: " + c.loginCommand()
 }
 
 // loginCommand returns the command that error hints suggest for obtaining new credentials.

@@ -113,7 +113,7 @@ func (e *Env) noteCredentialFiles(own *pki.Credentials) {
 	if err != nil {
 		return // the connection will report the error
 	}
-	if left := h.NotAfter.Sub(e.CurrentTime()); left > 0 && h.needsRenewal(e.CurrentTime()) {
+	if left := h.NotAfter.Sub(e.CurrentTime()); left > 0 && h.Trust == "" && h.needsRenewal(e.CurrentTime()) {
 		e.Note("the certificate in %s expires in %s; only certificates in a context are renewed automatically; to create a context, run: cpctl login", e.Flags.Cert, output.Span(left))
 	}
 }
@@ -126,7 +126,14 @@ func (e *Env) loginCommand() string {
 	}
 
 	at := strings.Join(slices.DeleteFunc(slices.Clone(servers), func(s string) bool { return !IsRemote(s) }), ",")
-	if c, _ := e.CurrentContext(); c != nil && e.Flags.Cert == "" {
+	c, _ := e.CurrentContext()
+	if e.Flags.Cert != "" {
+		c = nil
+	}
+	if trust := e.callerHolder().Trust; trust != "" {
+		return e.trustLoginCommand(at, trust, c)
+	}
+	if c != nil {
 		return "cpctl login " + at + " --token-file FILE --name " + c.Name + " --replace"
 	}
 	return "cpctl login " + at + " --token-file FILE --name CONTEXT"
@@ -141,6 +148,11 @@ type Holder struct {
 	Serial    string    `json:"serial"`
 	NotBefore time.Time `json:"not_before"`
 	NotAfter  time.Time `json:"not_after"`
+
+	// Trust and Subject are set if the certificate comes from a trust: its name, and the caller
+	// according to the JWT.
+	Trust   string `json:"trust,omitempty"`
+	Subject string `json:"subject,omitempty"`
 
 	Identity pki.Identity `json:"-"`
 	issued   time.Time    `json:"-"`
@@ -163,7 +175,12 @@ func HolderOf(certPEM []byte) (*Holder, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Holder{string(id.Role), id.Name, id.Tenant, id.ClusterID, id.Serial, cert.NotBefore.UTC(), ends.UTC(), id, issued}, nil
+	h := &Holder{Role: string(id.Role), Name: id.Name, Tenant: id.Tenant, ClusterID: id.ClusterID, Serial: id.Serial,
+		NotBefore: cert.NotBefore.UTC(), NotAfter: ends.UTC(), Identity: id, issued: issued}
+	if id.Trust != "" {
+		h.Trust, h.Subject = id.Name, id.Subject
+	}
+	return h, nil
 }
 
 // ContextHolder returns the identity in a context's certificate. It returns nil if the context has no

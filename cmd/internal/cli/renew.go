@@ -32,6 +32,7 @@ func (h *Holder) needsRenewal(now time.Time) bool {
 // call end after the command. If a server turned out to have been through a disaster recovery since
 // the certificate was issued, end renews the certificate too. With the new certificate, the client
 // rejects nodes that were left out of that recovery. A failed renewal does not fail the command.
+// Certificates from a trust cannot be renewed.
 func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration *atomic.Uint64) (end func()) {
 	c, err := e.CurrentContext()
 	if o.Credentials == nil || err != nil || c == nil || string(o.Credentials.CertPEM) != c.Certificate {
@@ -39,7 +40,7 @@ func (e *Env) startRenewal(ctx context.Context, o rpc.Options, serverGeneration 
 	}
 
 	h := ContextHolder(c)
-	if h == nil || h.NotAfter.Before(e.CurrentTime()) {
+	if h == nil || h.Trust != "" || h.NotAfter.Before(e.CurrentTime()) {
 		return func() {}
 	}
 

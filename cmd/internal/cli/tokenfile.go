@@ -7,6 +7,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/lazy"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -28,6 +29,9 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 	if err != nil {
 		return pki.Token{}, err
 	}
+	if jwtPattern().Match(bytes.TrimSpace(b)) {
+		return pki.Token{}, Usagef("%s contains a JWT, not a cpctl token", InputName(path)).WithHint("a JWT requires --trust and --ca-fingerprint")
+	}
 	if len(b) > pki.MaxToken {
 		return pki.Token{}, Usagef("%s is larger than %s", path, output.Size(pki.MaxToken))
 	}
@@ -42,16 +46,13 @@ func ReadToken(e *Env, path string) (pki.Token, error) {
 	return t, err
 }
 
-// maxJWT is the maximum size of a JWT, in bytes.
-const maxJWT = 32 << 10
-
 // jwtPattern matches the compact serialization of a JWS (RFC 7515, section 7.1).
 var jwtPattern = lazy.Regexp(`^[\w-]+\.[\w-]+\.[\w-]*$`)
 
 // ReadJWT reads a JWT from a file, or from stdin for "-". Unlike [ReadToken], it accepts any file
 // mode, because the platform that supplies the JWT chooses it. Errors never quote the content.
 func ReadJWT(e *Env, path string) (string, error) {
-	b, err := e.ReadText(path, 4*maxJWT) // leaves room for UTF-16 and white space
+	b, err := e.ReadText(path, 4*cluster.MaxJWT) // leaves room for UTF-16 and white space
 	if err != nil {
 		return "", err
 	}
@@ -61,8 +62,8 @@ func ReadJWT(e *Env, path string) (string, error) {
 	switch {
 	case len(jwt) == 0:
 		return "", Usagef("%s is empty", name).WithHint("it must contain a JWT; check the step or the variable that supplies it")
-	case len(jwt) > maxJWT:
-		return "", Usagef("%s is larger than %s, the limit for a JWT", name, output.Size(maxJWT))
+	case len(jwt) > cluster.MaxJWT:
+		return "", Usagef("%s is larger than %s, the limit for a JWT", name, output.Size(cluster.MaxJWT))
 	case jwtPattern().Match(jwt):
 		return string(jwt), nil
 	}

@@ -189,7 +189,12 @@ func deleteContext(ctx context.Context, e *cli.Env, arg string, yes, ignore bool
 // noteStillValid warns that the certificate of a deleted or replaced context is still valid, because
 // copies of it may exist.
 func noteStillValid(e *cli.Env, h *cli.Holder) {
-	if h != nil && h.NotAfter.After(e.CurrentTime()) {
+	switch {
+	case h == nil || !h.NotAfter.After(e.CurrentTime()):
+		return
+	case h.Trust != "":
+		e.Note("the context's old certificate is valid until %s, unless an admin deletes the trust %q", formatTime(h.NotAfter), h.Trust)
+	default:
 		e.Note("the context's old certificate is valid until %s; an admin can revoke it: cpctl cert revoke %s", formatTime(h.NotAfter), h.Serial)
 	}
 }

@@ -17,7 +17,8 @@ func newContextExport(env *cli.Env) *cobra.Command {
 		Long: "Write a context's private key, certificate and CA certificate to one PEM file (mode 0600), for\n" +
 			"programs that use a node's HTTP API. An existing file is replaced.\n\n" +
 			"The certificate expires after 90 days. cpctl renews the context's certificate when you run a\n" +
-			"command after two thirds of that time. The exported file is not updated, so export it again.",
+			"command after two thirds of that time. The exported file is not updated, so export it again.\n" +
+			"A certificate from a trust has a shorter lifetime and is not renewed.",
 		Example: "  cpctl context export prod --out prod.pem",
 		Args:    cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,42 +23,61 @@ import (
 
 // login holds the state of one "cpctl login" command.
 type login struct {
-	env     *cli.Env
-	servers []string
-	name    string // name of the new context
-	replace bool
-	token   pki.Token
-	key     config.PrivateKey // PEM private key; generated locally and never sent
-	csr     []byte            // DER-encoded certificate request for key
+	env       *cli.Env
+	servers   []string
+	name      string // name of the new context
+	replace   bool
+	tokenFile string
+	trust     cli.TrustFlags
+
+	path      string            // of the config file
+	clusterID string            // set only for a login with a trust
+	fallbacks []string          // members that the replaced context has learned
+	id        string            // identifies the token or JWT, to find the key of an earlier attempt
+	key       config.PrivateKey // PEM private key; generated locally and never sent
+	csr       []byte            // DER-encoded certificate request for key
 }
 
 // NewLogin returns the command "cpctl login".
 func NewLogin(env *cli.Env) *cobra.Command {
 	l := &login{env: env}
 	cmd := &cobra.Command{
-		Use: "login HOST:PORT[,HOST:PORT]...", Short: "Log in to a cluster with a token",
-		Long: "Log in to a cluster with a login token. An admin creates the token with:\n\n" +
+		Use: "login HOST:PORT[,HOST:PORT]...", Short: "Log in to a cluster with a token, a CI job's identity or SSO",
+		Long: "Log in to a cluster. The command generates a private key, which never leaves this machine, and\n" +
+			"requests a certificate for it. The key, certificate and server addresses are saved as a context,\n" +
+			"which becomes the current context.\n\n" +
+			"With a login token, later commands renew the certificate automatically. If the connection fails,\n" +
+			"run the command again with the same token. An admin creates the token with:\n\n" +
 			"  cpctl token create --role operator --name ana --out ana.token\n\n" +
-			"The command generates a private key, which never leaves this machine, and requests a certificate\n" +
-			"for it. The key, certificate and server addresses are saved as a context, which becomes the\n" +
-			"current context. Later commands renew the certificate automatically.\n\n" +
-			"If the connection fails, run the command again with the same token. For the permissions of each\n" +
-			"role, see \"cpctl help roles\".",
-		Example: "  cpctl login 10.0.0.1:7700,10.0.0.2:7700 --token-file ana.token --name prod\n" +
-			"  ssh admin@10.0.0.1 cpctl token create --role reader --name ci | cpctl login 10.0.0.1:7700 --token-file - --name prod",
+			"With --trust, the command exchanges a JWT for a short-lived certificate. It reads the JWT from\n" +
+			"--token-file, or else requests it from GitHub Actions or, if the trust is for people, lets you log\n" +
+			"in with a browser. The certificate is not renewed: run the command again to replace the context.\n\n" +
+			"For the permissions of each role, see \"cpctl help roles\".",
+		Example: "  cpctl login 10.0.0.1:7700 --token-file ana.token --name prod\n" +
+			"  ssh admin@10.0.0.1 cpctl token create --role reader --name ci | cpctl login 10.0.0.1:7700 --token-file - --name prod\n" +
+			"  cpctl login 10.0.0.1:7700 --trust staff --ca-fingerprint \"$CA_FINGERPRINT\" --name prod",
 		Args: cli.AtMostArgs(1), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	fs := cmd.Flags()
-	file := fs.String("token-file", "", "read the login token from `FILE` (- for stdin)")
+	fs.StringVar(&l.tokenFile, "token-file", "", "read the login token, or the JWT for --trust, from `FILE` (- for stdin)")
+	l.trust.Add(fs)
 	fs.StringVar(&l.name, "name", "", "`NAME` for the new context, such as prod (default: the first server's host name)")
 	fs.BoolVar(&l.replace, "replace", false, "replace an existing context with the same name")
 	cli.CompleteFlag(cmd, "name", CompleteContexts(env, 0))
-	cmd.RunE = func(cmd *cobra.Command, args []string) error { return l.run(cmd.Context(), args, *file) }
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := l.checkArgs(args); err != nil {
+			return err
+		}
+		if l.trust.Name != "" {
+			return l.withTrust(cmd.Context())
+		}
+		return l.withToken(cmd.Context())
+	}
 	return cmd
 }
 
-// run validates the arguments, reads the token and logs in.
-func (l *login) run(ctx context.Context, args []string, tokenFile string) (err error) {
+// checkArgs validates the command line and fills in the defaults.
+func (l *login) checkArgs(args []string) error {
 	var missing cli.Missing
 	if len(args) == 0 {
 		missing.Add("missing HOST:PORT", "pass the address of a node, such as 10.0.0.1:7700")
@@ -74,26 +94,20 @@ func (l *login) run(ctx context.Context, args []string, tokenFile string) (err e
 		}
 	}
 
-	if tokenFile == "" {
-		missing.Add("--token-file is required", "pass --token-file FILE, or - for stdin; an admin can create a token with: cpctl token create --role ROLE --name NAME")
+	if err := l.trust.Parse(&missing); err != nil {
+		return err
+	}
+	if l.tokenFile == "" && l.trust.Name == "" && len(l.trust.Fingerprints) == 0 {
+		missing.Add("--token-file is required", "pass --token-file FILE, or - for stdin; an admin can create a token with: cpctl token create --role ROLE --name NAME\n"+
+			"for a CI job or SSO, pass --trust NAME and --ca-fingerprint FINGERPRINT instead")
 	}
 	if err := missing.Err(); err != nil {
 		return err
 	}
 
 	l.name = cmp.Or(strings.TrimPrefix(l.name, "context/"), defaultName(l.servers[0]))
-	if err := config.CheckName(l.name); err != nil {
-		return err
-	}
-
-	l.token, err = cli.ReadToken(l.env, tokenFile)
-	if err != nil {
-		return err
-	}
-
-	ctx, cancel := l.env.WithTimeout(ctx)
-	defer cancel()
-	return l.enrol(ctx)
+	l.path = l.env.ContextsPath()
+	return config.CheckName(l.name)
 }
 
 // defaultName derives a context name from a server's address. It includes the port unless that is
@@ -113,18 +127,22 @@ func defaultName(server string) string {
 	return cmp.Or(name[:min(len(name), 64)], "default")
 }
 
-// enrol exchanges the token for a certificate and saves the context. Before using the token, it
-// checks that the certificate can be saved.
-func (l *login) enrol(ctx context.Context) error {
-	path := l.env.ContextsPath()
-	if path == "" {
-		return cli.Usagef("cannot determine the location of the config file").WithHint("set HOME, or pass --config FILE")
-	}
-	if err := l.prepareKey(ctx, path); err != nil {
+// withToken exchanges a login token for a certificate and saves the context. Before using the token,
+// it checks that the certificate can be saved.
+func (l *login) withToken(ctx context.Context) error {
+	token, err := cli.ReadToken(l.env, l.tokenFile)
+	if err != nil {
 		return err
 	}
 
-	answer, err := l.env.RequestCertificate(ctx, l.servers, l.token, cluster.EnrolRequest{CSR: l.csr})
+	ctx, cancel := l.env.WithTimeout(ctx)
+	defer cancel()
+	l.id = token.ID
+	if err := l.prepareKey(ctx); err != nil {
+		return err
+	}
+
+	answer, err := l.env.RequestCertificate(ctx, l.servers, token, cluster.EnrolRequest{CSR: l.csr})
 	var storeErr *store.Error
 	if errors.As(err, &storeErr) && (storeErr.Code == store.CodeUnavailable || storeErr.Code == store.CodeUnknown) {
 		return storeErr.WithHint("%s", strings.TrimPrefix(storeErr.Hint+"\nthe token is still usable: run the command again to continue", "\n"))
@@ -132,7 +150,11 @@ func (l *login) enrol(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return l.save(ctx, answer)
+}
 
+// save stores the certificate as the current context, and reports the login.
+func (l *login) save(ctx context.Context, answer *cluster.Enrolment) error {
 	h, err := cli.HolderOf(answer.CertPEM)
 	if err != nil {
 		return fmt.Errorf("invalid certificate from the cluster: %w", err)
@@ -147,12 +169,19 @@ func (l *login) enrol(ctx context.Context) error {
 	var item contextItem
 	var before *cli.Holder
 	var wasCurrent string
-	err = config.Update(ctx, path, func(f *config.File) error {
+	err = config.Update(ctx, l.path, func(f *config.File) error {
 		if err := l.checkNameFree(f); err != nil {
 			return err
 		}
 		if old := f.Find(c.Name); old != nil && old.Key != c.Key {
 			before = cli.ContextHolder(old)
+			repeated := h.Trust != "" && before != nil && before.Trust == h.Trust && before.ClusterID == h.ClusterID
+			if repeated {
+				before = nil // replacing this certificate is routine and needs no note
+			}
+			if repeated && !l.env.Flags.TenantGiven {
+				c.Tenant = cmp.Or(c.Tenant, old.Tenant)
+			}
 		}
 
 		f.Put(c)
@@ -163,15 +192,13 @@ func (l *login) enrol(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("a certificate was issued for %s, but could not be saved: %w", h.Identity, err)
 	}
-	if err := config.Done(path, l.token.ID); err != nil {
-		l.env.Note("cannot remove the temporary key file of this login: %v", err)
-	}
-	l.fillCache(ctx, path, c)
+	l.discardKey()
+	l.fillCache(ctx, c)
 
 	err = l.env.Show(writing.Document("context", item), cli.ContextName(l.name), func() error {
 		return l.env.Line(fmt.Sprintf("logged in as %s to cluster %s; the certificate is valid until %s", h.Identity, h.ClusterID, formatTime(h.NotAfter)))
 	})
-	l.env.Note("the current context is now %q, saved in %s", l.name, path)
+	l.env.Note("the current context is now %q, saved in %s", l.name, l.path)
 	if wasCurrent != "" && wasCurrent != l.name {
 		l.env.Note("the previous context was %q; to switch back: cpctl context use %s", wasCurrent, store.ShellWord(wasCurrent))
 	}
@@ -181,12 +208,19 @@ func (l *login) enrol(ctx context.Context) error {
 }
 
 // fillCache replaces the cache entry of the new context c, which may describe another cluster.
-func (l *login) fillCache(ctx context.Context, path string, c config.Context) {
-	if err := config.UpdateCached(ctx, path, c.Name, func(cached *config.Cached) { *cached = config.Cached{} }); err != nil {
+func (l *login) fillCache(ctx context.Context, c config.Context) {
+	entry := config.Cached{Members: l.fallbacks}
+	if l.trust.Name != "" {
+		entry.TokenFile = l.tokenFile
+	}
+	if entry.TokenFile != "" && entry.TokenFile != "-" {
+		entry.TokenFile, _ = filepath.Abs(entry.TokenFile) // only hints use it
+	}
+	if err := config.UpdateCached(ctx, l.path, c.Name, func(cached *config.Cached) { *cached = entry }); err != nil {
 		l.env.Note("cannot update the context's cache: %v", err)
 	}
 
-	client := l.env.Dial(rpc.Options{Servers: c.Servers, Lookup: l.env.Lookup,
+	client := l.env.Dial(rpc.Options{Servers: c.Servers, Fallbacks: l.fallbacks, Lookup: l.env.Lookup,
 		Credentials: &pki.Credentials{CAPEM: []byte(c.CA), CertPEM: []byte(c.Certificate), KeyPEM: []byte(c.Key)}})
 	defer client.Close()
 	l.env.LearnMembers(ctx, client, &c)
@@ -194,9 +228,13 @@ func (l *login) fillCache(ctx context.Context, path string, c config.Context) {
 
 // checkNameFree returns an error if another context has the requested name. It allows a context that
 // has this login's private key, because an earlier attempt of the same login saved that context.
+// A login with a trust may also replace another such login to the same cluster.
 func (l *login) checkNameFree(f *config.File) error {
 	existing := f.Find(l.name)
 	if existing == nil || l.replace || (l.key != "" && existing.Key == l.key) {
+		return nil
+	}
+	if h := cli.ContextHolder(existing); h != nil && h.Trust != "" && h.ClusterID == l.clusterID {
 		return nil
 	}
 	return store.Errorf(store.CodeExists, "context %q already exists", l.name).
@@ -207,16 +245,13 @@ func (l *login) checkNameFree(f *config.File) error {
 // earlier attempt. A retry must use the same key, because once a token has been used, the cluster
 // accepts it again only with that key. Saving the key first also proves that the certificate can be
 // saved later.
-func (l *login) prepareKey(ctx context.Context, path string) error {
-	f, err := l.env.ExistingContexts()
+func (l *login) prepareKey(ctx context.Context) error {
+	f, err := l.contexts()
 	if err != nil {
 		return err
 	}
-	if f == nil {
-		f = new(config.File)
-	}
 
-	kept, err := config.Pending(ctx, path, l.token.ID, func() ([]byte, error) {
+	kept, err := config.Pending(ctx, l.path, l.id, func() ([]byte, error) {
 		if err := l.checkNameFree(f); err != nil { // check this before saving anything
 			return nil, err
 		}
@@ -239,10 +274,26 @@ func (l *login) prepareKey(ctx context.Context, path string) error {
 	keyBlock, rest := pem.Decode(kept)
 	csrBlock, _ := pem.Decode(rest)
 	if keyBlock == nil || csrBlock == nil || keyBlock.Type != "PRIVATE KEY" || csrBlock.Type != "CERTIFICATE REQUEST" {
-		return store.Errorf(store.CodeInvalid, "%s is damaged: it does not contain the key from the previous login attempt", config.PendingFile(path, l.token.ID)).
+		return store.Errorf(store.CodeInvalid, "%s is damaged: it does not contain the key from the previous login attempt", config.PendingFile(l.path, l.id)).
 			WithHint("remove it, and log in with a new token")
 	}
 
 	l.key, l.csr = config.PrivateKey(pem.EncodeToMemory(keyBlock)), csrBlock.Bytes
 	return l.checkNameFree(f)
+}
+
+// discardKey removes the key that prepareKey saved.
+func (l *login) discardKey() {
+	if err := config.Done(l.path, l.id); err != nil {
+		l.env.Note("cannot remove the temporary key file of this login: %v", err)
+	}
+}
+
+// contexts reads the config file, which need not exist yet.
+func (l *login) contexts() (*config.File, error) {
+	if l.path == "" {
+		return nil, cli.Usagef("cannot determine the location of the config file").WithHint("set HOME, or pass --config FILE")
+	}
+	f, err := l.env.ExistingContexts()
+	return cmp.Or(f, new(config.File)), err
 }

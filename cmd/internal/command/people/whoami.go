@@ -60,6 +60,9 @@ func runWhoami(ctx context.Context, e *cli.Env) error {
 		}
 		who = item.Holder.Identity.String()
 		lines = []output.Pair{{"certificate", e.Validity(item.Holder)}}
+		if trust := item.Holder.Trust; trust != "" {
+			lines = append(lines, output.Pair{"trust", trust + "; its certificates are not renewed"})
+		}
 	case local:
 		who = access.Local(strconv.Itoa(os.Getuid())).String()
 	}

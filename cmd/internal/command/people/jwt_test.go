@@ -1,0 +1,145 @@
+package people
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+func TestGitHubJWT(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Int32
+	github := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/moved":
+			http.Redirect(w, r, "/token", http.StatusFound)
+		case r.Header.Get("Authorization") != "Bearer job-secret":
+			w.WriteHeader(http.StatusForbidden)
+		case requests.Add(1) == 1:
+			w.WriteHeader(http.StatusBadGateway)
+		default:
+			json.NewEncoder(w).Encode(map[string]string{"value": r.FormValue("api-version") + " " + r.FormValue("audience")})
+		}
+	}))
+	defer github.Close()
+	request := func(url, bearer string) (string, error) {
+		vars := map[string]string{githubURLVariable: url, githubTokenVariable: bearer}
+		return githubJWT(t.Context(), func(name string) string { return vars[name] }, "cpctl://a&b")
+	}
+
+	if jwt, err := request(github.URL+"/token?api-version=2.0", "job-secret"); jwt != "2.0 cpctl://a&b" || err != nil {
+		t.Errorf("after a server error: %q, %v", jwt, err)
+	}
+	for _, tt := range []struct {
+		url, bearer, want string
+		exit              int
+	}{
+		{"", "", "there is no JWT", 2},
+		{github.URL, "other-secret", "HTTP status 403", 7},
+		{github.URL + "/moved", "job-secret", "HTTP status 302", 7},
+		{strings.Replace(github.URL, "127.0.0.1", "localhost", 1), "job-secret", "does not use https", 2},
+	} {
+		_, err := request(tt.url, tt.bearer)
+		if err == nil || cli.ExitCode(err) != tt.exit || !strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), "-secret") {
+			t.Errorf("%q: %v, want %q", tt.url, err, tt.want)
+		}
+	}
+}
+
+// startSSO starts an issuer whose device authorization and token endpoints return the given JSON,
+// with status 400 if that is an error. With an empty device, it does not offer the device flow.
+func startSSO(t *testing.T, device, token string) *cluster.TrustInfo {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		base := "https://" + r.Host
+		body, isEndpoint := map[string]string{"/device": device, "/token": token}[r.URL.Path]
+		if !isEndpoint {
+			metadata := map[string]string{"issuer": base, "token_endpoint": base + "/token"}
+			if device != "" {
+				metadata["device_authorization_endpoint"] = base + "/device"
+			}
+			json.NewEncoder(w).Encode(metadata)
+			return
+		}
+		if r.FormValue("client_id") != "cpctl" || r.FormValue("scope") != "openid groups" {
+			t.Errorf("%s received %v", r.URL.Path, r.Form)
+		}
+		if strings.Contains(body, `"error"`) {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+		io.WriteString(w, body)
+	}))
+	t.Cleanup(server.Close)
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	return &cluster.TrustInfo{Name: "staff", Issuer: server.URL, IssuerCA: string(ca), ClientID: "cpctl", Scopes: []string{"openid", "groups"}}
+}
+
+func TestDeviceJWT(t *testing.T) {
+	t.Parallel()
+	const code = `{"device_code":"device-secret","user_code":"AB\u001b[2JCD","verification_uri":"https://sso.example/d","interval":1,"expires_in":600}`
+	const granted = `{"access_token":"a","token_type":"bearer","id_token":"the.id.token"}`
+	for name, tt := range map[string]struct {
+		device, token, want string
+		exit                int
+	}{
+		"granted":          {code, granted, "", 0},
+		"denied":           {code, `{"error":"access_denied"}`, "was denied", 7},
+		"expired":          {code, `{"error":"expired_token"}`, "not completed in time", 10},
+		"never completed":  {strings.Replace(code, "600", "2", 1), `{"error":"authorization_pending"}`, "not completed in time", 10},
+		"no ID token":      {code, `{"access_token":"a","token_type":"bearer"}`, "no ID token", 7},
+		"unknown client":   {`{"error":"invalid_client","error_description":"no such client"}`, "", "invalid_client: no such client", 7},
+		"no device flow":   {"", "", "does not offer the device flow", 2},
+		"unencrypted page": {strings.Replace(code, "https", "http", 1), granted, "does not use https", 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var stderr bytes.Buffer
+			jwt, err := deviceJWT(t.Context(), &cli.Env{Err: &stderr}, startSSO(t, tt.device, tt.token))
+			if tt.exit != 0 {
+				if err == nil || cli.ExitCode(err) != tt.exit || !strings.Contains(err.Error(), tt.want) {
+					t.Errorf("got %v, want exit %d with %q", err, tt.exit, tt.want)
+				}
+				return
+			}
+			const prompt = "to log in, open this page and enter the code AB\uFFFD[2JCD:\n  https://sso.example/d\n"
+			if jwt != "the.id.token" || err != nil || stderr.String() != prompt {
+				t.Errorf("got %q, %v, and printed %q", jwt, err, &stderr)
+			}
+		})
+	}
+}
+
+func TestDeviceJWTRespectsNoInput(t *testing.T) {
+	env := &cli.Env{Err: io.Discard}
+	env.Flags.NoInput = true
+	if _, err := deviceJWT(t.Context(), env, startSSO(t, "", "")); err == nil || !strings.Contains(err.Error(), "--no-input") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestIssuerClientCancelsRequestsThatHaveNoContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	hanging := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		cancel()
+		<-r.Context().Done()
+	}))
+	defer hanging.Close()
+	client, err := issuerClient(ctx, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := client.Get(hanging.URL); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -1,0 +1,90 @@
+package people
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"slices"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// withTrust obtains a JWT, exchanges it for a certificate and saves the context.
+func (l *login) withTrust(ctx context.Context) error {
+	var jwt string
+	if l.tokenFile != "" {
+		var err error
+		if jwt, err = cli.ReadJWT(l.env, l.tokenFile); err != nil {
+			return err
+		}
+	}
+
+	f, err := l.contexts()
+	if err != nil {
+		return err
+	}
+	if old := f.Find(l.name); old != nil && slices.Equal(old.Servers, l.servers) {
+		l.fallbacks = config.ReadCached(l.path, l.name).Members
+	}
+
+	trust := rpc.TrustLogin{Servers: slices.Concat(l.servers, l.fallbacks), Fingerprints: l.trust.Fingerprints, Trust: l.trust.Name, Lookup: l.env.Lookup}
+	info, err := l.describe(ctx, trust)
+	if err != nil {
+		return err
+	}
+
+	// Check the name first, so that nobody completes a device flow in vain.
+	l.clusterID = info.ClusterID
+	if err := l.checkNameFree(f); err != nil {
+		return err
+	}
+	if jwt == "" {
+		if jwt, err = l.requestJWT(ctx, info); err != nil {
+			return err
+		}
+	}
+
+	ctx, cancel := l.env.WithTimeout(ctx) // starts again, because a person may have taken minutes
+	defer cancel()
+	sum := sha256.Sum256([]byte(jwt))
+	l.id = hex.EncodeToString(sum[:8])
+	if err := l.prepareKey(ctx); err != nil {
+		return err
+	}
+	answer, err := trust.Exchange(ctx, jwt, l.csr)
+	if err != nil {
+		// The key is needed only to retry with the same JWT.
+		if l.tokenFile == "" || errors.Is(err, store.ErrDenied) {
+			l.discardKey()
+		}
+		return err
+	}
+	return l.save(ctx, answer)
+}
+
+// describe requests the public settings of the trust, and checks that it is meant for this command.
+func (l *login) describe(ctx context.Context, trust rpc.TrustLogin) (*cluster.TrustInfo, error) {
+	ctx, cancel := l.env.WithTimeout(ctx)
+	defer cancel()
+	info, err := trust.Describe(ctx)
+	if err == nil && info.Mirror {
+		return nil, cli.Usagef("trust %q is for mirrors", trust.Trust).WithHint("use it with: cpctl mirror --trust %s", store.ShellWord(trust.Trust))
+	}
+	return info, err
+}
+
+// requestJWT obtains a JWT from the company's SSO or from GitHub Actions.
+func (l *login) requestJWT(ctx context.Context, info *cluster.TrustInfo) (string, error) {
+	if info.ClientID != "" {
+		return deviceJWT(ctx, l.env, info)
+	}
+
+	ctx, cancel := l.env.WithTimeout(ctx)
+	defer cancel()
+	return githubJWT(ctx, l.env.Getenv, info.Audience)
+}

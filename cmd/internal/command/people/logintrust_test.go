@@ -1,0 +1,96 @@
+package people
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/config"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc"
+)
+
+// test/manifests has the logins at real nodes.
+
+// trustWorld has the context prod from a login with the trust staff, which was age ago and is valid
+// for eight hours. It also returns the CA's fingerprint.
+func trustWorld(t *testing.T, age time.Duration) (*clitest.World, string) {
+	ca, id := clitest.NewIssuer(t), clitest.Ana()
+	id.Name, id.Trust, id.Subject = "staff", "0123456789abcdef", "ana@example.com"
+	c := ca.Issue("prod", id, clitest.Noon.Add(-age), 8*time.Hour)
+	c.Servers = []string{"127.0.0.1:1"}
+	fingerprint, err := pki.Fingerprint(ca.CertPEM())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return clitest.NewWorld().At(t, c), pki.FormatFingerprint(fingerprint)
+}
+
+func TestTrustContextIsNotRenewed(t *testing.T) {
+	w, _ := trustWorld(t, 7*time.Hour)
+	w.Run("tenant", "list", "-o", "name").Want(t, 0, "tenant/acme\ntenant/globex\n", "")
+	if w.Renewals != 0 {
+		t.Errorf("renewed %d times", w.Renewals)
+	}
+	if r := w.Run("logout", "--yes"); r.Code != 0 || strings.Contains(r.Err, "cert revoke") || !strings.Contains(r.Err, `deletes the trust "staff"`) {
+		t.Errorf("logout: exit %d, %s", r.Code, r.Err)
+	}
+}
+
+func TestTrustContextNamesTheLoginCommandAfterItHasExpired(t *testing.T) {
+	w, fingerprint := trustWorld(t, 9*time.Hour)
+	want := func(flags string, args ...string) {
+		t.Helper()
+		realClient := func(e *cli.Env) { e.Dial = func(o rpc.Options) cli.Cluster { return rpc.NewClient(o) } }
+		r := w.With(realClient, append([]string{"tenant", "list"}, args...)...)
+		hint := "  log in again:\n  cpctl login 127.0.0.1:1 --trust staff --ca-fingerprint " + fingerprint + flags + "\n"
+		if r.Code != 7 || !strings.Contains(r.Err, " expired on ") || !strings.HasSuffix(r.Err, hint) {
+			t.Errorf("exit %d, %s\nwant %s", r.Code, r.Err, hint)
+		}
+	}
+
+	want(" --name prod")
+	if err := config.UpdateCached(t.Context(), w.Config(), "prod", func(c *config.Cached) { c.TokenFile = "/my jwt" }); err != nil {
+		t.Fatal(err)
+	}
+	want(" --token-file '/my jwt' --name prod --config "+w.Config(), "--config", w.Config())
+}
+
+func TestTrustLoginChecksItsArgumentsBeforeConnecting(t *testing.T) {
+	l := newLodge(t)
+	fingerprint := " --ca-fingerprint " + pki.FormatFingerprint(l.token.CA)
+	jwt := l.World.File(t, "jwt", "e30.e30.c2ln\n")
+	for args, want := range map[string]string{
+		"--trust ci":                "missing HOST:PORT; --ca-fingerprint is required with --trust",
+		"127.0.0.1:1" + fingerprint: "--trust is required with --ca-fingerprint",
+		"127.0.0.1:1 --trust ci --ca-fingerprint sha256:12":           "fingerprint",
+		"127.0.0.1:1 --trust ci --token-file " + l.file + fingerprint: "contains a cpctl token, not a JWT",
+		"127.0.0.1:1 --token-file " + jwt:                             "contains a JWT, not a cpctl token",
+	} {
+		if r := l.Run(strings.Fields("login " + args)...); r.Code != 2 || !strings.Contains(r.Err, want) {
+			t.Errorf("login %s: exit %d, %s, want %q", args, r.Code, r.Err, want)
+		}
+	}
+}
+
+func TestTrustLoginReplacesOnlyAnotherTrustLoginToTheSameCluster(t *testing.T) {
+	w, _ := trustWorld(t, 0)
+	f := w.Kept(t)
+	f.Put(clitest.NewIssuer(t).Issue("mine", clitest.Ana(), clitest.Noon, clitest.Quarter))
+	for _, tt := range []struct {
+		name, clusterID string
+		free            bool
+	}{
+		{"prod", clitest.SomeCluster, true},
+		{"prod", "another-cluster", false},
+		{"prod", "", false}, // a login with a token
+		{"mine", clitest.SomeCluster, false},
+	} {
+		l := &login{name: tt.name, clusterID: tt.clusterID}
+		if err := l.checkNameFree(f); (err == nil) != tt.free {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}

@@ -26,9 +26,9 @@ const (
 	maxBackoff = 5 * time.Second
 )
 
-// admission is the certificate that was issued for a token. It is valid at every member.
+// admission is the certificate that was issued for a token or a trust. It is valid at every member.
 type admission struct {
-	tokenID     string
+	grantID     string
 	credentials pki.Credentials
 }
 
@@ -93,9 +93,7 @@ func (m *Mirror) round(ctx context.Context, first string) outcome {
 	}
 	for _, address := range addresses {
 		result, err := m.attempt(ctx, address)
-		if reasonOf(err) == protocol.Revoked {
-			m.log.Warn("the token was revoked; rereading the token file", "token", m.token.ID, "address", address)
-			m.recordRevocation()
+		if reasonOf(err) == protocol.Revoked && m.recordRevocation(address) {
 			return outcome{next: address}
 		}
 
@@ -118,6 +116,10 @@ func (m *Mirror) round(ctx context.Context, first string) outcome {
 
 // rereadToken updates m.token. It keeps the previous token if the file cannot be read.
 func (m *Mirror) rereadToken() error {
+	if m.cfg.Trust != nil {
+		return nil // each login reads the JWT
+	}
+
 	token, err := m.cfg.Token()
 	switch {
 	case err == nil:
@@ -156,7 +158,7 @@ func shuffle(s []string) []string {
 func (m *Mirror) attempt(ctx context.Context, address string) (outcome, error) {
 	request := m.newRequest()
 	stream, err := request.open(ctx, address)
-	m.admission = request.admission
+	m.admission, m.grantID = request.admission, request.admission.grantID
 	if err != nil {
 		return outcome{}, err
 	}
@@ -179,6 +181,9 @@ type request struct {
 	bundle    []byte // CAs to trust instead of the one that the token pins
 	admission admission
 	hello     protocol.Hello
+
+	// servesTrust is set if the mirror serves a state that it received with the configured trust.
+	servesTrust bool
 }
 
 func (m *Mirror) newRequest() *request {
@@ -193,7 +198,9 @@ func (m *Mirror) newRequest() *request {
 		ClusterID:   r.ClusterID,
 		SigningKeys: m.keys != nil,
 	}}
-	if r.Token == m.token.ID {
+	if m.cfg.Trust != nil {
+		q.prepareTrust(r)
+	} else if r.Token == m.token.ID {
 		q.bundle = []byte(r.CABundle)
 	}
 	if r.ClusterID != "" {
@@ -208,14 +215,15 @@ func (m *Mirror) newRequest() *request {
 
 // open opens a stream. It reuses the certificate if it can, and otherwise gets a new one.
 func (q *request) open(ctx context.Context, address string) (*protocol.Stream, error) {
-	if q.admission.tokenID == q.token.ID {
+	tokenReplaced := q.cfg.Trust == nil && q.admission.grantID != q.token.ID
+	if q.admission.grantID != "" && !tokenReplaced {
 		stream, err := protocol.Dial(ctx, q.dial, address, q.admission.credentials, q.hello)
 		if err == nil || !mayNeedAdmission(err) {
 			return stream, err
 		}
 	}
 
-	credentials, err := protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
+	credentials, err := q.admit(ctx, address)
 	if failed, ok := errors.AsType[*protocol.AdmitError](err); ok {
 		// A revocation by another cluster must not withdraw this cluster's files.
 		err = cmp.Or(q.checkCluster(failed.ClusterID), err)
@@ -230,8 +238,16 @@ func (q *request) open(ctx context.Context, address string) (*protocol.Stream, e
 	if err := q.checkCluster(id.ClusterID); err != nil {
 		return nil, err
 	}
-	q.admission = admission{q.token.ID, credentials}
+	q.admission = admission{cmp.Or(id.Trust, q.token.ID), credentials}
 	return protocol.Dial(ctx, q.dial, address, credentials, q.hello)
+}
+
+// admit obtains a certificate with the mirror's trust or token.
+func (q *request) admit(ctx context.Context, address string) (pki.Credentials, error) {
+	if q.cfg.Trust != nil {
+		return q.logIn(ctx, address)
+	}
+	return protocol.Admit(ctx, q.dial, address, q.token, q.bundle)
 }
 
 // checkCluster returns an error if the mirror has the state of a cluster other than the token's.

@@ -42,8 +42,13 @@ type record struct {
 	// MinIndex is the index of the state that was discarded after a revocation.
 	MinIndex uint64 `json:"min_index,omitempty"`
 
-	// Token is the ID of the token with which the current state was received. The fields that
-	// follow it came with that state.
+	// Trust and CAFingerprints are the settings with which the current state was received, if the
+	// mirror logged in with a trust.
+	Trust          string   `json:"trust,omitempty"`
+	CAFingerprints []string `json:"ca_fingerprints,omitempty"`
+
+	// Token is the ID of the token or trust with which the current state was received. The fields
+	// that follow it came with that state.
 	Token       string   `json:"token,omitempty"`
 	SigningKeys bool     `json:"signing_keys,omitempty"`
 	AllTenants  bool     `json:"all_tenants,omitempty"`

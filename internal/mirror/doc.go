@@ -16,5 +16,5 @@
 // step 4.
 //
 // A mirror keeps serving through every failure to reach the cluster. It stops only when a member
-// says that its token is revoked; see revoke.go.
+// says that its token is revoked or its trust is deleted; see revoke.go.
 package mirror

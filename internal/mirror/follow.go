@@ -170,7 +170,7 @@ func (m *Mirror) handleFirst(s *session, u *protocol.Update) error {
 		return s.fatal
 	}
 	previous := m.dir.record.Token
-	addsTenants := previous != "" && previous != m.token.ID && slices.ContainsFunc(w.Tenants, m.lacksTenant)
+	addsTenants := previous != "" && previous != m.grantID && slices.ContainsFunc(w.Tenants, m.lacksTenant)
 	if err := m.apply(w, u); err != nil {
 		return err
 	}

@@ -25,6 +25,9 @@ type Config struct {
 	// that the token can be replaced without a restart.
 	Token func() (pki.Token, error)
 
+	// Trust, if not nil, is used instead of Token.
+	Trust *Trust
+
 	// DataDir holds the copy of the state. FilesDir is the parent of data/, and defaults to DataDir.
 	DataDir  string
 	FilesDir string
@@ -74,7 +77,8 @@ type Mirror struct {
 	status   Status
 
 	// Only the goroutine of Run uses these fields.
-	token     pki.Token
+	token     pki.Token // unset with a trust
+	grantID   string    // ID of the token, or of the trust at the last login
 	admission admission
 	learned   []string          // members' addresses, until the first state is stored
 	problems  map[string]string // the last error that was logged, by address
@@ -99,7 +103,12 @@ func Open(cfg Config) (_ *Mirror, err error) {
 	// A new mirror cannot do anything without a token. An existing one can still serve its copy.
 	m := &Mirror{cfg: cfg, log: cfg.Log, problems: map[string]string{}}
 	if !exists(cfg.DataDir, recordName) {
-		if m.token, err = cfg.Token(); err != nil {
+		if cfg.Trust != nil {
+			_, err = cfg.Trust.JWT()
+		} else {
+			m.token, err = cfg.Token()
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

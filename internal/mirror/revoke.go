@@ -14,22 +14,38 @@ import (
 //
 // A mirror that starts with a recorded revocation withdraws at once, so a crash between the two steps
 // cannot keep it serving.
+//
+// Deleting a trust has the same effect. The mirror then keeps trying to log in, because an
+// administrator may create another trust with the same name.
 
 const revokedMessage = freshness.TokenRevoked
 
-// recordRevocation durably records that the current token is revoked.
-func (m *Mirror) recordRevocation() {
+// recordRevocation durably records that the current token or trust is revoked, as reported by the
+// member at address. It returns false if that was already known.
+func (m *Mirror) recordRevocation(address string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	r, floor := &m.dir.record, m.floor()
+	if trust := m.cfg.Trust; trust != nil {
+		// Dropping the certificate is enough, because only the leader can accept another login.
+		m.admission = admission{}
+		if r.Withdrawn {
+			return false
+		}
+		m.log.Warn("the trust was deleted; logging in again", "trust", trust.Name, "address", address)
+	} else {
+		m.log.Warn("the token was revoked; rereading the token file", "token", m.token.ID, "address", address)
+		r.RevokedTokens = append(slices.Clone(r.RevokedTokens), m.token.ID)
+	}
+
 	r.Withdrawn = true
-	r.RevokedTokens = append(slices.Clone(r.RevokedTokens), m.token.ID)
 	r.Generation, r.MinIndex = floor.Generation, floor.Index
 	if err := m.dir.save(); err != nil {
 		m.log.Error("cannot record the revocation", "error", err)
 		m.withdraw() // this deletes the copy, which leaves nothing to serve after a restart
 	}
+	return true
 }
 
 func (m *Mirror) isRevoked(tokenID string) bool {
@@ -59,6 +75,10 @@ func (m *Mirror) withdraw() {
 	m.reportWrites(errors.Join(err, m.replica.Discard(), m.dir.save()))
 	m.updateStatus(func(s *Status) { s.Revoked, s.NotReady, s.Image = true, revokedMessage, nil })
 	if first {
-		m.log.Error(revokedMessage+": deleted the keys and withdrew the files", "hint", "put a new token in the token file; the mirror rereads it")
+		hint := "put a new token in the token file; the mirror rereads it"
+		if m.cfg.Trust != nil {
+			hint = "create the trust again; the mirror keeps trying to log in"
+		}
+		m.log.Error(revokedMessage+": deleted the keys and withdrew the files", "hint", hint)
 	}
 }

@@ -138,12 +138,13 @@ func (m *Mirror) changesOf(u *protocol.Update) []replica.Change {
 func (m *Mirror) adopt(w *protocol.Welcome) {
 	r := &m.dir.record
 	if r.Withdrawn {
-		m.log.Info("admitted with a new token", "token", m.token.ID)
+		m.log.Info("admitted with a new token", "token", m.grantID)
 	}
 	if m.keys != nil && !w.SigningKeys {
-		m.log.Warn("--keys-dir stays empty: the token was created without --signing-keys", "token", m.token.ID)
+		m.log.Warn("--keys-dir stays empty: the token or trust was created without --signing-keys", "token", m.grantID)
 	}
-	r.ClusterID, r.Token, r.Withdrawn = w.ClusterID, m.token.ID, false
+	r.ClusterID, r.Token, r.Withdrawn = w.ClusterID, m.grantID, false
+	r.Trust, r.CAFingerprints = m.cfg.Trust.settings()
 	r.AllTenants, r.SigningKeys = w.AllTenants, w.SigningKeys
 	m.adoptCluster(&w.Cluster)
 }

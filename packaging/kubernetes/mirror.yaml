@@ -1,5 +1,10 @@
 # An authorization server with a mirror as its sidecar. It needs Kubernetes 1.29 or later, and the
-# Secret cpctl-mirror; see docs/mirrors.md#kubernetes. Set both images before you apply this file.
+# trust and ConfigMap from docs/mirrors.md#kubernetes. Set both images before you apply this file.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: authorization-server
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -11,6 +16,7 @@ spec:
     metadata:
       labels: {app: authorization-server}
     spec:
+      serviceAccountName: authorization-server
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
@@ -24,13 +30,17 @@ spec:
           args:
             - mirror
             - --server=cpctl:7700
-            - --token-file=/token/mirror.token
+            - --trust=login
+            - --token-file=/token/jwt
             - --data-dir=/data/mirror
             - --files-dir=/run/cpctl/files
             - --files-group=65532
             - --keys-dir=/run/cpctl/keys
             - --keys-group=65532
             - --http=0.0.0.0:7780
+          env:
+            - name: CPCTL_CA_FINGERPRINT
+              valueFrom: {configMapKeyRef: {name: cpctl-mirror, key: ca-fingerprint}}
           ports:
             - {name: mirror-http, containerPort: 7780}
           securityContext:
@@ -41,7 +51,7 @@ spec:
             capabilities: {drop: [ALL]}
           # The server starts when the files and keys are in place.
           startupProbe: {httpGet: {path: /readyz, port: mirror-http}, periodSeconds: 1, failureThreshold: 600}
-          # The pod stays ready while the cluster is unreachable, but not after its token is revoked.
+          # The pod stays ready while the cluster is unreachable, but not after its trust is deleted.
           readinessProbe: {httpGet: {path: /readyz, port: mirror-http}, periodSeconds: 5}
           livenessProbe: {httpGet: {path: /livez, port: mirror-http}, periodSeconds: 10, failureThreshold: 6}
           volumeMounts:
@@ -58,8 +68,10 @@ spec:
           volumeMounts:
             - {name: published, mountPath: /run/cpctl, readOnly: true}
       volumes:
-        - name: token
-          secret: {secretName: cpctl-mirror, defaultMode: 0440}
+        - name: token # Kubernetes replaces this JWT before it expires
+          projected:
+            sources:
+              - serviceAccountToken: {path: jwt, audience: cpctl-mirror, expirationSeconds: 3600}
         - name: data
           emptyDir: {medium: Memory}
         - name: published

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/pkg/reader"
+	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -23,6 +25,30 @@ func clusterForMirror(t *testing.T) *live.Cluster {
 	c.Must(c.Servers(0), "tenant", "create", "acme", "--set", "key_policy.alg=EdDSA")
 	c.Must(c.Servers(0), "key", "rotate", "-t", "acme")
 	return c
+}
+
+// createKubernetesTrust runs the "trust create" command of docs/mirrors.md, with a local issuer in
+// place of the Kubernetes API server.
+func createKubernetesTrust(t *testing.T, c *live.Cluster) *issuer.Issuer {
+	t.Helper()
+	page := strings.ReplaceAll(read(t, "../../docs/mirrors.md"), "\\\n", "")
+	line := regexp.MustCompile(`(?m)^kubectl exec cpctl-0 -- /cpctl (trust create .*)$`).FindStringSubmatch(page)
+	if line == nil {
+		t.Fatal("docs/mirrors.md does not create a trust in Kubernetes")
+	}
+
+	kubernetes, bearer := issuer.New(t), filepath.Join(c.Dir, "bearer")
+	if err := os.WriteFile(bearer, []byte("node-token"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const account = "/var/run/secrets/kubernetes.io/serviceaccount/"
+	local := strings.NewReplacer("https://kubernetes.default.svc.cluster.local", kubernetes.URL, account+"ca.crt", kubernetes.CAFile, account+"token", bearer)
+	args := strings.Fields(local.Replace(line[1]))
+	if !slices.Contains(args, kubernetes.URL) || !slices.Contains(args, bearer) {
+		t.Fatalf("the command does not use the local issuer: %q", args)
+	}
+	c.Must(c.Servers(0), args...)
+	return kubernetes
 }
 
 // mapArgs adapts a container's arguments or variables to this machine. mounts maps each mount point
@@ -62,6 +88,7 @@ func checkServerVolume(dir string) error {
 
 type podContainer struct {
 	Args          []string
+	Env           []struct{ Name string }
 	RestartPolicy string `yaml:"restartPolicy"`
 	Mounts        []struct {
 		Name     string
@@ -87,18 +114,22 @@ func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
 				Spec struct {
 					Sidecars   []podContainer `yaml:"initContainers"`
 					Containers []podContainer
+					Account    string `yaml:"serviceAccountName"`
 					Volumes    []struct {
-						Name     string
-						EmptyDir struct{ Medium string } `yaml:"emptyDir"`
-						Secret   struct {
-							Mode os.FileMode `yaml:"defaultMode"`
+						Name      string
+						EmptyDir  struct{ Medium string } `yaml:"emptyDir"`
+						Projected struct {
+							Sources []struct {
+								Token struct{ Path, Audience string } `yaml:"serviceAccountToken"`
+							}
 						}
 					}
 				}
 			}
 		}
 	}
-	if err := yaml.Unmarshal([]byte(read(t, "../../packaging/kubernetes/mirror.yaml")), &deployment); err != nil {
+	_, manifest, _ := strings.Cut(read(t, "../../packaging/kubernetes/mirror.yaml"), "\n---\n")
+	if err := yaml.Unmarshal([]byte(manifest), &deployment); err != nil {
 		t.Fatal(err)
 	}
 	pod := deployment.Spec.Template.Spec
@@ -111,7 +142,7 @@ func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
 	}
 
 	c := clusterForMirror(t)
-	token := c.MirrorToken("mirror", "-t", "acme", "--signing-keys")
+	kubernetes := createKubernetesTrust(t, c)
 	for _, volume := range pod.Volumes {
 		dir := filepath.Join(c.Dir, volume.Name)
 		if err := os.Mkdir(dir, 0o700); err != nil {
@@ -120,19 +151,19 @@ func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
 		if err := os.Chmod(dir, 0o777|os.ModeSticky|os.ModeSetgid); err != nil {
 			t.Fatal(err)
 		}
-		if volume.Secret.Mode == 0 {
+		if len(volume.Projected.Sources) == 0 {
 			if volume.EmptyDir.Medium != "Memory" {
 				t.Errorf("volume %s is not in memory", volume.Name)
 			}
 			continue
 		}
-		// The files of a Secret are symbolic links to files that belong to root.
-		if os.Getuid() == 0 {
-			if err := os.Chmod(token, volume.Secret.Mode); err != nil {
-				t.Fatal(err)
-			}
+		// Projected files are symbolic links to files that the pod's group can read.
+		token := volume.Projected.Sources[0].Token
+		jwt := kubernetes.Sign(map[string]any{"sub": "system:serviceaccount:default:" + pod.Account, "aud": []string{token.Audience}})
+		if err := os.WriteFile(filepath.Join(dir, "..data"), []byte(jwt), 0o640); err != nil {
+			t.Fatal(err)
 		}
-		if err := os.Symlink(token, filepath.Join(dir, "mirror.token")); err != nil {
+		if err := os.Symlink("..data", filepath.Join(dir, token.Path)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -145,7 +176,7 @@ func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
 	mirror := &container{
 		name:    "mirror",
 		args:    mapArgs(t, sidecar.Args, mounts, "cpctl:7700", c.Address(c.Nodes[0]), "0.0.0.0:7780", probeAddress),
-		environ: live.Environ(c.Dir),
+		environ: live.Environ(c.Dir, sidecar.Env[0].Name+"="+c.CAFingerprint(c.Nodes[0])),
 	}
 	if !slices.Contains(mirror.args, "--http="+probeAddress) {
 		t.Fatalf("the mirror does not serve its probes on port 7780: %q", sidecar.Args)
@@ -170,4 +201,21 @@ func TestKubernetesSidecarFeedsTheServer(t *testing.T) {
 	if !passes(sidecar.Readiness) || !passes(sidecar.Liveness) {
 		t.Error("a probe fails while the cluster is down")
 	}
+}
+
+// The files of a Secret are symbolic links to files that belong to root.
+func TestKubernetesSecretCanSupplyAMirrorToken(t *testing.T) {
+	t.Parallel()
+	c := clusterForMirror(t)
+	token, link := c.MirrorToken("mirror", "-t", "acme"), filepath.Join(c.Dir, "mounted.token")
+	if os.Getuid() == 0 {
+		if err := os.Chmod(token, 0o440); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.Symlink(token, link); err != nil {
+		t.Fatal(err)
+	}
+	m := c.StartMirror("web1", link)
+	m.Matches(c.Nodes[0], "acme")
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/test/poll"
 )
 
@@ -38,6 +39,20 @@ func (c *Cluster) Address(n *Node) string {
 	}
 	c.t.Fatalf("node %s is not a member", n.Name)
 	return ""
+}
+
+// CAFingerprint returns the value of --ca-fingerprint for a node's cluster.
+func (c *Cluster) CAFingerprint(n *Node) string {
+	c.t.Helper()
+	ca, err := os.ReadFile(filepath.Join(n.Dir, "tls", "ca.crt"))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	fingerprint, err := pki.Fingerprint(ca)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return pki.FormatFingerprint(fingerprint)
 }
 
 // MirrorToken creates a mirror token and returns the path of its file. flags select the tenants and

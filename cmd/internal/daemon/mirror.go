@@ -26,12 +26,13 @@ import (
 const mirrorMemoryInterval = 10 * time.Second
 
 // MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
-var MirrorFlagNames = []string{"name", "token-file", "files-dir", "files-group", "keys-dir", "keys-group", "http", "log-level", "log-format"}
+var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "http", "log-level", "log-format"}
 
 // mirrorOptions holds the flags of "cpctl mirror".
 type mirrorOptions struct {
 	config     mirror.Config
 	tokenFile  string
+	trust      cli.TrustFlags
 	filesGroup string
 	keysGroup  string
 	http       string
@@ -50,6 +51,9 @@ func NewMirror(env *cli.Env, version func() string) *cobra.Command {
 Run a mirror next to each authorization server. It publishes the same files as a node does, but
 only for the tenants of its token, and it has no vote, no cluster key and no admin socket.
 Create the token with "cpctl token create --role mirror". Any number of mirrors can share it.
+
+With --trust, the mirror needs no secret. --token-file then names a JWT, such as a Kubernetes
+service account token, which the mirror reads again for each login. See "cpctl trust create".
 
 --server names one or more members, and the mirror learns the others. It keeps a copy of the
 state in --data-dir (by default, a node's data directory with "-mirror" appended), and keeps
@@ -85,7 +89,8 @@ SIGTERM stops it and leaves the files and keys in place.`,
 		},
 	}
 	fs := c.Flags()
-	fs.StringVar(&f.tokenFile, "token-file", "", "read the mirror token from `FILE` (- for stdin); the file is reread on each reconnect")
+	fs.StringVar(&f.tokenFile, "token-file", "", "read the mirror token, or the JWT for --trust, from `FILE` (- for stdin); the file is reread on each reconnect")
+	f.trust.Add(fs)
 	fs.StringVar(&f.config.Host, "name", "", "`NAME` under which the cluster lists this mirror (default: the host name)")
 	fs.StringVar(&f.config.FilesDir, "files-dir", "", "publish the files in `DIR`/data, for example on a tmpfs (default: --data-dir)")
 	fs.StringVar(&f.filesGroup, "files-group", "", "let `GROUP` (name or ID) read the published files (default: only the mirror's user)")
@@ -95,7 +100,7 @@ SIGTERM stops it and leaves the files and keys in place.`,
 	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
 	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 
-	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "name")
+	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name")
 	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
 	return c
@@ -168,13 +173,8 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 	if env.Flags.TenantGiven {
 		return c, cli.Usagef("--tenant does not apply to a mirror").WithHint("its token determines the tenants: cpctl token create --role mirror --name NAME -t TENANT")
 	}
-	if f.tokenFile == "" {
-		return c, cli.Usagef("--token-file is required").
-			WithHint("create a token on a member: cpctl token create --role mirror --name NAME -t TENANT --out FILE")
-	}
-	c.Token = func() (pki.Token, error) { return readMirrorToken(env, f.tokenFile) }
-	if f.tokenFile == "-" {
-		c.Token = sync.OnceValues(c.Token)
+	if err := f.setLogin(env, &c); err != nil {
+		return c, err
 	}
 
 	if c.DataDir, err = env.DataDir(); err != nil {
@@ -200,6 +200,33 @@ func (f *mirrorOptions) mirrorConfig(env *cli.Env) (c mirror.Config, err error) 
 		}
 	}
 	return c, checkAddress("--http", f.http)
+}
+
+// setLogin configures how the mirror obtains its certificates.
+func (f *mirrorOptions) setLogin(env *cli.Env, c *mirror.Config) error {
+	var missing cli.Missing
+	if err := f.trust.Parse(&missing); err != nil {
+		return err
+	}
+	if f.tokenFile == "" {
+		hint := "create a token on a member: cpctl token create --role mirror --name NAME -t TENANT --out FILE"
+		if f.trust.Name != "" {
+			hint = "pass the file with the JWT, such as a projected service account token"
+		}
+		missing.Add("--token-file is required", hint)
+	}
+
+	token := func() (pki.Token, error) { return readMirrorToken(env, f.tokenFile) }
+	jwt := func() (string, error) { return cli.ReadJWT(env, f.tokenFile) }
+	if f.tokenFile == "-" {
+		token, jwt = sync.OnceValues(token), sync.OnceValues(jwt)
+	}
+	if f.trust.Name != "" {
+		c.Trust = &mirror.Trust{Name: f.trust.Name, Fingerprints: f.trust.Fingerprints, JWT: jwt}
+	} else {
+		c.Token = token
+	}
+	return missing.Err()
 }
 
 // readMirrorToken is like [cli.ReadToken], but also accepts a file that belongs to root and that its

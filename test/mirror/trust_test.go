@@ -1,0 +1,72 @@
+package mirror
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/test/issuer"
+)
+
+func TestTrustMirrorLogsInWithTheCurrentJWT(t *testing.T) {
+	t.Parallel()
+	w, node := newWorld(t)
+	kubernetes := issuer.New(t)
+	const subject = "system:serviceaccount:prod:login"
+	createTrust := func(tenants string) {
+		w.run("trust create pods --role mirror --signing-keys --audience cpctl-mirror", tenants,
+			"--issuer", kubernetes.URL, "--issuer-ca-file", kubernetes.CAFile, "--claim sub="+subject)
+	}
+	file := filepath.Join(w.Dir, "jwt")
+	project := func(lifetime time.Duration) {
+		jwt := kubernetes.Sign(map[string]any{"sub": subject, "aud": []string{"cpctl-mirror"}, "exp": time.Now().Add(lifetime).Unix()})
+		check(t, os.WriteFile(file+".new", []byte(jwt), 0o644))
+		check(t, os.Rename(file+".new", file))
+	}
+	key := filepath.Join(w.keysDir(), "acme.jwk")
+
+	// The mirror waits for a valid JWT. One of its fingerprints is enough.
+	createTrust("-t acme")
+	project(-time.Hour)
+	m := w.AddMirror("web1", file, "--trust", "pods", "--keys-dir", w.keysDir(),
+		"--ca-fingerprint", "sha256:"+strings.Repeat("0", 64), "--ca-fingerprint", w.CAFingerprint(node))
+	m.Start()
+	m.Logs("cannot follow a member")
+	project(time.Hour)
+	m.Ready()
+	serves(t, m, "acme", "web")
+	if !exists(key) || lookup(m.Data(), "beta", "web") == nil {
+		t.Error("the mirror does not have exactly the tenants and keys of its trust")
+	}
+
+	// Deleting the trust withdraws the files, and another trust with the same name restores them.
+	w.run("trust delete pods --yes")
+	until(t, "the mirror withdraws", func() bool { return withdrawn(m) && !exists(key) })
+	createTrust("-t acme -t beta")
+	serves(t, m, "beta", "web")
+
+	// The mirror follows a CA rotation, even across a restart with the old fingerprint.
+	w.run("cluster rotate-ca --wait")
+	m.Logs("CA bundle has changed")
+	m.Stop()
+	w.run("cluster rotate-ca --retire --force --yes")
+	m.Start()
+	w.addClient("acme", "later")
+	serves(t, m, "acme", "later")
+
+	// A rejected JWT is not a revocation.
+	m.Kill()
+	project(-time.Hour)
+	m.Start()
+	m.Logs("cannot follow a member")
+	serves(t, m, "acme", "web")
+
+	// A mirror also learns of a deletion that happened while it was stopped.
+	m.Kill()
+	w.run("trust delete pods --yes")
+	project(time.Hour)
+	m.Start()
+	until(t, "the restarted mirror withdraws", func() bool { return withdrawn(m) && !exists(key) })
+}

@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
 )
 
@@ -165,7 +166,8 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 
 // job is what a test needs of a job.
 type job struct {
-	Steps []struct {
+	Permissions map[string]string
+	Steps       []struct {
 		Name, If, Run string
 		Env           map[string]string
 	}
@@ -177,7 +179,11 @@ func (w *checkout) runJob(t *testing.T, j job, values map[string]string) (said s
 	t.Helper()
 	temp := t.TempDir()
 	files := []string{"GITHUB_PATH=" + filepath.Join(temp, "path"), "GITHUB_ENV=" + filepath.Join(temp, "env")}
-	env := slices.Concat(w.env, files, []string{"RUNNER_TEMP=" + temp})
+	tools := filepath.Join(w.dir, "bin") + ":" + os.Getenv("PATH")
+	env := slices.Concat(w.env, files, []string{"RUNNER_TEMP=" + temp, "PATH=" + tools})
+	if j.Permissions["id-token"] != "write" {
+		env = append(env, "ACTIONS_ID_TOKEN_REQUEST_TOKEN=")
+	}
 	fill := func(s string) string {
 		return expression.ReplaceAllStringFunc(s, func(e string) string {
 			value, known := values[strings.Trim(e, "${} ")]
@@ -208,7 +214,7 @@ func (w *checkout) runJob(t *testing.T, j job, values map[string]string) (said s
 		added, _ := os.ReadFile(filepath.Join(temp, "env"))
 		env = append(env, strings.Fields(string(added))...)
 		if path, _ := os.ReadFile(filepath.Join(temp, "path")); len(path) > 0 {
-			env = append(env, "PATH="+strings.TrimSpace(string(path))+":"+os.Getenv("PATH")+":"+filepath.Join(w.dir, "bin"))
+			env = append(env, "PATH="+strings.TrimSpace(string(path))+":"+tools)
 		}
 	}
 	return out.String(), failed
@@ -229,23 +235,6 @@ func release(t *testing.T) string {
 		}
 	}
 	return "file://" + dir
-}
-
-// identity returns a context of a new person with a role, as the page makes it.
-func identity(t *testing.T, c *live.Cluster, role string) string {
-	t.Helper()
-	dir := t.TempDir()
-	token, context := filepath.Join(dir, "token"), filepath.Join(dir, "context")
-	c.Must(c.Nodes[0].Server(), "token", "create", "--role", role, "--name", "ci-"+role, "--out", token)
-	r, err := live.Run(dir, nil, "login", c.StatusAt(c.Nodes[0]).Nodes[0].Address, "--token-file", token, "--name", "ci", "--config", context)
-	if err != nil || r.Exit != 0 {
-		t.Fatalf("%+v, %v", r, err)
-	}
-	text, err := os.ReadFile(context)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
 }
 
 // TestTheWorkflowOfTheDocsWorks runs the jobs of a pull request and of its merge on a cluster.
@@ -269,7 +258,9 @@ func TestTheWorkflowOfTheDocsWorks(t *testing.T) {
 	c := one(t)
 	w := newCheckout(t, c)
 	const batch = "kind: client\ntenant: t00\nclient_id: batch\ngrant_types: [client_credentials]\nclient_secret: {env: BATCH_SECRET}\n"
-	const gh = "#!/bin/sh\necho \"gh $*\"\nfor last; do :; done\ncat \"$last\"\n"
+	const gh = "#!/bin/sh\necho \"gh $*\"\n" +
+		"if [ \"$1\" = attestation ]; then test -f \"$3\" && test -n \"$GH_TOKEN\" && test -z \"$NO_ATTESTATION\"; exit; fi\n" +
+		"for last; do :; done\ncat \"$last\"\n"
 	for name, text := range map[string]string{"tenants/batch.yaml": batch, "bin/gh": gh} {
 		path := filepath.Join(w.dir, name)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
@@ -279,10 +270,15 @@ func TestTheWorkflowOfTheDocsWorks(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w.env = append(w.env, "RELEASE="+release(t), "CPCTL_SERVER=") // the job has its context alone
+	github := issuer.New(t)
+	w.createTrusts(t, c, "In GitHub Actions", "github", github)
+	w.env = append(w.env, "RELEASE="+release(t))
+	pullRequest := map[string]any{"repository_id": "456789", "repository": "acme/tenants", "run_id": "41", "event_name": "pull_request"}
+	merge := map[string]any{"repository_id": "456789", "repository": "acme/tenants", "run_id": "42", "event_name": "push", "environment": "production"}
+	w.env = append(w.env, githubVariables(t, github, pullRequest)...)
 
 	// 2. The pull request changes nothing, and shows the plan, or what is wrong.
-	plan := map[string]string{"secrets.CPCTL_READER": identity(t, c, "reader"), "github.token": "t", "github.event.number": "7"}
+	plan := map[string]string{"github.token": "t", "github.event.number": "7"}
 	said, err := w.runJob(t, workflow.Jobs["plan"], plan)
 	if err != nil || !strings.Contains(said, "gh pr comment 7 ") || !strings.Contains(said, "\n+ client/t00/batch\n") {
 		t.Errorf("the job of the pull request: %v\n%s", err, said)
@@ -303,13 +299,27 @@ func TestTheWorkflowOfTheDocsWorks(t *testing.T) {
 		t.Errorf("the pull request has made\n%s", list.Stdout)
 	}
 
-	// 3. Merged, it is applied.
-	said, err = w.runJob(t, workflow.Jobs["apply"], map[string]string{"secrets.CPCTL_OPERATOR": identity(t, c, "operator"), "secrets.BATCH_SECRET": "a-secret-that-nobody-can-guess"})
+	// 3. A pull request cannot run the other job, and a download without an attestation is not run.
+	said, err = w.runJob(t, workflow.Jobs["apply"], plan)
+	if err == nil || strings.Contains(said, "logged in") {
+		t.Errorf("the job of the merge in a pull request: %v\n%s", err, said)
+	}
+	w.env = append(append(w.env, githubVariables(t, github, merge)...), "BATCH_SECRET=a-secret-that-nobody-can-guess")
+	tampered := &checkout{dir: w.dir, env: append(slices.Clone(w.env), "NO_ATTESTATION=1")}
+	if said, err = tampered.runJob(t, workflow.Jobs["apply"], plan); err == nil || strings.Contains(said, "logged in") {
+		t.Errorf("the job with an unattested download: %v\n%s", err, said)
+	}
+
+	// 4. Merged, it is applied.
+	said, err = w.runJob(t, workflow.Jobs["apply"], plan)
 	if err != nil || !strings.Contains(said, "4 added") {
 		t.Errorf("the job of the merge: %v\n%s", err, said)
 	}
 	if list := c.Must(c.Nodes[0].Server(), "client", "list", "-t", "t00", "-o", "name"); string(list.Stdout) != "client/t00/batch\nclient/t00/c0000\nclient/t00/c0001\n" {
 		t.Errorf("the clients are\n%s", list.Stdout)
+	}
+	if history := c.Must(c.Nodes[0].Server(), "history", "-o", "json"); !strings.Contains(string(history.Stdout), "acme/tenants") {
+		t.Errorf("the history does not name the repository:\n%s", history.Stdout)
 	}
 }
 

@@ -1,0 +1,124 @@
+package manifests
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/cpctl/cpctl/test/issuer"
+	"github.com/cpctl/cpctl/test/live"
+)
+
+// createTrusts runs the commands under a heading of docs/ci.md, with a local issuer in place of the
+// documented one. It then replaces the checkout's access to the node's socket with the variables of
+// a CI job.
+func (w *checkout) createTrusts(t *testing.T, c *live.Cluster, heading, documented string, local *issuer.Issuer) {
+	t.Helper()
+	script, flag := block(t, heading, "sh"), "--issuer "+documented+" "
+	if strings.Count(script, flag) != strings.Count(script, "trust create") {
+		t.Fatalf("not every trust has %s:\n%s", flag, script)
+	}
+	out := w.run(t, "set -e\n"+strings.ReplaceAll(script, flag, "--issuer "+local.URL+" --issuer-ca-file "+local.CAFile+" "))
+	fingerprint := c.CAFingerprint(c.Nodes[0])
+	if !strings.Contains(out, fingerprint) {
+		t.Errorf("trust create does not print %s:\n%s", fingerprint, out)
+	}
+	w.env = append(w.env, "CPCTL_SERVER=", "SERVERS="+c.Address(c.Nodes[0]), "CA_FINGERPRINT="+fingerprint)
+}
+
+// githubVariables starts a stand-in for the JWT service of GitHub Actions, and returns the variables
+// with which a job reaches it.
+func githubVariables(t *testing.T, github *issuer.Issuer, job map[string]any) []string {
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "Bearer job-token" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		claims := maps.Clone(job)
+		claims["aud"] = r.FormValue("audience")
+		json.NewEncoder(w).Encode(map[string]string{"value": github.Sign(claims)})
+	}))
+	t.Cleanup(service.Close)
+	return []string{"ACTIONS_ID_TOKEN_REQUEST_URL=" + service.URL + "/?api-version=2.0", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=job-token"}
+}
+
+func TestGitLabJobOfTheDocsWorks(t *testing.T) {
+	t.Parallel()
+	const heading = "In GitLab CI"
+	var jobs map[string]struct {
+		Tokens map[string]struct{ Aud string } `yaml:"id_tokens"`
+		Script []string
+	}
+	if err := yaml.Unmarshal([]byte(block(t, heading, "yaml")), &jobs); err != nil {
+		t.Fatal(err)
+	}
+	c, gitlab, job := one(t), issuer.New(t), jobs["apply"]
+	w := newCheckout(t, c)
+	w.createTrusts(t, c, heading, "https://gitlab.com", gitlab)
+	configDir := t.TempDir()
+	w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(configDir, "config"))
+
+	jwtFor := func(branch string) string {
+		return "JWT=" + gitlab.Sign(map[string]any{"aud": job.Tokens["JWT"].Aud, "project_id": "456789", "ref_type": "branch", "ref": branch, "ref_protected": "true"})
+	}
+	run := func(vars ...string) (string, error) {
+		runner := &checkout{dir: w.dir, env: slices.Concat(w.env, vars)}
+		return runner.try(t, "set -e\n"+strings.Join(job.Script, "\n"))
+	}
+	rejected := func(why string, vars ...string) {
+		t.Helper()
+		if out, err := run(vars...); err == nil || err.Error() != "exit status 7" || strings.Contains(out, "logged in") {
+			t.Errorf("with %s: %v\n%s", why, err, out)
+		}
+	}
+
+	// A server that is not authenticated does not see the JWT, which therefore still works afterward.
+	jwt := jwtFor("main")
+	rejected("a wrong fingerprint", jwt, "CA_FINGERPRINT=sha256:"+strings.Repeat("0", 64))
+	if out, err := run(jwt); err != nil || !strings.Contains(out, "3 added") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	rejected("a used JWT", jwt)
+	rejected("another branch", jwtFor("feature"))
+	entries, _ := os.ReadDir(configDir)
+	if i := slices.IndexFunc(entries, func(e os.DirEntry) bool { return strings.Contains(e.Name(), ".login-") }); i >= 0 {
+		t.Errorf("a rejected login left %s behind", entries[i].Name())
+	}
+
+	// The next login replaces the context, and keeps its default tenant.
+	w.run(t, "cpctl context set -t t00")
+	if out, err := run(jwtFor("main"), "CA_FINGERPRINT=sha256:"+strings.Repeat("0", 64)+", "+c.CAFingerprint(c.Nodes[0])); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	w.run(t, "cpctl client get c0000")
+
+	c.Must(c.Nodes[0].Server(), "trust", "delete", "tenants-apply", "--yes")
+	if out, err := w.try(t, "cpctl tenant list"); err == nil || !strings.Contains(out, " --trust tenants-apply --ca-fingerprint sha256:") || !strings.Contains(out, " --token-file - ") {
+		t.Errorf("after the trust was deleted: %v\n%s", err, out)
+	}
+}
+
+func TestTrustLoginWorksAgainAfterItsNodeWasReplaced(t *testing.T) {
+	t.Parallel()
+	c, sso := live.Found(t, 2), issuer.New(t)
+	gone := c.Nodes[1]
+	c.Must(c.Nodes[0].Server(), "trust", "create", "ci", "--issuer", sso.URL, "--issuer-ca-file", sso.CAFile, "--audience", "prod", "--claim", "sub=job", "--role", "reader")
+
+	w := newCheckout(t, c)
+	w.env = append(w.env, "CPCTL_SERVER=", "CPCTL_CONFIG="+filepath.Join(w.dir, "config"))
+	script := `echo "$1" | cpctl login ` + c.Address(gone) + " --trust ci --ca-fingerprint " + c.CAFingerprint(gone) + " --token-file - && cpctl tenant list"
+	login := func() { w.run(t, script, sso.Sign(map[string]any{"sub": "job", "aud": "prod"})) }
+
+	login()
+	c.Must(gone.Server(), "cluster", "leave", "--yes")
+	gone.Ends(0)
+	login()
+}

@@ -125,3 +125,13 @@ func TestActorsAreNamedAlike(t *testing.T) {
 		}
 	}
 }
+
+func TestTrustCertificateCannotLeadToLongerAccess(t *testing.T) {
+	admin := Actor{Role: Admin, Name: "staff", Trust: "00112233445566ff", Subject: "ada@example.com"}
+	for _, row := range Table() {
+		lasting := row.Action == Renew || row.Action == Grant
+		if err := Check(admin, row.Action, ""); errors.Is(err, store.ErrDenied) != lasting {
+			t.Errorf("%s: got %v", row.Action, err)
+		}
+	}
+}

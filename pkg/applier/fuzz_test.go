@@ -52,6 +52,7 @@ func FuzzApply(f *testing.F) {
 	w.must(w.system(mutation.SysToken, oneUse("t1", "operator", "ana")))
 	w.must(w.system(mutation.SysToken, oneUse("t0", "node", "n7")))
 	w.must(w.system(mutation.SysEnrol, use("t0", "k0", "b0", "node", "n7")))
+	w.must(w.system(mutation.SysTrust, mutation.Trust{ID: "0a", Name: "ci", Role: "reader", Tenant: "globex"}))
 	seeds := append(w.createTenant("initech", `{"display_name":"Initech"}`),
 		w.updateTenant("acme", `{"state":"suspended"}`), w.updateTenant("acme", `{"oauth_policy":{"grant_types_allowed":["client_credentials"]}}`),
 		w.delete(mutation.TenantDelete, "globex", "", mutation.Expected), w.delete(mutation.TenantDelete, "", "", 0),
@@ -71,6 +72,9 @@ func FuzzApply(f *testing.F) {
 		w.system(mutation.SysTime, mutation.TimeSet{Time: begin - hour, Was: begin}),
 		w.system(mutation.SysStageAbort, mutation.StageAbort{Stage: "st1"}),
 		w.system(mutation.SysTokenMirror, mirrorToken("m1", "acme")),
+		w.system(mutation.SysTrust, mutation.Trust{ID: "0b", Name: "pods", Role: "mirror", Mirror: &mutation.TrustedMirrors{Tenants: []string{"acme"}}}),
+		w.system(mutation.SysTrustDelete, mutation.TrustDelete{ID: "0a"}), w.system(mutation.SysLoginExpire, mutation.LoginExpiry{}),
+		w.system(mutation.SysLogin, mutation.Login{Trust: "0a", Hash: strings.Repeat("ab", 32), ExpiresAt: w.now + hour}),
 		w.system(mutation.SysLeave, mutation.Leave{NodeID: "n7", Name: "n7", Why: mutation.Removal("unix/0")}), w.system(mutation.SysVote, mutation.Vote{NodeID: "n7"}),
 		w.system(mutation.SysAutoremove, mutation.Autoremove{After: 1, MinVoters: 3}),
 		w.system(mutation.SysRewrap, w.rewrap(store.KeysetPath("acme"), ClusterPath)), w.rekeyStep(mutation.RekeyRetire, "r1", oldKey), w.rekeyStep(mutation.RekeyBegin, "r2", oldKey),

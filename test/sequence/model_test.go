@@ -70,6 +70,7 @@ type model struct {
 	etags            []etag
 	users            []*user
 	registrations    []*registered
+	trusts           []*trust
 	mirrorTokens     []*mirrorToken
 }
 
@@ -112,6 +113,7 @@ func (w *world) check() {
 	w.checkUsers()
 	w.checkRegistrations()
 	w.checkMirrorTokens()
+	w.checkTrusts()
 }
 
 // probe runs requests that look for a violation. They stay in the script only if they find one.

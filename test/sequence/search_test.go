@@ -92,7 +92,7 @@ type step struct {
 
 // urn returns the steps of a topic, each as many times as its weight.
 func (tp topic) urn() (urn []*step) {
-	all := slices.Concat(objectSteps, secretSteps, keySteps, applySteps, httpSteps, restoreSteps, historySteps, accessSteps, registrationSteps, mirrorSteps)
+	all := slices.Concat(objectSteps, secretSteps, keySteps, applySteps, httpSteps, restoreSteps, historySteps, accessSteps, registrationSteps, mirrorSteps, trustSteps)
 	for i := range all {
 		weight := slices.Max(all[i].weights[:])
 		if tp != mixed {

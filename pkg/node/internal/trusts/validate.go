@@ -197,7 +197,7 @@ func checkClaims(t *mutation.Trust) error {
 	return nil
 }
 
-const githubIDHint = "pass --claim repository_id=ID; to print the ID: gh api repos/OWNER/NAME --jq .id"
+const githubIDHint = "pass --claim repository_id=ID; the ID is the field id in the output of: gh api repos/OWNER/NAME"
 
 func normalizeAudience(t *mutation.Trust, clusterID string) error {
 	switch {

@@ -1,0 +1,170 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	netrpc "net/rpc"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// trustingNode supports trusts. Its logins run login, and its other methods report that it does not
+// lead.
+type trustingNode struct {
+	*fake
+	login func(cluster.LoginRequest) (*cluster.LoginAnswer, error)
+}
+
+func (trustingNode) CreateTrust(context.Context, mutation.Trust, access.Actor) (*cluster.ChangedTrust, error) {
+	return nil, store.ErrUnavailable
+}
+
+func (trustingNode) DeleteTrust(context.Context, cluster.TrustRef, access.Actor) (*cluster.ChangedTrust, error) {
+	return nil, store.ErrUnavailable
+}
+
+func (trustingNode) TestTrust(context.Context, cluster.TrustTestRequest, access.Actor) (*cluster.TrustTest, error) {
+	return nil, store.ErrUnavailable
+}
+
+func (n trustingNode) Login(_ context.Context, req cluster.LoginRequest, _ access.Actor) (*cluster.LoginAnswer, error) {
+	return n.login(req)
+}
+
+// listenForLogins returns a port of h's cluster for anonymous callers, and a login that uses it.
+func listenForLogins(t *testing.T, h *house) (net.Listener, TrustLogin) {
+	t.Helper()
+	config, err := pki.EnrolServerTLS(h.member(t, access.Node, "n1", "id-1"), wire.ProtocolEnrol)
+	if err != nil {
+		t.Fatal(err)
+	}
+	l, err := tls.Listen("tcp", "127.0.0.1:0", config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l, TrustLogin{Servers: []string{l.Addr().String()}, Fingerprints: [][32]byte{h.token.CA}, Trust: "ci"}
+}
+
+// serveLogins starts a server for a node that handles logins with login.
+func serveLogins(t *testing.T, h *house, log *notes, login func(cluster.LoginRequest) (*cluster.LoginAnswer, error)) TrustLogin {
+	t.Helper()
+	door, caller := listenForLogins(t, h)
+	port, _ := listenForLogins(t, h)
+	node := trustingNode{&fake{leads: true, img: store.NewImage(), door: door, port: port, streams: port}, login}
+	s, err := server.New(node, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.RecordWith(log)
+	if err := s.Serve(filepath.Join(t.TempDir(), "s")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { door.Close(); port.Close(); s.Close() })
+	return caller
+}
+
+func TestTrustRejectionsAreBoundedInTheLog(t *testing.T) {
+	t.Parallel()
+	log := new(notes)
+	login := serveLogins(t, newHouse(t), log, func(cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+		return nil, &store.Error{Code: store.CodeDenied, Message: "not accepted", Fields: []store.Field{{Path: "audience", Message: "want x"}}}
+	})
+	login.Trust = "\x1b[2J"
+
+	began, csr := time.Now(), request(t).CSR
+	for range 2 * int(server.DeniedRate.AtOnce) {
+		if _, err := login.Exchange(soon(t), strings.Repeat("j", cluster.MaxJWT), csr); err == nil || err.Error() != "not accepted" {
+			t.Fatalf("got %v", err)
+		}
+	}
+	allowed := server.DeniedRate.AtOnce + server.DeniedRate.PerSecond*time.Since(began).Seconds()
+	if last := log.last(); float64(log.count()) > allowed || len(log.asked) > 0 || last.Actor != "trust/-" || !strings.HasSuffix(last.Message, "audience: want x") {
+		t.Errorf("%d records and %d in advance, the last %+v", log.count(), len(log.asked), last)
+	}
+}
+
+func TestTrustLoginFailsWithoutARequiredAuditLog(t *testing.T) {
+	t.Parallel()
+	h := newHouse(t)
+	log := &notes{fail: store.Errorf(store.CodeRefused, "the audit log is full")}
+	login := serveLogins(t, h, log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+		e, err := h.certify(cluster.EnrolRequest{CSR: req.CSR}, access.Actor{})
+		return &cluster.LoginAnswer{Enrolment: e}, err
+	})
+	if e, err := login.Exchange(soon(t), "jwt", request(t).CSR); e != nil || !errors.Is(err, store.ErrRefused) {
+		t.Errorf("got %v, %v", e, err)
+	}
+}
+
+func TestTrustsAtOlderNodesAskForAnUpgrade(t *testing.T) {
+	t.Parallel()
+
+	// An earlier version sees a login as a request with neither a token nor a CSR.
+	l, login := listenForLogins(t, newHouse(t))
+	go func() {
+		if conn, err := l.Accept(); err == nil {
+			defer conn.Close()
+			wire.ReadJSON(conn, 8<<10, new(struct{}))
+			wire.WriteJSON(conn, wire.Reply[*cluster.Enrolment]{Err: store.Errorf(store.CodeInvalid, "invalid certificate request")})
+		}
+	}()
+	_, atOlderServer := login.Describe(soon(t))
+
+	leader := netrpc.NewServer()
+	if err := leader.RegisterName("Peer", peerWithoutPolicy{}); err != nil {
+		t.Fatal(err)
+	}
+	f := &fake{img: store.NewImage(), leader: &cluster.Member{ID: "id-2", Name: "n2"}}
+	f.dial = func(cluster.Member, string) (net.Conn, error) {
+		near, far := net.Pipe()
+		t.Cleanup(func() { near.Close() })
+		go leader.ServeCodec(wire.NewServerCodec(far, someCaller()))
+		return near, nil
+	}
+	s, err := server.New(trustingNode{fake: f}, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	admin := server.Caller{Actor: access.Local("0")}
+	_, atOlderLeader := server.Do[mutation.Trust, *cluster.ChangedTrust](soon(t), s, admin, "Cluster.CreateTrust", mutation.Trust{})
+
+	for _, err := range []error{atOlderServer, atOlderLeader} {
+		if !errors.Is(err, store.ErrRefused) || !strings.Contains(err.Error(), "runs an earlier version") {
+			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestTrustsAreListedInPages(t *testing.T) {
+	t.Parallel()
+	const count = 30 // more than fit into one response
+	docs := map[string]string{}
+	for i := range count {
+		name := fmt.Sprint("ci", i)
+		docs[applier.TrustPath(name)] = document(t, mutation.TrustRecord{Trust: mutation.Trust{Name: name, JWKS: strings.Repeat("k", 48<<10)}})
+	}
+	c, _ := serveFake(t, &fake{leads: true, img: stateWith(t, docs)})
+	all, err := c.Trusts(soon(t), cluster.TrustsRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(all.Items) != count {
+		t.Errorf("got %d trusts, want %d", len(all.Items), count)
+	}
+}

@@ -84,10 +84,10 @@ acme     k0    EdDSA   retiring   41d   in 1d
 		{name: "keys that expire", args: "key list -A --expiring 2d -o name", change: twoTenants, out: "key/acme/k0\n"},
 		{name: "keys that expire later", args: "key list -t acme --expiring 1h", err: "no keys\n"},
 		{name: "secrets of all clients", args: "client secret list -A", change: twoTenants, out: `
-TENANT   CLIENT   ID   STATE      HINT      AGE   EXPIRES
-acme     batch    s1   active     ...k1Aa    1d   -
-globex   app      s1   retiring   ...aaaa    1d   in 1d
-globex   app      s2   retiring   ...bbbb    1d   1h
+TENANT   CLIENT   ID   STATE      HINT      AGE   EXPIRES   LAST REPORTED USE
+acme     batch    s1   active     ...k1Aa    1d   -         unknown
+globex   app      s1   retiring   ...aaaa    1d   in 1d     unknown
+globex   app      s2   retiring   ...bbbb    1d   1h        unknown
 `},
 		{name: "a secret that expires, with the arguments that revoke it", args: "client secret list -A --expiring 30d -o name", change: twoTenants,
 			out: "client/globex/app s1\n"},
@@ -150,8 +150,8 @@ k0    EdDSA   retiring   41d   in 1d
 		{name: "a platform without keys", args: "key list --global", err: "no keys\n"},
 		{name: "the public set is itself", args: "key jwks -t acme", out: "{\n  \"keys\": [\n    {\n      \"kty\": \"OKP\",\n      \"kid\": \"k1\"\n    }\n  ]\n}\n"},
 		{name: "secrets", args: "client secret list batch -t acme", out: `
-ID   STATE    HINT      AGE   EXPIRES
-s1   active   ...k1Aa    1d   -
+ID   STATE    HINT      AGE   EXPIRES   LAST REPORTED USE
+s1   active   ...k1Aa    1d   -         unknown
 `},
 		{name: "secrets as JSON", args: "client secret list batch -t acme -o json", out: `{
   "format_version": "1.0",
@@ -163,7 +163,9 @@ s1   active   ...k1Aa    1d   -
       "state": "active",
       "hint": "...k1Aa",
       "created_at": "2026-02-10T00:00:00Z",
-      "expires_at": null
+      "expires_at": null,
+      "last_reported_use": null,
+      "use_reported_since": null
     }
   ]
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/zitadel/oidc/v3/pkg/oidc"
+
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 var errWrongMethod = oidc.ErrInvalidClient().WithDescription("the request does not use the client's token_endpoint_auth_method")
@@ -32,18 +34,21 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 	}
 	allowOrigin(w, r, c.Client)
 
+	var secret *reader.Secret
 	switch {
-	case c.isPublic() && presented.assertion == nil:
-		return c, nil
+	case c.isPublic() && presented.assertion == nil: // there is nothing to check
 	case c.TokenEndpointAuthMethod != string(presented.method):
 		err = errWrongMethod
 	case presented.assertion != nil:
 		err = p.checkAssertion(ctx, c, presented.assertion, r.URL.Path)
 	default:
-		err = p.checkSecret(ctx, c, presented.secret)
+		secret, err = p.checkSecret(ctx, c, presented.secret)
 	}
 	if err != nil {
 		return client{}, err
+	}
+	if !p.options.DisableUseReports {
+		p.uses.Used(c.Client, secret)
 	}
 	return c, nil
 }
@@ -80,17 +85,18 @@ func readCredentials(r *http.Request, form url.Values) (credentials, error) {
 	return credentials{method: oidc.AuthMethodPost, clientID: form.Get("client_id"), secret: form.Get("client_secret")}, nil
 }
 
-func (p *Provider) checkSecret(ctx context.Context, c client, secret string) error {
+func (p *Provider) checkSecret(ctx context.Context, c client, secret string) (*reader.Secret, error) {
 	select {
 	case p.checks <- struct{}{}:
 		defer func() { <-p.checks }()
 	case <-ctx.Done():
-		return errUnavailable
+		return nil, errUnavailable
 	}
-	if !c.CheckSecret([]byte(secret), time.Now()) {
-		return oidc.ErrInvalidClient()
+	match := c.MatchSecret([]byte(secret), time.Now())
+	if match == nil {
+		return nil, oidc.ErrInvalidClient()
 	}
-	return nil
+	return match, nil
 }
 
 // assertion is a JWT with which a client authenticates (RFC 7523).

@@ -80,6 +80,10 @@ type Options struct {
 	// client. By default, it connects only to public addresses.
 	AllowedNetworks []netip.Prefix
 
+	// DisableUseReports stops the provider from telling the node or mirror which clients and secrets
+	// are in use. See [reader.Reporter].
+	DisableUseReports bool
+
 	// RootCAs verifies the servers of metadata documents and client keys. Nil means the system's CAs.
 	RootCAs *x509.CertPool
 }
@@ -94,6 +98,7 @@ type Provider struct {
 	options Options
 	reader  *reader.Reader
 	files   *reader.Cache
+	uses    *reader.Reporter
 	crypto  op.Crypto // encrypts opaque access tokens
 
 	guard         *guard                      // dials for untrustedKeys and documents
@@ -128,7 +133,8 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 	guard := newGuard(o.AllowedNetworks)
 	guarded := guard.transport(o.RootCAs)
 	return &Provider{
-		options: o, reader: files, files: reader.NewCache(files), crypto: op.NewAES256GCMCrypto(o.SecretKey, ""),
+		options: o, reader: files, files: reader.NewCache(files), uses: reader.NewReporter(files),
+		crypto:        op.NewAES256GCMCrypto(o.SecretKey, ""),
 		guard:         guard,
 		trustedKeys:   newFetcher(trustedTransport(o.RootCAs), maxTrustedKeysSize, parseKeys),
 		untrustedKeys: newFetcher(guarded, maxUntrustedKeysSize, parseKeys),

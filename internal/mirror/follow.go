@@ -75,6 +75,7 @@ func (m *Mirror) follow(ctx context.Context, stream *protocol.Stream, address st
 			if err != nil {
 				return s.outcome, err
 			}
+			m.forwardUses(stream) // heartbeats lead here every second
 
 		case better := <-search:
 			if better != "" && s.stale {

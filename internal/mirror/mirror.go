@@ -12,6 +12,7 @@ import (
 	"github.com/cpctl/cpctl/internal/hosts"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/internal/mirror/replica"
+	"github.com/cpctl/cpctl/internal/usage"
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -76,12 +77,16 @@ type Mirror struct {
 	statusMu sync.Mutex
 	status   Status
 
+	uses usage.Table // reports that have not been forwarded yet
+
 	// Only the goroutine of Run uses these fields.
 	token     pki.Token // unset with a trust
 	grantID   string    // ID of the token, or of the trust at the last login
 	admission admission
 	learned   []string          // members' addresses, until the first state is stored
 	problems  map[string]string // the last error that was logged, by address
+
+	usesForwarded time.Time
 }
 
 // Open locks the mirror's directories and loads its copy of the state. It does not use the network.

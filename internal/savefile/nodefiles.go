@@ -13,14 +13,14 @@ import (
 // nodeEntries are the files and directories that a node creates in its data directory. Other names
 // are allowed there, because in a container it may be the only writable volume.
 var nodeEntries = []string{
-	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json",
+	"node.json", "cluster.key", "lock", "cpctl.sock", "files-dir", "tenant-uids.json", "usage.jsonl",
 	"founding.json", "joining.json", "offline.json", "recovering.json", "drift.json",
 	"tls", "tls.new", "tls.next", "raft", "raft.new", "audit", "history", "before", "deleted",
 }
 
 // publishedEntries are the published files and directories. A node creates them in its data
 // directory, or in --files-dir if that flag is set.
-var publishedEntries = []string{"data", "data.changes", "data.fresh", "restore.tmp"}
+var publishedEntries = []string{"data", "data.changes", "data.fresh", "data.usage", "restore.tmp"}
 
 // mirrorEntries are the files that a mirror creates in its data directory, besides the published
 // files. A directory that contains mirror.json is recognized as a mirror's.

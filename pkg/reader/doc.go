@@ -4,8 +4,8 @@
 //
 // The package imports only the standard library and golang.org/x/crypto, and does not depend on the
 // rest of cpctl apart from small helpers for secret hashes and the age of the files. It never
-// writes files or starts goroutines. All methods are safe for concurrent use. It also builds on macOS
-// and Windows, where a server can be tested against a copy of the files.
+// writes files, and only a [Reporter] works in the background. All methods are safe for concurrent use.
+// It also builds on macOS and Windows, where a server can be tested against a copy of the files.
 //
 // The file format is described in docs/files.md, for servers written in other languages. A server
 // can rely on the following:

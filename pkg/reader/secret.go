@@ -15,17 +15,25 @@ import (
 // imported from another server keeps its original cost, up to about a second and 256 MiB. Servers
 // should therefore limit the number of concurrent checks.
 func (c *Client) CheckSecret(secret []byte, now time.Time) bool {
+	return c.MatchSecret(secret, now) != nil
+}
+
+// MatchSecret is like [Client.CheckSecret], but returns the secret that matched, or nil. Pass the
+// result to [Reporter.Used].
+func (c *Client) MatchSecret(secret []byte, now time.Time) *Secret {
 	usesSecret := c.TokenEndpointAuthMethod == "client_secret_basic" || c.TokenEndpointAuthMethod == "client_secret_post"
 	if !c.Enabled || !usesSecret {
-		return false
+		return nil
 	}
 
-	valid := false
+	var match *Secret
 	for i := range c.Secrets { // check every secret, so that timing does not reveal which one matched
-		valid = c.Secrets[i].Check(secret, now) || valid
+		if c.Secrets[i].Check(secret, now) {
+			match = &c.Secrets[i]
+		}
 	}
 
-	return valid
+	return match
 }
 
 // Check reports whether secret matches s and s is valid at the given time. It is for libraries that

@@ -72,7 +72,7 @@ func (n *notes) count() int {
 func TestEveryMethodIsOnRecordOrARead(t *testing.T) {
 	t.Parallel()
 	reads := strings.Fields(`
-		Cluster.IdentifySecret
+		Cluster.IdentifySecret Cluster.Usage Peer.Usage
 		Cluster.Archives Cluster.AuthenticateArchive Peer.Archives Cluster.Mirrors Cluster.Wait Peer.Mirrors
 		Cluster.Addresses Cluster.Audit Cluster.AuditCheck Cluster.Certs Cluster.CheckKeys Cluster.CheckSecret Cluster.Get Cluster.Health Cluster.History Cluster.List
 		Cluster.ListTokens Cluster.Ping Cluster.Request Cluster.Roster Cluster.Status

@@ -129,6 +129,7 @@ func reads(slug string) []attempt {
 		{"the history", "Cluster.History", cluster.HistoryRequest{Query: history.Query{Filter: history.Filter{Tenant: slug}}}},
 		{"to check a secret", "Cluster.CheckSecret", cluster.SecretRequest{Tenant: slug, ClientID: "web", Secret: "a guess"}},
 		{"to identify a secret", "Cluster.IdentifySecret", cluster.IdentifyRequest{Tenant: slug, Secret: "a guess"}},
+		{"the last uses", "Cluster.Usage", cluster.UsageRequest{Tenant: slug}},
 		{"to list clients", "Cluster.List", rpc.ListArgs{Kind: "client", Tenant: slug, Read: stale}},
 		{"to list scopes", "Cluster.List", rpc.ListArgs{Kind: "scope", Tenant: slug}},
 		{"to list tenants", "Cluster.List", rpc.ListArgs{Kind: "tenant"}},

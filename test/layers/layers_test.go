@@ -21,7 +21,7 @@ var layers = [][]string{
 	{"internal/history", "internal/keydir", "internal/unlock"},
 	{"internal/auditlines"},
 	{"pkg/fsm", "pkg/cluster"},
-	{"internal/query", "internal/mirror/protocol"},
+	{"internal/query", "internal/usage", "internal/mirror/protocol"},
 	{"internal/mirror/feed", "internal/mirror/replica"},
 	{"internal/mirror"},
 	{"pkg/node/internal/..."},

@@ -219,7 +219,7 @@ func (tr *trial) verifyIsolation(m trialMirror, leader *live.Node) {
 	for _, root := range []string{m.Dir, m.keysDir, m.Log} {
 		check(tr.t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 			var content []byte
-			if err == nil && !d.IsDir() {
+			if err == nil && !d.IsDir() && d.Type() != fs.ModeSocket {
 				content, err = os.ReadFile(path)
 			}
 			if errors.Is(err, fs.ErrNotExist) { // a temporary file, or no keys directory

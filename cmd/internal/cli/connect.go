@@ -31,6 +31,7 @@ type Cluster interface {
 	Check(context.Context, cluster.CheckRequest) (*cluster.CheckReport, error)
 	CheckSecret(context.Context, cluster.SecretRequest) (*cluster.SecretAnswer, error)
 	IdentifySecret(context.Context, cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error)
+	Usage(context.Context, cluster.UsageRequest) ([]cluster.Use, error)
 	CheckKeys(context.Context, cluster.KeyCheckRequest) (*cluster.KeyCheck, error)
 
 	Mirrors(context.Context) (*cluster.MirrorList, error)

@@ -40,6 +40,7 @@ type Fake struct {
 	Next         string            // Continue of lists
 	AgeMS        int64
 	OnWrite      func(context.Context, *mutation.Request) (*mutation.Answer, error)
+	Uses         []cluster.Use
 	OnIdentify   func(cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error)
 	Fail         error // of every read
 	StatusAnswer *cluster.Status
@@ -91,6 +92,10 @@ type Fake struct {
 
 func (f *Fake) CheckSecret(_ context.Context, args cluster.SecretRequest) (*cluster.SecretAnswer, error) {
 	return &cluster.SecretAnswer{Good: args.Secret == "known", ID: "s1"}, f.Fail
+}
+
+func (f *Fake) Usage(context.Context, cluster.UsageRequest) ([]cluster.Use, error) {
+	return f.Uses, nil
 }
 
 func (f *Fake) IdentifySecret(_ context.Context, args cluster.IdentifyRequest) (*cluster.IdentifyAnswer, error) {

@@ -135,6 +135,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 		defer monitor.ServeMirror(monitor.Options{Address: f.http, Version: config.Version, Log: config.Log}, m.Status).Close()
 	}
 
+	stopListening := m.ListenForUses()
 	done := make(chan error, 1)
 	go func() { done <- m.Run(running) }()
 	select {
@@ -145,6 +146,7 @@ func (f *mirrorOptions) run(ctx context.Context, env *cli.Env, streams *nodeStre
 		err = <-done
 	case err = <-done:
 	}
+	stopListening()
 	if err := errors.Join(err, m.Close()); err != nil {
 		return err
 	}

@@ -218,6 +218,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 		return errors.Join(err, n.Close(), record.Close())
 	}
 
+	stopReports := trackUsage(server, n, config)
 	svc.server = server
 	close(svc.ready)
 	tasks.run(running, n, server, record, changes, socket)
@@ -235,6 +236,7 @@ func runNode(ctx context.Context, env *cli.Env, f *Options, streams *nodeStreams
 	}
 	manager.notify("STOPPING=1")
 
+	stopReports()
 	err = errors.Join(n.Close(), server.Close())
 	if err := record.Close(); err != nil { // does not change the exit code
 		config.Log.Warn("stopping with an incomplete audit log", "error", err)

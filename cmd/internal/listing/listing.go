@@ -32,6 +32,9 @@ type Column struct {
 	Moment  bool                // the value is a timestamp that may be shown as an age
 	Age     bool                // sort by age, newest first
 	Rewrite func(string) string // transforms the displayed value; may be nil
+
+	// Format, if set, computes the cell from the whole document. Field is then used only for sorting.
+	Format func(doc json.RawMessage, when func(store.Time) string) string
 }
 
 // TenantColumn comes first in a list of all tenants.
@@ -120,6 +123,10 @@ func Table(columns []Column, docs []json.RawMessage, when func(store.Time) strin
 
 		row := make([]string, len(columns))
 		for i, c := range columns {
+			if c.Format != nil {
+				row[i] = c.Format(doc, when)
+				continue
+			}
 			row[i] = c.text(lookup(members, c.Field), when)
 		}
 		t.Rows = append(t.Rows, row)

@@ -2,6 +2,7 @@ package reading
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -105,6 +106,13 @@ func (a *ListFlags) column(flag, name string) (listing.Column, error) {
 		return column, err.WithHint("did you mean %q?", near)
 	}
 	return column, err.WithHint("the columns are %s; fields are named as in -o json", strings.Join(a.layout.Titles(), ", "))
+}
+
+// Needs reports whether a field is used for sorting or in a column of the table.
+func (a *ListFlags) Needs(e *cli.Env, field string) bool {
+	isTable := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
+	shown := isTable && slices.ContainsFunc(a.Shown, func(c listing.Column) bool { return c.Field == field })
+	return shown || a.by.Field == field
 }
 
 // Order sorts objects according to --sort.

@@ -3,10 +3,12 @@ package feed
 import (
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/applier"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
@@ -77,5 +79,16 @@ func TestHeartbeatsCountTheTimeSpentCatchingUp(t *testing.T) {
 		start := time.Now()
 		beat := await[*protocol.Heartbeat](w.connect(token))
 		w.wantEqual("elapsed", beat.Elapsed, time.Since(start))
+	})
+}
+
+func TestUsesOfOtherTenantsAreDropped(t *testing.T) {
+	run(t, func(w *world) {
+		m := w.connect(w.token("acme"))
+		own := cluster.Use{Tenant: "acme", ClientID: "web", Time: 1}
+		_, err := m.conn.Write(protocol.AppendUses(nil, []cluster.Use{{Tenant: "globex", ClientID: "web", Time: 1}, own}))
+		w.must(err)
+		synctest.Wait()
+		w.locked(func() { w.wantEqual("uses", w.uses, []cluster.Use{own}) })
 	})
 }

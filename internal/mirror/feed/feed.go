@@ -62,6 +62,9 @@ type Options struct {
 	// Audit writes an event to the audit log. If secret is true, the event is about private keys,
 	// which must not be sent if Audit returns an error.
 	Audit func(ctx context.Context, e audit.Event, secret bool) error
+
+	// ReportUses receives the uses that a mirror reports for its own tenants.
+	ReportUses func([]cluster.Use) int
 }
 
 // Feed serves the mirrors of one node.

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/limit"
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -55,6 +57,10 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	defer f.leave(s)
 	f.Log.Debug("a mirror connected", "token", s.token.ID, "host", hello.Host, "from", conn.RemoteAddr().String())
 
+	s.decoder.OnUses = func(uses []cluster.Use) {
+		img := f.inbox.latest()
+		f.ReportUses(slices.DeleteFunc(uses, func(u cluster.Use) bool { return !s.token.Covers(img, u.Tenant) }))
+	}
 	reading := make(chan struct{})
 	go func() {
 		defer close(reading)

@@ -50,6 +50,7 @@ type world struct {
 	currentAt time.Time
 	events    []audit.Event
 	decrypted int
+	uses      []cluster.Use
 }
 
 func run(t *testing.T, test func(w *world)) {
@@ -59,7 +60,7 @@ func run(t *testing.T, test func(w *world)) {
 		var err error
 		w.ca, err = pki.NewAuthority("c1", time.Now())
 		w.must(err)
-		w.feed = New(Options{Node: fakeNode{w}, Log: slog.New(slog.DiscardHandler), CatchUp: w.catchUp, Audit: w.audit})
+		w.feed = New(Options{Node: fakeNode{w}, Log: slog.New(slog.DiscardHandler), CatchUp: w.catchUp, Audit: w.audit, ReportUses: w.reportUses})
 		t.Cleanup(w.serving.Wait)
 		w.serving.Go(func() { w.feed.Run(t.Context()) })
 
@@ -106,6 +107,11 @@ func (w *world) audit(_ context.Context, e audit.Event, secret bool) error {
 }
 
 // takeEvents returns the type and target of the events since the last call.
+func (w *world) reportUses(uses []cluster.Use) int {
+	w.locked(func() { w.uses = append(w.uses, uses...) })
+	return len(uses)
+}
+
 func (w *world) takeEvents() (lines []string) {
 	synctest.Wait()
 	w.locked(func() {

@@ -11,11 +11,13 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
 const (
 	maxMirrorFrame = 2 << 10  // payload of a frame from a mirror
+	maxUsesFrame   = 16 << 10 // the exception is a frame of uses
 	maxNodeFrame   = 16 << 20 // payload of a frame from a node; the largest is a welcome that lists all tenants
 	maxDigests     = 200_000  // tenants in a hello
 	maxHelloText   = 255      // each text field of a hello
@@ -33,6 +35,9 @@ func malformed(format string, args ...any) error {
 
 // Decoder reads the frames of one direction of a stream.
 type Decoder struct {
+	// OnUses receives the uses that a mirror sends between acks. If it is nil, they are dropped.
+	OnUses func([]cluster.Use)
+
 	r      *bufio.Reader
 	header [headerSize]byte
 }
@@ -103,9 +108,18 @@ func (h *Hello) check() error {
 	return nil
 }
 
-// Ack reads a mirror's next ack.
+// Ack reads a mirror's next ack, and passes any uses before it to d.OnUses.
 func (d *Decoder) Ack() (Ack, error) {
-	frameType, payload, err := d.frame(maxMirrorFrame)
+	frameType, payload, err := d.frame(maxUsesFrame)
+	for ; err == nil && frameType == frameUses; frameType, payload, err = d.frame(maxUsesFrame) {
+		var uses []cluster.Use
+		if err := decodeJSON(payload, &uses); err != nil {
+			return Ack{}, err
+		}
+		if d.OnUses != nil {
+			d.OnUses(uses)
+		}
+	}
 	if err != nil {
 		return Ack{}, err
 	}

@@ -3,6 +3,8 @@ package protocol
 import (
 	"encoding/binary"
 	"encoding/json"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
 // Frame types.
@@ -10,6 +12,7 @@ const (
 	frameHave  = 'V' // digest, slug
 	frameHello = 'H' // JSON
 	frameAck   = 'A' // index, revision
+	frameUses  = 'U' // JSON array of cluster.Use
 
 	frameWelcome   = 'w' // JSON
 	frameCluster   = 'm' // JSON
@@ -36,6 +39,15 @@ func AppendHello(b []byte, h *Hello) []byte {
 
 // AppendAck appends an ack frame to b.
 func AppendAck(b []byte, a Ack) []byte { return appendWordFrame(b, frameAck, a.Index, a.Revision) }
+
+// AppendUses appends uses to b, in as many frames as they need.
+func AppendUses(b []byte, uses []cluster.Use) []byte {
+	frame := appendJSON(nil, frameUses, uses)
+	if half := len(uses) / 2; len(frame) > maxUsesFrame && half > 0 {
+		return AppendUses(AppendUses(b, uses[:half]), uses[half:])
+	}
+	return append(b, frame...)
+}
 
 // AppendWelcome appends a welcome frame to b.
 func AppendWelcome(b []byte, w *Welcome) []byte { return appendJSON(b, frameWelcome, w) }

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -226,4 +228,14 @@ func FuzzDecoder(f *testing.F) {
 			t.Errorf("%+v became %+v, %v", m, again, err)
 		}
 	})
+}
+
+func TestUsesWithLongIDsSpanSeveralFrames(t *testing.T) {
+	sent := slices.Repeat([]cluster.Use{{Tenant: "acme", ClientID: strings.Repeat("<", 255), Time: 1}}, 64)
+	var received []cluster.Use
+	d := NewDecoder(bytes.NewReader(AppendAck(AppendUses(nil, sent), Ack{Index: 7})))
+	d.OnUses = func(uses []cluster.Use) { received = append(received, uses...) }
+	if ack, err := d.Ack(); err != nil || ack.Index != 7 || !slices.Equal(received, sent) {
+		t.Errorf("got %d uses, %+v, %v", len(received), ack, err)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
 )
 
@@ -22,7 +23,7 @@ const maxClockStep = time.Second
 // the machine is suspended, so heartbeats that were sent before would look recent.
 var errSuspended = errors.New("the machine was suspended, or its clock was set forward")
 
-// Stream is a mirror's end of a stream. Ack and Close may be called concurrently with Next.
+// Stream is a mirror's end of a stream. Ack, SendUses and Close may be called concurrently with Next.
 type Stream struct {
 	// Welcome is the node's response to the hello.
 	Welcome *Welcome
@@ -166,6 +167,27 @@ func (s *Stream) Ack(a Ack) error {
 	}
 	s.keepAlive.Reset(AckInterval)
 	return nil
+}
+
+// SendUses sends the last reported uses of clients. Acks can be sent between its frames.
+func (s *Stream) SendUses(uses []cluster.Use) error {
+	const perWrite = 64
+	for part := range slices.Chunk(uses, perWrite) {
+		if err := s.write(AppendUses(nil, part)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Stream) write(frames []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.conn.SetWriteDeadline(time.Now().Add(NodeTimeout)); err != nil {
+		return err
+	}
+	_, err := s.conn.Write(frames)
+	return err
 }
 
 // Close closes the connection, which interrupts Next and Ack.

@@ -38,6 +38,7 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  quota-nearly-used   a quota that is more than 90% used\n" +
 			"  refused-value       a stored value that is no longer accepted, or a secret in a manifest\n\n" +
 			"These rules are warnings, which affect --exit-code only with --strict:\n\n" +
+			"  unused-client       a client in the cluster without a reported use for 90 days\n" +
 			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
 			"rules and the \"missing-\" rules apply only to the cluster.\n\n" +
@@ -100,6 +101,15 @@ func lintState(e *cli.Env, from *reading.FromFlag) ([]lint.Finding, error) {
 			if err := addDocument(&docs, o.Ref.Kind, o.Document); err != nil {
 				return err
 			}
+		}
+		tenant := ""
+		if slugs != nil {
+			tenant = slugs[0]
+		}
+		usage := reading.ReadUsage(ctx, e, c, tenant, "")
+		docs.LastUse = func(client *store.Client) (last, since store.Time) {
+			use := usage.Client(client.Tenant, client.UID, client.CreatedAt)
+			return use.Time, use.Since
 		}
 		if slugs == nil || e.BoundTo() != "" {
 			return nil

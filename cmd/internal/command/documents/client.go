@@ -48,7 +48,7 @@ func NewClient(env *cli.Env) *cobra.Command {
 }
 
 // clientLayout defines the columns of "client list".
-var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: withMeta(
+var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: append(withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "ID", Field: "client_id", Shown: listing.Always},
 	listing.Column{Title: "TYPE", Field: "token_endpoint_auth_method", Shown: listing.Always, Rewrite: clientType},
@@ -57,7 +57,7 @@ var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_type
 	listing.Column{Title: "NAME", Field: "client_name", Shown: listing.Wide},
 	listing.Column{Title: "AUTH", Field: "token_endpoint_auth_method", Shown: listing.Wide},
 	listing.Column{Title: "ENABLED", Field: "enabled", Shown: listing.Always},
-)}
+), lastUseColumn(listing.Wide))}
 
 // clientType returns the client type that an authentication method implies
 // (RFC 6749 section 2.1).

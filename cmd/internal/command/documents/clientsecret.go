@@ -101,7 +101,9 @@ func newSecretList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list ID", Aliases: []string{"ls"}, Short: "List the secrets of a client, without their values",
 		Long: "List the secrets of a client, without their values. To list the secrets of all clients, use\n" +
-			"--all-tenants and omit ID.",
+			"--all-tenants and omit ID.\n\n" +
+			"LAST REPORTED USE is best effort and can be a few minutes behind. It is \"unknown\" if no\n" +
+			"authorization server reports for the tenant.",
 		Example: "  cpctl client secret list web -t acme\n" +
 			"  cpctl client secret list -A --expiring 30d",
 		ValidArgsFunction: cli.CompleteNames(env, "client", 1),
@@ -141,7 +143,9 @@ func newSecretList(env *cli.Env) *cobra.Command {
 			}
 			reading.NoteAge(env, read, info)
 
-			var secrets []secretItem
+			usage := reading.ReadUsage(ctx, env, c, ref.Tenant, ref.Name)
+
+			var secrets []listedSecret
 			for _, doc := range docs {
 				var client clientSecrets
 				if err := json.Unmarshal(doc, &client); err != nil {
@@ -151,7 +155,7 @@ func newSecretList(env *cli.Env) *cobra.Command {
 					if arrange.All {
 						s.Tenant, s.ClientID = client.Tenant, client.ClientID
 					}
-					secrets = append(secrets, s)
+					secrets = append(secrets, listedSecret{s, usage.Secret(client.Tenant, client.UID, s.ID, s.CreatedAt)})
 				}
 			}
 			return listSecrets(env, secrets, info, arrange)
@@ -173,6 +177,12 @@ type secretItem struct {
 	Reason    string     `json:"reason,omitempty"`
 }
 
+// listedSecret is an item of "client secret list".
+type listedSecret struct {
+	secretItem
+	reading.LastUse
+}
+
 // secretLayout defines the columns of "client secret list".
 var secretLayout = listing.Layout{Document: secretItem{}, Example: "created_at", Columns: []listing.Column{
 	listing.TenantColumn,
@@ -183,6 +193,7 @@ var secretLayout = listing.Layout{Document: secretItem{}, Example: "created_at",
 	listing.AgeColumn,
 	{Title: "CREATED", Field: "created_at", Shown: listing.Wide},
 	{Title: "EXPIRES", Field: "expires_at", Shown: listing.Always, Moment: true},
+	lastUseColumn(listing.Always),
 	revokedByColumn,
 	reasonColumn,
 }}
@@ -197,6 +208,8 @@ var (
 type clientSecrets struct {
 	Tenant    string              `json:"tenant"`
 	ClientID  string              `json:"client_id"`
+	UID       string              `json:"uid"`
+	CreatedAt store.Time          `json:"created_at"`
 	UpdatedAt store.Time          `json:"updated_at"`
 	Secrets   []secretItem        `json:"secrets"`
 	Ended     []store.EndedSecret `json:"ended_secrets"`
@@ -234,7 +247,7 @@ func readClients(ctx context.Context, c reading.Source, ref store.Ref, read *rea
 	return []json.RawMessage{r.Document}, r.ReadInfo, nil
 }
 
-func listSecrets(e *cli.Env, secrets []secretItem, info cluster.ReadInfo, arrange *reading.ListFlags) error {
+func listSecrets(e *cli.Env, secrets []listedSecret, info cluster.ReadInfo, arrange *reading.ListFlags) error {
 	var all []reading.Listed
 	for _, s := range secrets {
 		if !arrange.Keeps(e, s.ExpiresAt) {
@@ -260,7 +273,8 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		Use: "revoke ID SECRET-ID", Aliases: []string{"delete", "rm", "remove", "del"}, Short: "Revoke a client secret immediately",
 		Long: "Revoke a client secret immediately. Use \"cpctl client secret list ID\" to find its ID.\n\n" +
 			"A client's last secret cannot be revoked (exit 8). If you revoke the active secret, the\n" +
-			"remaining secret becomes active and no longer expires.",
+			"remaining secret becomes active and no longer expires. The command warns if a use of the\n" +
+			"secret was reported in the last 24 hours.",
 		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: cli.CompleteNames(env, "client", 1),
 	}
 	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
@@ -274,6 +288,16 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 			return err
 		}
 
+		// The warning belongs before the prompt, if there is one.
+		prompts := !w.Yes && !w.DryRun && env.CanConfirm(false, "") == nil
+		if prompts {
+			if err := env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+				warnIfInUse(ctx, env, c, ref, args[1])
+				return nil
+			}); err != nil {
+				return err
+			}
+		}
 		what := "revoke secret " + string(output.Quoted(args[1])) + " of " + describeRef(ref)
 		if err := env.Confirm(cmd.Context(), w.Yes || w.DryRun, what, "", ""); err != nil {
 			return err
@@ -282,6 +306,9 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 		req := w.Request(mutation.OpClientSecretRevoke, ref)
 		req.SecretID, req.Reason = args[1], *reason
 		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if !prompts {
+				warnIfInUse(ctx, env, c, ref, args[1])
+			}
 			ans, err := writing.Send(ctx, env, c, req)
 			if err != nil {
 				return reading.Suggest(ctx, c, ref, err)

@@ -80,7 +80,11 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 	for i, item := range r.Items {
 		objects[i] = reading.Listed{Name: cli.ObjectName(output.RefOf(item)), Document: item}
 	}
-	objects, err = arrange.Order(objects)
+	if arrange.Needs(e, lastUseField) {
+		objects, err = orderWithLastUse(e, reading.ReadUsage(ctx, e, c, args.Tenant, ""), objects, arrange)
+	} else {
+		objects, err = arrange.Order(objects)
+	}
 	if err != nil {
 		return err
 	}

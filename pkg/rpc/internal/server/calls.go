@@ -70,6 +70,10 @@ var Calls = table(
 	reads("Cluster.Wait", mayInTenant(access.Read), (*Server).wait),
 	reads("Peer.Mirrors", anyNode, (*Server).reportHere),
 
+	// The last reported use of clients.
+	reads("Cluster.Usage", handlerChecks, (*Server).usage),
+	reads("Peer.Usage", anyNode, (*Server).usageHere),
+
 	// Cluster policy.
 	leaderAfter("Policy", handlerChecks, (*Server).policy, (*Server).policyHere, policyEvent),
 

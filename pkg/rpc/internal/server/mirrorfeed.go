@@ -26,7 +26,7 @@ func (s *Server) newFeed() *feed.Feed {
 	if !ok {
 		return nil
 	}
-	return feed.New(feed.Options{Node: node, Log: s.log, CatchUp: s.catchUpForMirror, Audit: s.auditMirror})
+	return feed.New(feed.Options{Node: node, Log: s.log, CatchUp: s.catchUpForMirror, Audit: s.auditMirror, ReportUses: s.ReportUses})
 }
 
 // serveMirrors starts accepting the streams of mirrors.

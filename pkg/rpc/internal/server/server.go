@@ -18,6 +18,7 @@ import (
 	"github.com/cpctl/cpctl/internal/history"
 	"github.com/cpctl/cpctl/internal/mirror/feed"
 	"github.com/cpctl/cpctl/internal/network"
+	"github.com/cpctl/cpctl/internal/usage"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -42,6 +43,7 @@ type Server struct {
 	mirrors   *feed.Feed // nil if the node cannot serve mirrors
 
 	secrets *secretcheck.Checks
+	uses    usage.Table
 
 	changes  history.Source // nil if history is disabled
 	watchers chan struct{}  // semaphore for calls that wait for changes

@@ -23,6 +23,10 @@ type Documents struct {
 	// OtherTenants are not checked themselves, but rules that compare tenants take them into account.
 	OtherTenants []*store.Tenant
 
+	// LastUse returns a client's last reported use, and the time since which a use would have been
+	// reported. Each is zero if there is none. LastUse may be nil.
+	LastUse func(*store.Client) (last, since store.Time)
+
 	// Manifests indicates that the documents come from manifests. They then have no secrets, and
 	// the cluster may contain additional objects.
 	Manifests bool

@@ -221,3 +221,26 @@ func TestNamesOfRulesStay(t *testing.T) {
 		t.Errorf("got %q, want %q", names, want)
 	}
 }
+
+func TestUnusedClientNeedsNinetyDaysOfReports(t *testing.T) {
+	daysAgo := func(n int) store.Time { return store.TimeOf(now.AddDate(0, 0, -n)) }
+	for _, c := range []struct {
+		name        string
+		last, since store.Time
+		want        bool
+	}{
+		{"never used", 0, daysAgo(90), true},
+		{"last used long ago", daysAgo(91), daysAgo(200), true},
+		{"used", daysAgo(89), daysAgo(200), false},
+		{"reports began later", daysAgo(200), daysAgo(89), false},
+		{"reports have stopped", daysAgo(200), 0, false},
+	} {
+		docs := Documents{
+			Clients: []*store.Client{{Tenant: "acme", ClientID: "batch", Enabled: true}},
+			LastUse: func(*store.Client) (last, since store.Time) { return c.last, c.since },
+		}
+		if got := slices.ContainsFunc(Check(docs, now), func(f Finding) bool { return f.Rule == "unused-client" && f.Warning }); got != c.want {
+			t.Errorf("%s: reported is %t", c.name, got)
+		}
+	}
+}

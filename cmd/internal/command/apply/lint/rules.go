@@ -43,10 +43,12 @@ var clusterRules = []rule{
 // lists rules or clusterRules would make "lint --exit-code" fail in pipelines that used to pass.
 var warningRules = []rule{
 	{"issuer-collision", collidingIssuers},
+	{"unused-client", unusedClients},
 }
 
 const (
 	longestSecretAge = 365 * 24 * time.Hour
+	longestIdleTime  = 90 * 24 * time.Hour
 	highestUse       = 90 // highest share of a quota that may be used without a finding, in percent
 	firstKeysTime    = time.Minute
 )
@@ -120,6 +122,21 @@ func importedClientsStillDisabled(c *check) {
 		invalid := slices.ContainsFunc(client.RedirectURIs, func(uri string) bool { return strings.HasSuffix(uri, ".invalid/") })
 		if invalid || client.Annotations["import.disabled"] != "" {
 			c.add(clientRef(client), "Fix redirect_uris and remove \"enabled: false\", because the client was imported as disabled.")
+		}
+	}
+}
+
+// unusedClients finds enabled clients without a reported use for 90 days, provided that servers have
+// been reporting for all of that time.
+func unusedClients(c *check) {
+	if c.LastUse == nil {
+		return
+	}
+	for _, client := range c.Clients {
+		last, since := c.LastUse(client)
+		idleSince := max(last, since)
+		if client.Enabled && since != 0 && c.now.Sub(idleSince.Std()) >= longestIdleTime {
+			c.add(clientRef(client), fmt.Sprintf("Disable or delete the client, because no server has reported a use of it for %d days.", c.days(idleSince)))
 		}
 	}
 }

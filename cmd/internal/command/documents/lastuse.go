@@ -1,0 +1,74 @@
+package documents
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// recentUse is how long after a secret's last reported use "client secret revoke" warns.
+const recentUse = 24 * time.Hour
+
+// lastUseColumn returns the column for items that have the fields of [reading.LastUse].
+func lastUseColumn(shown listing.Tables) listing.Column {
+	return listing.Column{Title: "LAST REPORTED USE", Field: lastUseField, Shown: shown, Format: formatLastUse}
+}
+
+const lastUseField = "last_reported_use"
+
+func formatLastUse(item json.RawMessage, when func(store.Time) string) string {
+	var use reading.LastUse
+	_ = json.Unmarshal(item, &use) // without the fields, the use is unknown
+	switch {
+	case use.Time != 0:
+		return when(use.Time)
+	case use.Since != 0:
+		return "none since " + use.Since.Std().Format(time.RFC3339)
+	}
+	return "unknown"
+}
+
+// orderWithLastUse sorts clients after adding the fields of [reading.LastUse] to their documents. Only
+// tables keep those fields, because JSON and YAML output must remain valid input for apply.
+func orderWithLastUse(e *cli.Env, usage reading.Usage, clients []reading.Listed, arrange *reading.ListFlags) ([]reading.Listed, error) {
+	original := map[string]json.RawMessage{}
+	for i, c := range clients {
+		var client clientSecrets
+		if err := json.Unmarshal(c.Document, &client); err != nil {
+			return nil, err
+		}
+		use, _ := json.Marshal(usage.Client(client.Tenant, client.UID, client.CreatedAt)) // it has only times
+		_, fields, _ := bytes.Cut(c.Document, []byte("{"))
+		original[c.Name], clients[i].Document = c.Document, slices.Concat(use[:len(use)-1], []byte(","), fields)
+	}
+
+	sorted, err := arrange.Order(clients)
+	if e.Flags.Output != cli.FormatTable && e.Flags.Output != cli.FormatWide {
+		for i := range sorted {
+			sorted[i].Document = original[sorted[i].Name]
+		}
+	}
+	return sorted, err
+}
+
+// warnIfInUse prints a warning if a secret that is about to be revoked was used recently. Errors are
+// left for the revocation to report.
+func warnIfInUse(ctx context.Context, e *cli.Env, c cli.Cluster, ref store.Ref, secretID string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // a warning must not hold up a revocation
+	defer cancel()
+	uses, _ := c.Usage(ctx, cluster.UsageRequest{Tenant: ref.Tenant, ClientID: ref.Name})
+	for _, u := range uses {
+		if age := max(e.CurrentTime().Sub(u.Time.Std()), 0); u.SecretID == secretID && u.ClientID != "" && age < recentUse {
+			e.Note("warning: the last reported use of secret %s was %s ago; applications that still use it will fail", secretID, output.Span(age))
+		}
+	}
+}

@@ -1,0 +1,42 @@
+package mirror
+
+import (
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/internal/network"
+	"github.com/cpctl/cpctl/internal/usage"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// ListenForUses receives the reports of authorization servers until stop is called.
+func (m *Mirror) ListenForUses() (stop func()) {
+	return usage.Listen(usage.Socket{Dir: m.cfg.FilesDir, Group: m.cfg.FilesGroup, Network: network.For(m.cfg.DataDir), Log: m.log, Report: m.reportUses})
+}
+
+func (m *Mirror) reportUses(uses []cluster.Use) int {
+	img := m.Status().Image
+	if img == nil {
+		return 0
+	}
+	return m.uses.Report(img, uses, store.TimeOf(time.Now()))
+}
+
+// forwardUses sends the collected reports to the member, at most once per [usage.Interval]. It does
+// not wait for the network, and keeps the reports if they cannot be sent.
+func (m *Mirror) forwardUses(stream *protocol.Stream) {
+	if time.Since(m.usesForwarded) < usage.Interval {
+		return
+	}
+	uses := m.uses.Take()
+	if len(uses) == 0 {
+		return
+	}
+	m.usesForwarded = time.Now()
+	go func() {
+		if err := stream.SendUses(uses); err != nil {
+			m.reportUses(uses)
+		}
+	}()
+}

@@ -1,0 +1,83 @@
+package usage
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"io"
+	"os"
+
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// FileName is the name of the saved table in a node's data directory.
+const FileName = "usage.jsonl"
+
+const (
+	maxLine   = 4 << 10 // bytes of one use as JSON
+	batchSize = 1000    // uses per call of the table, which bounds the time that it is locked
+)
+
+// Save writes the table to a file if it has changed, and returns the number of entries written.
+func (t *Table) Save(path string) (entries int, err error) {
+	t.mu.Lock()
+	if !t.unsaved {
+		t.mu.Unlock()
+		return 0, nil
+	}
+	uses := t.uses()
+	t.unsaved = false
+	t.mu.Unlock()
+
+	var b bytes.Buffer
+	encoder := json.NewEncoder(&b)
+	for i := range uses {
+		_ = encoder.Encode(&uses[i]) // it has only strings and times
+	}
+	if err = disk.Save(disk.Real{}, path, b.Bytes()); err != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.unsaved = true
+	}
+	return len(uses), err
+}
+
+// Load merges a saved table into t. It skips damaged lines.
+func (t *Table) Load(path string, img *store.Image, now store.Time) error {
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = readLines(f, func(uses []cluster.Use) { t.Merge(img, uses, now) })
+	return err
+}
+
+// readLines passes the uses in a stream of JSON lines to handle, in batches. It skips lines that it
+// cannot decode, and returns the number of lines that are not blank.
+func readLines(r io.Reader, handle func([]cluster.Use)) (lines int, err error) {
+	var batch []cluster.Use
+	scanner := bufio.NewScanner(r)
+	scanner.Buffer(nil, maxLine)
+	for scanner.Scan() {
+		line := bytes.TrimSpace(bytes.TrimPrefix(scanner.Bytes(), []byte("\uFEFF")))
+		if len(line) == 0 {
+			continue
+		}
+		lines++
+		var u cluster.Use
+		if json.Unmarshal(line, &u) == nil {
+			batch = append(batch, u)
+		}
+		if len(batch) == batchSize {
+			handle(batch)
+			batch = batch[:0]
+		}
+	}
+	if len(batch) > 0 {
+		handle(batch)
+	}
+	return lines, scanner.Err()
+}

@@ -1,0 +1,134 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/parallel"
+	"github.com/cpctl/cpctl/internal/usage"
+	"github.com/cpctl/cpctl/pkg/access"
+	"github.com/cpctl/cpctl/pkg/cluster"
+)
+
+// This file is a member's part in tracking the last use of clients. Package usage has the design.
+
+const (
+	usageMethod = "Peer.Usage"
+
+	// usagePruneInterval is how often the table is pruned, and then fetched in full by other members.
+	usagePruneInterval = time.Hour
+
+	// savedUsesPerInterval limits the disk writes: a larger table is saved less often.
+	savedUsesPerInterval = 20_000
+)
+
+// ReportUses adds the reports of a server or a mirror, and returns how many it accepted.
+func (s *Server) ReportUses(uses []cluster.Use) int {
+	return s.uses.Report(s.node.Image(), uses, s.now())
+}
+
+// KeepUsage loads the table of uses from a file. Until stop is called, it then fetches the
+// reports that other members have received, and saves the table whenever hasRoom returns true.
+func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
+	if err := s.uses.Load(path, s.node.Image(), s.now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.log.Warn("cannot load the last reported uses of clients", "error", err)
+	}
+	save := func() int {
+		if !hasRoom() {
+			return 0
+		}
+		saved, err := s.uses.Save(path)
+		if err != nil {
+			s.log.Warn("cannot save the last reported uses of clients", "error", err)
+		}
+		return saved
+	}
+
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer save()
+		var cursors map[string]cluster.UsageCursor
+		pruned, skipSaves := time.Now(), 0
+
+		// The first round comes early, because a new or restarted member has missed reports.
+		for delay := 5 * time.Second; ; delay = usage.Interval {
+			select {
+			case <-time.After(delay):
+			case <-ctx.Done():
+				return
+			}
+			cursors = s.fetchUsage(ctx, cursors)
+			if time.Since(pruned) >= usagePruneInterval {
+				s.uses.Prune(s.node.Image(), s.now())
+				pruned = time.Now()
+			}
+			if skipSaves--; skipSaves < 0 {
+				skipSaves = save() / savedUsesPerInterval
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}
+
+// fetchUsage merges the other members' uses after the given cursors, which are keyed by node ID, and
+// returns the new cursors. It skips members that are unreachable or run an earlier version.
+func (s *Server) fetchUsage(ctx context.Context, cursors map[string]cluster.UsageCursor) map[string]cluster.UsageCursor {
+	ctx, cancel := context.WithTimeout(ctx, usage.Interval/2)
+	defer cancel()
+	members := s.node.Members()
+	reached := make([]cluster.UsageCursor, len(members))
+	var calls parallel.Group
+	for i, m := range members {
+		if m.ID == s.node.ID() {
+			continue
+		}
+		reached[i] = cursors[m.ID]
+		calls.Go(func() {
+			for more := true; more; {
+				page, err := askMember(ctx, s, m, usageMethod, (*Server).usageHere, reached[i])
+				if err != nil {
+					s.log.Debug("cannot fetch the last reported uses of clients", "node", m.Name, "error", err)
+					return
+				}
+				s.uses.Merge(s.node.Image(), page.Uses, s.now())
+				reached[i], more = page.Cursor, page.More
+			}
+		})
+	}
+	calls.Wait()
+
+	next := map[string]cluster.UsageCursor{}
+	for i, m := range members {
+		next[m.ID] = reached[i]
+	}
+	return next
+}
+
+func (s *Server) usageHere(_ context.Context, _ Caller, cursor cluster.UsageCursor) (*cluster.UsageAnswer, error) {
+	return s.uses.Page(cursor, nil), nil
+}
+
+// usage returns a page of the last reported uses, along with the coverage of their tenants.
+func (s *Server) usage(ctx context.Context, by Caller, a cluster.UsageRequest) (*cluster.UsageAnswer, error) {
+	a.Tenant = cmp.Or(a.Tenant, by.Actor.Tenant)
+	if err := s.authorizeIn(ctx, by.Actor, access.Read, a.Tenant); err != nil {
+		return nil, err
+	}
+	img, now := s.node.Image(), s.now()
+	if _, err := s.boundTenant(img, by.Actor); err != nil {
+		return nil, err
+	}
+	return s.uses.Page(a.Cursor, func(u cluster.Use) bool {
+		inTenant := a.Tenant == "" || u.Tenant == a.Tenant
+		ofClient := a.ClientID == "" || u.ClientID == "" || u.ClientID == a.ClientID
+		return inTenant && ofClient && usage.Current(img, u, now)
+	}), nil
+}

@@ -28,7 +28,27 @@ func TestWhatIsAppliedCanBeReadBack(t *testing.T) {
 		seeds = 18
 	}
 	kinds, past := map[mutation.Kind]int{}, map[string]int{}
-	for seed := range seeds {
+	missing := func() (cases []string) {
+		for _, kind := range []mutation.Kind{mutation.TenantCreate, mutation.TenantUpdate, mutation.ClientCreate, mutation.ClientUpdate,
+			mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate, mutation.SysChange, mutation.SysStagePut} {
+			if kinds[kind] == 0 {
+				cases = append(cases, "an accepted "+string(kind))
+			}
+		}
+		for _, what := range []string{"tenant", "client", "scope", "jwks", "large client", "large keyset"} {
+			if past[what] == 0 {
+				cases = append(cases, "a "+what+" past the limits of a request")
+			}
+		}
+		return cases
+	}
+
+	// Every new field changes what a seed generates, so the test continues until it has covered each case.
+	const maxSeeds = 30
+	for seed := uint64(0); seed < maxSeeds; seed++ {
+		if seed >= seeds && len(missing()) == 0 {
+			break
+		}
 		w := newWorld(t)
 		w.must(w.system(mutation.SysLevel, mutation.Raise{Level: uint32(1 + seed%3)}))
 		c := &excess{chaos: newChaos(w, 100+seed), chain: certificates(t)}
@@ -60,16 +80,8 @@ func TestWhatIsAppliedCanBeReadBack(t *testing.T) {
 		}
 	}
 
-	for _, kind := range []mutation.Kind{mutation.TenantCreate, mutation.TenantUpdate, mutation.ClientCreate, mutation.ClientUpdate,
-		mutation.ScopeCreate, mutation.ScopeDelete, mutation.KeyRotate, mutation.SysChange, mutation.SysStagePut} {
-		if kinds[kind] == 0 {
-			t.Errorf("no %s was accepted", kind)
-		}
-	}
-	for _, what := range []string{"tenant", "client", "scope", "jwks", "large client", "large keyset"} {
-		if past[what] == 0 {
-			t.Errorf("no %s past the limits of a request was in the state", what)
-		}
+	if cases := missing(); len(cases) > 0 {
+		t.Errorf("no command covered: %q", cases)
 	}
 	t.Logf("accepted %v; past the limits %v", kinds, past)
 }

@@ -444,7 +444,7 @@ n3     follower   ✗ lost    312       41s   10.0.0.3:7700 does not respond
 }
 
 func TestBoxesStandOneBelowTheOtherWhereColumnsAreFew(t *testing.T) {
-	for columns, want := range map[int]string{59: "╭─────────────────────────────╮", 60: "╭─────────────────────────────╮", 63: "╭─────────────────────────────╮ ╭─────────────────────────────╮"} {
+	for columns, want := range map[int]string{48: "╭─────────────────────────────╮", 49: "╭─────────────────────────────╮", 60: "╭─────────────────────────────╮ ╭────────────────╮", 63: "╭─────────────────────────────╮ ╭─────────────────────────────╮"} {
 		w := clitest.NewWorld()
 		w.StatusAnswer, w.Terminal = clitest.ThreeNodes, true
 		w.Env["TERM"], w.Env["NO_COLOR"] = "xterm", "1"

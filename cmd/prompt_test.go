@@ -46,6 +46,7 @@ func TestPrompts(t *testing.T) {
 	t.Run("CPCTL_NO_INPUT", func(t *testing.T) {
 		w := clitest.NewWorld()
 		w.Terminal, w.Env["CPCTL_NO_INPUT"] = true, "1"
+		w.Env["NO_COLOR"] = "1"
 		w.Run("tenant", "delete", "acme").Want(t, 2, "", "cpctl: refusing to delete tenant \"acme\" without confirmation; pass --yes\n")
 	})
 }
@@ -57,6 +58,7 @@ func TestRestoreAsksForTheLeader(t *testing.T) {
 	}
 	w := clitest.NewWorld()
 	w.Terminal, w.StatusAnswer, w.Stdin = true, clitest.ThreeNodes, "n2\n"
+	w.Env["NO_COLOR"] = "1"
 	w.RestoreAnswer = &cluster.RestoreAnswer{ChangedTotal: 43, Revision: 4711, Difference: &cluster.Difference{Added: 31, Changed: 1, Removed: 11}, Breakdown: &cluster.Breakdown{
 		Tenants:      []cluster.TenantDifference{{Tenant: "globex", Whole: "removed", Removed: 9}, {Tenant: "acme", Changed: 1, Removed: 2}, {Tenant: "hooli", Whole: "added", Added: 31}},
 		TenantsTotal: 4, Gone: []string{"tenant/globex", "key/acme/k1", "client/acme/web"}, GoneTotal: 7}}

@@ -61,7 +61,7 @@ func TestHelpFitsIntoTheTerminalAndBreaksNoWord(t *testing.T) {
 			args = path
 		}
 		w := clitest.NewWorld()
-		w.Terminal, w.Columns = true, 100
+		w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 100, "1"
 		wide := w.Run(args...).Out
 		for _, w.Columns = range []int{80, 60} {
 			narrow := w.Run(args...).Out
@@ -145,7 +145,7 @@ func TestNothingIsWiderThanTheTerminal(t *testing.T) {
 // A command in a hint is pasted, so it stays on one line.
 func TestACommandInAnErrorStaysOnOneLine(t *testing.T) {
 	w := clitest.NewWorld()
-	w.Terminal, w.Columns = true, 60
+	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 60, "1"
 	w.Fake.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
 		return nil, store.Errorf(store.CodeUnknown, "it is not known whether the change was made, because no answer came from the cluster")
 	}

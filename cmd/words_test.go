@@ -179,7 +179,7 @@ func TestTextIsTakenAsTextWhateverItLooksLike(t *testing.T) {
 
 func TestAPersonIsRevokedAfterAYes(t *testing.T) {
 	w := wordsWorld()
-	w.Terminal, w.Stdin = true, "n\n"
+	w.Terminal, w.Stdin, w.Env["NO_COLOR"] = true, "n\n", "1"
 	w.Run("cert", "revoke", "bob").Want(t, 2, "", "cert/aa22000000000002\ntoken/0011223344556677\nthe holder will be disconnected immediately\n"+
 		"on the local node (cluster of 2 nodes): revoke 1 certificate and 1 token of operator/bob@acme? [y/N] cpctl: not confirmed; nothing was changed\n")
 	if w.CertRevoked != "" || len(w.Revoked) != 0 {

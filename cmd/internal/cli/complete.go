@@ -70,6 +70,70 @@ func CompleteFromServer(e *Env, cmd *cobra.Command, args []string, to string, as
 	})
 }
 
+// Candidate is a completion with a description, which shells show next to it.
+type Candidate struct{ Word, Description string }
+
+// CompleteDescribed is like [CompleteFromServer] for words that need a description, such as IDs.
+func CompleteDescribed(e *Env, cmd *cobra.Command, to string, ask func(context.Context, Cluster) ([]Candidate, error)) []cobra.Completion {
+	descriptions := map[string]string{}
+	words := CompleteFromServer(e, cmd, nil, to, func(ctx context.Context, c Cluster) (words []string, err error) {
+		candidates, err := ask(ctx, c)
+		for _, candidate := range candidates {
+			words = append(words, candidate.Word)
+			descriptions[candidate.Word] = output.Clean(candidate.Description)
+		}
+		return words, err
+	})
+	for i, word := range words {
+		words[i] = cobra.CompletionWithDesc(word, descriptions[word])
+	}
+	return words
+}
+
+// CompleteObjects completes the arguments that [Env.ObjectNames] accepts. It completes a full name
+// such as client/acme/web one segment at a time, and offers the current tenant's clients by their
+// bare names.
+func CompleteObjects(env *Env) Completer {
+	kinds := []string{"client/", "keyset/", "scope/", "tenant/"}
+	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		directive := cobra.ShellCompDirectiveNoFileComp
+		if env.CompleteFlags(cmd) != nil {
+			return nil, directive
+		}
+		names := func(kind, tenant, prefix, suffix string) []cobra.Completion {
+			return CompleteFromServer(env, cmd, args, to, func(ctx context.Context, c Cluster) ([]string, error) {
+				all, err := ListNames(ctx, c, kind, tenant)
+				for i := range all {
+					all[i] = prefix + all[i] + suffix
+				}
+				return all, err
+			})
+		}
+
+		var words []cobra.Completion
+		parts := strings.SplitN(to, "/", 3)
+		kind := parts[0]
+		inTenant := kind == "client" || kind == "scope"
+		switch {
+		case len(parts) == 1:
+			words, _ = CompleteWords(kinds...)(cmd, args, to)
+			if tenant, err := env.Tenant(); err == nil {
+				words = append(words, names("client", tenant, "", "")...)
+			}
+		case len(parts) == 2 && inTenant:
+			words = names("tenant", "", kind+"/", "/")
+		case len(parts) == 2 && slices.Contains(kinds, kind+"/"):
+			words = names("tenant", "", kind+"/", "")
+		case inTenant:
+			words = names(kind, parts[1], kind+"/"+parts[1]+"/", "")
+		}
+		if slices.ContainsFunc(words, func(word string) bool { return strings.HasSuffix(word, "/") }) {
+			directive |= cobra.ShellCompDirectiveNoSpace
+		}
+		return words, directive
+	}
+}
+
 // CompleteWords completes a flag with a few fixed values.
 func CompleteWords(words ...string) Completer {
 	return func(_ *cobra.Command, _ []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/fields"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -18,6 +20,10 @@ func Describe(e *Env, doc json.RawMessage) error {
 		return err
 	}
 
+	if e.OutTerminal {
+		showDays(output.RefOf(doc).Kind, lines)
+	}
+
 	e.documents++
 	if e.documents > 1 {
 		if err := e.Line(""); err != nil {
@@ -25,6 +31,20 @@ func Describe(e *Env, doc json.RawMessage) error {
 		}
 	}
 	return e.Pairs(lines)
+}
+
+// showDays rewrites the durations in lines that are whole days, such as 720h to 30d. Labels and other
+// text that only looks like a duration are left alone.
+func showDays(kind string, lines []output.Pair) {
+	for i, line := range lines {
+		if f, ok := fields.Lookup(kind, line[0].(string)); !ok || f.Type != store.TypeDuration {
+			continue
+		}
+		d, err := store.ParseDuration(line[1].(string))
+		if days, whole := output.Days(time.Duration(d)); err == nil && whole {
+			lines[i][1] = days
+		}
+	}
 }
 
 // flatten appends the fields of doc to lines, prefixing their names with path.

@@ -30,6 +30,7 @@ type Env struct {
 	InTerminal, OutTerminal, ErrTerminal bool
 
 	Columns func() int // terminal width of Out, falling back to Err; may be nil or return 0
+	Rows    func() int // terminal height of Out; may be nil or return 0
 
 	Root   bool                // the user is root, so the default data directory is the field System
 	System string              // system-wide data directory; /var/lib/cpctl if empty
@@ -102,6 +103,7 @@ func System() *Env {
 		OutTerminal: term.IsTerminal(int(os.Stdout.Fd())),
 		ErrTerminal: term.IsTerminal(int(os.Stderr.Fd())),
 		Columns:     terminalColumns,
+		Rows:        terminalRows,
 		Root:        os.Geteuid() == 0,
 		Getenv:      os.Getenv,
 		ReadSecret:  func() ([]byte, error) { return term.ReadPassword(stdin) },
@@ -120,6 +122,22 @@ func terminalColumns() int {
 		}
 	}
 	return 0
+}
+
+func terminalRows() int {
+	_, height, err := term.GetSize(int(os.Stdout.Fd()))
+	if err != nil {
+		return 0
+	}
+	return height
+}
+
+// Height returns the terminal height of Out, or 0 if it is unknown.
+func (e *Env) Height() int {
+	if e.Rows == nil {
+		return 0
+	}
+	return e.Rows()
 }
 
 // Width returns the terminal width of Out, or 0 if Out is not a terminal or its width is unknown.

@@ -114,7 +114,11 @@ func (e *Env) Wrapped() io.Writer { return output.Wrapper{To: e.Out, Columns: e.
 
 // Pairs prints lines of the form "key value", with "-" for an empty value.
 func (e *Env) Pairs(lines []output.Pair) error {
-	_, err := io.WriteString(e.Out, output.Aligned(lines, e.Width()))
+	text := output.Aligned
+	if e.OutTerminal {
+		text = e.Style().Fields
+	}
+	_, err := io.WriteString(e.Out, text(lines, e.Width()))
 	return err
 }
 
@@ -173,8 +177,27 @@ func (e *Env) colored(terminal bool) bool {
 // Painter returns the painter for stdout.
 func (e *Env) Painter() output.Painter { return output.NewPainter(e.colored(e.OutTerminal)) }
 
+// Style is like [Env.Painter], but never colors a pipe. It is for headers and states, which scripts
+// may match even if they run with CLICOLOR_FORCE.
+func (e *Env) Style() output.Painter { return e.styleOf(e.OutTerminal) }
+
+func (e *Env) styleOf(terminal bool) output.Painter {
+	return output.NewPainter(terminal && e.colored(terminal))
+}
+
 // Table prints a table.
-func (e *Env) Table(t output.Table) error { return t.Write(e.Out, !e.Flags.NoHeaders, e.Width()) }
+func (e *Env) Table(t output.Table) error {
+	t.Style = e.Style()
+	return t.Write(e.Out, !e.Flags.NoHeaders, e.Width())
+}
+
+// CanRedraw reports whether stdout is a terminal that supports cursor movement.
+func (e *Env) CanRedraw() bool { return e.OutTerminal && e.getenv("TERM") != "dumb" }
+
+// LocalTime formats t in the local time zone, in a form that people read easily.
+func (e *Env) LocalTime(t store.Time) string {
+	return t.Std().In(e.CurrentTime().Location()).Format("2006-01-02 15:04:05 MST")
+}
 
 // When formats t as an age, or as a timestamp in the wide format. It returns "" for the zero time
 // and a value such as "in 3h" for a future time.

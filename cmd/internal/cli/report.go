@@ -48,7 +48,7 @@ func (e *Env) ReportError(err error, interrupted bool) {
 		return
 	}
 
-	e.Err.Write([]byte(e.text("cpctl: ", p, e.errWidth())))
+	io.WriteString(e.Err, e.styleOf(e.ErrTerminal).Message(e.text("cpctl: ", p, e.errWidth())))
 }
 
 // ErrorJSON returns an error in the format of -o json, with at most 100 field errors.
@@ -183,7 +183,9 @@ func (e *Env) timeoutError(err error) error {
 // Note prints additional information on stderr. --quiet hides it.
 func (e *Env) Note(format string, args ...any) {
 	if !e.Flags.quiet {
-		writeLine(e.Err, e.errWidth(), 0, output.OneLine(fmt.Sprintf(format, args...)))
+		var b strings.Builder
+		writeLine(&b, e.errWidth(), 0, output.OneLine(fmt.Sprintf(format, args...)))
+		io.WriteString(e.Err, e.styleOf(e.ErrTerminal).Message(b.String()))
 	}
 }
 

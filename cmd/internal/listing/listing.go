@@ -51,6 +51,7 @@ const (
 	Plain Tables = 1 << iota
 	Wide
 	AllTenants // combined with Plain or Wide when listing all tenants
+	Terminal   // combined with Plain on a terminal
 
 	Always = Plain | Wide
 )
@@ -64,7 +65,7 @@ func (l Layout) Default(shown Tables) []Column {
 // For example, SCOPES is the count column, while scopes is the field with the names.
 func (l Layout) Find(name string) (Column, bool) {
 	for _, c := range l.Columns {
-		if c.name() == name {
+		if c.name() == name && c.Shown != Terminal {
 			return c, true
 		}
 	}
@@ -74,7 +75,7 @@ func (l Layout) Find(name string) (Column, bool) {
 	}
 
 	for _, c := range l.Columns {
-		if strings.EqualFold(c.name(), name) {
+		if strings.EqualFold(c.name(), name) && c.Shown != Terminal {
 			return c, true
 		}
 	}
@@ -91,9 +92,11 @@ func (l Layout) Names() []string {
 
 // Titles returns the column names in lowercase.
 func (l Layout) Titles() []string {
-	names := make([]string, len(l.Columns))
-	for i, c := range l.Columns {
-		names[i] = strings.ToLower(c.name())
+	var names []string
+	for _, c := range l.Columns {
+		if c.Shown != Terminal { // such a column is a short form of another
+			names = append(names, strings.ToLower(c.name()))
+		}
 	}
 	return names
 }

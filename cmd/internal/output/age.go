@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
+const day = 24 * time.Hour
+
 // Span formats a duration in its largest whole unit, such as 45s, 12m, 3h, 41d or 2y.
 func Span(d time.Duration) string {
-	const day = 24 * time.Hour
 	switch {
 	case d < time.Second:
 		return "0s"
@@ -22,6 +23,11 @@ func Span(d time.Duration) string {
 	}
 
 	return fmt.Sprintf("%dy", d/(365*day))
+}
+
+// Days formats a duration of whole days, such as 30d. It reports false for any other duration.
+func Days(d time.Duration) (string, bool) {
+	return fmt.Sprintf("%dd", d/day), d > 0 && d%day == 0
 }
 
 // Size formats a byte count in decimal units, such as 812 B or 1.2 MB.

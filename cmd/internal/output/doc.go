@@ -3,5 +3,5 @@
 // terminal.
 //
 // The package does not read flags or the environment. Its callers choose the content and the
-// format. Start reading at [Table].
+// format. Start reading at [Table]. All styles are in [Painter].
 package output

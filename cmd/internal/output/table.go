@@ -17,6 +17,7 @@ type Table struct {
 	Rows   [][]string
 	Paint  map[int]func(string) string // color functions by column, applied after Clean
 	Minor  []string                    // titles of columns to drop on a narrow terminal, in that order
+	Style  Painter                     // makes the titles bold and colors states; see [Painter.Value]
 }
 
 // Gap separates columns.
@@ -34,7 +35,7 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 		l.Right[i] = header[i] != title
 	}
 	if headers {
-		rows = append(rows, header)
+		rows = append(rows, t.Style.Titles(header))
 	}
 	for _, row := range t.Rows {
 		rows = append(rows, t.cells(row))
@@ -48,10 +49,19 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 			}
 		}
 	}
-	if !l.Fits() {
+	if !l.Fits() || t.Style.colored() { // tablewriter's padding after a styled cell cannot be trimmed
 		return l.Write(to, rows)
 	}
 	return writeTable(to, rows, l.Right)
+}
+
+// Titles returns a copy of a table's header in bold.
+func (u Painter) Titles(header []string) []string {
+	bold := make([]string, len(header))
+	for i, title := range header {
+		bold[i] = u.Title(title)
+	}
+	return bold
 }
 
 // writeTable writes rows that fit into the terminal.
@@ -96,6 +106,8 @@ func (t Table) cells(row []string) []string {
 		}
 		if paint := t.Paint[i]; paint != nil {
 			cell = paint(cell)
+		} else {
+			cell = t.Style.Value(t.Titles[i], cell)
 		}
 		cells[i] = cell
 	}
@@ -204,18 +216,18 @@ func (l *Layout) total() int {
 	return total
 }
 
-// minWrapWidth is the minimum width of a wrapped column.
-const minWrapWidth = 24
+// MinWrapWidth is the minimum width of a wrapped column.
+const MinWrapWidth = 24
 
 // wrapTexts wraps wide columns if that makes the table fit, and reports whether it did.
 func (l *Layout) wrapTexts(rows [][]string, painted map[int]func(string) string) bool {
 	over := l.total() - l.Columns
 	narrow := slices.Clone(l.Widths)
 	for i := len(narrow) - 1; i >= 0 && over > 0; i-- { // long text is usually in the last columns
-		if narrow[i] <= minWrapWidth || painted[i] != nil {
+		if narrow[i] <= MinWrapWidth || painted[i] != nil {
 			continue
 		}
-		least := minWrapWidth
+		least := MinWrapWidth
 		for _, row := range rows {
 			least = max(least, longestWord(row[i]))
 		}
@@ -239,7 +251,7 @@ func (l *Layout) wrapOversized(rows [][]string) {
 		if i == 0 {
 			room = l.Columns
 		}
-		narrow[i] = min(narrow[i], max(room, minWrapWidth))
+		narrow[i] = min(narrow[i], max(room, MinWrapWidth))
 	}
 	l.wrap(rows, narrow)
 }

@@ -163,3 +163,16 @@ func Columns(lines []Pair, room, width int, paint func(string) string) string {
 	}
 	return b.String()
 }
+
+// Truncate shortens text to at most the given display width, and marks the cut with an ellipsis.
+func Truncate(text string, most int) string {
+	if width(text) <= most {
+		return text
+	}
+	for i, r := range text {
+		if width(text[:i]+string(r)) >= most {
+			return strings.TrimRight(text[:i], " ") + "…"
+		}
+	}
+	return text
+}

@@ -74,6 +74,8 @@ func (a *ListFlags) Check(e *cli.Env) error {
 		shown := listing.Plain
 		if e.Flags.Output == cli.FormatWide {
 			shown = listing.Wide
+		} else if e.OutTerminal {
+			shown |= listing.Terminal
 		}
 		if a.All {
 			shown |= listing.AllTenants

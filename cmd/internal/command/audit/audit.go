@@ -47,13 +47,14 @@ files are missing. To guard against that, copy the files elsewhere regularly.`,
   cpctl audit --since 2026-11-24 -o json | jq 'select(.result == "denied")'
   cpctl audit --verify
   cpctl audit --verify --dir /srv/n2`,
-		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cli.CompleteObjects(env),
 	}
 	fs := cmd.Flags()
 	since := fs.String("since", "", "show records since a time or a `DURATION` ago; 0 shows all (default 24h)")
 	until := fs.String("until", "", "show records until a `TIME` or a duration ago; a date includes the whole day")
 	by := fs.String("by", "", "show only records of the actor `WHO`, such as operator/ana or ana")
 	types := fs.StringSlice("type", nil, "show only records of this `TYPE`, such as client.delete, client, delete or apply (comma-separated)")
+	cli.CompleteFlag(cmd, "type", completeTypes)
 	limit := fs.Int("limit", 0, "show only the newest `N` records; 0 means no limit")
 	follow := fs.Bool("follow", false, "stream new records")
 	verify := fs.Bool("verify", false, "check the hash chain of each member's files")

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -122,19 +123,16 @@ func (t *table) flush() error {
 	case t.forObjects():
 		titles = append(titles, causeTitles...)
 	}
-	if !t.hasHeader && !t.env.Flags.NoHeaders {
-		t.rows = append([][]string{titles}, t.rows...)
-	}
-
-	t.hasHeader = true
+	style := t.env.Style()
 	for _, row := range t.rows {
 		for i, cell := range row {
-			row[i] = output.Clean(cell)
-			if row[i] == "" {
-				row[i] = "-"
-			}
+			row[i] = style.Value(titles[i], cmp.Or(output.Clean(cell), "-"))
 		}
 	}
+	if !t.hasHeader && !t.env.Flags.NoHeaders {
+		t.rows = append([][]string{style.Titles(titles)}, t.rows...)
+	}
+	t.hasHeader = true
 
 	if t.layout.Widths == nil {
 		t.layout.Columns = t.env.Width()

@@ -6,6 +6,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/listing"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -51,13 +52,17 @@ func NewClient(env *cli.Env) *cobra.Command {
 var clientLayout = listing.Layout{Document: store.Client{}, Example: "grant_types", Columns: append(withMeta(
 	listing.TenantColumn,
 	listing.Column{Title: "ID", Field: "client_id", Shown: listing.Always},
-	listing.Column{Title: "TYPE", Field: "token_endpoint_auth_method", Shown: listing.Always, Rewrite: clientType},
+	listing.Column{Title: "NAME", Field: "client_name", Shown: listing.Terminal, Rewrite: shortName, Minor: 5},
+	listing.Column{Title: "TYPE", Field: "token_endpoint_auth_method", Shown: listing.Always, Rewrite: clientType, Minor: 4},
 	listing.Column{Title: "REDIRECTS>", Field: "redirect_uris", Shown: listing.Always, Count: true, Minor: 3},
 	listing.Column{Title: "SCOPES>", Field: "scopes", Shown: listing.Always, Count: true, Minor: 2},
 	listing.Column{Title: "NAME", Field: "client_name", Shown: listing.Wide},
 	listing.Column{Title: "AUTH", Field: "token_endpoint_auth_method", Shown: listing.Wide},
 	listing.Column{Title: "ENABLED", Field: "enabled", Shown: listing.Always},
 ), lastUseColumn(listing.Wide))}
+
+// shortName truncates a display name to a width that tables do not wrap.
+func shortName(name string) string { return output.Truncate(output.Clean(name), output.MinWrapWidth) }
 
 // clientType returns the client type that an authentication method implies
 // (RFC 6749 section 2.1).

@@ -164,6 +164,32 @@ func newSecretList(env *cli.Env) *cobra.Command {
 	return cmd
 }
 
+// completeSecret completes the name of a client, and then the ID of one of its secrets.
+func completeSecret(env *cli.Env) cli.Completer {
+	return func(cmd *cobra.Command, args []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) != 1 || env.CompleteFlags(cmd) != nil {
+			return cli.CompleteNames(env, "client", 1)(cmd, args, to)
+		}
+		return cli.CompleteDescribed(env, cmd, to, func(ctx context.Context, c cli.Cluster) ([]cli.Candidate, error) {
+			ref, err := clients.resolve(env, args[0])
+			if err != nil {
+				return nil, err
+			}
+			r, err := c.Get(ctx, cluster.GetRequest{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Read: cluster.ReadOptions{Stale: true}})
+			if err != nil {
+				return nil, err
+			}
+			var client clientSecrets
+			err = json.Unmarshal(r.Document, &client)
+			var candidates []cli.Candidate
+			for _, s := range client.Secrets {
+				candidates = append(candidates, cli.Candidate{Word: s.ID, Description: s.State + " " + s.Hint})
+			}
+			return candidates, err
+		}), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
 // secretItem is the output form of a client secret. It never includes the hash.
 type secretItem struct {
 	Tenant    string     `json:"tenant,omitempty"`    // set only with --all-tenants
@@ -275,7 +301,7 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 			"A client's last secret cannot be revoked (exit 8). If you revoke the active secret, the\n" +
 			"remaining secret becomes active and no longer expires. The command warns if a use of the\n" +
 			"secret was reported in the last 24 hours.",
-		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: cli.CompleteNames(env, "client", 1),
+		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: completeSecret(env),
 	}
 	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)

@@ -1,0 +1,36 @@
+package audit
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// eventTypes lists the types of audit records for completion. docs/audit.md describes them.
+var eventTypes = strings.Fields(`
+	apply undo restore recover snapshot.save
+	tenant.create tenant.update tenant.delete
+	client.create client.update client.delete client.secret.rotate client.secret.revoke
+	scope.create scope.update scope.delete
+	key.rotate key.revoke key.import key.export key.retire
+	token.create token.revoke trust.create trust.delete login cert.renew cert.revoke
+	member.enrol member.admit member.promote member.remove member.leave member.move
+	leadership.transfer autoremove.set policy.set mirror.connect
+	rekey clusterkey.export clusterkey.give authority.rotate authority.switch authority.retire
+	check.repair state.drift state.repair state.give sys.level sys.time
+	connect secret.check read call
+	node.start audit.handover audit.lost audit.recovered audit.reopened`)
+
+// completeTypes completes the last element of a comma-separated list of event types.
+func completeTypes(_ *cobra.Command, _ []string, to string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	before := to[:strings.LastIndex(to, ",")+1]
+	given := strings.Split(before, ",")
+	var words []cobra.Completion
+	for _, name := range eventTypes {
+		if strings.HasPrefix(before+name, to) && !slices.Contains(given, name) {
+			words = append(words, before+name)
+		}
+	}
+	return words, cobra.ShellCompDirectiveNoFileComp
+}

@@ -42,6 +42,15 @@ func TestCompletion(t *testing.T) {
 		{"values of a list", "client update web --add grant_types=ref", "grant_types=refresh_token"},
 		{"kinds", "explain cl", "client"},
 		{"fields of a kind", "explain client.redirect", "client.redirect_uris"},
+		{"kinds of objects", "history ", "client/ keyset/ scope/ tenant/"},
+		{"bare names of objects", "history -t acme w", "web"},
+		{"tenants in an object name", "history client/a", "client/acme/"},
+		{"tenants as objects", "history tenant/", "tenant/acme tenant/globex"},
+		{"full names of objects", "audit scope/acme/o", "scope/acme/orders:read"},
+		{"audit types", "audit --type apply,client.s", "apply,client.secret.rotate apply,client.secret.revoke"},
+		{"the client of a secret", "client secret revoke -t acme b", "batch"},
+		{"secret IDs", "client secret revoke acme/batch ", "s1"},
+		{"one secret only", "client secret revoke acme/batch s1 ", ""},
 		{"one client only", "client secret list -t acme web ", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -80,6 +80,8 @@ func NewHistory(env *cli.Env) *cobra.Command {
 		Use: "history [OBJECT]...", SuggestFor: []string{"changes", "blame"}, Short: "Show the change history",
 		Long: `Show changes to tenants, clients, scopes and keys, newest first, with who made each change and
 the previous value of each field. The history shows that a secret changed, but never its value.
+On a terminal, each revision has a header followed by a diff. In a pipe, or with --no-headers,
+the output is a table with one row per changed field.
 
 OBJECT is a name such as client/acme/web or tenant/acme, or a bare name such as web with -t.
 With OBJECT, the command shows the object's whole history; otherwise, the last 24 hours. Use -t
@@ -95,7 +97,7 @@ Use "cpctl client get web -t acme --revision N" to see an earlier version of an 
   cpctl history -t acme --by operator/ana
   cpctl history --from /var/lib/cpctl --since 0
   cpctl history -t acme -o json | jq '.items[].difference'`,
-		Args: cli.AtMostArgs(manyNames), ValidArgsFunction: cobra.NoFileCompletions,
+		Args: cli.AtMostArgs(manyNames), ValidArgsFunction: cli.CompleteObjects(env),
 	}
 	w := &wanted{env: env}
 	addPeriod(cmd, w)
@@ -144,6 +146,12 @@ Use "cpctl client get web -t acme --revision N" to see an earlier version of an 
 
 // showHistory prints changes, the newest first.
 func showHistory(e *cli.Env, f *found, filter history.Filter) error {
+	forPeople := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
+	if forPeople && e.OutTerminal && !e.Flags.NoHeaders && len(f.changes) > 0 {
+		defer noteHoles(e, f.holes)
+		return writeLog(e, f.changes)
+	}
+
 	slices.Reverse(f.changes)
 	l := cli.Listing{Kind: "history", Index: f.Index}
 	t := output.Table{Titles: []string{"REVISION>", "TIME", "WHO", "OBJECT", "CHANGE"}, Minor: []string{"TIME"}}

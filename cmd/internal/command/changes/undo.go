@@ -38,7 +38,7 @@ Revoked secrets and signing keys are never restored, and a deleted client is res
 its secrets. A deleted tenant can be restored only from an archive. In that case, undo prints
 the command that restores it from the archive saved before the deletion.`,
 		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
-		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: completeRevisions(env),
 	}
 	fs := cmd.Flags()
 	dryRun := fs.Bool("dry-run", false, "show the diff without changing anything")
@@ -96,7 +96,7 @@ func (u *undo) run(ctx context.Context, yes bool) error {
 func (u *undo) review(a *cluster.Applied) error {
 	for i := range a.Objects {
 		if o := &a.Objects[i]; o.Action == plan.Create {
-			o.Fields = slices.DeleteFunc(o.Fields, func(f plan.Field) bool { return slices.Contains([]string{`""`, "[]", "{}", "null"}, string(f.New)) })
+			o.Fields = slices.DeleteFunc(o.Fields, isEmpty)
 		}
 	}
 	return u.checkNewest(a.Objects)

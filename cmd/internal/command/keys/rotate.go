@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -99,19 +100,25 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 		ctx, cancel = e.WithTimeout(ctx)
 		defer cancel()
 	}
-	if ans.Outcome == mutation.Scheduled {
+	if ans.Outcome == mutation.Scheduled && !e.ErrTerminal {
 		e.Note("waiting until the rotation takes effect at %s", ans.EffectiveAt)
 	}
 
+	explained := false
 	for {
-		pending := false
+		var effectiveAt store.Time // zero if no rotation is pending
 		err := e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
 			keys, _, err := readKeyset(ctx, c, slug, cluster.ReadOptions{MinIndex: ans.Index})
 			for i := range keys {
-				pending = pending || keys[i].SignsFrom != 0
+				effectiveAt = max(effectiveAt, keys[i].SignsFrom)
 			}
 			return err
 		})
+		pending := effectiveAt != 0
+		if pending && e.ErrTerminal && !explained {
+			explained = true
+			defer startCountdown(e, effectiveAt).Stop()
+		}
 		if err != nil && !isTemporary(err) {
 			return err
 		}
@@ -124,4 +131,12 @@ func awaitRotation(ctx context.Context, e *cli.Env, slug string, ans *mutation.A
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// startCountdown explains why a rotation is delayed, and shows the time that is left.
+func startCountdown(e *cli.Env, effectiveAt store.Time) *output.Progress {
+	left := func() time.Duration { return max(effectiveAt.Std().Sub(e.CurrentTime()), 0).Round(time.Second) }
+	e.Note("waiting %s, until %s: relying parties may have cached a JWKS without the new key (key_policy.jwks_max_age)", left(), e.LocalTime(effectiveAt))
+	e.Note("if you press Ctrl-C, the rotation stays scheduled")
+	return e.Progress(func() string { return left().String() + " left" })
 }

@@ -57,6 +57,8 @@ func mirrorTable(e *cli.Env, mirrors []cluster.Mirror) output.Table {
 	wide := e.Flags.Output == cli.FormatWide
 	if wide {
 		t.Titles = append(t.Titles, "KEYS", "ADDRESS", "VERSION", "INSTANCE")
+	} else {
+		t.Minor = []string{"TOKEN", "REVISION", "TENANTS"}
 	}
 
 	for _, m := range mirrors {

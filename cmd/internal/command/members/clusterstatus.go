@@ -20,25 +20,36 @@ import (
 )
 
 func newClusterStatus(env *cli.Env) *cobra.Command {
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use: "status", Short: "Show the leader and the state of each member",
 		Long: "Show the cluster as the contacted node sees it. This works even without a leader.\n\n" +
 			"LAG is the number of log entries that a member is behind. CONTACT is the time since the last\n" +
-			"contact with the member.",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
-				return runClusterStatus(ctx, env, c)
-			})
-		},
+			"contact with the member.\n\n" +
+			"--watch also lists the mirrors, and refreshes the view every second until you press Ctrl-C or\n" +
+			"--timeout expires. In a pipe, or with -o json, it prints one status after another.",
+		Example: "  cpctl cluster status\n  cpctl cluster status --watch",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
+	watch := cmd.Flags().BoolP("watch", "w", false, "show a live view of nodes and mirrors")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if *watch && !env.Flags.TimeoutGiven {
+			env.Flags.Timeout = 0
+		}
+		return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
+			if *watch {
+				return watchStatus(ctx, env, c)
+			}
+			st, err := c.Status(ctx)
+			if err != nil {
+				return err
+			}
+			return showStatus(env, st)
+		})
+	}
+	return cmd
 }
 
-func runClusterStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
-	st, err := c.Status(ctx)
-	if err != nil {
-		return err
-	}
+func showStatus(e *cli.Env, st *cluster.Status) error {
 	if st.Nodes == nil {
 		st.Nodes = []cluster.NodeStatus{}
 	}
@@ -51,14 +62,19 @@ func runClusterStatus(ctx context.Context, e *cli.Env, c cli.Cluster) error {
 		} else if err := e.Pairs(append(cluster.Lines, content.Lines...)); err != nil {
 			return err
 		}
-		if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
-			return err
-		}
-		if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 {
-			e.Note("%s", recoverHint)
-		}
-		return nil
+		return showNodes(e, st)
 	})
+}
+
+// showNodes prints the table of members, and a hint if they have no majority.
+func showNodes(e *cli.Env, st *cluster.Status) error {
+	if err := e.Table(nodeTable(e, st.Nodes)); err != nil {
+		return err
+	}
+	if voters, reachable := countVoters(st.Nodes, ""); st.CanLose == 0 && voters > 0 && reachable < voters/2+1 {
+		e.Note("%s", recoverHint)
+	}
+	return nil
 }
 
 // countVoters returns the number of voters and how many of them are reachable. The parameter
@@ -223,7 +239,11 @@ func nodeTable(e *cli.Env, nodes []cluster.NodeStatus) output.Table {
 	for _, n := range nodes {
 		row := []string{n.Name, n.Role, n.State, lagText(n), contactText(n.LastContactMS)}
 		if reasons {
-			row = append(row, reasonOf(n))
+			reason := reasonOf(n)
+			if help := reasonHelp[n.Reason]; help != "" && e.OutTerminal && !wide {
+				reason += ": " + help
+			}
+			row = append(row, reason)
 		}
 		if wide {
 			row = append(row, n.Address, figureText(n, n.AppliedIndex), figureText(n, n.PublishedIndex), figureText(n, n.Revision), n.Digest, n.Version, levelOf(n), backupAge(e, n))
@@ -265,6 +285,29 @@ func lagText(n cluster.NodeStatus) string {
 		return ""
 	}
 	return strconv.FormatUint(n.Lag, 10)
+}
+
+// reasonHelp explains each value of [cluster.NodeStatus.Reason], with the first step to take.
+var reasonHelp = map[string]string{
+	"lagging":                "it is behind the leader and makes no progress; check its disk and network",
+	"disk_full":              "free disk space is below the reserve; free some space",
+	"io_error":               "it cannot write its published files; repair the disk",
+	"snapshot":               "its last Raft snapshot failed verification; check its log",
+	"clock_skew":             "its clock differs from the other nodes' clocks; synchronize it",
+	"time_ahead":             "a wrong clock moved the cluster's time forward; fix the clocks, then run: cpctl cluster check --repair",
+	"cluster_key":            "it cannot lead until it has fetched the current cluster key; wait",
+	"certificate_revoked":    "the other nodes reject it; it must join again",
+	"certificate_expired":    "the other nodes reject it; check its clock and its log",
+	"authority_replaced":     "it was down while the CA was replaced; remove it, and join it again with an empty directory",
+	"authority_expired":      "the CA has expired; run: cpctl cluster rotate-ca",
+	"authority_not_good_yet": "the CA is not valid yet; check the clocks, then run: cpctl cluster rotate-ca",
+	"drift":                  "its state differs from that of most other nodes; see: cpctl cluster check",
+	"audit_log":              "it cannot write its audit log; check its disk",
+	"leaving":                "it is being removed from the cluster",
+	"backup":                 "its scheduled backups are failing; check its log",
+	"http":                   "it cannot listen on its --http address; check its log",
+	"public":                 "it cannot listen on its --public address; check its log",
+	"key_exec":               "the --exec command of its key export is failing; check its log",
 }
 
 // reasonOf returns the REASON column for a node. For an unreachable node it includes the address.

@@ -1,0 +1,298 @@
+package cmd
+
+import (
+	"context"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+var styleSequence = regexp.MustCompile("\x1b\\[[0-9;]*m")
+
+// terminalWorld returns a cluster with a history, a degraded node and mirrors, on a terminal of 80
+// columns. name is used for all text that users choose.
+func terminalWorld(name string) *clitest.World {
+	quoted := strings.ReplaceAll(name, "\x1b", `\u001b`)
+	w := clitest.NewWorld()
+	w.Terminal, w.Columns = true, 80
+	w.Docs["client/acme/web"] = `{"kind":"client","tenant":"acme","client_id":"web","client_name":"` + quoted + `","enabled":true,` +
+		`"token_endpoint_auth_method":"none","redirect_uris":["https://a/1","https://shop.acme.example/a/long/path/to/the/oauth/callback"],` +
+		`"refresh_token_ttl":"720h","id_token_ttl":"36h","labels":{"keep_ttl":"48h"},"created_at":"2026-02-10T21:00:00Z"}`
+
+	change := func(revision uint64, operation, object, before, after string) {
+		c := history.Change{Point: history.Point{Revision: revision}, Time: store.TimeOf(clitest.Noon.Add(-time.Hour)), Actor: "operator/" + name, Operation: operation, Object: object}
+		if before != "" {
+			c.Before = []byte(before)
+		}
+		if after != "" {
+			c.After = []byte(after)
+		}
+		w.Changes = append(w.Changes, c)
+	}
+	change(8, "apply", "client/acme/old", `{"kind":"client","applied":{"owner":"git"}}`, "")
+	change(8, "apply", "client/acme/web", `{"kind":"client","scopes":["a"]}`, `{"kind":"client","scopes":["b"],"client_name":"`+quoted+`"}`)
+	change(9, "key.revoke", "keyset/acme", `{"kind":"keyset","keys":[{"kid":"k1","state":"active"}]}`,
+		`{"kind":"keyset","keys":[{"kid":"k1","state":"revoked","revoke_reason":"`+quoted+` leaked"}]}`)
+
+	st := *clitest.ThreeNodes
+	st.Nodes = slices.Clone(st.Nodes)
+	st.Nodes[1].State, st.Nodes[1].Reason = "degraded", "disk_full"
+	st.Mirrors = &cluster.MirrorSummary{Connected: 1, Disconnected: 1}
+	w.StatusAnswer = &st
+	w.MirrorList.Items = []cluster.Mirror{
+		{Name: "healthy", Node: "n1", State: cluster.MirrorCurrent},
+		{Name: name, Node: "n1", State: cluster.MirrorDisconnected, Reason: "timeout"},
+	}
+	w.OnWrite = func(context.Context, *mutation.Request) (*mutation.Answer, error) {
+		return &mutation.Answer{Outcome: mutation.Scheduled, Name: "keyset/acme", Published: true, EffectiveAt: store.TimeOf(clitest.Noon.Add(5 * time.Minute))}, nil
+	}
+	return w
+}
+
+func TestTerminalHistoryReadsLikeGitLog(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Run("history").Want(t, 0, `revision 9
+who    operator/ana
+when   2026-02-10 23:00:00 UTC (1h ago)
+why    key.revoke: ana leaked
+
+~ keyset/acme
+    ~ keys.k1: active -> revoked
+
+revision 8
+who    operator/ana
+when   2026-02-10 23:00:00 UTC (1h ago)
+why    apply (owner git)
+
+- client/acme/old
+~ client/acme/web
+    + client_name: ana
+    ~ scopes:
+        - a
+        + b
+`, "")
+}
+
+func TestTerminalGetAlignsValuesAndShowsDays(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Run("client", "get", "acme/web").Want(t, 0, `tenant                       acme
+client_id                    web
+client_name                  ana
+enabled                      true
+token_endpoint_auth_method   none
+redirect_uris
+    https://a/1
+    https://shop.acme.example/a/long/path/to/the/oauth/callback
+refresh_token_ttl            30d
+id_token_ttl                 36h
+labels.keep_ttl              48h
+created_at                   3h ago
+`, "")
+}
+
+func TestTerminalGetIsNotWidenedByOneLongKey(t *testing.T) {
+	w := terminalWorld("ana")
+	w.Env["NO_COLOR"] = "1"
+	w.Docs["tenant/acme"] = `{"kind":"tenant","slug":"acme","oauth_policy":{"token_endpoint_auth_methods_allowed":["none"]}}`
+	w.Run("tenant", "get", "acme").Want(t, 0, "slug   acme\noauth_policy.token_endpoint_auth_methods_allowed\n       none\n", "")
+}
+
+func TestTerminalStyles(t *testing.T) {
+	for args, want := range map[string]string{
+		"tenant list":         "\x1b[1mSLUG\x1b[0m",
+		"key list -t acme":    "\x1b[33mretiring\x1b[0m",
+		"tenant get globex":   "\x1b[33msuspended\x1b[0m",
+		"cluster mirrors":     "\x1b[31mdisconnected\x1b[0m (timeout)",
+		"history":             "\x1b[31m- client/acme/old\x1b[0m",
+		"tenant get nosuch":   "\x1b[1;31mcpctl:\x1b[0m ",
+		"client get acme/web": "\x1b[1mclient_name\x1b[0m",
+		"client list -t acme": "ana\uFFFD[2J",
+		"cluster status":      "disk_full: free disk space",
+	} {
+		w := terminalWorld("ana\x1b[2J")
+		r := w.Run(strings.Fields(args)...)
+		colored := r.Out + r.Err
+		if !strings.Contains(colored, want) {
+			t.Errorf("%s does not print %q:\n%q", args, want, colored)
+		}
+
+		w.Env["NO_COLOR"] = "1"
+		r = w.Run(strings.Fields(args)...)
+		plain := r.Out + r.Err
+		if strings.Contains(plain, "\x1b") || plain != styleSequence.ReplaceAllString(colored, "") || tooWide(plain, 80) != "" {
+			t.Errorf("%s with NO_COLOR:\n%s\nwith color:\n%s", args, plain, colored)
+		}
+	}
+}
+
+// The rotation may have been scheduled by an earlier command, so the time comes from the keyset.
+func TestTerminalRotationReportsHowLongAndWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := terminalWorld("ana")
+		w.OnWrite = nil
+		w.Docs["keyset/acme"] = `{"kind":"keyset","keys":[{"kid":"k2","state":"next"}],"rotation":{"kid":"k2","effective_at":"2026-02-11T00:05:00Z"}}`
+		r := w.Run("key", "rotate", "-t", "acme", "--wait", "--timeout", "3s")
+		if strings.Count(r.Err, "waiting 5m0s, until 2026-02-11 00:05:00 UTC: relying parties may have cached") != 1 || !strings.Contains(r.Err, "5m0s left") {
+			t.Errorf("stderr is %q", r.Err)
+		}
+	})
+}
+
+// Scripts parse this output, so nothing that is meant for terminals may show up in it.
+func TestTerminalFeaturesStayOutOfPipes(t *testing.T) {
+	for args, want := range map[string]string{
+		"history": `REVISION   TIME                   WHO            OBJECT            CHANGE
+       9   2026-02-10T23:00:00Z   operator/ana   keyset/acme       keys.k1: active -> revoked
+       8   2026-02-10T23:00:00Z   operator/ana   client/acme/web   client_name: + ana
+       8   2026-02-10T23:00:00Z   operator/ana   client/acme/web   scopes: - a, + b
+       8   2026-02-10T23:00:00Z   operator/ana   client/acme/old   deleted
+`,
+		"client list -t acme":       "ID      TYPE           REDIRECTS   SCOPES   ENABLED   AGE\n",
+		"client get acme/web":       "callback\nrefresh_token_ttl            720h\n",
+		"key list -t acme":          "\nk0    EdDSA   retiring   41d",
+		"tenant get nosuch":         "cpctl: ",
+		"cluster status":            "41s   disk_full\n",
+		"key rotate -t acme --wait": "waiting until the rotation takes effect at 2026-02-11T00:05:00",
+	} {
+		for _, color := range []string{"auto", "always"} {
+			w := terminalWorld("ana")
+			w.Terminal, w.Env["CPCTL_COLOR"] = false, color
+			r := w.Run(strings.Fields(args)...)
+			got := r.Out + r.Err
+			if !strings.Contains(got, want) || strings.Contains(got, "\x1b[1") {
+				t.Errorf("%s with color %s:\n%s\nwant:\n%s", args, color, got, want)
+			}
+		}
+
+		w := terminalWorld("ana")
+		onTerminal := w.Run(strings.Fields(args + " -o json")...)
+		w.Terminal = false
+		if inPipe := w.Run(strings.Fields(args + " -o json")...); inPipe.Out != onTerminal.Out {
+			t.Errorf("%s -o json on a terminal:\n%s\nin a pipe:\n%s", args, onTerminal.Out, inPipe.Out)
+		}
+	}
+}
+
+func TestTerminalStatusExplainsEveryDocumentedReason(t *testing.T) {
+	reasons := []string{"certificate_revoked", "certificate_expired", "authority_replaced", "authority_expired", "authority_not_good_yet"} // abbreviated in the table
+	reasons = append(reasons, documentedNames(t, "../docs/cluster.md", "| Reason | Problem |")...)
+
+	for _, reason := range reasons {
+		w := terminalWorld("ana")
+		w.Columns, w.StatusAnswer.Nodes[1].Reason = 200, reason
+		if out := w.Run("cluster", "status").Out; !regexp.MustCompile(`41s +` + reason + `.*: \w+`).MatchString(out) {
+			t.Errorf("%s is not explained:\n%s", reason, out)
+		}
+	}
+}
+
+// outage is a cluster that hangs on the second status request, and has a new term afterward.
+type outage struct {
+	cli.Cluster
+	polls int
+}
+
+func (o *outage) Status(ctx context.Context) (*cluster.Status, error) {
+	o.polls++
+	if o.polls == 2 {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	st, err := o.Cluster.Status(ctx)
+	if o.polls > 2 {
+		st.Term = 5
+	}
+	return st, err
+}
+
+func TestStatusWatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		watch := func(terminal bool, rows int, flags ...string) clitest.Result {
+			w := terminalWorld("ana\x1b[2J")
+			w.Terminal, w.Env["NO_COLOR"] = terminal, "1"
+			return w.With(func(e *cli.Env) {
+				e.Now, e.Rows = nil, func() int { return rows }
+				e.Dial = func(rpc.Options) cli.Cluster { return &outage{Cluster: w.Fake} }
+			}, append([]string{"cluster", "status", "--watch", "--timeout", "7500ms"}, flags...)...)
+		}
+
+		r := watch(true, 40)
+		frames := strings.Split(r.Out, "\x1b[H")[1:]
+		if r.Code != 0 || len(frames) != 3 || strings.Contains(r.Out, "\x1b[2J") {
+			t.Fatalf("exit %d with %d frames: %q\n%s", r.Code, len(frames), r.Out, r.Err)
+		}
+		for i, want := range []string{`term +4.*disk_full: free.*disconnected.*healthy`, `no response.*view is 6s old.*term +4`, `term +5.*\x1b\[\?1049l.*term +5`} {
+			if !regexp.MustCompile("(?s)" + want).MatchString(frames[i]) {
+				t.Errorf("frame %d does not match %s:\n%q", i, want, frames[i])
+			}
+		}
+
+		if first := strings.Split(watch(true, 10).Out, "\x1b[H")[1]; strings.Count(first, "\n") != 9 || !strings.Contains(first, "more lines)") {
+			t.Errorf("a terminal with 10 rows shows %q", first)
+		}
+		if r := watch(false, 0); strings.Count(r.Out, "\nhealthy ") != 2 || strings.Contains(r.Out, "\x1b") || !strings.Contains(r.Err, "no response") {
+			t.Errorf("in a pipe: %+v", r)
+		}
+		if r := watch(true, 40, "-o", "json"); strings.Count(r.Out, `"cluster_status"`) != 2 || strings.Contains(r.Out, "\x1b") {
+			t.Errorf("with -o json: %+v", r)
+		}
+
+		w := terminalWorld("ana")
+		w.Fail = store.Errorf(store.CodeDenied, "not allowed")
+		if r := w.Run("cluster", "status", "--watch"); r.Code == 0 || r.Out != "" {
+			t.Errorf("a denied request does not end the watch: %+v", r)
+		}
+	})
+}
+
+func TestCompletionOfRevisions(t *testing.T) {
+	const want = "9\tkey.revoke keyset/acme by operator/ana\uFFFD[2J\n8\tapply client/acme/old and more by operator/ana\uFFFD[2J\n:36\n"
+	if got := terminalWorld("ana\x1b[2J").Run("__complete", "undo", "").Out; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestCompletionOfEveryDocumentedAuditType(t *testing.T) {
+	offered := strings.Fields(clitest.NewWorld().Run("__complete", "audit", "--type", "").Out)
+	for _, name := range documentedNames(t, "../docs/audit.md", "| Type | Event |") {
+		if !slices.Contains(offered, name) {
+			t.Errorf("%s is missing from eventTypes in cmd/internal/command/audit", name)
+		}
+	}
+}
+
+// documentedNames returns the names in the first column of the Markdown table with the given header.
+// It skips abbreviations that end in "...".
+func documentedNames(t *testing.T, path, header string) (names []string) {
+	t.Helper()
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), header)
+	table, _, _ = strings.Cut(table, "\n\n")
+	for row := range strings.Lines(table) {
+		cell, _, _ := strings.Cut(strings.TrimPrefix(row, "|"), "|")
+		for _, m := range regexp.MustCompile("`([\\w.]*\\w)`").FindAllStringSubmatch(cell, -1) {
+			names = append(names, m[1])
+		}
+	}
+	if len(names) == 0 {
+		t.Fatalf("%s has no table %s", path, header)
+	}
+	return names
+}

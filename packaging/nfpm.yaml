@@ -24,6 +24,7 @@ contents:
   - {src: README.md, dst: /usr/share/doc/cpctl/README.md}
   - {src: docs/, dst: /usr/share/doc/cpctl/docs/, type: tree}
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
+  - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
   - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}
 scripts:

@@ -170,3 +170,40 @@ tests:
               summary: "Lagging mirrors on n1: 2"
               description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
       - {eval_time: 5m, alertname: CpctlMirrorsLagging, exp_alerts: []}
+
+  # Mirror m1 is cut off, m2 hangs, and m3 is healthy. n2 is down too, but is not a mirror.
+  - interval: 1m
+    input_series:
+      - {series: 'cpctl_mirrors_disconnected{instance="n1"}', values: "0 2x9 0"}
+      - {series: 'cpctl_mirror_age_seconds{instance="m1"}', values: "1+60x10"}
+      - {series: 'cpctl_mirror_age_seconds{instance="m3"}', values: "1x10"}
+      - {series: 'cpctl_mirror_ready{instance="m2"}', values: "1 stale"}
+      - {series: 'cpctl_mirror_ready{instance="m3"}', values: "1x10"}
+      - {series: 'up{instance="m2"}', values: "1 0x10"}
+      - {series: 'up{instance="m3"}', values: "1x10"}
+      - {series: 'up{instance="n2"}', values: "0x10"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: CpctlMirrorsDisconnected, exp_alerts: []}
+      - eval_time: 7m
+        alertname: CpctlMirrorsDisconnected
+        exp_alerts:
+          - exp_labels: {severity: info, instance: n1}
+            exp_annotations:
+              summary: "Mirrors that left n1 and have not reconnected: 2"
+              description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors"
+      - {eval_time: 2m, alertname: CpctlMirrorStale, exp_alerts: []}
+      - eval_time: 4m
+        alertname: CpctlMirrorStale
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m1}
+            exp_annotations:
+              summary: Mirror m1 is not receiving updates.
+              description: "Its servers do not see changes or revocations. Check the mirror's log and its connection to the cluster."
+      - {eval_time: 2m, alertname: CpctlMirrorDown, exp_alerts: []}
+      - eval_time: 9m
+        alertname: CpctlMirrorDown
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: m2}
+            exp_annotations:
+              summary: Mirror m2 is hung, stopped or unreachable.
+              description: "Its servers may be reading stale data. Restart the mirror."

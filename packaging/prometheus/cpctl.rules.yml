@@ -85,6 +85,29 @@ groups:
         annotations:
           summary: "Lagging mirrors on {{ $labels.instance }}: {{ $value }}"
           description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
+      # A node cannot tell a failed mirror from one that was stopped on purpose, so this alert also fires after a rollout.
+      - alert: CpctlMirrorsDisconnected
+        expr: cpctl_mirrors_disconnected > 0
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "Mirrors that left {{ $labels.instance }} and have not reconnected: {{ $value }}"
+          description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors"
+      # The next two alerts need the metrics of the mirrors themselves (cpctl mirror --http).
+      - alert: CpctlMirrorStale
+        expr: cpctl_mirror_age_seconds > 60
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.instance }} is not receiving updates."
+          description: "Its servers do not see changes or revocations. Check the mirror's log and its connection to the cluster."
+      - alert: CpctlMirrorDown
+        expr: up == 0 and on (job, instance) last_over_time(cpctl_mirror_ready[1d])
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mirror {{ $labels.instance }} is hung, stopped or unreachable."
+          description: "Its servers may be reading stale data. Restart the mirror."
       - alert: CpctlBackupFails
         expr: cpctl_backup_failing == 1
         for: 15m

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -59,27 +60,51 @@ func TestAMonitorTellsANodeThatWaitsFromOneThatHangs(t *testing.T) {
 	}
 }
 
-// An alert on a metric that no node has never fires.
-func TestANodeHasTheMetricsOfAllAlerts(t *testing.T) {
+// An alert on a missing metric never fires, and a dashboard panel on one stays empty.
+func TestMetricsOfAlertsAndDashboardExist(t *testing.T) {
 	t.Parallel()
-	rules, err := os.ReadFile("../../packaging/prometheus/cpctl.rules.yml")
-	if err != nil {
-		t.Fatal(err)
+	queries := map[string]string{"the alert rules": read(t, "../../packaging/prometheus/cpctl.rules.yml")}
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr string }
+		}
+		Templating struct {
+			List []struct{ Name, Type, Query string }
+		}
 	}
-	names := regexp.MustCompile(`cpctl_\w+`).FindAllString(string(rules), -1)
-	if len(names) == 0 {
-		t.Fatal("the alerts name no metric")
+	if err := json.Unmarshal([]byte(read(t, "../../packaging/prometheus/cpctl.dashboard.json")), &dashboard); err != nil || len(dashboard.Panels) == 0 {
+		t.Fatalf("the dashboard has %d panels: %v", len(dashboard.Panels), err)
+	}
+	for _, p := range dashboard.Panels {
+		queries["panel "+p.Title] = fmt.Sprint(p.Targets)
+	}
+	for _, v := range dashboard.Templating.List {
+		if v.Type == "query" {
+			queries["variable "+v.Name] = v.Query
+		}
 	}
 
-	n := live.Found(t, 1, "--http", "127.0.0.1:0", "--backup-dir", t.TempDir()).Nodes[0]
+	c := live.Found(t, 1, "--http", "127.0.0.1:0", "--backup-dir", t.TempDir())
+	n := c.Nodes[0]
 	poll.Until(t, live.Patience, "a change would succeed", func() bool {
 		_, metrics := ask(t, n, "/metrics")
 		return strings.Contains(metrics, "\ncpctl_ready 1\n")
 	})
-	_, metrics := ask(t, n, "/metrics")
-	for _, name := range names {
-		if !strings.Contains(metrics, "\n# TYPE "+name+" ") {
-			t.Errorf("/metrics has no %s", name)
+	m := c.StartMirror("m1", c.MirrorToken("m1", "--all-tenants"), "--http", "127.0.0.1:0")
+	_, ofNode := ask(t, n, "/metrics")
+	_, ofMirror := ask(t, m.Node, "/metrics")
+	metrics := ofNode + ofMirror
+
+	for where, query := range queries {
+		names := regexp.MustCompile(`\b(cpctl|process|go)_\w+`).FindAllString(query, -1)
+		if len(names) == 0 {
+			t.Errorf("%s: no metric is used", where)
+		}
+		for _, name := range names {
+			if !regexp.MustCompile(`(?m)^(# TYPE )?` + name + `[ {]`).MatchString(metrics) {
+				t.Errorf("%s: neither a node nor a mirror has the metric %s", where, name)
+			}
 		}
 	}
 }

@@ -54,6 +54,7 @@ func TestARelease(t *testing.T) {
 		"usr/share/doc/cpctl/docs/operations.md",
 		"usr/share/doc/cpctl/docs/openapi.json",
 		"usr/share/cpctl/prometheus/cpctl.rules.yml",
+		"usr/share/cpctl/prometheus/cpctl.dashboard.json",
 	} {
 		if _, err := os.Stat(filepath.Join(root, name)); err != nil {
 			t.Error(err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -37,6 +38,9 @@ echo done`
 //	go test ./test/readme -run Picture -update
 func TestPictureShowsCurrentOutput(t *testing.T) {
 	t.Parallel()
+	if _, err := exec.LookPath("script"); err != nil {
+		t.Skip("script(1) is needed to run commands on a terminal")
+	}
 	w := open(t)
 	if out, err := w.run(pictureSetup); err != nil || !strings.Contains(strings.Join(out, "\n"), "\ndone") {
 		t.Fatalf("setup failed: %v\n%s", err, strings.Join(out, "\n"))
@@ -46,7 +50,7 @@ func TestPictureShowsCurrentOutput(t *testing.T) {
 	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
 		var lines []string
 		for _, command := range []string{"cpctl diff -f tenants", "cpctl cluster status"} {
-			out, err := w.run(command + " --color always 2>/dev/null")
+			out, err := w.run("script -qc 'stty cols 80 -onlcr; " + command + " --color always 2>/dev/null' /dev/null </dev/null")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -73,7 +77,7 @@ var (
 	otherSequence = regexp.MustCompile("\x1b\\[\\d*m")
 	svgTag        = regexp.MustCompile(`<[^>]*>`)
 
-	terminalColors = map[string]string{"31": "#ff7b72", "32": "#7ee787", "33": "#e3b341", "34": "#79c0ff"}
+	terminalColors = map[string]string{"31": "#ff7b72", "32": "#7ee787", "33": "#e3b341", "34": "#79c0ff", "90": "#6e7681"}
 )
 
 // drawTerminal renders lines with ANSI colors as SVG.
@@ -88,6 +92,9 @@ func drawTerminal(lines []string) string {
 			m := colorSequence.FindStringSubmatch(s)
 			if color := terminalColors[m[1]]; color != "" {
 				return fmt.Sprintf(`<tspan fill="%s">%s</tspan>`, color, m[2])
+			}
+			if m[1] == "1" {
+				return `<tspan font-weight="bold">` + m[2] + `</tspan>`
 			}
 			return m[2]
 		})

@@ -113,6 +113,9 @@ func (p *Provider) createIDToken(c client, g *grant, userClaims map[string]any, 
 	_, lifetime, _ := c.Lifetimes(c.tenant)
 	claims := oidc.NewIDTokenClaims(c.tenant.Issuer, g.Subject, nil, time.Now().Add(lifetime), g.AuthTime, nonce, g.ACR, g.AMR, c.ClientID, 0)
 	claims.SessionID, claims.Claims = g.SessionID, userClaims
+	if p.options.Strict {
+		claims.ClientID = "" // the library adds this claim of access tokens
+	}
 	if claims.AccessTokenHash, err = oidc.ClaimHash(accessToken, jose.SignatureAlgorithm(key.Alg)); err != nil {
 		return "", err
 	}

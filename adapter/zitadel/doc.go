@@ -48,6 +48,7 @@
 // A failed request never spends a code or a refresh token. The token endpoint first does everything
 // that can fail, and consumes the code or rotates the token in its last write to the store. All tokens
 // from one login form a family, which is revoked as a whole when its code or refresh token is reused.
+// [Options.RefreshGracePeriod] exempts concurrent refreshes.
 //
 // Start reading at [Provider.ServeHTTP]. The method client in client.go decides whether a client may
 // be used, and authenticate checks its credentials. The file grant.go defines what is stored.

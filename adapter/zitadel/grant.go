@@ -32,6 +32,7 @@ type grant struct {
 	Request *authRequest `json:"request,omitempty"` // cleared once tokens are issued
 	Secret  string       `json:"secret,omitempty"`  // hash of the newest refresh token
 	LastUse time.Time    `json:"last_use,omitzero"` // of the refresh token
+	Rotated time.Time    `json:"rotated,omitzero"`  // when Secret was last replaced
 	Until   time.Time    `json:"until"`
 
 	stored []byte // the value from which the grant was loaded

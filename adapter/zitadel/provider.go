@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/zitadel/oidc/v3/pkg/op"
@@ -21,8 +22,8 @@ import (
 
 // Options configures a [Provider]. SecretKey, Store, KeyDir, Claims and Pages are required.
 type Options struct {
-	// SecretKey encrypts opaque access tokens and derives the IDs of grants. It must be 32 random
-	// bytes, and all replicas of the provider must use the same key.
+	// SecretKey encrypts opaque access tokens and derives grant IDs and refresh tokens. It must be
+	// 32 random bytes, and all replicas of the provider must use the same key.
 	SecretKey [32]byte
 
 	// Store holds logins in progress, authorization codes and tokens. It should also be a [Swapper].
@@ -55,7 +56,14 @@ type Options struct {
 	//     in Handles. Without Strict, the provider logs a warning.
 	//   - [Provider.Grant] sends login_required if the user's authentication is older than Login.MaxAge.
 	//   - Client credentials and tokens are not accepted in a URL's query.
+	//   - ID tokens do not have the nonstandard claim client_id.
 	Strict bool
+
+	// RefreshGracePeriod is how long a public client's refresh token is still accepted after it was
+	// rotated. Without it, a client that sends concurrent refreshes, as the MCP TypeScript SDK does, loses
+	// its tokens, because reuse counts as theft. During the period, the old and the new token both return
+	// the new one, and do not extend the idle lifetime. A few seconds are enough. Store must be a [Swapper].
+	RefreshGracePeriod time.Duration
 
 	// Handles lists the client fields that the application implements, from among subject_type,
 	// backchannel_logout_uri, frontchannel_logout_uri and identity_providers. Each includes the fields
@@ -125,6 +133,9 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 		if _, ok := applicationFeatures[field]; !ok {
 			return nil, fmt.Errorf("option Handles: %q is not one of %v", field, slices.Sorted(maps.Keys(applicationFeatures)))
 		}
+	}
+	if _, ok := o.Store.(Swapper); o.RefreshGracePeriod > 0 && !ok {
+		return nil, errors.New("option RefreshGracePeriod requires a Store that is a Swapper")
 	}
 	if o.Refuse == nil {
 		o.Refuse = func(w http.ResponseWriter, _ *http.Request, status int, reason string) { http.Error(w, reason, status) }

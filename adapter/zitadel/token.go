@@ -160,9 +160,12 @@ func (a *authRequest) checkRedemption(c client, form url.Values) error {
 }
 
 // familyID derives the ID of a token family from the authorization code that starts it.
-func (p *Provider) familyID(code string) string {
+func (p *Provider) familyID(code string) string { return p.derive("family " + code) }
+
+// derive returns a secret that is the same on all replicas.
+func (p *Provider) derive(input string) string {
 	mac := hmac.New(sha256.New, p.options.SecretKey[:])
-	mac.Write([]byte("family " + code))
+	mac.Write([]byte(input))
 	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:18])
 }
 
@@ -200,7 +203,15 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 	if err != nil {
 		return nil, err
 	}
-	if subtle.ConstantTimeCompare([]byte(hash(token)), []byte(g.Secret)) != 1 {
+	next := familyID + "." + rand.Text()
+	if p.options.RefreshGracePeriod > 0 {
+		next = familyID + "." + p.derive("refresh "+token) // so that concurrent requests agree on it
+	}
+	inGracePeriod := p.options.RefreshGracePeriod > 0 && time.Since(g.Rotated) < p.options.RefreshGracePeriod
+	if inGracePeriod && g.hasSecret(next) {
+		token = next
+	}
+	if !g.hasSecret(token) {
 		return nil, p.rejectFamily(ctx, c, familyID) // reuse indicates that the token was stolen
 	}
 	if idle := c.RefreshIdleLifetime(c.tenant); idle > 0 && !g.LastUse.IsZero() && time.Since(g.LastUse) >= idle {
@@ -227,11 +238,30 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 		response.RefreshToken = token
 		return response, p.put(ctx, kindRefresh, familyID, g)
 	}
-	response.RefreshToken = familyID + "." + rand.Text()
-	g.Secret = hash(response.RefreshToken)
-	rotated, err := p.replace(ctx, kindRefresh, familyID, g.stored, g)
-	if err == nil && !rotated {
-		return nil, p.rejectFamily(ctx, c, familyID)
+	if inGracePeriod { // another rotation would invalidate the token in the concurrent responses
+		response.RefreshToken = token
+		return response, nil
 	}
-	return response, err
+	response.RefreshToken = next
+	return response, p.rotate(ctx, c, familyID, g, next)
+}
+
+// rotate replaces the refresh token of g with next. It revokes the family if a concurrent request has
+// replaced the token with a different one.
+func (p *Provider) rotate(ctx context.Context, c client, familyID string, g *grant, next string) error {
+	g.Secret, g.Rotated = hash(next), time.Now()
+	if replaced, err := p.replace(ctx, kindRefresh, familyID, g.stored, g); replaced || err != nil {
+		return err
+	}
+	if p.options.RefreshGracePeriod > 0 {
+		if current, err := p.getFor(ctx, c, kindRefresh, familyID); err != nil || current.hasSecret(next) {
+			return err
+		}
+	}
+	return p.rejectFamily(ctx, c, familyID)
+}
+
+// hasSecret reports whether token is the newest refresh token of g.
+func (g *grant) hasSecret(token string) bool {
+	return subtle.ConstantTimeCompare([]byte(hash(token)), []byte(g.Secret)) == 1
 }

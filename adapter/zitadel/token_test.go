@@ -1,6 +1,7 @@
 package zitadel_test
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"math/big"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -40,6 +42,7 @@ func TestTokenContents(t *testing.T) {
 	x.start(zitadel.Options{TypedAccessTokens: true})
 	tokens := x.tokens("spa")
 	x.equal("typ with the option", header(t, tokens.get("access_token"))["typ"], "at+jwt")
+	x.equal("client_id in the ID token without Strict", claims(t, tokens.get("id_token"))["client_id"], "spa")
 	x.equal("typ of the ID token", header(t, tokens.get("id_token"))["typ"], "JWT")
 	x.equal("Cache-Control", tokens.Header().Get("Cache-Control"), "no-store")
 
@@ -192,6 +195,58 @@ func TestTokenIsSingleUseUnderConcurrency(t *testing.T) {
 			x.equal("uses of a refresh token", successes(func() response { return x.refresh("spa", tokens) }), 1)
 		}
 	}
+}
+
+func TestRefreshGracePeriod(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{"spa": nil})
+	x.start(zitadel.Options{RefreshGracePeriod: time.Hour})
+	for range 10 {
+		first := x.tokens("spa")
+		var returned sync.Map
+		var requests atomic.Int32
+		succeeded := successes(func() response {
+			requests.Add(1)
+			r := x.refresh("spa", first)
+			returned.Store(r.get("refresh_token"), true)
+			return r
+		})
+		x.equal("successful concurrent refreshes", succeeded, requests.Load())
+
+		second := x.ok(x.refresh("spa", first))
+		for token := range returned.Range {
+			x.equal("the token of a concurrent refresh", token, second.get("refresh_token"))
+		}
+		x.equal("rotated", second.get("refresh_token") != first.get("refresh_token"), true)
+		x.equal("the token within the period", x.ok(x.refresh("spa", second)).get("refresh_token"), second.get("refresh_token"))
+		x.ok(x.userinfo(second))
+	}
+
+	// After the period, the old token counts as stolen, and the new one is rotated.
+	endPeriod := func(tokens response) {
+		family, _, _ := strings.Cut(tokens.get("refresh_token"), ".")
+		x.age("refresh", family, time.Hour)
+	}
+	first := x.tokens("spa")
+	second := x.ok(x.refresh("spa", first))
+	endPeriod(second)
+	x.want(x.refresh("spa", first), 400, "invalid_grant")
+	x.want(x.refresh("spa", second), 400, "invalid_grant")
+
+	// The period covers only the previous token.
+	first = x.tokens("spa")
+	second = x.ok(x.refresh("spa", first))
+	endPeriod(second)
+	third := x.ok(x.refresh("spa", second))
+	x.want(x.refresh("spa", first), 400, "invalid_grant")
+	x.want(x.refresh("spa", third), 400, "invalid_grant")
+	x.want(x.refresh("spa", second), 400, "invalid_grant")
+
+	_, err := zitadel.New(nil, zitadel.Options{
+		SecretKey: [32]byte{1}, KeyDir: "keys", Pages: http.NotFoundHandler(), RefreshGracePeriod: time.Second,
+		Claims: func(context.Context, string, string) (map[string]any, error) { return nil, nil },
+		Store:  struct{ zitadel.Store }{zitadel.NewMemory()},
+	})
+	x.equal("the error without a Swapper", fmt.Sprint(err), "option RefreshGracePeriod requires a Store that is a Swapper")
 }
 
 func TestRefreshLifetimes(t *testing.T) {

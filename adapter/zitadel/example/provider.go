@@ -74,6 +74,8 @@ func newProvider(files *reader.Reader, options zitadel.Options) (_ http.Handler,
 	options.LogoutPage = "/logout"
 	options.Strict = true            // reject clients that need a feature that this program lacks; see Options.Handles
 	options.TypedAccessTokens = true // RFC 9068
+
+	options.RefreshGracePeriod = 10 * time.Second // some MCP clients send concurrent refreshes
 	p.provider, err = zitadel.New(files, options)
 	return p.provider, err
 }

@@ -19,11 +19,17 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/adapter/zitadel/node"
+	"github.com/cpctl/cpctl/test/live"
 )
 
+// TestMain lets tests start their own binary as cpctl or as the example.
 func TestMain(m *testing.M) {
 	node.Main()
-	os.Exit(m.Run())
+	if filepath.Base(os.Args[0]) == "example" {
+		main()
+		return
+	}
+	live.Main(m)
 }
 
 // example is the program, and what it has said.

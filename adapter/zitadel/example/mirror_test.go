@@ -20,16 +20,16 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// manualSection returns the text of a section of docs/mirrors.md, with continuation lines joined.
-func manualSection(t *testing.T, heading string) string {
+// manualSection returns the text of a section of a page in docs, with continuation lines joined.
+func manualSection(t *testing.T, name, heading string) string {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/mirrors.md")
+	page, err := os.ReadFile("../../../docs/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
 	if !found {
-		t.Fatalf("docs/mirrors.md has no section %q", heading)
+		t.Fatalf("docs/%s has no section %q", name, heading)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	return strings.ReplaceAll(section, "\\\n", "")
@@ -59,7 +59,7 @@ func TestLoginThroughAMirror(t *testing.T) {
 		"127.0.0.1:8081", freeAddress(t, "127.0.0.1"),
 		"$PWD", n.Dir,
 		"$ grep ^ready:", "$ await grep -s ^ready:",
-	).Replace(manualSection(t, "Start a mirror") + manualSection(t, "Log in through a mirror"))
+	).Replace(manualSection(t, "mirrors.md", "Start a mirror") + manualSection(t, "mirrors.md", "Log in through a mirror"))
 
 	script := `await() { for i in $(seq 1200); do "$@" && return; sleep 0.1; done; false; }`
 	beforeExample, _, _ := strings.Cut(text, "go -C adapter/zitadel")

@@ -18,9 +18,12 @@ import (
 // file system until the first change, and on systems other than Linux.
 //
 // A document is read and decoded on first use. All callers share the same value and must not
-// modify it. Lookups of documents that do not exist are not cached.
+// modify it. After the first lookup of a tenant, client or scope that does not exist, the cache keeps
+// the names of those that do, so that further misses do not read the disk.
 type Cache struct {
 	files *Reader
+
+	indexing sync.Mutex // serializes updates of the issuer index; taken before mu
 
 	mu    sync.RWMutex
 	docs  map[Ref]any
@@ -69,7 +72,8 @@ func (c *Cache) JWKS(tenant string) ([]byte, error) {
 // Kinds of cache entries that are not documents.
 const (
 	kindJWKS    = "jwks"    // invalidated when the keyset changes
-	kindIssuers = "issuers" // invalidated when any tenant changes
+	kindIssuers = "issuers" // an issuerEntry
+	kindNames   = "names"   // a nameSet
 )
 
 // Errors returned by [Cache.Usable] for a disabled client and for a client of a suspended tenant.
@@ -117,10 +121,15 @@ func (c *Cache) clientAndTenant(tenant, id string) (*Client, *Tenant, error) {
 func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	c.mu.RLock()
 	known, ok := c.docs[ref].(T)
-	ok = ok && c.isCurrent()
+	answered := (ok || c.isAbsent(ref)) && c.isCurrent()
 	c.mu.RUnlock()
-	if ok {
+	switch {
+	case answered && ok:
 		return known, nil
+	case answered && ref.Kind == "tenant":
+		return known, notFound(ref.Kind, ref.Tenant)
+	case answered:
+		return known, notFound(ref.Kind, ref.Tenant+"/"+ref.Name)
 	}
 
 	at, entry, err := c.catchUp(ref)
@@ -133,6 +142,9 @@ func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	}
 
 	doc, err := read()
+	if errors.Is(err, ErrNotFound) {
+		c.recordMiss(ref, at)
+	}
 	if err != nil {
 		return doc, err
 	}
@@ -226,11 +238,14 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	}
 	for _, ref := range changed {
 		delete(c.docs, ref)
+		c.addName(ref)
 		switch ref.Kind {
 		case "keyset":
 			delete(c.docs, Ref{kindJWKS, ref.Tenant, ""})
 		case "tenant":
-			delete(c.docs, Ref{Kind: kindIssuers})
+			c.recheckIssuer(ref.Tenant)
+			delete(c.docs, Ref{kindNames, ref.Tenant, "client"}) // the tenant may have been deleted
+			delete(c.docs, Ref{kindNames, ref.Tenant, "scope"})
 		}
 	}
 	c.at, c.mark, c.seen, c.until = now, m, seen, c.files.nextCheck()

@@ -1,11 +1,14 @@
 package reader_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -332,4 +335,146 @@ func TestAValueIsLoadedOnceWhileAFullDiskHoldsUpAChange(t *testing.T) {
 	if loads > 5 { // the tries of one view
 		t.Errorf("loaded %d times", loads)
 	}
+}
+
+func TestMissesDoNotReadTheDisk(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.tenant("beta", 1)
+	w.start("")
+	c, client := cached(w)
+	lookups := map[string]func(name string) error{
+		"tenants/%s/tenant.json":       func(name string) error { _, err := c.Tenant(name); return err },
+		"tenants/acme/clients/%s.json": func(name string) error { _, err := c.Client("acme", name); return err },
+		"tenants/acme/scopes/%s.json":  func(name string) error { _, err := c.Scope("acme", name); return err },
+	}
+	// missesInMemory plants a file that the node knows nothing about. Reading it would report damage.
+	missesInMemory := func(pattern, name string) {
+		t.Helper()
+		path := w.data(fmt.Sprintf(pattern, name))
+		w.fatal(os.MkdirAll(filepath.Dir(path), 0o700))
+		w.fatal(os.WriteFile(path, []byte("planted"), 0o600))
+		if err := lookups[pattern](name); !errors.Is(err, reader.ErrNotFound) {
+			t.Errorf("%s: got %v, want ErrNotFound", path, err)
+		}
+	}
+	for pattern, lookup := range lookups {
+		fromDisk, fromMemory := lookup("first"), lookup("first")
+		if !errors.Is(fromDisk, reader.ErrNotFound) || fmt.Sprint(fromDisk) != fmt.Sprint(fromMemory) {
+			t.Errorf("%s: the first miss returns %v, and the second %v", pattern, fromDisk, fromMemory)
+		}
+		missesInMemory(pattern, "second")
+	}
+	client("Legacy~1")
+	_, err := c.Scope("acme", ".hidden/A")
+	w.fatal(err)
+
+	// The set survives a change, and forgets a deleted client after one more read.
+	const clients = "tenants/acme/clients/%s.json"
+	w.fatal(w.tx.Clients("acme").Delete("web"))
+	w.publish()
+	if err := lookups[clients]("web"); !errors.Is(err, reader.ErrNotFound) {
+		t.Errorf("a deleted client: %v", err)
+	}
+	missesInMemory(clients, "web")
+	missesInMemory(clients, "third")
+}
+
+func TestNewDocumentsAreFoundAtOnceAmongMisses(t *testing.T) {
+	w := newWorld(t)
+	w.acme()
+	w.start("")
+	c, client := cached(w)
+	name := func(n uint64) string { return fmt.Sprint("new-", n) }
+	lookUp := func(n uint64) [4]error {
+		_, tenantErr := c.Tenant(name(n))
+		_, clientErr := c.Client("acme", name(n))
+		_, scopeErr := c.Scope("acme", name(n))
+		_, _, issuerErr := c.Issuer(name(n)+".example", "/token")
+		return [...]error{tenantErr, clientErr, scopeErr, issuerErr}
+	}
+
+	// These readers keep asking for the documents that are being created.
+	var next atomic.Uint64
+	var readers sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	defer readers.Wait()
+	defer stop()
+	for range 2 {
+		readers.Go(func() {
+			for ctx.Err() == nil {
+				lookUp(next.Load())
+				runtime.Gosched()
+			}
+		})
+	}
+
+	random := rand.New(rand.NewPCG(3, 4))
+	for n := uint64(2); n < 80; n++ {
+		next.Store(n)
+		for _, err := range lookUp(n) {
+			if !errors.Is(err, reader.ErrNotFound) {
+				t.Fatalf("before %s is created: %v", name(n), err)
+			}
+		}
+		w.tenant(name(n), n)
+		w.client("acme", name(n), n)
+		w.scope("acme", name(n), n)
+		switch random.IntN(15) {
+		case 0:
+			w.replace()
+		case 1:
+			w.stop()
+			w.start("")
+		default:
+			w.publish()
+		}
+		if errs := lookUp(n); errors.Join(errs[:]...) != nil {
+			t.Fatalf("after %s was published: %v", name(n), errs)
+		}
+	}
+	stop()
+
+	for i := range 1000 { // more than data.changes holds
+		w.client("acme", fmt.Sprint("many-clients-with-long-names-", i), 100)
+	}
+	w.publish()
+	client("many-clients-with-long-names-999")
+}
+
+func TestIssuerReadsOnlyChangedTenants(t *testing.T) {
+	w := newWorld(t)
+	setIssuer := func(slug, path string, revision uint64) {
+		w.tenant(slug, revision, func(t *store.Tenant) { t.Issuer = "https://id.example" + path })
+	}
+	setIssuer("acme", "/a", 1)
+	setIssuer("beta", "/b", 1)
+	setIssuer("twin", "/a/", 1)
+	w.start("")
+	c, _ := cached(w)
+	want := func(path, want string) {
+		t.Helper()
+		if slug, _, err := c.Issuer("id.example", path); slug != want || (err != nil && !errors.Is(err, reader.ErrNotFound)) {
+			t.Errorf("%s belongs to %q, %v; want %q", path, slug, err, want)
+		}
+	}
+	want("/a/token", "acme")
+	want("/b"+strings.Repeat("/", 1<<20), "beta")
+
+	// From here on, reading all tenants would fail.
+	w.fatal(os.Mkdir(w.data("tenants/planted"), 0o700))
+	w.fatal(os.WriteFile(w.data("tenants/planted/tenant.json"), []byte("planted"), 0o600))
+
+	setIssuer("acme", "/b/longer", 2)
+	w.publish()
+	want("/b/longer/token", "acme")
+	want("/a/token", "twin")
+
+	w.tenant("twin", 3, func(t *store.Tenant) { t.Issuer = "" })
+	w.publish()
+	want("/a/token", "")
+
+	w.stop()
+	w.mark(map[string]string{"state": `"intent"`})
+	want("/b/token", "beta")
 }

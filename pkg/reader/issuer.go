@@ -1,63 +1,158 @@
 package reader
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
-	"slices"
 	"strings"
 )
 
-// issuers maps an issuer's host to the tenants on that host, with longer issuer paths first.
-type issuers map[string][]issuer
+// issuer is the normalized host and path of an issuer URL. It is zero for a tenant without an issuer.
+type issuer struct{ host, path string }
 
-type issuer struct{ path, slug string }
+// issuerIndex finds tenants by issuer. It is immutable.
+type issuerIndex struct {
+	bySlug   map[string]issuer
+	byIssuer map[issuer]string
+	longest  int // length of the longest path
+}
+
+// issuerEntry is the cache entry for the index. [Cache.mu] guards the fields.
+type issuerEntry struct {
+	index   *issuerIndex // nil until all tenants have been read
+	changed []string     // slugs of the tenants that must be read again
+}
+
+// maxChangedTenants bounds the memory of an index that is no longer used.
+const maxChangedTenants = 10_000
 
 // Issuer returns the tenant that an HTTP request is for, given the request's host and path. The
 // tenant's issuer must match the host and be the longest prefix of path that ends at a segment
 // boundary. rest is the remainder of the path, such as "/token". The host may include a port.
 // Issuer returns [ErrNotFound] if no issuer matches.
+//
+// The first call reads all tenants, and later calls read only those that have changed. A new issuer
+// takes effect when the node finishes the update of the files that contains it.
 func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
-	all, err := cached(c, Ref{Kind: kindIssuers}, c.readIssuers)
+	index, err := c.currentIssuers()
 	if err != nil {
 		return "", "", err
 	}
 
-	for _, i := range all[hostOf(host)] {
-		if rest, ok := strings.CutPrefix(path, i.path); ok && (rest == "" || rest[0] == '/') {
-			return i.slug, rest, nil
+	normalized := hostOf(host)
+	for end := min(len(path), index.longest); end >= 0; end-- {
+		if end < len(path) && path[end] != '/' {
+			continue
+		}
+		if slug, ok := index.byIssuer[issuer{normalized, path[:end]}]; ok {
+			return slug, path[end:], nil
 		}
 	}
 	return "", "", fmt.Errorf("tenant for https://%s%s: %w", host, path, ErrNotFound)
 }
 
-func (c *Cache) readIssuers() (issuers, error) {
-	slugs, err := c.files.Tenants()
-	if err != nil {
+// currentIssuers returns the index, after updating it if necessary.
+func (c *Cache) currentIssuers() (*issuerIndex, error) {
+	var index *issuerIndex
+	c.mu.RLock()
+	if entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry); ok && len(entry.changed) == 0 && c.isCurrent() {
+		index = entry.index
+	}
+	c.mu.RUnlock()
+	if index != nil {
+		return index, nil
+	}
+
+	c.indexing.Lock()
+	defer c.indexing.Unlock()
+	if _, _, err := c.catchUp(Ref{}); err != nil {
 		return nil, err
 	}
 
-	all := issuers{}
-	for _, slug := range slugs {
-		t, err := c.Tenant(slug)
-		if errors.Is(err, ErrNotFound) { // deleted after the tenants were listed
-			continue
+	// Create the entry before reading any tenant, so that it collects the changes made meanwhile.
+	c.mu.Lock()
+	entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry)
+	if !ok {
+		entry = &issuerEntry{}
+		c.docs[Ref{Kind: kindIssuers}] = entry
+	}
+	index, changed := entry.index, entry.changed
+	c.mu.Unlock()
+
+	index, err := c.updateIssuers(index, changed)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	entry.index, entry.changed = index, entry.changed[len(changed):]
+	return index, nil
+}
+
+// recheckIssuer records that a tenant has changed. The caller must hold c.mu.
+func (c *Cache) recheckIssuer(slug string) {
+	if entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry); ok {
+		entry.changed = append(entry.changed, slug)
+		if len(entry.changed) > maxChangedTenants {
+			delete(c.docs, Ref{Kind: kindIssuers})
 		}
+	}
+}
+
+// updateIssuers returns an index with the current issuers of the given tenants. If old is nil, it
+// reads all tenants.
+func (c *Cache) updateIssuers(old *issuerIndex, slugs []string) (_ *issuerIndex, err error) {
+	if old == nil {
+		old = &issuerIndex{}
+		if slugs, err = c.files.Tenants(); err != nil {
+			return nil, err
+		}
+	}
+
+	updates := map[string]issuer{}
+	for _, slug := range slugs {
+		current, err := c.issuerOf(slug)
 		if err != nil {
 			return nil, err
 		}
-		u, err := url.Parse(t.Issuer)
-		if err != nil || u.Host == "" {
-			continue
+		if current != old.bySlug[slug] {
+			updates[slug] = current
 		}
-		host := hostOf(u.Host)
-		all[host] = append(all[host], issuer{strings.TrimSuffix(u.Path, "/"), slug})
 	}
-	for _, list := range all {
-		slices.SortFunc(list, func(a, b issuer) int { return cmp.Or(len(b.path)-len(a.path), cmp.Compare(a.path, b.path)) })
+	if len(updates) == 0 {
+		return old, nil
 	}
-	return all, nil
+
+	size := len(old.bySlug) + len(updates)
+	index := &issuerIndex{bySlug: make(map[string]issuer, size), byIssuer: make(map[issuer]string, size)}
+	maps.Copy(index.bySlug, old.bySlug)
+	maps.Copy(index.bySlug, updates)
+	maps.DeleteFunc(index.bySlug, func(_ string, i issuer) bool { return i == issuer{} })
+	for slug, i := range index.bySlug {
+		// Earlier versions allowed two spellings of one issuer. The first slug in order gets it.
+		if other, taken := index.byIssuer[i]; !taken || slug < other {
+			index.byIssuer[i] = slug
+		}
+		index.longest = max(index.longest, len(i.path))
+	}
+	return index, nil
+}
+
+// issuerOf returns a tenant's issuer, which is zero if the tenant does not exist or has none.
+func (c *Cache) issuerOf(slug string) (issuer, error) {
+	t, err := c.Tenant(slug)
+	if errors.Is(err, ErrNotFound) {
+		return issuer{}, nil
+	}
+	if err != nil {
+		return issuer{}, err
+	}
+	u, err := url.Parse(t.Issuer)
+	if err != nil || u.Host == "" {
+		return issuer{}, nil
+	}
+	return issuer{hostOf(u.Host), strings.TrimSuffix(u.Path, "/")}, nil
 }
 
 // hostOf normalizes a host by lowercasing it and removing a default port.

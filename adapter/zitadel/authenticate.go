@@ -85,14 +85,30 @@ func readCredentials(r *http.Request, form url.Values) (credentials, error) {
 	return credentials{method: oidc.AuthMethodPost, clientID: form.Get("client_id"), secret: form.Get("client_secret")}, nil
 }
 
+// maxCheckWait is how long a request waits for its turn to compute a slow hash.
+const maxCheckWait = 10 * time.Second
+
+// checkSecret returns the client's secret that matches. Only a check that needs a slow hash has to wait.
 func (p *Provider) checkSecret(ctx context.Context, c client, secret string) (*reader.Secret, error) {
-	select {
-	case p.checks <- struct{}{}:
-		defer func() { <-p.checks }()
-	case <-ctx.Done():
-		return nil, errUnavailable
+	match, decided := c.MatchSecretFast([]byte(secret), time.Now())
+	if !decided {
+		select {
+		case p.checks <- struct{}{}:
+			defer func() { <-p.checks }()
+		case <-time.After(maxCheckWait):
+			return nil, errUnavailable
+		case <-ctx.Done():
+			return nil, errUnavailable
+		}
+		// The secret may have been revoked during the wait.
+		current, err := p.client(ctx, c.ClientID)
+		if err != nil {
+			return nil, err
+		}
+		if current.UID == c.UID {
+			match = current.MatchSecret([]byte(secret), time.Now())
+		}
 	}
-	match := c.MatchSecret([]byte(secret), time.Now())
 	if match == nil {
 		return nil, oidc.ErrInvalidClient()
 	}

@@ -103,3 +103,15 @@ func (n *FakeNetwork) dial(_ context.Context, _, address string) (net.Conn, erro
 	}()
 	return near, nil
 }
+
+// BlockSlowHashes takes every turn for slow hashes, until release is called.
+func (p *Provider) BlockSlowHashes() (release func()) {
+	for range cap(p.checks) {
+		p.checks <- struct{}{}
+	}
+	return func() {
+		for range cap(p.checks) {
+			<-p.checks
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -102,6 +103,10 @@ type Secret struct {
 	State     string    `json:"state"` // "active" or "retiring"
 	Hash      string    `json:"hash"`
 	ExpiresAt time.Time `json:"expires_at"` // zero if it does not expire
+
+	// remembered holds a digest of the secret that last matched a slow hash. It is nil for a fast hash,
+	// and for a Secret that was not read from the files.
+	remembered *atomic.Pointer[secretDigest]
 }
 
 // Client returns a client.
@@ -115,6 +120,7 @@ func (v *View) Client(tenant, id string) (*Client, error) {
 		func(c *Client) bool { return c.Tenant == tenant && c.ClientID == id })
 	if err == nil {
 		c.Raw = raw
+		c.enableRemembering()
 	}
 	return c, err
 }

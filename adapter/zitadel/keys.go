@@ -10,7 +10,6 @@ import (
 	"slices"
 
 	"github.com/go-jose/go-jose/v4"
-	"github.com/zitadel/oidc/v3/pkg/crypto"
 	"github.com/zitadel/oidc/v3/pkg/oidc"
 
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -77,16 +76,6 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 		return "", err
 	}
 	return sign(key, typ, claims)
-}
-
-func sign(key *reader.SigningKey, typ jose.ContentType, claims any) (string, error) {
-	signer, err := jose.NewSigner(
-		jose.SigningKey{Algorithm: jose.SignatureAlgorithm(key.Alg), Key: jose.JSONWebKey{Key: key.Key, KeyID: key.KID}},
-		new(jose.SignerOptions).WithType(typ))
-	if err != nil {
-		return "", err
-	}
-	return crypto.Sign(claims, signer)
 }
 
 // verifyToken returns the claims of a JWT that the tenant issued, even if it has expired. The error

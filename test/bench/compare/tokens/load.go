@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/test/bench/nodes"
+)
+
+// callers is the number of concurrent requests.
+const callers = 8
+
+// CPU time of a server's warm-up. Node.js needs thousands of requests to optimize its code.
+const (
+	goWarmUp   = 500 * time.Millisecond
+	nodeWarmUp = 8 * time.Second
+)
+
+var (
+	httpClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: callers, DisableCompression: true}, Timeout: time.Minute}
+
+	// oidc-provider issues a JWT only for a resource. Hydra calls that parameter audience.
+	requestBody = url.Values{"grant_type": {"client_credentials"}, "scope": {scope}, "resource": {audience}, "audience": {audience}}.Encode()
+)
+
+// subject is a server process and the requests that it receives.
+type subject struct {
+	name   string
+	tenant *tenant
+
+	// credentials returns the credentials of the nth request. Nil means those of fastClient.
+	credentials func(n int64) (id, secret string)
+	// status is the expected status of every response. Zero means 200.
+	status int
+
+	process   *nodes.Process
+	logFile   string
+	tokenURL  string
+	warmUpCPU time.Duration // zero means goWarmUp
+
+	sent  *atomic.Int64
+	rates []float64 // responses per CPU second, by turn
+}
+
+// request sends one token request and returns the response's body.
+func (s *subject) request() ([]byte, error) {
+	r, err := http.NewRequest(http.MethodPost, s.tokenURL, strings.NewReader(requestBody))
+	if err != nil {
+		return nil, err
+	}
+	r.Host = host
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if n := s.sent.Add(1); s.credentials != nil {
+		r.SetBasicAuth(s.credentials(n))
+	} else {
+		r.SetBasicAuth(fastClient, secret)
+	}
+	response, err := httpClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err == nil && response.StatusCode != cmp.Or(s.status, http.StatusOK) {
+		err = fmt.Errorf("unexpected status %s: %s", response.Status, body)
+	}
+	return body, err
+}
+
+// load sends requests from all callers for as long as more returns true.
+func (s *subject) load(more func() bool) error {
+	var wg sync.WaitGroup
+	var errs [callers]error
+	for i := range callers {
+		wg.Go(func() {
+			for first := true; errs[i] == nil && (first || more()); first = false {
+				_, errs[i] = s.request()
+			}
+		})
+	}
+	wg.Wait()
+	return cmp.Or(errs[:]...)
+}
+
+// warmUp checks the server's token, and then sends requests that are not measured.
+func (s *subject) warmUp() error {
+	s.sent = new(atomic.Int64)
+	body, err := s.request()
+	if err != nil || s.status != 0 {
+		return err
+	}
+	if err := s.verifyToken(body); err != nil {
+		return err
+	}
+	start, err := s.process.CPU()
+	if err != nil {
+		return err
+	}
+	return s.load(func() bool {
+		used, err := s.process.CPU()
+		return err == nil && used-start < cmp.Or(s.warmUpCPU, goWarmUp)
+	})
+}
+
+// verifyToken checks that a response has a JWT for the audience, signed with the tenant's key.
+func (s *subject) verifyToken(body []byte) error {
+	var response struct {
+		AccessToken string `json:"access_token"`
+	}
+	if err := json.Unmarshal(body, &response); err != nil {
+		return err
+	}
+	jws, err := jose.ParseSignedCompact(response.AccessToken, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(s.tenant.alg)})
+	if err != nil {
+		return err
+	}
+	claims, err := jws.Verify(s.tenant.key.Public())
+	if err == nil && !strings.Contains(string(claims), audience) {
+		err = errors.New("the token has no audience")
+	}
+	return err
+}
+
+// measure runs one turn.
+func (s *subject) measure(length time.Duration) error {
+	before, err := s.process.CPU()
+	if err != nil {
+		return err
+	}
+	sent, end := s.sent.Load(), time.Now().Add(length)
+	if err := s.load(func() bool { return time.Now().Before(end) }); err != nil {
+		return err
+	}
+	after, err := s.process.CPU()
+	s.rates = append(s.rates, float64(s.sent.Load()-sent)/(after-before).Seconds())
+	return err
+}

@@ -1,0 +1,78 @@
+// Command tokens measures how many access tokens a server process issues per second of its CPU time.
+// It compares adapter/zitadel with the practical limit and with other servers. The method is described
+// in test/bench/README.md.
+//
+//	go -C test/bench/compare run ./tokens
+package main
+
+import (
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/cpctl/cpctl/test/bench/nodes"
+)
+
+var (
+	turns    = flag.Int("turns", 9, "number of turns for each server")
+	turnTime = flag.Duration("turn", 500*time.Millisecond, "length of a turn")
+	hydra    = flag.String("hydra", "hydra", "`PROGRAM` of Ory Hydra, built with SQLite; skipped if it is missing")
+	node     = flag.String("node", "node", "`PROGRAM` of Node.js; skipped if it is missing")
+	profiles = flag.String("profiles", "", "write CPU profiles of the Go servers to `DIR`")
+)
+
+func main() {
+	log.SetFlags(0)
+	if len(os.Args) > 1 && os.Args[1] == serveCommand {
+		log.Fatal(serve(os.Args[2:]))
+	}
+	flag.Parse()
+	if *turns < 1 || *turnTime <= 0 {
+		log.Fatal("tokens: -turns and -turn must be positive")
+	}
+	if err := run(); err != nil {
+		log.Fatalf("tokens: %v", err)
+	}
+}
+
+func run() error {
+	base, remove, err := nodes.Temporary("")
+	if err != nil {
+		return err
+	}
+	defer remove()
+	b := &bench{dir: base}
+	defer b.stop()
+	if err := b.addSubjects(); err != nil {
+		return err
+	}
+
+	for _, s := range b.subjects {
+		if err := s.warmUp(); err != nil {
+			return fmt.Errorf("%s, %s: %w", s.tenant.alg, s.name, err)
+		}
+	}
+	for range *turns {
+		for _, s := range b.subjects {
+			if err := s.measure(*turnTime); err != nil {
+				return fmt.Errorf("%s, %s: %w", s.tenant.alg, s.name, err)
+			}
+		}
+	}
+
+	table := nodes.NewTable(0)
+	table.Line("key", "server", "responses per CPU second", "share of the limit", "adapter ÷ this")
+	for _, s := range b.subjects {
+		share := nodes.Ratio(s.rates, b.find(s.tenant.alg, nameLimit).rates)
+		factor := nodes.Ratio(b.find(s.tenant.alg, nameAdapter).rates, s.rates)
+		table.Line(s.tenant.alg, s.name, fmt.Sprintf("%.0f", nodes.Median(s.rates)), fmt.Sprintf("%.1f%%", 100*share), fmt.Sprintf("%.2f", factor))
+	}
+	if err := table.Print(os.Stdout); err != nil {
+		return err
+	}
+	fmt.Println()
+	return measureLookups(filepath.Join(base, "ES256"), filepath.Join(base, crowdedDir))
+}

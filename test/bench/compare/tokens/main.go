@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	turns    = flag.Int("turns", 9, "number of turns for each server")
+	turns    = flag.Int("turns", 7, "number of turns for each server")
 	turnTime = flag.Duration("turn", 500*time.Millisecond, "length of a turn")
 	hydra    = flag.String("hydra", "hydra", "`PROGRAM` of Ory Hydra, built with SQLite; skipped if it is missing")
 	node     = flag.String("node", "node", "`PROGRAM` of Node.js; skipped if it is missing")

@@ -2,11 +2,17 @@ package keys
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/fields"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -21,7 +27,8 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Long: "Import a signing key from another server, so that the tokens it signed remain verifiable and\n" +
 			"your server can sign with the same key.\n\n" +
 			"FILE can be PEM (PKCS #1, PKCS #8 or SEC 1), a JWK or a JWKS. Use - to read from stdin. The key\n" +
-			"keeps its key ID (kid). If the file has no key ID, set one with --kid.\n\n" +
+			"keeps its key ID (kid). If the file has no key ID, set one with --kid. Unusable keys in a JWKS,\n" +
+			"such as encryption keys, are skipped.\n\n" +
 			"By default the key gets the state \"next\", and the next rotation activates it. With --active it\n" +
 			"starts signing immediately. With --verify-until it is only used to verify existing tokens for\n" +
 			"the given time, and the public key is enough.",
@@ -62,7 +69,7 @@ func (f *keyImportFlags) run(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
-	keys, err := pki.ReadSigningKeys(b, f.alg)
+	keys, err := f.readKeys(b)
 	clear(b)
 	if err != nil {
 		return err
@@ -91,6 +98,69 @@ func (f *keyImportFlags) run(ctx context.Context, file string) error {
 		}
 		return writing.ShowAnswer(f.env, ans)
 	})
+}
+
+// readKeys parses a key file. In a JWKS, it skips the keys that cannot verify or sign tokens, unless
+// --kid selects one of them.
+func (f *keyImportFlags) readKeys(b []byte) ([]mutation.ImportedKey, error) {
+	var set struct{ Keys []json.RawMessage }
+	if json.Unmarshal(b, &set) != nil || len(set.Keys) == 0 {
+		return pki.ReadSigningKeys(b, f.alg)
+	}
+
+	var usable []mutation.ImportedKey
+	var skipped []string
+	for i, jwk := range set.Keys {
+		var header jwkHeader
+		_ = json.Unmarshal(jwk, &header) // readSigningJWK reports a malformed key
+		key, err := readSigningJWK(jwk, header, f.alg)
+		clear(jwk)
+		switch {
+		case err == nil:
+			usable = append(usable, key)
+		case f.kid != "" && header.KID == f.kid:
+			return nil, cli.Usagef("cannot import key %q: %v", f.kid, err)
+		case header.KID != "":
+			skipped = append(skipped, fmt.Sprintf("key %q: %v", header.KID, err))
+		default:
+			skipped = append(skipped, fmt.Sprintf("key %d: %v", i+1, err))
+		}
+	}
+
+	if len(usable) == 0 {
+		return nil, store.Errorf(store.CodeInvalid, "no signing key found in the file (%s)", strings.Join(skipped, "; "))
+	}
+	for _, reason := range skipped {
+		f.env.Note("skipped %s", reason)
+	}
+	return usable, nil
+}
+
+// jwkHeader has the fields of a JWK that say what it is for (RFC 7517 section 4).
+type jwkHeader struct {
+	KID        string   `json:"kid"`
+	Use        string   `json:"use"`
+	Operations []string `json:"key_ops"`
+}
+
+// readSigningJWK parses one key of a JWKS, or returns the reason why it is unusable.
+func readSigningJWK(jwk []byte, header jwkHeader, defaultAlg string) (key mutation.ImportedKey, err error) {
+	signs := slices.Contains(header.Operations, "sign") || slices.Contains(header.Operations, "verify")
+	if header.Use == "enc" || (len(header.Operations) > 0 && !signs) {
+		return key, errors.New("it is an encryption key")
+	}
+	keys, err := pki.ReadSigningKeys(jwk, defaultAlg)
+	if err != nil {
+		return key, errors.New("it is malformed, or its type is not supported")
+	}
+	key = keys[0]
+	if alg, _ := fields.Lookup("tenant", "key_policy.alg"); !slices.Contains(alg.Values, key.Alg) {
+		return key, fmt.Errorf("%q is not a supported signing algorithm", key.Alg)
+	}
+	if err := store.CheckPublicJWK(key.Public); err != nil {
+		return key, fmt.Errorf("the public key %w", err)
+	}
+	return key, nil
 }
 
 // chosenKey selects the key with the given kid. If no key matches and there is only one, it selects

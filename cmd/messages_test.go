@@ -30,7 +30,7 @@ func TestMessagesNameWhatExists(t *testing.T) {
 	root.InitDefaultHelpCmd()
 	var found int
 	for _, text := range literals(t, "../cmd", "../pkg", "../internal") {
-		if keyLabel.MatchString(text.value) {
+		if keyLabel.MatchString(text.value) || exportCommand.MatchString(text.value) {
 			continue
 		}
 		for _, fault := range misnamed(root, text.value) {
@@ -61,6 +61,9 @@ func TestAMisnamedFlagOrCommandIsFound(t *testing.T) {
 		}
 	}
 }
+
+// exportCommand matches the commands of other programs that "cpctl import" suggests.
+var exportCommand = regexp.MustCompile(`^a0deploy export |^t= n=1; while hydra list `)
 
 // prose are the words that follow the program's name in a sentence.
 var prose = []string{

@@ -157,6 +157,7 @@ func (m *move) compare(id string, want map[string]any) {
 		for name, ttl := range map[string]time.Duration{"access_token_ttl": access, "id_token_ttl": idToken, "refresh_token_ttl": refresh} {
 			doc[name] = ttl.String()
 		}
+		doc["refresh_token_idle_ttl"] = client.RefreshIdleLifetime(tenant).String()
 	}
 
 	for member, value := range want {

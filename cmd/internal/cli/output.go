@@ -112,6 +112,14 @@ func (e *Env) Line(s string) error {
 // of whole lines.
 func (e *Env) Wrapped() io.Writer { return output.Wrapper{To: e.Out, Columns: e.Width()} }
 
+// WrappedNotes is like [Env.Wrapped], but writes to stderr. Like [Env.Note], it respects --quiet.
+func (e *Env) WrappedNotes() io.Writer {
+	if e.Flags.quiet {
+		return io.Discard
+	}
+	return output.Wrapper{To: e.Err, Columns: e.errWidth()}
+}
+
 // Pairs prints lines of the form "key value", with "-" for an empty value.
 func (e *Env) Pairs(lines []output.Pair) error {
 	text := output.Aligned

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -133,27 +132,6 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 		return nil, cli.FaultsError(cli.CodeUsage, faults)
 	}
 	return all, nil
-}
-
-// ReadForeign reads a JSON or YAML file from another program and returns each document as JSON.
-func ReadForeign(e *cli.Env, path string) ([]json.RawMessage, error) {
-	b, err := e.ReadText(path, defaultBytes)
-	if err != nil {
-		return nil, err
-	}
-	file := &source{name: cli.InputName(path), text: text.Lines(b)}
-	docs, faults := file.split()
-	if len(faults) > 0 {
-		return nil, cli.FaultsError(cli.CodeUsage, faults)
-	}
-	if len(docs) == 0 {
-		return nil, cli.Usagef("%s is empty", file.name)
-	}
-	values := make([]json.RawMessage, len(docs))
-	for i, doc := range docs {
-		values[i] = doc.JSON
-	}
-	return values, nil
 }
 
 // noDocumentsError returns the error for a file or directory without documents.

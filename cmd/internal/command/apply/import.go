@@ -2,7 +2,6 @@ package apply
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -16,8 +15,12 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
+
+// keycloakUserFile matches the files of a Keycloak export that have only users. They can be very large.
+var keycloakUserFile = lazy.Regexp(`-users-\d+\.json$`)
 
 // NewImport returns the command "cpctl import".
 func NewImport(env *cli.Env) *cobra.Command {
@@ -25,10 +28,12 @@ func NewImport(env *cli.Env) *cobra.Command {
 		Use: "import [FORMAT] FILE...", Short: "Convert clients from another server to manifests",
 		Long: "Convert clients exported from another server to manifests for diff and apply. This command\n" +
 			"does not contact a cluster. The formats are keycloak, hydra (also for RFC 7591), authelia, dex,\n" +
-			"auth0 and other. If you omit FORMAT, it is detected. Pass all pages of an export at once.\n\n" +
-			"The report first lists differences that would weaken logins or make them last longer; -o json\n" +
-			"covers every field. A client that cannot be converted is skipped without affecting the others.\n" +
-			"A client without an exact redirect URI is imported as disabled.\n\n" +
+			"auth0 and other. If you omit FORMAT, it is detected. Pass all pages of an export at once,\n" +
+			"along with the server's settings, such as hydra.yml. FILE can also be a directory or a\n" +
+			"Kubernetes ConfigMap.\n\n" +
+			"The report starts with the differences that weaken security or make logins fail. -o wide adds\n" +
+			"the details, and -o json covers every field. A client that cannot be converted is skipped\n" +
+			"without affecting the others. A client without an exact redirect URI is imported as disabled.\n\n" +
 			"With --out DIR, each object is written to its own file, and each secret to a file in\n" +
 			"DIR/secrets (mode 0600). You can import again when the export changes. Manifests that you\n" +
 			"edited are left alone, and the report lists which of their fields changed in the export.",
@@ -36,6 +41,7 @@ func NewImport(env *cli.Env) *cobra.Command {
 		Args:    cli.SeveralArgs("FILE"),
 	}
 	out := cmd.Flags().String("out", "", "write one file per object to `DIR`")
+	placeholders := cmd.Flags().Bool("placeholders", false, "convert placeholders such as ##HOST## to ${HOST}, for apply --values")
 	cmd.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveDefault
@@ -53,19 +59,21 @@ func NewImport(env *cli.Env) *cobra.Command {
 			return cli.Usagef("-o json prints only the report and requires --out DIR for the manifests")
 		}
 
-		var files [][]json.RawMessage
+		var files []importing.File
 		for _, path := range args {
-			found, err := manifest.ReadForeign(env, path)
+			found, err := manifest.ReadForeign(env, path, manifest.ForeignOptions{Placeholders: *placeholders, Skip: keycloakUserFile()})
 			if err != nil {
 				return err
 			}
-			files = append(files, found)
+			for _, file := range found {
+				files = append(files, importing.File(file))
+			}
 		}
 		tenant := "" // ignore the default tenant, because a Keycloak realm supplies its own name
 		if env.Flags.TenantGiven {
 			tenant = env.Flags.Tenant
 		}
-		result, err := importing.Convert(files, importing.Options{Format: format, Tenant: tenant, Now: env.CurrentTime()})
+		result, err := importing.Convert(files, importing.Options{Format: format, Tenant: tenant, Placeholders: *placeholders, Now: env.CurrentTime()})
 		if err != nil {
 			return err
 		}
@@ -107,11 +115,7 @@ func printImport(e *cli.Env, r *importing.Result) error {
 		}
 	}
 
-	var report bytes.Buffer
-	writeReport(&report, r)
-	for line := range strings.Lines(report.String()) {
-		e.Note("%s", strings.TrimSuffix(line, "\n"))
-	}
+	writeReport(e.WrappedNotes(), r, e.Flags.Output == cli.FormatWide)
 	if secrets > 0 {
 		e.Note("%s omitted; use --out DIR to write secrets to files", output.Plural(secrets, "secret"))
 	}
@@ -126,9 +130,10 @@ type importReport struct {
 	Out           string              `json:"out"`
 	Totals        importing.Totals    `json:"totals"`
 	Objects       []*importing.Object `json:"objects"`
-	Written       []string            `json:"written"` // files that were changed
-	Edited        []editedFile        `json:"edited"`  // files left alone because the user edited them
-	Gone          []string            `json:"gone"`    // previously imported files whose objects are not in this export
+	Written       []string            `json:"written"`             // files that were changed
+	Edited        []editedFile        `json:"edited"`              // files left alone because the user edited them
+	Gone          []string            `json:"gone"`                // previously imported files whose objects are not in this export
+	Variables     []string            `json:"variables,omitempty"` // names that --values must define
 }
 
 // editedFile is a manifest that was edited since the last import and is therefore left alone.
@@ -143,7 +148,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	if err != nil {
 		return err
 	}
-	report := importReport{FormatVersion: store.FormatVersion, Kind: "import_report", Format: r.Format, Out: tree.Dir, Objects: r.Objects, Written: []string{}, Edited: []editedFile{}, Gone: gone}
+	report := importReport{FormatVersion: store.FormatVersion, Kind: "import_report", Format: r.Format, Out: tree.Dir, Objects: r.Objects, Written: []string{}, Edited: []editedFile{}, Gone: gone, Variables: r.Variables()}
 	for _, o := range r.Objects {
 		if o.Manifest == nil {
 			continue
@@ -181,7 +186,7 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 	report.Totals = r.Totals() // must follow the loop, which clears Disabled and NeedsSecret on edited manifests
 
 	return e.View(report, tree.Dir, func() error {
-		writeReport(e.Wrapped(), r)
+		writeReport(e.Wrapped(), r, e.Flags.Output == cli.FormatWide)
 		for _, f := range report.Edited {
 			e.Note("%s was edited and is left alone; fields that have since changed in the export: %s", f.File, strings.Join(f.Fields, ", "))
 		}
@@ -191,6 +196,9 @@ func writeImport(e *cli.Env, r *importing.Result, tree *manifest.Tree) error {
 		next := "cpctl diff -f " + store.ShellWord(tree.Dir)
 		if slices.ContainsFunc(r.Objects, func(o *importing.Object) bool { return o.NeedsSecret }) {
 			next += " --secrets-out DIR"
+		}
+		if len(report.Variables) > 0 {
+			next += " --values FILE"
 		}
 		e.Note("%s written to %s; next: %s", output.Plural(len(report.Written), "file"), tree.Dir, next)
 		return nil
@@ -276,9 +284,9 @@ func writeImportedSecret(e *cli.Env, tree *manifest.Tree, o *importing.Object) (
 }
 
 // writeReport writes the items that need attention, followed by the totals.
-func writeReport(to io.Writer, r *importing.Result) {
-	for _, line := range r.Report() {
-		fmt.Fprintln(to, output.Clean(line))
+func writeReport(to io.Writer, r *importing.Result, wide bool) {
+	for _, line := range r.Report(wide) {
+		fmt.Fprintln(to, output.Clean(strings.ReplaceAll(line, "\n", " ")))
 	}
 	t := r.Totals()
 	fmt.Fprintf(to, "%s (%s): %d imported (%d with notes, %d disabled), %d not imported\n", output.Plural(t.Clients, "client"), r.Format, t.Imported, t.Noted, t.Disabled, t.Rejected)

@@ -42,6 +42,7 @@ reader-web:
   require_pkce: true
   id_token_ttl: 10h
   refresh_token_ttl: 336h
+  refresh_token_idle_ttl: 24h
 
 reader-app:
   secret: none
@@ -53,7 +54,8 @@ reader-app:
   require_pkce: true
   dpop_bound_access_tokens: true
   id_token_ttl: 5m
-  refresh_token_ttl: 168h # the idle lifetime: the other one is infinite
+  refresh_token_idle_ttl: 168h
+  refresh_token_ttl: 720h # the tenant's, because Auth0's was infinite
 
 kiosk: # its refresh tokens never expire at Auth0; here they have the lifetime of the tenant
   secret: none
@@ -65,6 +67,7 @@ kiosk: # its refresh tokens never expire at Auth0; here they have the lifetime o
   id_token_ttl: 10h
 
 nightly-stock:
+  audience: [https://api.harbour.example/stock]
   secret: {env: NIGHTLY_STOCK_SECRET}
   token_endpoint_auth_method: client_secret_post
   grant_types: [client_credentials] # without callbacks no user can log in
@@ -98,7 +101,8 @@ tpc_PartnerShelf:
   token_endpoint_auth_method: client_secret_post
   grant_types: [authorization_code]
   redirect_uris: [https://partner.example/callback]
-  scopes: [openid, profile, email, address, phone, offline_access]
+  scopes: [openid, profile, email, address, phone, offline_access, 'orders:read']
+  audience: [https://api.harbour.example/orders]
   first_party: false
   require_pkce: true
   id_token_ttl: 1h
@@ -137,4 +141,4 @@ orders-api:
   refused: grant # an empty list allows nothing
 
 all-applications:
-  refused: applications # Auth0's own entry, not an application
+  refused: All Applications # Auth0's own entry, not an application

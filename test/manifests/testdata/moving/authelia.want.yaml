@@ -4,7 +4,7 @@ tenant:
   token_policy:
     access_token_ttl: 30m
     id_token_ttl: 1h
-    refresh_token_ttl: 336h
+    refresh_token_idle_ttl: 336h
     max_access_token_ttl: 48h
     max_refresh_token_ttl: 2160h
 
@@ -36,7 +36,8 @@ shop:
   scopes: [openid, email, offline_access]
   require_pkce: true
   access_token_ttl: 15m
-  refresh_token_ttl: 2160h
+  refresh_token_idle_ttl: 2160h
+  refresh_token_ttl: 2160h # raised to the idle timeout
   allowed_cors_origins: [https://console.acme.example, https://shop.acme.example]
   secret: none
 

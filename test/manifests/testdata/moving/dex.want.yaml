@@ -1,6 +1,6 @@
 tenant:
   issuer: https://login.parks.example/dex
-  token_policy: {access_token_ttl: 90m, id_token_ttl: 90m, refresh_token_ttl: 336h}
+  token_policy: {access_token_ttl: 90m, id_token_ttl: 90m, refresh_token_ttl: 2160h, refresh_token_idle_ttl: 336h}
   oauth_policy:
     require_pkce: false
     grant_types_allowed: [authorization_code, refresh_token, client_credentials, 'urn:ietf:params:oauth:grant-type:device_code']

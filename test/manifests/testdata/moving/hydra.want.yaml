@@ -4,6 +4,7 @@ tenant:
   token_policy: # the defaults of Hydra: an export of clients has no configuration
     access_token_ttl: 1h
     id_token_ttl: 1h
+    refresh_token_idle_ttl: 720h
     refresh_token_ttl: 720h
 
 shop-web:
@@ -70,7 +71,7 @@ tv:
   token_endpoint_auth_method: none
   scopes: [offline_access, openid]
   access_token_ttl: 30m # 1h after a refresh
-  refresh_token_ttl: 240h # 360h after a refresh
+  refresh_token_idle_ttl: 240h # 360h after a refresh
   secret: none
 
 portal:
@@ -81,7 +82,7 @@ portal:
   require_pkce: false
   access_token_ttl: 5m # the shortest of 2h, 30m and 5m; lifetimes of flows that it does not have do not count
   id_token_ttl: 10m
-  refresh_token_ttl: 240h
+  refresh_token_idle_ttl: 240h
   secret: {env: PORTAL_SECRET}
 
 back-office:

@@ -25,7 +25,8 @@ guide:
   grant_types: [authorization_code, refresh_token]
   allowed_cors_origins: [https://guide.zoo.example]
   first_party: false
-  refresh_token_ttl: 24h
+  refresh_token_idle_ttl: 24h
+  refresh_token_ttl: 720h
   default_max_age: 3600
 old-api-page: # implicit becomes authorization_code with PKCE
   token_endpoint_auth_method: none

@@ -8,7 +8,8 @@ tenant:
   token_policy:
     access_token_ttl: 10m
     id_token_ttl: 10m # Keycloak's ID tokens live as long as its access tokens
-    refresh_token_ttl: 45m # ssoSessionIdleTimeout
+    refresh_token_idle_ttl: 45m # ssoSessionIdleTimeout
+    refresh_token_ttl: 8h # ssoSessionMaxLifespan
   oauth_policy: # the defaults, and what the clients below have
     grant_types_allowed:
       - authorization_code
@@ -26,8 +27,8 @@ storefront: # nearly all is left out
   redirect_uris: ["https://store.harbour.example/callback"]
   post_logout_redirect_uris: ["https://store.harbour.example/callback"]
   allowed_cors_origins: ["https://store.harbour.example"]
-  scopes: [openid, profile, email, offline_access, address, phone, "orders:read"]
-  default_scopes: [profile, email]
+  scopes: [openid, profile, email, offline_access, address, phone, "orders:read", roles]
+  default_scopes: [profile, email, roles]
   require_pkce: false
   first_party: true
   access_token_format: jwt
@@ -101,9 +102,10 @@ scanner:
 tv:
   grant_types: ["urn:ietf:params:oauth:grant-type:device_code", refresh_token]
   token_endpoint_auth_method: none
-  scopes: [openid, profile, email, offline_access, address, phone, "orders:read"]
-  default_scopes: [profile, email]
-  refresh_token_ttl: 15m
+  scopes: [openid, profile, email, offline_access, address, phone, "orders:read", roles]
+  default_scopes: [profile, email, roles]
+  refresh_token_idle_ttl: 15m
+  refresh_token_ttl: 8h
   secret: none
 
 reader:
@@ -138,7 +140,7 @@ exchanger: # "on" is not "true", so there is no CIBA
   secret: none # the console hid it
 
 tides:
-  refresh_token_ttl: 45m # the session of the user ends then
+  refresh_token_idle_ttl: 45m # limited by ssoSessionIdleTimeout
   id_token_signed_response_alg:
   subject_type: pairwise
   sector_identifier_uri: https://tides.example/hosts.json
@@ -147,7 +149,7 @@ ledger-api:
   refused: API
 
 intranet:
-  refused: saml
+  refused: SAML
 
 ship-radio:
-  refused: signed with the secret
+  refused: client_secret_jwt

@@ -6,5 +6,5 @@ shop-web:
   redirect_uris: ["https://shop.example/cb"]
   scopes: [offline, offline_access, openid]
   access_token_ttl: 10m
-  refresh_token_ttl: 240h
+  refresh_token_idle_ttl: 240h
   secret: none

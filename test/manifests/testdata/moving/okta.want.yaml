@@ -9,7 +9,7 @@
   require_pkce: false
   first_party: false
   access_token_ttl: 30m
-  refresh_token_ttl: 168h
+  refresh_token_idle_ttl: 168h
 0oaFeeding0002:
   enabled: false # it was not active
   token_endpoint_auth_method: none

@@ -8,7 +8,8 @@
   access_token_format: jwt
   access_token_ttl: 12h
   id_token_ttl: 12h
-  refresh_token_ttl: 720h
+  refresh_token_idle_ttl: 720h
+  refresh_token_ttl: 2160h
   require_pkce: false
 '300000000000000003':
   application_type: native

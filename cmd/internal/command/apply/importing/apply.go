@@ -33,6 +33,8 @@ func (o *Object) applyRules(set *ruleSet) {
 	}
 }
 
+var restrictionName = lazy.Regexp(`allowed|allowlist|whitelist|deny|restrict|require|enforce|polic(y|ies)$|mfa|2fa`)
+
 // applyUnlisted handles a field that has no rule of its own.
 func (o *Object) applyUnlisted(set *ruleSet, f sourceField) {
 	switch r := set.wildcardRule(normalize(f.path)); {
@@ -40,6 +42,8 @@ func (o *Object) applyUnlisted(set *ruleSet, f sourceField) {
 		o.applyRule(r, f)
 	case o.format.RejectUnknownFields && o.Ref.Kind == "client":
 		o.reject("%s is not a known field of %s; remove it if the application does not need it", f.path, o.format.Title)
+	case restrictionName().MatchString(normalize(f.path)) && isOn(f.value):
+		o.note(f.path, NotImported, rules.Decision, "not a known field of %s, but its name suggests that it restricts access", o.format.Title)
 	default:
 		o.note(f.path, NotImported, rules.Notice, "not a known field of %s", o.format.Title)
 	}
@@ -57,6 +61,10 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 		o.copyField(r, &n, f.value)
 	case rules.Convert:
 		converters[r.Converter](o, &n, f.value)
+	case rules.Consult:
+		if isPlain := !strings.Contains(textOf(f.value), `{"`); isPlain && hasPlaceholder(textOf(f.value)) {
+			n.set(NotImported, rules.Breaking, "%v", literalRequired(textOf(f.value)))
+		}
 	case rules.Drop:
 		if !isHarmless(r, f.value) {
 			n.set(NotImported, r.Severity, "%s", r.Text)
@@ -70,8 +78,15 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 	if n.Outcome != Imported {
 		n.raise(r.Severity)
 	}
-	if n.Outcome == NotImported && affectsSecurity(n.target) {
-		n.raise(rules.Decision)
+	if n.Outcome == NotImported {
+		n.raise(lossSeverity(n.target, rules.Notice))
+	}
+	n.isDefault = !r.Implicit && (f.defaulted || textOf(f.value) == r.Default)
+	if f.defaulted && n.Action && !r.Implicit { // nobody chose the value, so the application probably does not rely on it
+		n.Decide, n.Action = false, false
+	}
+	if f.defaulted && r.Type == rules.Lifetime {
+		o.markDefaulted(r.To)
 	}
 	if f.defaulted && !n.isSignificant() {
 		return // the file does not mention the field, and nothing is lost
@@ -84,6 +99,9 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 func (o *Object) copyField(r *rules.Rule, n *Note, value any) {
 	if r.Value != "" && !isOn(value) {
 		return
+	}
+	if text, isText := value.(string); isText && r.Separator != "" {
+		value = strings.ReplaceAll(text, r.Separator, " ")
 	}
 	for _, field := range r.To {
 		o.set(field, n, translate(r, value))
@@ -109,10 +127,14 @@ func translate(r *rules.Rule, value any) any {
 
 // isHarmless reports whether nothing is lost if a value is not imported; see [rules.Rule.Harmless].
 func isHarmless(r *rules.Rule, value any) bool {
+	if object, isObject := value.(map[string]any); isObject && len(r.Harmless) == 0 {
+		// auth0-deploy-cli writes an empty list for each unused trigger.
+		return !slices.ContainsFunc(sortedKeys(object), func(name string) bool { return !isEmpty(object[name]) })
+	}
 	if list, isList := value.([]any); isList {
 		return !slices.ContainsFunc(list, func(item any) bool { return !isHarmless(r, item) })
 	}
-	if slices.Contains(r.Harmless, textOf(value)) {
+	if slices.Contains(r.Harmless, cmp.Or(numberOf(value), textOf(value))) {
 		return true
 	}
 	return !isOn(value) && !slices.Contains(r.Harmless, "true")
@@ -123,11 +145,13 @@ const maxQuotedValue = 40
 
 // valueSuffix returns the value that a note is about, in parentheses, or "" if it adds nothing.
 func valueSuffix(f sourceField, n Note) string {
-	text := textOf(f.value)
-	isFlag := text == "on" || text == "true"
-	isScalar := len(text) <= maxQuotedValue && !strings.ContainsAny(text, "[,")
+	text := cmp.Or(numberOf(f.value), textOf(f.value))
+	isFlag := slices.Contains([]string{"on", "true", "+", "-1"}, text)
+	isScalar := len(text) <= maxQuotedValue && !strings.ContainsAny(text, "[{,")
 	switch {
-	case isFlag || !isScalar:
+	case isSecretField(f.path):
+		return ""
+	case isFlag || !isScalar || strings.Contains(n.Detail, text):
 		return ""
 	case f.defaulted:
 		return " (" + text + " by default)"
@@ -137,8 +161,20 @@ func valueSuffix(f sourceField, n Note) string {
 	return ""
 }
 
-var securityFields = lazy.Regexp(`issuer|_ttl|max_age|require_|acr_|_providers|_encrypt|channel_logout|subject_type|sector_`)
+// isSecretField reports whether a source field may hold a secret, rather than say where it is.
+func isSecretField(path string) bool {
+	name := normalize(path)
+	isReference := strings.HasSuffix(name, "name") || strings.HasSuffix(name, "file")
+	return !isReference && (strings.Contains(name, "secret") || strings.Contains(name, "salt") || strings.Contains(name, "hook"))
+}
 
-// affectsSecurity reports whether losing a manifest field weakens logins, makes them last longer, or
-// changes how users are identified.
-func affectsSecurity(field string) bool { return securityFields().MatchString(field) }
+var securityFields = lazy.Regexp(`issuer|_ttl|max_age|require_|acr_|_providers|_encrypt|channel_logout|subject_type|sector_|_signing_alg|request_uris`)
+
+// lossSeverity returns the severity of losing the value for a manifest field. It is a decision if that
+// weakens logins, makes them last longer, or changes how users are identified. Otherwise it is usual.
+func lossSeverity(field string, usual rules.Severity) rules.Severity {
+	if securityFields().MatchString(field) {
+		return rules.Decision
+	}
+	return usual
+}

@@ -58,7 +58,7 @@ func (o *Object) authenticatesWithSecret() bool {
 // finishClient resolves what depends on several fields, after the rules have been applied.
 func (o *Object) finishClient() {
 	maps.DeleteFunc(o.target, func(field string, value any) bool { // inherited from the tenant
-		return strings.HasSuffix(field, "_token_ttl") && value == o.tenant.target["token_policy."+field]
+		return strings.HasSuffix(field, "_ttl") && value == o.tenant.target["token_policy."+field]
 	})
 	o.target["token_endpoint_auth_method"] = cmp.Or(o.authMethod(), store.AuthSecretBasic)
 
@@ -66,10 +66,11 @@ func (o *Object) finishClient() {
 	o.finishGrants()
 	o.finishAuthMethod()
 	o.finishRedirects()
+	o.finishRefreshLifetime("")
 
 	o.add("scopes", o.list("default_scopes")...)
 	if len(o.list("scopes")) == 0 && o.logsInUsers() {
-		o.note("scopes", Changed, rules.Notice, "the source lists no scopes, so the client can request none; add the ones that it needs")
+		o.note("scopes", Changed, rules.Breaking, "the source lists no scopes, so the client can request none; add the ones that it needs")
 	}
 }
 
@@ -77,11 +78,14 @@ func (o *Object) finishClient() {
 func (o *Object) finishID() {
 	if name := textOf(o.target["client_name"]); o.target["client_id"] == nil && name != "" {
 		o.target["client_id"] = hostLabel(name)
-		o.note("client_id", Changed, rules.Decision, "the source has no ID, so it is derived from the name; replace it with the real one")
+		o.note("client_id", Changed, rules.Breaking, "the source has no ID, so it is derived from the name; replace it with the real one")
 	}
 	if id := textOf(o.target["client_id"]); id != "" {
 		o.Ref.Name = id
 		o.Name = o.Ref.String()
+	}
+	if reason := o.whyMissing("client_name"); o.Ref.Name == "" && reason != "" {
+		o.reject("has no ID and no usable name (%s)", reason)
 	}
 	if err := store.CheckClientID(o.Ref.Name); err != nil {
 		o.reject("%v; change it in the file and in the application", err)
@@ -126,7 +130,7 @@ func (o *Object) finishAuthMethod() {
 	}
 	if o.authMethod() == store.AuthNone {
 		if o.target["require_pkce"] == false && o.hasGrant(store.GrantAuthorizationCode) {
-			o.note("require_pkce", Changed, rules.Notice, "PKCE was optional, but a public client must now use it (RFC 9700)")
+			o.note("require_pkce", Changed, rules.Breaking, "PKCE was optional, but a public client must now use it (RFC 9700)")
 		}
 		o.target["require_pkce"] = true
 	}

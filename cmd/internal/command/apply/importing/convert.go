@@ -2,7 +2,6 @@ package importing
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
@@ -19,6 +18,9 @@ type Options struct {
 	Format string
 	// Tenant is the slug of the tenant. If it is empty, each Keycloak realm becomes a tenant.
 	Tenant string
+	// Placeholders converts placeholders to variables for "cpctl apply --values", instead of
+	// dropping them.
+	Placeholders bool
 	// Now is the time against which the expiry of secrets is checked.
 	Now time.Time
 }
@@ -34,16 +36,16 @@ type Result struct {
 }
 
 // Convert converts the documents of another server's files to manifests.
-func Convert(files [][]json.RawMessage, options Options) (*Result, error) {
-	exports, err := readExports(files, options.Format)
+func Convert(files []File, options Options) (*Result, error) {
+	in, err := readInput(files, options.Format)
 	if err != nil {
 		return nil, err
 	}
 
 	r := &Result{options: &options, byName: map[string]*Object{}}
-	for _, e := range exports {
+	for _, e := range in.exports {
 		slug := options.Tenant
-		if realm := e.realm(); slug == "" && realm != "" {
+		if realm := e.realm(); slug == "" && realm != "" && !hasPlaceholder(realm) {
 			slug = strings.ToLower(hostLabel(realm))
 		}
 		if slug == "" {
@@ -58,6 +60,10 @@ func Convert(files [][]json.RawMessage, options Options) (*Result, error) {
 	slices.SortStableFunc(r.Objects, func(a, b *Object) int {
 		return cmp.Or(slices.Index(kinds, a.Ref.Kind)-slices.Index(kinds, b.Ref.Kind), strings.Compare(a.Name, b.Name))
 	})
+	if len(in.skipped) > 0 {
+		r.Objects[0].note("skipped files", NotImported, rules.Decision,
+			"check that these have no clients or restrictions: %s", strings.Join(in.skipped, ", "))
+	}
 	for _, o := range r.Objects {
 		if o.Ref.Kind == "tenant" {
 			r.widenPolicy(o)
@@ -76,6 +82,9 @@ func (r *Result) addExport(e *export, slug string) error {
 		client := newObject("client", tenant, e.format.client, source)
 		client.Name = fmt.Sprintf("client %d", i+1) // for a client without an ID
 		client.finishClient()
+		if !tenant.hasServerSettings && len(tenant.defaultedLifetimes) == 0 { // otherwise the tenant's note covers it
+			client.noteAssumptions()
+		}
 		r.add(client)
 		for _, name := range client.list("scopes") {
 			r.addScope(tenant, map[string]any{"name": name})
@@ -96,6 +105,10 @@ func (r *Result) addTenant(e *export, slug string) (*Object, error) {
 	tenant := newObject("tenant", root, f.server, e.settings)
 	if e.runnerUp != nil {
 		tenant.note("format", Changed, rules.Decision, "read as %s, but %s fits equally well; specify the format", f.Title, e.runnerUp.Title)
+	}
+	tenant.finishRefreshLifetime("token_policy.")
+	if tenant.hasServerSettings = e.hasSettings(); !tenant.hasServerSettings {
+		tenant.noteAssumptions()
 	}
 	tenant.target["realm"] = e.settings["realm"] // not written, but makes different realms compare unequal
 	for _, source := range entries(tenant.get(f.ScopePath)) {

@@ -21,7 +21,7 @@ func convert(format string, documents ...string) (*Result, error) {
 	for _, document := range documents {
 		all = append(all, json.RawMessage(document))
 	}
-	return Convert([][]json.RawMessage{all}, Options{Format: format, Tenant: "acme", Now: now})
+	return Convert([]File{{Name: "export.json", Documents: all}}, Options{Format: format, Tenant: "acme", Now: now})
 }
 
 func TestFormatsAreRecognized(t *testing.T) {
@@ -94,7 +94,7 @@ func TestDetectKeepsTheSpecifiedFormatDespiteAStrayField(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", format, err)
 		}
-		if report := fmt.Sprint(r.Report()); r.Format != format || !strings.Contains(report, stray+": not a known field of") {
+		if report := fmt.Sprint(r.Report(true)); r.Format != format || !strings.Contains(report, stray+": not a known field of") {
 			t.Errorf("read as %s, want %s with a line about %s: %s", r.Format, format, stray, report)
 		}
 	}
@@ -177,16 +177,16 @@ func TestClients(t *testing.T) {
 		dex + `,"grantTypes":["client_credentials"],"requirePkce":true}]}`:                                                                                                                                          {"authorization_code", "refresh_token", `"require_pkce":false`, "grantTypes: not a known field of Dex", `"name":"groups","claims":["groups"]`, "absoluteLifetime: these tokens had no lifetime"},
 		realm + `,"publicClient":true,"standardFlowEnabled":false,"attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                                                               {"has no grant type"},
 		realm + `,"standardFlowEnabled":false,"serviceAccountsEnabled":true,"attributes":{"access.token.lifespan":"2592000"}}]}`:                                                                                    {`"access_token_ttl":"10h"`},
-		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"before you go on a: m: the authorization server must generate the same `sub`"},
-		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "before you go on tenant: issuer: must use https"},
+		realm + `,"protocolMappers":[{"name":"m","protocolMapper":"oidc-usermodel-property-mapper","config":{"claim.name":"sub"}}]}]}`:                                                                              {"decision client/acme/a: m: the authorization server must generate the same `sub`"},
+		`{"realm":"r","enabled":true,"attributes":{"frontendUrl":"http://kc.example"},"clients":[{"clientId":"a","attributes":{"oidc.ciba.grant.enabled":"true"}}]}`:                                                {"grant-type:ciba", "decision tenant/acme: issuer: must use https"},
 		realm + `,"clientAuthenticatorType":"client-jwt","attributes":{"jwt.credential.public.key":"MCowBQYDK2VuAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZmI="}}]}`:                                              {"no readable public key"},
-		realm + `,"enabled":false,"redirectUris":["https://a.example/*"]}]}`:                                                                                                                                        {`"enabled":false`, "!take out"},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"before you go on a: Expiration: the secret was due to expire on 2031-01-01"},
+		realm + `,"enabled":false,"redirectUris":["https://a.example/*"]}]}`:                                                                                                                                        {`"enabled":false`, "!remove `enabled: false`"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"K7gNU3sdo+OL0wNhqoVWhr3g6s1xYv72ol/pe/Unols=","Expiration":"2031-01-01T00:00:00"}]}`:                                 {"decision client/acme/a: Expiration: the secret was due to expire on 2031-01-01"},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Value":"one"},{"Value":"two","Expiration":"2031-01-01T00:00:00"}]}`:                                                          {"!was due to expire", "additional secrets are not imported"},
 		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":[{"Type":"Thumbprint","Value":"00112233"}]}`:                                                                                    {"a credential of type Thumbprint"},
 		realm + `,"attributes":{"oauth2.device.authorization.grant.enabled":"TRUE"}}]}`:                                                                                                                             {"grant-type:device_code"},
-		realm + `,"attributes":{"access.token.lifespan":"$(env:TTL)"}}]}`:                                                                                                                                           {"!10h", `"access_token_ttl":"5m"`, "the default of Keycloak is used"},
-		`{"realm":"r","accessTokenLifespan":"${TTL}","clients":[{"clientId":"a"}]}`:                                                                                                                                 {"!10h", `"access_token_ttl":"5m"`},
+		realm + `,"attributes":{"access.token.lifespan":"$(env:TTL)"}}]}`:                                                                                                                                           {`!"access_token_ttl":"10h"`, `"access_token_ttl":"5m"`, "the default of Keycloak is used"},
+		`{"realm":"r","accessTokenLifespan":"${TTL}","clients":[{"clientId":"a"}]}`:                                                                                                                                 {`!"access_token_ttl":"10h"`, `"access_token_ttl":"5m"`},
 		`{"client_id":"a","app_type":"spa","refresh_token":{"expiration_type":"##END##"}}`:                                                                                                                          {`expiration_type has the invalid value "##END##"`},
 		`{"clients":[{"client_id":"a","scope":"x","grant_types":["client_credentials"]}]}`:                                                                                                                          {"!not a known field of"},
 		`{"jwt":{"token":{"policy":{"accessTokenValiditySeconds":120}}},"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                                                                 {`"access_token_ttl":"2m"`, "!12h"},
@@ -195,36 +195,26 @@ func TestClients(t *testing.T) {
 		`{"client_id":"a","public":"yes","authorization_policy":"one_factor"}`:                                                                                                                                      {`"token_endpoint_auth_method":"none"`},
 		`{"realm":"r","clients":[{"clientId":"${ID}"}]}`:                                                                                                                                                            {`client_id "${ID}" must be`},
 		`{"client_id":"a","scope":"openid ${MORE}","redirect_uris":["https://a.example/cb"],"default_max_age":3.6e3}`:                                                                                               {`"scopes":["openid"]`, "${MORE} is a placeholder", `"default_max_age":3600`},
-		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":["a text"],"AllowedScopes":["jobs"]}`:                                                                                           {"!without a secret"},
+		`{"ClientId":"a","AllowedGrantTypes":["client_credentials"],"ClientSecrets":["a text"],"AllowedScopes":["jobs"]}`:                                                                                           {"!the export has no secret"},
 		`{"client_id":"a","authorized-grant-types":"authorization_code,refresh_token","scope":"menu.read","secret":"s","redirect-uri":"https://a.example/cb"}`:                                                      {`"audience":["a"]`, "offline_access", "before the last dot"},
 		`{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb"]}`:                                                                                                           {`"access_token_format":"opaque"`},
 		`{"client_id":"a","label":"A","type":"browser","token_endpoint_auth_method":"none","redirect_uris":["https://a.example/cb"]}`:                                                                               {`"allowed_cors_origins":["https://a.example"]`},
-		`{"resourceServers":[{"token_lifetime":7200},{"token_lifetime":300},{}],"clients":[{"client_id":"a","app_type":"spa"}]}`:                                                                                    {`"access_token_ttl":"5m"`, "changed tenant: resourceServers.token_lifetime: "},
-		`{"client_id":"a","authorized_grant_types":["authorization_code"],"redirect_uri":["https://a.example/cb"],"lastModified":1}`:                                                                                {"client_secret_basic", "without a secret"},
+		`{"resourceServers":[{"token_lifetime":7200},{"token_lifetime":300},{}],"clients":[{"client_id":"a","app_type":"spa"}]}`:                                                                                    {`"access_token_ttl":"5m"`, "notice tenant/acme: resourceServers.token_lifetime: "},
+		`{"client_id":"a","authorized_grant_types":["authorization_code"],"redirect_uri":["https://a.example/cb"],"lastModified":1}`:                                                                                {"client_secret_basic", "the export has no secret"},
 		`{"client_id":"a","authorized-grant-types":"client_credentials","scope":"uaa.admin","authorities":"jobs.read","secret":"s"}`:                                                                                {`"scopes":["jobs.read"]`},
 		`{"kind":"OAuthClient","apiVersion":"oauth.openshift.io/v1","metadata":{"name":"a"},"redirectURIs":["https://a.example/"],"grantMethod":"deny"}`:                                                            {`"enabled":false`},
-		`{"client_id":"a","label":"A","type":"service","token_endpoint_auth_method":"private_key_jwt","jwks":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":null}]}`: {"private_key_jwt", "!1 not imported"},
+		`{"client_id":"a","label":"A","type":"service","token_endpoint_auth_method":"private_key_jwt","jwks":[{"kty":"OKP","crv":"Ed25519","kid":"k","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo","n":null}]}`: {"private_key_jwt", "!Not imported:"},
 	} {
 		r, err := convert("", `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"apps"}}`, `{"realm":"r","users":[{}]}`, document)
 		if err != nil {
 			t.Errorf("%s: %v", document, err)
 			continue
 		}
-		var got strings.Builder
-		for _, o := range r.Objects {
-			fmt.Fprintf(&got, "%s\n", o.Manifest)
-		}
-		title := ""
-		for _, line := range r.Report() {
-			if !strings.HasPrefix(line, " ") {
-				title = strings.TrimSuffix(line, ":")
-			}
-			fmt.Fprintln(&got, title, strings.TrimSpace(line))
-		}
+		got := describe(r, nil) + strings.Join(r.Report(true), "\n")
 		for _, want := range wants {
 			part, isAbsent := strings.CutPrefix(want, "!")
-			if strings.Contains(got.String(), part) == isAbsent || r.Totals().Clients != 1 {
-				t.Errorf("%s gives no %q:\n%s", document, want, &got)
+			if strings.Contains(got, part) == isAbsent || r.Totals().Clients != 1 {
+				t.Errorf("%s gives no %q:\n%s", document, want, got)
 			}
 		}
 	}
@@ -254,44 +244,25 @@ func TestLifetimes(t *testing.T) {
 func TestReportStartsWithSecurityLosses(t *testing.T) {
 	const client = `{"client_id":"a","client_secret":"s","scope":"openid","redirect_uris":["https://a.example/cb","https://b.example/cb"],`
 	for document, want := range map[string]string{
-		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                                                    "tenant: issuer: is a placeholder",
-		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`:                                   `tenant: oauth2.pkce.enforce: the invalid value "$PKCE"`,
-		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:                                         "a: allowedConnectors: ${LDAP} is a placeholder",
+		`{"issuer":"${ISSUER}","staticClients":[{"id":"a"}]}`:                                                    "issuer: ${ISSUER} is a placeholder",
+		`{"oauth2":{"pkce":{"enforce":"$PKCE"}},"staticClients":[{"id":"a"}]}`:                                   `oauth2.pkce.enforce: the invalid value "$PKCE"`,
+		`{"staticClients":[{"id":"a","allowedConnectors":["${LDAP}"]}]}`:                                         "allowedConnectors: ${LDAP} is a placeholder",
 		`{"client_id":"a","client_secret":"s","redirect_uris":["https://a.example/cb"]}`:                         "format: read as Ory Hydra, but Authelia fits",
-		`{"client_id":"a","lifespan":"short","authorization_policy":"one_factor"}`:                               "a: lifespan: the file defines no lifespan with this name",
-		`{"client_id":"a","scope":"openid","grant_types":["implicit"],"redirect_uris":["https://a.example/cb"]}`: "a: implicit: the client needed no secret",
-		`{"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                            "tenant: issuer address: ",
-		client + `"default_max_age":"soon"}`:                                                                     "a: default_max_age: ",
-		client + `"backchannel_logout_uri":"/logout"}`:                                                           "a: backchannel_logout_uri: ",
-		client + `"client_secret_expires_at":2e9}`:                                                               "a: client_secret_expires_at: the secret was due to expire on 2033-05-18",
+		`{"client_id":"a","lifespan":"short","authorization_policy":"one_factor"}`:                               "lifespan: the file defines no lifespan with this name",
+		`{"client_id":"a","scope":"openid","grant_types":["implicit"],"redirect_uris":["https://a.example/cb"]}`: "implicit: the client needed no secret",
+		`{"oauth":{"clients":{"a":{"authorized-grant-types":"client_credentials"}}}}`:                            "other settings: ",
+		client + `"default_max_age":"soon"}`:                                                                     "default_max_age: ",
+		client + `"backchannel_logout_uri":"/logout"}`:                                                           "backchannel_logout_uri: ",
+		client + `"client_secret_expires_at":2e9}`:                                                               "client_secret_expires_at: the secret was due to expire on 2033-05-18",
 	} {
 		r, err := convert("", document)
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines := r.Report()
+		lines := r.Report(true)
 		end := 1 + slices.IndexFunc(append(lines[1:], ""), func(line string) bool { return !strings.HasPrefix(line, " ") })
-		if lines[0] != "decide these before you go on:" || !strings.Contains(strings.Join(lines[:end], "\n"), want) {
+		if lines[0] != sectionTitles[decisions] || !strings.Contains(strings.Join(lines[:end], "\n"), want) {
 			t.Errorf("%q is not in the first part of\n%s", want, strings.Join(lines, "\n"))
-		}
-	}
-}
-
-func TestReportCoversEveryAffectedClient(t *testing.T) {
-	var clients, names []string
-	for i := range 40 {
-		names = append(names, fmt.Sprintf("app%02d", i))
-		clients = append(clients, `{"clientId":"`+names[i]+`","redirectUris":["https://a.example/*"]}`)
-	}
-	r, err := convert("keycloak", clients...)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	report := strings.Join(r.Report(), "\n")
-	for _, want := range []string{"\n40 to enable once their redirect URI is exact", "\n40 without a secret", "\n  " + strings.Join(names, ", ") + "\n"} {
-		if !strings.Contains(report, want) {
-			t.Errorf("%q is not in\n%s", want, report)
 		}
 	}
 }
@@ -352,8 +323,8 @@ func TestValidateDropsWhatApplyWouldReject(t *testing.T) {
 	if uris := fmt.Sprint(good.target["post_logout_redirect_uris"]); uris != "[http://a.example/bye]" {
 		t.Errorf("after a logout: %s", uris)
 	}
-	report := strings.Join(r.Report(), "\n")
-	for _, line := range []string{"good, twice: logo_uri: ", `good: scope: scope name "a\"b" must contain only`, "twice: has the same ID as an earlier client", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks: "} {
+	report := strings.Join(r.Report(true), "\n")
+	for _, line := range []string{"good, twice: logo_uri: ", `scope: scope name "a\"b" must contain only`, "twice: has the same ID as an earlier client", "by-key: token_endpoint_auth_method private_key_jwt requires jwks or jwks_uri (RFC 7591 section 2); jwks: "} {
 		if !strings.Contains(report, line) {
 			t.Errorf("%q is not in\n%s", line, report)
 		}
@@ -395,7 +366,7 @@ func TestReportMentionsPartialLosses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if report := fmt.Sprint(r.Report()); !strings.Contains(report, want) {
+		if report := fmt.Sprint(r.Report(true)); !strings.Contains(report, want) {
 			t.Errorf("%q is not in %s", want, report)
 		}
 	}
@@ -435,8 +406,8 @@ func TestRealmSettingsApplyInAnyFileOrder(t *testing.T) {
 
 func TestLifetimeOfZeroUsesTheServersDefault(t *testing.T) {
 	for document, want := range map[string]string{
-		`{"realm":"a","ssoSessionIdleTimeout":0,"clients":[{"clientId":"web"}]}`:                                                  `"refresh_token_ttl":"30m"`,
-		`{"identity_providers":{"oidc":{"lifespans":{"refresh_token":0},"clients":[{"client_id":"web","redirect_uris":["x"]}]}}}`: `"refresh_token_ttl":"1h30m"`,
+		`{"realm":"a","ssoSessionIdleTimeout":0,"clients":[{"clientId":"web"}]}`:                                                  `"refresh_token_idle_ttl":"30m"`,
+		`{"identity_providers":{"oidc":{"lifespans":{"refresh_token":0},"clients":[{"client_id":"web","redirect_uris":["x"]}]}}}`: `"refresh_token_idle_ttl":"1h30m"`,
 	} {
 		r, err := convert("", document)
 		if err != nil {

@@ -2,7 +2,6 @@ package importing
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
@@ -15,11 +14,14 @@ import (
 var converters = map[rules.Converter]func(o *Object, n *Note, value any){
 	rules.SecretExpiry:          convertSecretExpiry,
 	rules.SecretVariable:        convertSecretVariable,
+	rules.Auth0Grants:           convertAuth0Grants,
 	rules.Auth0Issuer:           convertAuth0Issuer,
 	rules.Auth0SubjectDN:        convertAuth0SubjectDN,
 	rules.Auth0TokenLifetime:    convertAuth0TokenLifetime,
 	rules.AutheliaIssuer:        convertAutheliaIssuer,
 	rules.IdentityServerSecrets: convertIdentityServerSecrets,
+	rules.KeycloakBrowserFlow:   convertKeycloakBrowserFlow,
+	rules.KeycloakRoleScopes:    convertKeycloakRoleScopes,
 	rules.KeycloakIssuer:        convertKeycloakIssuer,
 	rules.KeycloakMappers:       convertKeycloakMappers,
 	rules.KeycloakRootURL:       convertKeycloakRootURL,
@@ -28,9 +30,13 @@ var converters = map[rules.Converter]func(o *Object, n *Note, value any){
 }
 
 func convertAutheliaIssuer(o *Object, n *Note, url any) {
-	o.target["issuer"] = strings.TrimSuffix(strings.ToLower(textOf(url)), "/")
+	issuer := strings.TrimSuffix(textOf(url), "/")
+	if !hasPlaceholder(issuer) {
+		issuer = strings.ToLower(issuer)
+	}
+	o.target["issuer"] = issuer
 	if cookies := objects(o.get("session.cookies")); len(cookies) > 1 {
-		n.set(Changed, rules.Notice, "each of the %d cookie domains has its own issuer, but a tenant has only one", len(cookies))
+		n.set(Changed, rules.Breaking, "each of the %d cookie domains has its own issuer, but a tenant has only one", len(cookies))
 	}
 }
 
@@ -60,32 +66,4 @@ func convertIdentityServerSecrets(o *Object, n *Note, secrets any) {
 			o.setSecret(n, cmp.Or(hash, value))
 		}
 	}
-}
-
-// convertAuth0TokenLifetime uses the shortest lifetime of all APIs.
-func convertAuth0TokenLifetime(o *Object, n *Note, fallback any) {
-	const field = "token_policy.access_token_ttl"
-	for _, api := range objects(o.get("resourceServers")) {
-		o.setLifetime(field, n, cmp.Or(api["token_lifetime"], fallback))
-	}
-	o.setLifetime(field, n, fallback)
-	n.Minor = false // some API gets shorter tokens than before
-}
-
-// convertAuth0Issuer uses the default custom domain, or else the first one that is ready.
-func convertAuth0Issuer(o *Object, _ *Note, _ any) {
-	for _, domain := range objects(o.get("customDomains")) {
-		ready := cmp.Or(domain["status"], "ready") == "ready"
-		preferred := o.target["issuer"] == nil || isOn(domain["is_default"])
-		if ready && preferred {
-			o.target["issuer"] = "https://" + textOf(domain["domain"]) + "/"
-		}
-	}
-}
-
-// convertAuth0SubjectDN converts a name with one component per line to the order of RFC 4514.
-func convertAuth0SubjectDN(o *Object, _ *Note, name any) {
-	components := strings.Split(textOf(name), "\n")
-	slices.Reverse(components)
-	o.target["tls_client_auth_subject_dn"] = strings.Join(components, ",")
 }

@@ -27,6 +27,15 @@ var codeExamples = []codeExample{
 	{"protocolMappers", `{"realm":"r","clientScopes":[{"name":"hr","protocolMappers":[{"config":{"claim.name":%s}}]}],"clients":[{"clientId":"a"}]}`, `"team"`, `""`, `"claims":["team"]`},
 	{"mappers of scopes", `{"realm":"r","clientScopes":[{"name":"hr","protocolMappers":[{"protocolMapper":"oidc-audience-mapper","config":{"included.custom.audience":"api","access.token.claim":"true"}}]}],
 		"clients":[{"clientId":"a",%s:["hr"]}]}`, `"defaultClientScopes"`, `"optionalClientScopes"`, `"audience":["api"]`},
+	{"scopeMappings", `{"realm":"r","scopeMappings":[{"clientScope":"pay","roles":[%s]}],"defaultRoles":["staff"],"clients":[{"clientId":"a"}]}`, `"clerk"`, `"staff"`, "decision tenant/acme: scope pay: only users with the role clerk"},
+	{"scopeMappings", `{"realm":"r","scopeMappings":[{"clientScope":"offline_access","roles":["offline_access"]}],"defaultRole":{"name":"d"},
+		"roles":{"realm":[{"name":"d","composites":{"realm":[%s]}}]},"clients":[{"clientId":"a"}]}`, ``, `"offline_access"`, "decision tenant/acme: scope offline_access"},
+	{"clientScopeMappings", `{"realm":"r","clientScopeMappings":{"hr":[{%s:"pay","roles":["clerk"]}]},"clients":[{"clientId":"a"}]}`, `"clientScope"`, `"client"`, "scope pay: only users with the role hr/clerk"},
+	{"browserFlow", `{"realm":"r","browserFlow":%s,"clients":[{"clientId":"a"}]}`, `"strict"`, `"browser"`, "decision tenant/acme: browserFlow"},
+	{"browserFlow", `{"realm":"r","authenticationFlows":[{"alias":"browser","authenticationExecutions":[{"flowAlias":"otp","requirement":%s}]},
+		{"alias":"otp","authenticationExecutions":[{"authenticator":"auth-otp-form","requirement":"REQUIRED"},{"flowAlias":"browser"}]}],"clients":[{"clientId":"a"}]}`,
+		`"REQUIRED"`, `"CONDITIONAL"`, "decision tenant/acme: browserFlow: logins required auth-otp-form"},
+	{"browserFlow", `{"realm":"r","users":[{"credentials":[{"type":%s}]}],"clients":[{"clientId":"a"}]}`, `"otp"`, `"password"`, "decision tenant/acme: browserFlow"},
 
 	// Hydra
 	{"next_page_token", `{"items":[{"client_id":"a"}],"next_page_token":%s}`, `"x"`, `""`, "more pages"},
@@ -47,6 +56,9 @@ var codeExamples = []codeExample{
 	{"customDomains.status", `{"customDomains":[{"domain":"id.example","status":%s}],"clients":[{"client_id":"a","app_type":"spa"}]}`, `"ready"`, `"pending"`, `"issuer":"https://id.example/"`},
 	{"customDomains.is_default", `{"customDomains":[{"domain":"x.example"},{"domain":"id.example","is_default":%s}],"clients":[{"client_id":"a","app_type":"spa"}]}`, `true`, `false`, `"issuer":"https://id.example/"`},
 	{"resourceServers.token_lifetime", `{"resourceServers":[{"token_lifetime":7200},{"token_lifetime":%s}],"clients":[{"client_id":"a","app_type":"spa"}]}`, `420`, `9000`, `"access_token_ttl":"7m"`},
+	{"clientGrants", `{"clientGrants":[{"client_id":%s,"audience":"https://api.example","scope":["read:bills"]}],"clients":[{"client_id":"a","name":"Job","app_type":"non_interactive"}]}`, `"Job"`, `"b"`, `"audience":["https://api.example"]`},
+	{"API", `{"clientGrants":[{"client_id":"a","audience":"bills","allow_all_scopes":%s}],"resourceServers":[{"identifier":"bills","scopes":[{"value":"read:bills"}]}],
+		"clients":[{"client_id":"a","app_type":"non_interactive"}]}`, `true`, `false`, `"scopes":["read:bills"]`},
 	{"total", `{"total":%s,"clients":[{"client_id":"a","app_type":"spa"}]}`, `2`, `1`, "more pages"},
 	{"next", `{"next":%s,"clients":[{"client_id":"a","app_type":"spa"}]}`, `"x"`, `""`, "more pages"},
 	{"client_authentication_methods.tls_client_auth.credentials.subject_dn", `{"client_id":"a","app_type":"non_interactive","client_authentication_methods":{"tls_client_auth":{"credentials":[{"subject_dn":%s}]}}}`, `"C=US\nCN=a"`, `"CN=b"`, `"CN=a,C=US"`},
@@ -78,7 +90,9 @@ func describe(r *Result, err error) string {
 		fmt.Fprintf(&b, "%s %s secret=%s env=%s rejected=%s\n", o.Name, o.Manifest, o.Secret, o.SecretEnv, o.Rejected)
 		for _, n := range o.Notes {
 			severity := "notice"
-			if n.Decide {
+			if n.Action {
+				severity = "action"
+			} else if n.Decide {
 				severity = "decision"
 			}
 			if n.isSignificant() {

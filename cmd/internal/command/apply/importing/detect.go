@@ -14,13 +14,14 @@ const (
 	fieldPoints = 10
 	// spellingPoints is added if the field is spelled exactly as in the rules.
 	spellingPoints = 1
-	// minScore is the lowest score at which a format is accepted.
+	// minScore is the score that a format must exceed.
 	minScore = 0.55
 )
 
-// detectFormat selects the format with the best score. The format that the user specified wins a tie.
-// An export without clients, such as an empty last page, is scored by the clients of all files.
-func (e *export) detectFormat(specified string, allClients []any) error {
+// detectFormat selects the format with the best score. A tie goes to the format that the user
+// specified, or else to a preferred one. An export without clients, such as an empty last page, is
+// scored by the clients of all files.
+func (e *export) detectFormat(specified string, preferred []*format, allClients []any) error {
 	clients := e.clients
 	if len(clients) == 0 {
 		clients = allClients
@@ -34,7 +35,11 @@ func (e *export) detectFormat(specified string, allClients []any) error {
 			continue
 		case score > best || f.Name == specified:
 			e.format, e.runnerUp, best = f, nil, score
-		case specified == "":
+		case e.format == nil || specified != "" || slices.Contains(preferred, e.format):
+			continue
+		case slices.Contains(preferred, f):
+			e.format, e.runnerUp = f, nil
+		default:
 			e.runnerUp = cmp.Or(e.runnerUp, f)
 		}
 	}
@@ -49,6 +54,13 @@ func (e *export) detectFormat(specified string, allClients []any) error {
 			WithHint("specify the format %s, or remove the fields that only it has", e.format.Name)
 	}
 	return nil
+}
+
+// looksLikeClient reports whether a document scores high enough in any format.
+func looksLikeClient(fields map[string]any) bool {
+	return slices.ContainsFunc(formats(), func(f *format) bool {
+		return f.client.score([]map[string]any{fields}, false) > minScore
+	})
 }
 
 // score returns roughly the fraction of the clients' fields that have rules.

@@ -4,11 +4,12 @@
 // What each field means is data, in package [rules]. This package applies that data in five steps.
 // Start reading at [Convert], which runs them:
 //
-//  1. input.go finds the clients in the files and detects their format.
+//  1. input.go finds the clients in the files, detect.go determines their format, and settings.go adds
+//     server settings from other files.
 //  2. source.go collects the fields of each object and fills in the other server's defaults.
 //  3. apply.go applies the rules, which set manifest fields through target.go. converters.go has the
 //     conversions that need code.
-//  4. client.go and tenant.go resolve what depends on several fields.
+//  4. client.go, redirect.go and tenant.go resolve what depends on several fields.
 //  5. validate.go removes whatever "cpctl apply" would reject.
 //
 // Each step records notes on the [Object], and report.go turns them into the report.

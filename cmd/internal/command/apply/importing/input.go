@@ -11,6 +11,21 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// File is an input file.
+type File struct {
+	Name string
+	// Optional is true if the file was found in a directory or a Kubernetes resource. Such a file is
+	// skipped if its content is not recognized.
+	Optional  bool
+	Documents []json.RawMessage
+}
+
+// document is a decoded document, or one resource of a list.
+type document struct {
+	file   *File
+	fields map[string]any
+}
+
 // export is a server's configuration, a page of its API, or the standalone clients of a file.
 type export struct {
 	format *format
@@ -21,50 +36,138 @@ type export struct {
 	// clientPath is the field of settings that lists the clients.
 	clientPath string
 	clients    []any
+	// listSizes has the number of standalone clients in each file.
+	listSizes []int
 }
 
 func (e *export) realm() string { return textOf(e.settings["realm"]) }
 
-// readExports splits files into exports and detects their formats. The export with the most settings
-// comes first. formatName is the format that the user specified, if any.
-func readExports(files [][]json.RawMessage, formatName string) ([]*export, error) {
-	var exports []*export
-	var allClients []any
-	for _, documents := range files {
-		standalone := &export{}
-		for _, text := range documents {
-			var document map[string]any
-			decoder := json.NewDecoder(bytes.NewReader(text))
-			decoder.UseNumber()
-			if err := decoder.Decode(&document); err != nil {
-				return nil, store.Errorf(store.CodeInvalid, "an export must be an object or a list of objects")
-			}
-			for _, resource := range resourcesOf(document) {
-				e := exportOf(resource)
-				allClients = append(allClients, e.clients...)
-				if e.settings != nil {
-					exports = append(exports, e)
-				} else {
-					standalone.clients = append(standalone.clients, e.clients...)
-				}
-			}
-		}
-		if len(standalone.clients) > 0 {
-			exports = append(exports, standalone)
+// input is the content of all files.
+type input struct {
+	// exports starts with the one that has the most settings.
+	exports []*export
+	// settings has the documents with server settings but no clients.
+	settings []document
+	// skipped names the optional files that were not recognized.
+	skipped []string
+}
+
+// readInput splits files into exports and detects their formats. specified is the format that the user
+// named, if any.
+func readInput(files []File, specified string) (*input, error) {
+	in := &input{}
+	documents, err := in.decode(files)
+	for _, f := range formats() {
+		if err == nil && f.Layout != nil {
+			documents, err = foldLayout(f, documents, specified)
 		}
 	}
+	if err != nil {
+		return nil, err
+	}
+	in.classify(documents)
+
+	var allClients []any
+	for _, e := range in.exports {
+		allClients = append(allClients, e.clients...)
+	}
 	if len(allClients) == 0 {
-		return nil, store.Errorf(store.CodeInvalid, "the input contains no clients")
+		return nil, in.noClientsError()
+	}
+	var preferred []*format
+	for _, d := range in.settings {
+		preferred = append(preferred, settingsFormats(d)...)
 	}
 
 	size := func(e *export) int { return len(e.settings) + len(e.clientPath) }
-	slices.SortStableFunc(exports, func(a, b *export) int { return size(b) - size(a) })
-	for _, e := range exports {
-		if err := e.detectFormat(formatName, allClients); err != nil {
+	slices.SortStableFunc(in.exports, func(a, b *export) int { return size(b) - size(a) })
+	for _, e := range in.exports {
+		if err := e.detectFormat(specified, preferred, allClients); err != nil {
 			return nil, err
 		}
 	}
-	return exports, checkPages(exports, len(allClients))
+	if err := checkPages(in.exports, len(allClients)); err != nil {
+		return nil, err
+	}
+	return in, in.addSettings()
+}
+
+func (in *input) noClientsError() error {
+	err := store.Errorf(store.CodeInvalid, "the input contains no clients")
+	if len(in.settings) > 0 {
+		return err.WithHint("%s has only server settings; pass the file with the clients as well", in.settings[0].file.Name)
+	}
+	return err
+}
+
+// decode returns the documents of all files.
+func (in *input) decode(files []File) (documents []document, err error) {
+	for i := range files {
+		file := &files[i]
+		for _, text := range file.Documents {
+			var fields map[string]any
+			decoder := json.NewDecoder(bytes.NewReader(text))
+			decoder.UseNumber()
+			if err := decoder.Decode(&fields); err != nil {
+				if !file.Optional {
+					return nil, store.Errorf(store.CodeInvalid, "%s: an export must be an object or a list of objects", file.Name)
+				}
+				in.skip(file)
+				continue
+			}
+			for _, resource := range resourcesOf(fields) {
+				documents = append(documents, document{file, resource})
+			}
+		}
+	}
+	return documents, nil
+}
+
+func (in *input) skip(file *File) {
+	if last := len(in.skipped) - 1; last < 0 || in.skipped[last] != file.Name {
+		in.skipped = append(in.skipped, file.Name)
+	}
+}
+
+// classify sorts documents into exports and settings.
+func (in *input) classify(documents []document) {
+	var standalone []document
+	for _, d := range documents {
+		d.fields = unwrap(d.fields)
+		switch e := exportOf(d.fields); {
+		case e != nil:
+			in.exports = append(in.exports, e)
+		case isUnrelated(d.fields):
+			continue
+		case settingsFormats(d) != nil:
+			in.settings = append(in.settings, d)
+		case d.file.Optional && !looksLikeClient(clientOf(d.fields)):
+			in.skip(d.file)
+		default:
+			standalone = append(standalone, d)
+		}
+	}
+	in.addStandalone(standalone)
+}
+
+// addStandalone adds the documents that are single clients. The clients of a file form one export, so
+// that they get the same format. So do the clients of a directory.
+func (in *input) addStandalone(clients []document) {
+	var e *export
+	var previous *File
+	for _, d := range clients {
+		if d.file != previous {
+			sameDirectory := previous != nil && previous.Optional && d.file.Optional
+			if !sameDirectory {
+				e = &export{}
+				in.exports = append(in.exports, e)
+			}
+			e.listSizes = append(e.listSizes, 0)
+			previous = d.file
+		}
+		e.clients = append(e.clients, clientOf(d.fields))
+		e.listSizes[len(e.listSizes)-1]++
+	}
 }
 
 // resourcesOf returns the resources in the output of kubectl or terraform, or else the document itself.
@@ -88,37 +191,51 @@ func resourcesOf(document map[string]any) (resources []map[string]any) {
 	return resources
 }
 
-// exportOf finds the clients in a document. Unrelated Kubernetes resources and Keycloak's user files
-// yield an empty export.
-func exportOf(document map[string]any) *export {
-	// Keycloak's operator and Helm charts wrap the configuration.
-	wrapped := cmp.Or(valueAt(document, "spec.realm"), document["config"], document["configMap"])
-	if inner, isObject := wrapped.(map[string]any); isObject {
-		document = inner
+// unwrap returns the configuration inside a resource of Keycloak's operator or the values of a Helm chart.
+func unwrap(fields map[string]any) map[string]any {
+	for _, path := range []string{"spec.realm", "config", "configMap", "hydra.config"} {
+		if inner, isObject := valueAt(fields, path).(map[string]any); isObject {
+			return inner
+		}
 	}
+	return fields
+}
+
+// exportOf returns the export for a document that has a list of clients, or else nil.
+func exportOf(fields map[string]any) *export {
 	var paths []string
 	for _, f := range formats() {
 		paths = append(paths, f.ClientPaths...)
 	}
-	for _, path := range append(paths, "clients") {
-		if value := valueAt(document, path); value != nil {
-			delete(document, path)
-			return &export{settings: document, clientPath: path, clients: entries(value)}
+	if valueAt(fields, "clients.http") == nil { // in hydra.yml, "clients" configures outgoing requests
+		paths = append(paths, "clients")
+	}
+	for _, path := range paths {
+		if value := valueAt(fields, path); value != nil {
+			delete(fields, path)
+			return &export{settings: fields, clientPath: path, clients: entries(value)}
 		}
 	}
+	return nil
+}
 
-	kind := textOf(document["kind"])
-	isOtherResource := kind != "" && !strings.HasSuffix(kind, "Client")
-	isUserFile := len(document) == 2 && document["users"] != nil
-	if isOtherResource || isUserFile {
-		return &export{}
+// isUnrelated reports whether a document is a Kubernetes resource other than a client, or one of
+// Keycloak's files of users.
+func isUnrelated(fields map[string]any) bool {
+	kind := textOf(fields["kind"])
+	hasUsers := fields["users"] != nil || fields["federatedUsers"] != nil
+	return (kind != "" && !strings.HasSuffix(kind, "Client")) || (hasUsers && len(fields) == 2)
+}
+
+// clientOf returns the client in a resource of Hydra Maester, or else the document itself.
+func clientOf(fields map[string]any) map[string]any {
+	spec, found := fields["spec"].(map[string]any)
+	if !found {
+		return fields
 	}
-	if spec, found := document["spec"].(map[string]any); found { // Hydra Maester
-		namespace, name := textOf(valueAt(document, "metadata.namespace")), textOf(valueAt(document, "metadata.name"))
-		spec["name"] = strings.TrimPrefix(namespace+"-"+name, "-")
-		document = spec
-	}
-	return &export{clients: []any{document}}
+	namespace, name := textOf(valueAt(fields, "metadata.namespace")), textOf(valueAt(fields, "metadata.name"))
+	spec["name"] = strings.TrimPrefix(namespace+"-"+name, "-")
+	return spec
 }
 
 // checkPages returns an error if the exports are pages of a list that has more than total clients.
@@ -136,7 +253,7 @@ func checkPages(exports []*export, total int) error {
 func (e *export) isLastPage(clients int) bool {
 	if e.settings == nil {
 		isMaester := valueAt(e.clients[0], "secretName") != nil // Kubernetes lists have no pages
-		return isMaester || !slices.Contains(e.format.PageSizes, len(e.clients))
+		return isMaester || slices.ContainsFunc(e.listSizes, func(size int) bool { return !slices.Contains(e.format.PageSizes, size) })
 	}
 	total, _ := strconv.Atoi(textOf(cmp.Or(e.settings["total"], e.settings["totalResults"])))
 	hasNext := textOf(cmp.Or(e.settings["next_page_token"], e.settings["next"])) != ""

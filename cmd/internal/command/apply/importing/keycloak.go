@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/internal/lazy"
 )
 
 func convertKeycloakIssuer(o *Object, _ *Note, frontendURL any) {
@@ -14,7 +15,7 @@ func convertKeycloakIssuer(o *Object, _ *Note, frontendURL any) {
 
 func convertKeycloakSubjectDN(o *Object, _ *Note, subject any) {
 	isRegexp := isOn(o.get("attributes.x509.allow.regex.pattern.comparison"))
-	if isRegexp && strings.ContainsAny(textOf(subject), `*?+()[]{}|^$\`) {
+	if isRegexp && !hasPlaceholder(textOf(subject)) && strings.ContainsAny(textOf(subject), `*?+()[]{}|^$\`) {
 		o.reject("x509.subjectdn is a pattern; use the certificate's full subject (RFC 8705 section 2.1.2)")
 	}
 	o.target["tls_client_auth_subject_dn"] = textOf(subject)
@@ -43,7 +44,10 @@ func convertKeycloakScopeMappers(o *Object, _ *Note, _ any) {
 	for _, scope := range objects(o.tenant.get("clientScopes")) {
 		name := textOf(scope["name"])
 		if slices.Contains(words(o.get("defaultClientScopes")), name) {
-			convertKeycloakMappers(o, new(Note), scope["protocolMappers"])
+			n := Note{Field: "scope " + name}
+			if convertKeycloakMappers(o, &n, scope["protocolMappers"]); n.Decide { // the scope itself reports lost claims
+				o.Notes = append(o.Notes, n)
+			}
 			continue
 		}
 		if !slices.Contains(o.list("scopes"), name) {
@@ -83,12 +87,113 @@ func convertKeycloakMappers(o *Object, n *Note, mappers any) {
 				o.set("sector_identifier_uri", n, config["sectorIdentifierUri"])
 			}
 		case !isClient && isTopLevelClaim:
-			o.add("claims", claim)
+			o.set("claims", n, []any{claim})
 		default:
 			lostClaims = append(lostClaims, cmp.Or(claim, textOf(mapper["name"])))
 		}
 	}
-	if len(lostClaims) > 0 {
+	if len(lostClaims) > 0 && n.Decide {
+		n.Detail += "; the authorization server must add these claims: " + strings.Join(lostClaims, ", ")
+	} else if len(lostClaims) > 0 {
 		n.set(NotImported, rules.Notice, "the authorization server must add these claims: %s", strings.Join(lostClaims, ", "))
 	}
+}
+
+// convertKeycloakRoleScopes reports the scopes that Keycloak granted only to users with certain roles.
+// mappings is a list for the realm's roles, or an object with a list for each client's roles.
+func convertKeycloakRoleScopes(o *Object, n *Note, mappings any) {
+	n.set(NotImported, rules.Minor, "the authorization server manages roles and permissions")
+	report := func(prefix string, list any) {
+		for _, mapping := range objects(list) {
+			scope, roles := textOf(mapping["clientScope"]), words(mapping["roles"])
+			everyoneHasOne := prefix == "" && slices.ContainsFunc(roles, o.isKeycloakDefaultRole)
+			if scope != "" && len(roles) > 0 && !everyoneHasOne {
+				o.note("scope "+scope, NotImported, rules.Decision,
+					"only users with the role %s got this scope; the authorization server must enforce that", prefix+strings.Join(roles, " or "+prefix))
+			}
+		}
+	}
+
+	report("", mappings)
+	byClient, _ := mappings.(map[string]any)
+	for _, client := range sortedKeys(byClient) {
+		report(client+"/", byClient[client])
+	}
+}
+
+// isKeycloakDefaultRole reports whether a realm gives a role to every user.
+func (o *Object) isKeycloakDefaultRole(name string) bool {
+	if legacy := o.get("defaultRoles"); legacy != nil { // before Keycloak 13
+		return slices.Contains(words(legacy), name)
+	}
+	for _, role := range objects(valueAt(o.get("roles"), "realm")) {
+		if textOf(role["name"]) == textOf(valueAt(o.get("defaultRole"), "name")) {
+			return slices.Contains(words(valueAt(role, "composites.realm")), name)
+		}
+	}
+	return name == "offline_access" // as in a new realm
+}
+
+// The steps of Keycloak's built-in browser flow. It asks for a second factor only if the user has one.
+var (
+	keycloakLoginSteps = []string{
+		"auth-cookie", "auth-spnego", "identity-provider-redirector", "organization", "auth-username-password-form",
+		"conditional-user-configured", "conditional-credential",
+	}
+	keycloakSecondFactors = []string{"auth-otp-form", "webauthn-authenticator", "auth-recovery-authn-code-form"}
+)
+
+// convertKeycloakBrowserFlow reports a login flow that asks for more than a password.
+func convertKeycloakBrowserFlow(o *Object, n *Note, alias any) {
+	flows := map[string]any{}
+	for _, flow := range objects(o.get("authenticationFlows")) {
+		flows[textOf(flow["alias"])] = flow["authenticationExecutions"]
+	}
+
+	switch steps := addedKeycloakSteps(flows, textOf(alias), false); {
+	case len(steps) > 0:
+		n.set(NotImported, rules.Decision, "logins required %s; the authorization server must enforce that", strings.Join(steps, ", "))
+	case textOf(alias) != "browser":
+		n.set(NotImported, rules.Decision, "the authorization server must enforce the steps of this login flow, such as a second factor")
+	case slices.ContainsFunc(objects(o.get("users")), hasKeycloakSecondFactor):
+		n.set(NotImported, rules.Decision, "some users log in with a second factor; the authorization server must keep requiring it")
+	default:
+		n.set(NotImported, rules.Notice, "users who have set up a second factor need the same from the authorization server")
+	}
+}
+
+// addedKeycloakSteps returns the steps of a flow and its subflows that the built-in flow lacks. It
+// removes the flows that it visits, so that a cycle ends.
+func addedKeycloakSteps(flows map[string]any, alias string, conditional bool) (steps []string) {
+	executions := objects(flows[alias])
+	delete(flows, alias)
+	for _, execution := range executions {
+		step, requirement := textOf(execution["authenticator"]), execution["requirement"]
+		optional := conditional || requirement == "CONDITIONAL" || requirement == "OPTIONAL"
+		builtIn := slices.Contains(keycloakLoginSteps, step) || (optional && slices.Contains(keycloakSecondFactors, step))
+		switch {
+		case requirement == "DISABLED":
+			continue
+		case execution["flowAlias"] != nil:
+			steps = append(steps, addedKeycloakSteps(flows, textOf(execution["flowAlias"]), optional)...)
+		case !builtIn:
+			steps = append(steps, step)
+		}
+	}
+	return steps
+}
+
+func hasKeycloakSecondFactor(user map[string]any) bool {
+	return slices.ContainsFunc(objects(user["credentials"]), func(credential map[string]any) bool {
+		return slices.Contains([]string{"otp", "totp", "hotp", "webauthn"}, textOf(credential["type"]))
+	})
+}
+
+var keycloakMessageKey = lazy.Regexp(`^\$\{[a-z][\w-]*\}$`)
+
+// isKeycloakMessageKey reports whether a name refers to a translation in Keycloak's theme, such as
+// ${profileScopeConsentText}.
+func (o *Object) isKeycloakMessageKey(field, text string) bool {
+	isLabel := field == "client_name" || field == "display_name" || field == "description"
+	return o.format.Name == "keycloak" && isLabel && keycloakMessageKey().MatchString(text)
 }

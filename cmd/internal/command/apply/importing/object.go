@@ -41,6 +41,14 @@ type Object struct {
 	indexes map[string]*listIndex
 	// usedImplicit is true if the client had the implicit grant.
 	usedImplicit bool
+	// hasServerSettings is true for a tenant if the input had more than clients.
+	hasServerSettings bool
+	// unlimitedRefresh is true if the source had an idle timeout for refresh tokens, but no absolute lifetime.
+	unlimitedRefresh bool
+	// defaultedLifetimes lists the lifetimes in target that come from the other server's defaults.
+	defaultedLifetimes []string
+	// grantsByClient caches the result of [Object.auth0Grants].
+	grantsByClient map[string][]map[string]any
 }
 
 // newObject converts source to an object of the given kind that belongs to tenant.
@@ -55,6 +63,7 @@ func newObject(kind string, tenant *Object, set *ruleSet, source any) *Object {
 	}
 	o.readSource(set, source)
 	o.applyRules(set)
+	o.resolveAll()
 	return o
 }
 
@@ -77,22 +86,32 @@ type Note struct {
 	Minor bool `json:"minor,omitempty"`
 	// Decide is true if the difference needs attention before the manifests are applied.
 	Decide bool `json:"decide,omitempty"`
+	// Action is true, along with Decide, if the difference makes logins fail rather than weakens them.
+	Action bool `json:"action,omitempty"`
 
 	// target is the manifest field that the value was meant for.
 	target string
+	// isDefault is true if the field had the other server's default value.
+	isDefault bool
 }
 
 // set replaces the outcome, severity and text of a note.
 func (n *Note) set(outcome Outcome, severity rules.Severity, format string, args ...any) {
 	n.Outcome, n.Detail = outcome, fmt.Sprintf(format, args...)
-	n.Minor, n.Decide = false, false
+	n.Minor, n.Decide, n.Action = false, false, false
 	n.raise(severity)
 }
 
 // raise gives a note a severity, unless it already has a more important one.
 func (n *Note) raise(severity rules.Severity) {
-	n.Decide = n.Decide || severity == rules.Decision
-	n.Minor = !n.Decide && (n.Minor || severity == rules.Minor)
+	switch {
+	case severity == rules.Decision:
+		n.Minor, n.Decide, n.Action = false, true, false
+	case severity == rules.Breaking && !n.Decide:
+		n.Minor, n.Decide, n.Action = false, true, true
+	case severity == rules.Minor && !n.Decide:
+		n.Minor = true
+	}
 }
 
 // isSignificant reports whether a note describes a difference that is not minor.

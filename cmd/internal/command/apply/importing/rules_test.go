@@ -164,7 +164,7 @@ func TestRulesTakeEffect(t *testing.T) {
 func (r placedRule) definition() string {
 	names := map[any]string{
 		rules.Copy: "Copy", rules.Drop: "Drop", rules.Reject: "Reject", rules.Convert: "Convert", rules.Consult: "Consult",
-		rules.Bool: "Bool", rules.Lifetime: "Lifetime", rules.Minor: "Minor", rules.Decision: "Decision",
+		rules.Bool: "Bool", rules.Lifetime: "Lifetime", rules.Minor: "Minor", rules.Breaking: "Breaking", rules.Decision: "Decision",
 	}
 	var b strings.Builder
 	for field, value := range reflect.ValueOf(*r.Rule).Fields() {
@@ -223,6 +223,8 @@ func (p probe) convert(r placedRule, set *ruleSet) (facts []string) {
 	}
 	for _, n := range o.Notes {
 		switch {
+		case n.Action:
+			facts = append(facts, "action")
 		case n.Decide:
 			facts = append(facts, "decision")
 		case n.isSignificant():
@@ -323,7 +325,8 @@ func (r placedRule) isBool(field string) bool {
 
 // fieldsOf returns the part of the probe that a field belongs in.
 func (p probe) fieldsOf(r placedRule, field string) map[string]any {
-	if own := r.set.fields[normalize(field)]; r.kind == "tenant" || (own && (field != r.Field || r.DefaultFrom != field)) {
+	inherited := r.Implicit && field == r.Field
+	if r.kind == "tenant" || (r.set.fields[normalize(field)] && !inherited) {
 		return p.object
 	}
 	return p.server

@@ -25,7 +25,7 @@ var secretVariable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?:
 	`|\$([A-Z_][A-Z0-9_]*)|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_]\w*)`))
 
 // maskedSecret matches other stand-ins for a secret: asterisks, instructions, references and ciphertext.
-var maskedSecret = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|\{".*` +
+var maskedSecret = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|_VALUE_NOT_SHOWN_|\{".*` +
 	`|[\w+]+://.*|vault:.*|ENC[\[(].*|\$ANSIBLE_VAULT.*|\$base64\$.*)$`)
 
 func (o *Object) hasSecret() bool { return o.Secret != "" || o.SecretEnv != "" }
@@ -35,12 +35,17 @@ func (o *Object) setSecret(n *Note, secret string) {
 	secret = strings.TrimPrefix(secret, "$plaintext$") // Authelia
 	secret = strings.TrimPrefix(secret, "{noop}")      // Spring
 	variable := secretVariable().FindStringSubmatch(secret)
+	isNamed := secret != "" && namedPlaceholder().FindString(secret) == secret && !strings.HasPrefix(secret, "${vault.")
 	switch _, _, err := secrethash.Read(secret); {
 	case o.hasSecret():
-		n.set(NotImported, rules.Notice, "additional secrets are not imported; applications must use the first one")
+		n.set(NotImported, rules.Breaking, "additional secrets are not imported; applications must use the first one")
 	case variable != nil:
 		o.SecretEnv = strings.Join(variable[1:], "") // only one group is not empty
-	case hasPlaceholder(secret) || maskedSecret().MatchString(secret):
+	case isNamed && o.options.Placeholders:
+		o.SecretEnv = variableName(secret)
+	case isNamed:
+		n.set(NotImported, rules.Breaking, "%s is a placeholder, not a secret; with --placeholders, it names an environment variable", secret)
+	case template().MatchString(secret) || maskedSecret().MatchString(secret):
 		n.set(NotImported, rules.Notice, "the value is a placeholder or is masked, so it is not used as the secret")
 	case err != nil:
 		n.set(NotImported, rules.Notice, "the hash of the secret %v", err)
@@ -49,7 +54,13 @@ func (o *Object) setSecret(n *Note, secret string) {
 	}
 }
 
-func convertSecretVariable(o *Object, _ *Note, name any) { o.SecretEnv = textOf(name) }
+func convertSecretVariable(o *Object, n *Note, name any) {
+	if hasPlaceholder(textOf(name)) {
+		n.set(NotImported, rules.Breaking, "%v", literalRequired(textOf(name)))
+		return
+	}
+	o.SecretEnv = textOf(name)
+}
 
 // convertSecretExpiry discards the client's secret if it has expired.
 func convertSecretExpiry(o *Object, n *Note, expiry any) {

@@ -106,7 +106,11 @@ func isChoice(r *rules.Rule) bool {
 
 // validateLifetime removes an invalid lifetime, so that its default applies.
 func (o *Object) validateLifetime(f sourceField) {
-	if _, err := parseLifetime(f.path, f.value); err != nil {
+	_, err := parseLifetime(f.path, f.value)
+	if hasPlaceholder(textOf(f.value)) {
+		_, err = o.lifetimeVariable(f.path, f.value)
+	}
+	if err != nil {
 		o.note(f.path, NotImported, rules.Decision, "%v; the default of %s is used", err, o.format.Title)
 		o.put(f.path, nil)
 	}

@@ -2,6 +2,7 @@ package importing
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
 	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -37,23 +39,26 @@ func (o *Object) set(field string, n *Note, value any) {
 	case spec.Type == store.TypeInteger && json.Valid([]byte(number)):
 		o.target[field] = json.Number(number)
 	case spec.Type == store.TypeString:
-		o.setString(field, n, textOf(value))
+		o.setString(spec, n, textOf(value))
 	default:
 		o.target[field] = value
 	}
 }
 
-func (o *Object) setString(field string, n *Note, text string) {
+func (o *Object) setString(spec fields.Field, n *Note, text string) {
+	field := spec.Path
 	unsignedIDToken := field == "id_token_signed_response_alg" && text == "none"
 	signedWithSecret := strings.HasSuffix(field, "_signed_response_alg") && strings.HasPrefix(text, "HS")
 	noAlgorithm := strings.HasSuffix(field, "_alg") && text == "none"
 	switch {
 	case unsignedIDToken || signedWithSecret:
-		n.set(Changed, rules.Notice, "now signed with the tenant's key; the application must accept its algorithm")
+		n.set(Changed, rules.Breaking, "now signed with the tenant's key; the application must accept its algorithm")
 	case noAlgorithm || text == "" || text == "any": // Keycloak writes "any" for an unset algorithm
 		return
+	case o.isKeycloakMessageKey(field, text):
+		n.set(NotImported, rules.Minor, "%s refers to a text in Keycloak's theme", text)
 	case hasPlaceholder(text) && field != "client_id": // such an ID rejects the client later
-		n.set(NotImported, rules.Notice, "is a placeholder")
+		o.setVariable(spec, n, text)
 	case field == "default_language":
 		o.target[field] = strings.ReplaceAll(text, "_", "-")
 	default:
@@ -61,9 +66,26 @@ func (o *Object) setString(field string, n *Note, text string) {
 	}
 }
 
+// setVariable sets a string that has a placeholder.
+func (o *Object) setVariable(spec fields.Field, n *Note, text string) {
+	resolved, err := o.resolve(text)
+	if spec.Values != nil || spec.Path == "name" { // other fields or the file name depend on the value
+		err = literalRequired(text)
+	}
+	if err != nil {
+		n.set(NotImported, rules.Breaking, "%v", err)
+		return
+	}
+	o.target[spec.Path] = resolved
+}
+
 // addItems adds source items to a list, and explains in n which of them are not imported.
 func (o *Object) addItems(field string, n *Note, items []string) {
 	var problems []string
+	severity := rules.Breaking
+	if field == "post_logout_redirect_uris" {
+		severity = rules.Notice // users can still log in
+	}
 	done := map[string]bool{} // an item such as "+" can expand to many, so skip repetitions
 	for _, item := range items {
 		if done[item] {
@@ -72,18 +94,24 @@ func (o *Object) addItems(field string, n *Note, items []string) {
 		done[item] = true
 		if err := o.addItem(field, item); err != nil {
 			problems = append(problems, err.Error())
+			if errors.Is(err, errPlaceholder) {
+				severity = rules.Breaking
+			}
 		}
 	}
 	if len(problems) > 0 {
-		n.set(NotImported, rules.Notice, "%s", strings.Join(problems, "; "))
+		if n.Outcome == NotImported { // from an earlier call for the same source field
+			problems = slices.Insert(problems, 0, n.Detail)
+		}
+		n.set(NotImported, severity, "%s", strings.Join(slices.Compact(problems), "; "))
 	}
 }
 
 // addItem adds a source item to a list, or returns the reason why it is not imported.
 func (o *Object) addItem(field, item string) error {
 	switch {
-	case hasPlaceholder(item) && field != "redirect_uris": // finishRedirects checks those
-		return fmt.Errorf("%s is a placeholder", item)
+	case hasPlaceholder(item):
+		return o.addVariable(field, item)
 	case field == "grant_types":
 		return o.addGrant(item)
 	case strings.HasSuffix(field, "scopes"):
@@ -96,6 +124,27 @@ func (o *Object) addItem(field, item string) error {
 	o.add(field, item)
 	return nil
 }
+
+// addVariable adds an item that has a placeholder.
+func (o *Object) addVariable(field, item string) error {
+	if field == "grant_types" || field == "claims" || strings.HasSuffix(field, "scopes") { // other objects depend on the value
+		return literalRequired(item)
+	}
+	resolved, err := o.resolve(item)
+	switch {
+	case err != nil && field == "redirect_uris":
+		resolved = item // finishRedirects reports it
+	case err != nil:
+		return err
+	case field == "allowed_cors_origins":
+		resolved = originPrefix().FindString(resolved)
+	}
+	o.add(field, resolved)
+	return nil
+}
+
+// originPrefix matches a URL up to its path. Unlike originOf, it accepts variables.
+var originPrefix = lazy.Regexp(`^(?:[^/]*//)?[^/?#]*`)
 
 func (o *Object) addScopeName(field, name string) error {
 	if field == "scopes" && slices.Contains(strings.Split(name, "."), "*") {
@@ -123,6 +172,12 @@ func (o *Object) addOrigin(uri string) error {
 // addRedirectURIsTo expands "+", which is Keycloak's notation for all redirect URIs or their origins.
 func (o *Object) addRedirectURIsTo(field string) (err error) {
 	for _, uri := range o.list("redirect_uris") {
+		if hasPlaceholder(uri) {
+			if strings.Contains(uri, "*") || o.addVariable(field, uri) != nil {
+				err = fmt.Errorf("the redirect URIs with placeholders applied here too; add the actual values to %s", field)
+			}
+			continue
+		}
 		if field == "allowed_cors_origins" {
 			uri = originOf(uri)
 		}
@@ -202,6 +257,14 @@ func (o *Object) writeManifest() {
 		return
 	}
 	o.Manifest = encodeManifest(o.Ref.Kind, o.target)
+}
+
+// sampleManifest returns the manifest with sample values in place of its variables.
+func (o *Object) sampleManifest() json.RawMessage {
+	if !o.options.Placeholders {
+		return o.Manifest
+	}
+	return encodeManifest(o.Ref.Kind, o.withSamples())
 }
 
 func encodeManifest(kind string, values map[string]any) json.RawMessage {

@@ -14,7 +14,7 @@ func (r *Result) widenPolicy(tenant *Object) {
 
 	// Errors are ignored here, because Convert validates the tenant again and reports them.
 	_ = r.validate([]*Object{tenant})
-	current, err := store.CompleteTenant(nil, tenant.Manifest)
+	current, err := store.CompleteTenant(nil, tenant.sampleManifest())
 	if err != nil {
 		return
 	}

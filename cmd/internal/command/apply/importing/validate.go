@@ -60,7 +60,7 @@ func (r *Result) fixOnce(objects []*Object) (fixed bool, err error) {
 	var wanted []plan.Wanted
 	for _, o := range objects {
 		if ref := o.Ref; o.Rejected == "" {
-			wanted = append(wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: o.Manifest})
+			wanted = append(wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: o.sampleManifest()})
 		}
 	}
 
@@ -95,9 +95,9 @@ func (o *Object) dropInvalidField(invalid store.Field) {
 	for o.target[field] == nil && field != "" {
 		field = field[:max(strings.LastIndexAny(field, ".["), 0)]
 	}
-	severity := rules.Notice
-	if affectsSecurity(field) {
-		severity = rules.Decision
+	severity := lossSeverity(field, rules.Notice)
+	if slices.Contains([]string{"redirect_uris", "allowed_cors_origins", "scopes", "default_scopes", "audience"}, field) {
+		severity = rules.Breaking
 	}
 
 	index := 0
@@ -106,7 +106,7 @@ func (o *Object) dropInvalidField(invalid store.Field) {
 	isOneOfSeveralItems := err == nil && index < len(list) && len(list) > 1
 	switch {
 	case isOneOfSeveralItems:
-		o.note(field+" "+list[index], NotImported, rules.Notice, "%s", invalid.Message)
+		o.note(field+" "+list[index], NotImported, severity, "%s", invalid.Message)
 		o.target[field] = slices.Delete(slices.Clone(list), index, index+1)
 	case field == "" || slices.Contains(essentialFields, field):
 		o.reject("%s", strings.Trim(invalid.Path+" "+invalid.Message+"; "+o.whyMissing(invalid.Message), "; "))

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/lazy"
 )
 
 // The functions in this file read decoded JSON. They accept any value, and treat one of the wrong type
@@ -31,6 +33,21 @@ func valueAt(value any, path string) any {
 		value = object[name]
 	}
 	return value
+}
+
+// setValueAt sets the value at a dotted path, and creates the objects on that path.
+func setValueAt(object map[string]any, path string, value any) {
+	name, rest, nested := strings.Cut(path, ".")
+	if !nested {
+		object[name] = value
+		return
+	}
+	child, exists := object[name].(map[string]any)
+	if !exists {
+		child = map[string]any{}
+		object[name] = child
+	}
+	setValueAt(child, rest, value)
 }
 
 // entries returns the items of a list, or the values of an object. In the second case, each value gets
@@ -90,12 +107,14 @@ func isOn(value any) bool {
 	return err != nil || ttl != 0
 }
 
-// words returns the items of a list, or splits a string at spaces, commas and Keycloak's "##".
+// word matches an item of a list that is written as a string. It keeps a template or a YAML tag in one piece.
+var word = lazy.Regexp(`^![\w/]+ .*|(?:\{\{[^{}]*\}\}|[^ ,\r\n\t])+`)
+
+// words returns the items of a list, or splits a string at spaces and commas.
 func words(value any) (all []string) {
 	list, isList := value.([]any)
 	if !isList {
-		text := strings.ReplaceAll(textOf(value), "##", " ")
-		return strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" ,\r\n\t", r) })
+		return word().FindAllString(textOf(value), -1)
 	}
 	for _, item := range list {
 		if text := textOf(item); text != "" {

@@ -7,6 +7,7 @@ func appAuth() *Format {
 		About: "The rules are based on openid/AppAuth-Android at commit 4df1eba (March 2025, after 0.11.1). This file configures an " +
 			"application, not a server, so the application also needs the URL of the new issuer.",
 		RejectUnknownFields: true,
+		Loopback:            AnyPortIfNative,
 		Server:              otherServer(),
 		Client:              appAuthClient(),
 	}
@@ -32,6 +33,6 @@ func appAuthClient() []Rule {
 		{Field: "end_session_endpoint", Action: Drop, Severity: Minor, Text: "a URL of the old server", Source: "Configuration.java"},
 		{Field: "registration_endpoint_uri", Action: Drop, Severity: Minor, Text: "a URL of the old server", Source: "Configuration.java"},
 		{Field: "https_required", Default: "true", Action: Drop, Severity: Minor,
-			Text: "cpctl requires https, except on loopback hosts", Source: "Configuration.java"},
+			Text: "https is always required, except on loopback hosts", Source: "Configuration.java"},
 	}
 }

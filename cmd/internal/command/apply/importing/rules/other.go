@@ -5,7 +5,7 @@ func otherServer() []Rule {
 	return []Rule{
 		{Field: "spring.security.oauth2.authorizationserver.issuer", Aliases: []string{"http.issuer", "http.public_base"}, Action: Copy, To: []string{"issuer"},
 			Text: "for Spring and Matrix Authentication Service", Source: "OAuth2AuthorizationServerProperties.java, sections/http.rs"},
-		{Field: "issuer address", Implicit: true, Default: "on", Action: Drop, Severity: Decision,
+		{Field: "issuer address", Implicit: true, Default: "on", Action: Drop, Severity: Breaking,
 			When: []Condition{IsOff("spring.security.oauth2.authorizationserver.issuer"), IsOff("http.issuer"), IsOff("http.public_base")},
 			Text: "set `issuer` to the old server's; applications and APIs check it", Source: "OpenID Connect Core 1.0"},
 		{Field: "other settings", Implicit: true, Default: "on", Action: Drop, Severity: Decision,

@@ -40,11 +40,12 @@ The format is detected from the field names of the clients. Case, dashes and und
 ## How to read the tables
 
 - **Default** is the value that the other server uses if the field is missing. The importer uses it instead of cpctl's default.
-- **Result** names the [cpctl fields](../fields.md) that are set. If a field has several rows, all of them apply. If several rows set
+- **Result** names the [manifest fields](../fields.md) that are set. If a field has several rows, all of them apply. If several rows set
   the same lifetime, the shortest one is used.
 - A name in *italics* is not a field. It describes how the other server always behaves.
 - A field is *on* if it is present and is not empty, false, zero or ` + "`none`" + `. Only a field that is on is reported as not imported.
-- **Decision** marks a difference that weakens security. *Minor* marks one that affects neither applications nor access.
+- **Decision** marks a difference that weakens security, and **Action** one that makes logins fail until you act. *Minor* marks one
+  that affects neither applications nor access.
 
 A lifetime of 0 counts as missing. A lifetime of -1 means that tokens never expire, which cpctl does not support, so the report notes it.
 
@@ -70,10 +71,18 @@ func (f *Format) pageName() string {
 	return strings.ToLower(strings.ReplaceAll(f.Title, " ", "-")) + ".md"
 }
 
+var loopbackTexts = map[Loopback]string{
+	ExactPort:        "the port must match exactly",
+	AnyPortOnIP:      "any port matches if the host is `127.0.0.1` or `[::1]`",
+	AnyPortIfOmitted: "any port matches if the URI is registered without one",
+	AnyPortIfNative:  "any port matches if the application is native",
+}
+
 func (f *Format) page() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s# Import from %s\n\nThis page shows how `cpctl import %s` converts each field. ", generatedNotice, f.Title, f.Name)
 	fmt.Fprintf(&b, "See [how to read the tables](README.md#how-to-read-the-tables).\n\n%s\n", f.About)
+	fmt.Fprintf(&b, "\nIn a loopback redirect URI, %s.\n", loopbackTexts[f.Loopback])
 	if f.EmptyListIsMissing {
 		b.WriteString("\nAn empty list counts as missing.\n")
 	}
@@ -155,7 +164,7 @@ func (r *Rule) describeResult() string {
 }
 
 func (r *Rule) describeNote() string {
-	label := map[Severity]string{Minor: "*Minor:* ", Decision: "**Decision:** "}[r.Severity]
+	label := map[Severity]string{Minor: "*Minor:* ", Breaking: "**Action:** ", Decision: "**Decision:** "}[r.Severity]
 	return label + r.Text
 }
 

@@ -37,6 +37,14 @@ type Format struct {
 	// ExportCommand is a shell command that downloads all pages.
 	ExportCommand string
 
+	// Layout describes an export that consists of many files, whose paths say what they contain.
+	Layout []LayoutEntry
+	// SettingsHint tells the user where the server-wide lifetimes are, for an input that has only
+	// clients. It is empty if the server has no such settings.
+	SettingsHint string
+
+	// Loopback is how the server matches redirect URIs on a loopback host.
+	Loopback Loopback
 	// EmptyListIsMissing is true if the server uses a field's default in place of an empty list.
 	EmptyListIsMissing bool
 	// RejectUnknownFields rejects a client that has a field without a rule. By default, the field
@@ -47,6 +55,31 @@ type Format struct {
 	// and scope. Rules apply in order, and a field can have several.
 	Server, Client, Scope []Rule
 }
+
+// LayoutEntry assigns files to a field of the equivalent single-file export.
+type LayoutEntry struct {
+	// Pattern matches the end of a file's path, in the syntax of [path.Match].
+	Pattern string
+	// Field is the dotted path that receives the file's content.
+	Field string
+	// List is true if each document is one item of Field.
+	List bool
+}
+
+// Loopback is the set of loopback redirect URIs for which a server accepts any port (RFC 8252
+// section 7.3). cpctl does that for all of them if the client is native, and otherwise for none.
+type Loopback int
+
+const (
+	// ExactPort means that the port must always match.
+	ExactPort Loopback = iota
+	// AnyPortOnIP covers 127.0.0.1 and [::1], but not localhost.
+	AnyPortOnIP
+	// AnyPortIfOmitted covers URIs that are registered without a port.
+	AnyPortIfOmitted
+	// AnyPortIfNative is cpctl's own behavior.
+	AnyPortIfNative
+)
 
 // Rule describes what happens to one field of the source, which is the other server's file.
 type Rule struct {
@@ -86,6 +119,9 @@ type Rule struct {
 	// Otherwise is the translation of any value that is not in Map. If it is empty, such a value
 	// is copied unchanged.
 	Otherwise string
+	// Separator separates the items of a list that is written as a string. Spaces and commas
+	// always do.
+	Separator string
 	// Except lists patterns of items that Copy removes from the target list.
 	Except []string
 	// Converter names the code that Convert runs.
@@ -139,6 +175,8 @@ const (
 	Notice Severity = iota
 	// Minor is a difference that affects neither applications nor access.
 	Minor
+	// Breaking is a difference that makes logins fail until the user acts.
+	Breaking
 	// Decision is a difference that weakens security. Every restriction of access that is not
 	// imported has this severity.
 	Decision
@@ -151,11 +189,14 @@ type Converter string
 const (
 	SecretExpiry          Converter = "secret expiry"
 	SecretVariable        Converter = "secret variable"
+	Auth0Grants           Converter = "Auth0 grants"
 	Auth0Issuer           Converter = "Auth0 issuer"
 	Auth0SubjectDN        Converter = "Auth0 subject DN"
 	Auth0TokenLifetime    Converter = "Auth0 token lifetime"
 	AutheliaIssuer        Converter = "Authelia issuer"
 	IdentityServerSecrets Converter = "IdentityServer secrets"
+	KeycloakBrowserFlow   Converter = "Keycloak browser flow"
+	KeycloakRoleScopes    Converter = "Keycloak role scopes"
 	KeycloakIssuer        Converter = "Keycloak issuer"
 	KeycloakMappers       Converter = "Keycloak mappers"
 	KeycloakRootURL       Converter = "Keycloak root URL"

@@ -9,6 +9,8 @@ func uaa() *Format {
 		ClientPaths:         []string{"resources", "oauth.clients"},
 		ExportCommand:       `for n in $(seq 1 100 TOTAL); do curl -H "Authorization: Bearer $TOKEN" "$UAA/oauth/clients?count=100&startIndex=$n" >page$n.json; done`,
 		RejectUnknownFields: true,
+		SettingsHint:        "pass uaa.yml as well",
+		Loopback:            ExactPort,
 		Server:              otherServer(),
 		Client:              uaaClient(),
 	}
@@ -25,7 +27,7 @@ func uaaClient() []Rule {
 			Text: "an empty secret makes the client public", Source: "ClientDetailsAuthenticationProvider.java"},
 		{Field: "secret", Action: Drop,
 			Text: "if the application sends its secret in the request body, set `client_secret_post`", Source: "ClientDetailsAuthenticationProvider.java"},
-		{Field: "secondary_client_secret", Action: Drop,
+		{Field: "secondary_client_secret", Action: Drop, Severity: Breaking,
 			Text: "additional secrets are not imported; applications must use the first one", Source: "ClientDetailsCreation.java"},
 		{Field: "use-bcrypt-prefix", Default: "false", Action: Drop, Severity: Minor,
 			Text: "controls how UAA stores the secret", Source: "ClientAdminBootstrap.java"},
@@ -61,7 +63,7 @@ func uaaClient() []Rule {
 			Text: "refresh tokens were issued without `offline_access`; the application may have to request that scope", Source: "RefreshTokenCreator.java"},
 		{Field: "redirect-uri", Action: Copy, To: []string{"redirect_uris"},
 			Text: "patterns with wildcards are not imported", Source: "UaaUrlUtils.java"},
-		{Field: "redirect-uri", Action: Drop,
+		{Field: "redirect-uri", Action: Drop, Severity: Breaking,
 			Text: "any path below these URLs was also accepted; list each URL that the application uses", Source: "UaaUrlUtils.java"},
 		{Field: "signup_redirect_url", Action: Copy, To: []string{"redirect_uris"}, Source: "ClientAdminBootstrap.java"},
 		{Field: "change_email_redirect_url", Action: Copy, To: []string{"redirect_uris"}, Source: "ClientAdminBootstrap.java"},
@@ -89,7 +91,7 @@ func uaaClient() []Rule {
 			Otherwise: "false",
 			Source:    "UaaUserApprovalHandler.java"},
 		{Field: "autoapprove", Action: Drop, Harmless: []string{"true", "false"},
-			Text: "users must now consent to these scopes; cpctl skips consent for all scopes or for none", Source: "UaaUserApprovalHandler.java"},
+			Text: "users must now consent to these scopes; `first_party` applies to all scopes or to none", Source: "UaaUserApprovalHandler.java"},
 		{Field: "access-token-validity", Type: Lifetime, Default: "43200", Action: Copy, To: []string{"access_token_ttl", "id_token_ttl"},
 			DefaultIf: []Default{
 				{From: "jwt.token.policy.accessTokenValiditySeconds", When: []Condition{IsOn("jwt.token.policy.accessTokenValiditySeconds")}},
@@ -121,6 +123,6 @@ func uaaClient() []Rule {
 		{Field: "token_salt", Action: Drop, Severity: Minor, Text: "internal to UAA", Source: "ClientConstants.java"},
 		{Field: "approvals_deleted", Action: Drop, Severity: Minor, Text: "internal to UAA", Source: "ClientConstants.java"},
 		{Field: "createdwith", Action: Drop, Severity: Minor, Text: "internal to UAA", Source: "ClientConstants.java"},
-		{Field: "lastModified", Action: Drop, Severity: Minor, Text: "cpctl sets its own timestamps", Source: "ClientConstants.java"},
+		{Field: "lastModified", Action: Drop, Severity: Minor, Text: "imported clients get new timestamps", Source: "ClientConstants.java"},
 	}
 }

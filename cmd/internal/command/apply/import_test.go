@@ -1,0 +1,128 @@
+package apply_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+)
+
+// writeTree creates files in a new directory, and returns its path.
+func writeTree(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, content := range files {
+		path := filepath.Join(dir, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// wantOutput checks the exit code, and that stdout or stderr contains each part. A part that starts
+// with "!" must be absent.
+func wantOutput(t *testing.T, r clitest.Result, code int, parts ...string) {
+	t.Helper()
+	if r.Code != code {
+		t.Errorf("exit code %d, want %d: %s", r.Code, code, r.Err)
+	}
+	for _, want := range parts {
+		if part, absent := strings.CutPrefix(want, "!"); strings.Contains(r.Out+r.Err, part) == absent {
+			t.Errorf("want %q in:\n%s%s", want, r.Out, r.Err)
+		}
+	}
+}
+
+func TestImportReadsDirectories(t *testing.T) {
+	for name, c := range map[string]struct {
+		files map[string]string
+		want  []string
+	}{
+		"Auth0": {map[string]string{
+			"tenant.json":                 `{"friendly_name": "Bakery"}`,
+			"clients/Oven.json":           `{"name": "Oven", "client_id": "oven", "app_type": "non_interactive"}`,
+			"grants/Oven.json":            `{"client_id": "Oven", "audience": "https://api.example", "scope": ["bake"]}`,
+			"resource-servers/API.json":   `{"name": "API", "identifier": "https://api.example", "token_lifetime": 420}`,
+			"guardian/policies.json":      `{"policies": ["all-applications"]}`,
+			"triggers/triggers.json":      `{"post-login": []}`,
+			"custom-domains/domains.json": `[{"domain": "id.example"}]`,
+		}, []string{
+			"display_name: Bakery", "access_token_ttl: 7m", "issuer: https://id.example/", "https://api.example", "name: bake",
+			"Auth0 required a second factor", "!triggers", "1 client (auth0): 1 imported",
+		}},
+		"Keycloak": {map[string]string{
+			"shop-realm.json":   `{"realm": "shop", "enabled": true, "accessTokenLifespan": 420}`,
+			"shop-users-0.json": `not read`,
+			"clients/a.json":    `{"clientId": "a", "name": "A"}`,
+			"clients/b.json":    `{"clientId": "b", "publicClient": true}`,
+			"compose.yaml":      "version: '3'\nservices: {}",
+		}, []string{"access_token_ttl: 7m", "2 clients (keycloak): 2 imported", "skipped files", "compose.yaml"}},
+		"ConfigMap and Secret": {map[string]string{
+			"k8s.yaml": "kind: ConfigMap\ndata:\n  note.txt: '{'\n  dex.yaml: |\n    issuer: https://dex.example\n---\n" +
+				"kind: List\nitems:\n- kind: Secret\n  data:\n    clients.yaml: c3RhdGljQ2xpZW50czogW3tpZDogd2lraX1d\n",
+		}, []string{"issuer: https://dex.example", "client_id: wiki"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			wantOutput(t, clitest.NewWorld().Run("import", writeTree(t, c.files), "-t", "acme"), 0, c.want...)
+		})
+	}
+}
+
+func TestImportTemplates(t *testing.T) {
+	const keywords = `clients:
+  - client_id: shop
+    name: Shop ##STAGE## # a comment
+    app_type: spa
+    callbacks:
+      - https://shop.example/cb
+      - ##URL##/silent
+    allowed_logout_urls: [##URL##, https://shop.example/]
+    jwt_configuration:
+      lifetime_in_seconds: ##SECONDS##
+`
+	dir := writeTree(t, map[string]string{
+		"keywords.yaml": keywords,
+		"list.json":     "{\"client_id\": \"a\", \"app_type\": \"spa\",\n\"callbacks\": @@URLS@@}",
+		"value.yaml":    "staticClients:\n  - id: a\n    redirectURIs:\n      - {{ env \"URL\" }}/cb\n",
+		"loop.yaml":     "staticClients:\n{{- range .Values.clients }}\n  - id: {{ .id }}\n{{- end }}\n",
+		"values.yaml":   "STAGE: test\nURL: https://test.example\nSECONDS: 600\n",
+	})
+	run := func(file string, args ...string) clitest.Result {
+		return clitest.NewWorld().Run(append([]string{"import", filepath.Join(dir, file), "-t", "acme"}, args...)...)
+	}
+
+	wantOutput(t, run("list.json"), 2, "list.json:2: the file is a template", "AUTH0_KEYWORD_REPLACE_MAPPINGS", "--placeholders")
+	wantOutput(t, run("list.json", "--placeholders"), 0, "${URLS}")
+	wantOutput(t, run("value.yaml"), 2, "value.yaml:4: the file is a template", "helm template")
+	wantOutput(t, run("value.yaml", "--placeholders"), 0, "${URL}/cb")
+	wantOutput(t, run("loop.yaml", "--placeholders"), 2, "loop.yaml:2: the file is a template", "!--placeholders")
+
+	plain, variables := filepath.Join(dir, "plain"), filepath.Join(dir, "variables")
+	wantOutput(t, run("keywords.yaml", "--out", plain), 0,
+		"Shop ##STAGE## is a placeholder", "##URL##/silent: is a placeholder", "allowed_logout_urls: ##URL## is a placeholder", "##SECONDS## is a placeholder")
+	wantOutput(t, clitest.NewWorld().Run("lint", "-f", plain), 0)
+
+	wantOutput(t, run("keywords.yaml", "--out", variables, "--placeholders"), 0, "for --values: SECONDS, STAGE, URL", "--values FILE")
+	wantOutput(t, clitest.NewWorld().Run("lint", "-f", variables, "--values", filepath.Join(dir, "values.yaml")), 0, "!no manifest uses")
+}
+
+func TestImportWrapsTheReportAtTheTerminalsWidth(t *testing.T) {
+	dir := writeTree(t, map[string]string{"realm.json": `{"realm": "r", "loginTheme": "dark", "clients": [{"clientId": "a", "redirectUris": ["*"]}]}`})
+	w := clitest.NewWorld()
+	w.Terminal, w.Columns = true, 60
+
+	r := w.Run("import", filepath.Join(dir, "realm.json"))
+	wantOutput(t, r, 0, "\n    - redirect URI *", "!loginTheme")
+	for line := range strings.Lines(r.Err) {
+		if len(strings.TrimSuffix(line, "\n")) > w.Columns {
+			t.Errorf("too long: %q", line)
+		}
+	}
+	wantOutput(t, w.Run("import", filepath.Join(dir, "realm.json"), "-o", "wide"), 0, "loginTheme")
+}

@@ -1,0 +1,154 @@
+package manifest
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/output"
+	"github.com/cpctl/cpctl/internal/text"
+)
+
+// ForeignFile is a JSON or YAML file from another program.
+type ForeignFile struct {
+	Name string
+	// Optional is true if the file was found in a directory or a Kubernetes resource, rather than
+	// named by the user.
+	Optional  bool
+	Documents []json.RawMessage
+}
+
+// ForeignOptions configures [ReadForeign].
+type ForeignOptions struct {
+	// Placeholders accepts a template whose placeholders are values, by reading them as strings.
+	Placeholders bool
+	// Skip matches the paths to ignore in a directory.
+	Skip *regexp.Regexp
+}
+
+// ReadForeign reads a file from another program, or the JSON and YAML files in a directory tree. It
+// also returns the files embedded in Kubernetes ConfigMaps and Secrets.
+func ReadForeign(e *cli.Env, path string, options ForeignOptions) ([]ForeignFile, error) {
+	files, _, err := sources(path)
+	if err != nil {
+		return nil, err
+	}
+
+	r := &foreignReader{options: options, budget: &budget{limit: maxExpanded}}
+	size := 0
+	for _, file := range files {
+		from := path
+		if file.found {
+			if options.Skip != nil && options.Skip.MatchString(file.name) {
+				continue
+			}
+			from = file.name
+		}
+		b, err := e.ReadText(from, defaultBytes)
+		if err != nil {
+			return nil, err
+		}
+		if size += len(b); size > defaultBytes {
+			return nil, cli.Usagef("the files in %s exceed %s in total", path, output.Size(defaultBytes))
+		}
+
+		parsed, err := r.parse(file.name, b, file.found)
+		if err != nil {
+			return nil, err
+		}
+		for _, doc := range parsed {
+			if err := r.parseEmbedded(file.name, doc); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if !slices.ContainsFunc(r.files, func(f ForeignFile) bool { return len(f.Documents) > 0 }) {
+		if isDirectory(path) {
+			return nil, noDocumentsError(path, nil)
+		}
+		return nil, cli.Usagef("%s is empty", cli.InputName(path))
+	}
+	return r.files, nil
+}
+
+// foreignReader collects the files for one call of [ReadForeign].
+type foreignReader struct {
+	options ForeignOptions
+	budget  *budget
+	files   []ForeignFile
+}
+
+// parse adds a file and returns its documents.
+func (r *foreignReader) parse(name string, content []byte, optional bool) ([]json.RawMessage, error) {
+	content = text.Lines(content)
+
+	// YAML would silently read an unquoted ##NAME## as a comment, so the quoted version is tried first.
+	versions := [][]byte{quotePlaceholders(content, hashKeyword()), content}
+	if r.options.Placeholders {
+		versions = slices.Insert(versions, 0, quotePlaceholders(content, anyPlaceholder()))
+	}
+
+	var faults []cli.Fault
+	for _, version := range slices.CompactFunc(versions, bytes.Equal) {
+		var docs []*Document
+		file := &source{name: name, text: version, budget: r.budget}
+		if docs, faults = file.split(); len(faults) > 0 {
+			continue
+		}
+		values := make([]json.RawMessage, len(docs))
+		for i, doc := range docs {
+			values[i] = doc.JSON
+		}
+		r.files = append(r.files, ForeignFile{Name: name, Optional: optional, Documents: values})
+		return values, nil
+	}
+
+	if err := templateError(name, content, r.options.Placeholders); err != nil {
+		return nil, err
+	}
+	return nil, cli.FaultsError(cli.CodeUsage, faults)
+}
+
+// kubernetesResource has the fields of a ConfigMap, a Secret or a list of them.
+type kubernetesResource struct {
+	Kind       string
+	Data       map[string]string
+	StringData map[string]string
+	Items      []kubernetesResource
+}
+
+// parseEmbedded adds the JSON and YAML files inside a document, if it is a ConfigMap or a Secret.
+func (r *foreignReader) parseEmbedded(name string, doc json.RawMessage) error {
+	var top kubernetesResource
+	_ = json.Unmarshal(doc, &top) // other documents may use these names for other types
+
+	for _, resource := range append(top.Items, top) {
+		if resource.Kind != "ConfigMap" && resource.Kind != "Secret" {
+			continue
+		}
+		files := map[string]string{}
+		for key, content := range resource.Data {
+			if decoded, err := base64.StdEncoding.DecodeString(content); err == nil && resource.Kind == "Secret" {
+				content = string(decoded)
+			}
+			files[key] = content
+		}
+		maps.Copy(files, resource.StringData)
+
+		for _, key := range slices.Sorted(maps.Keys(files)) {
+			// The name can have a further extension, as in config.yaml.tmpl.
+			if !slices.ContainsFunc(cli.ManifestEndings, func(ending string) bool { return strings.Contains(key, ending) }) {
+				continue
+			}
+			if _, err := r.parse(name+"/"+key, []byte(files[key]), true); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

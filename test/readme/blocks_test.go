@@ -28,7 +28,8 @@ var (
 // for a language that no test covers.
 func TestCodeBlocksAreValid(t *testing.T) {
 	t.Parallel()
-	testedGo := read(t, "test/readme/reader_test.go") + read(t, "test/readme/files_test.go")
+	testedGo := read(t, "test/readme/reader_test.go") + read(t, "test/readme/files_test.go") +
+		read(t, "cmd/internal/command/apply/importing/rules/dex.go")
 	for _, page := range manualPages() {
 		for _, b := range allBlocks(t, page) {
 			if err := checkBlock(b, testedGo); err != nil {

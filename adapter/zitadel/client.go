@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/zitadel/oidc/v3/pkg/oidc"
 
@@ -26,7 +27,7 @@ func (p *Provider) client(ctx context.Context, id string) (client, error) {
 	if id == "" {
 		return client{}, oidc.ErrInvalidClient()
 	}
-	doc, tenant, err := p.files.Usable(tenantOf(ctx).Slug, id)
+	doc, tenant, err := p.awaitClient(ctx, id)
 	c := client{doc, tenant}
 	switch {
 	case errors.Is(err, reader.ErrNotFound):
@@ -42,6 +43,43 @@ func (p *Provider) client(ctx context.Context, id string) (client, error) {
 		return client{}, err
 	}
 	return c, nil
+}
+
+const (
+	// registrationDelay is how long a new registration may take to appear in the published files.
+	registrationDelay = 3 * time.Second
+	// registrationPoll is the delay between checks for it.
+	registrationPoll = 50 * time.Millisecond
+	// maxAwaitedClients limits the requests that wait at the same time. Others fail immediately.
+	maxAwaitedClients = 100
+)
+
+// awaitClient is [reader.Cache.Usable], but waits briefly for an unknown client if the tenant allows
+// registration. A client uses its ID as soon as a node returns it, which can be before a mirror has it.
+func (p *Provider) awaitClient(ctx context.Context, id string) (*reader.Client, *reader.Tenant, error) {
+	t := tenantOf(ctx)
+	doc, tenant, err := p.files.Usable(t.Slug, id)
+	if !errors.Is(err, reader.ErrNotFound) || !allowsRegistration(t) || isHTTPS(id) {
+		return doc, tenant, err
+	}
+	select {
+	case p.awaiting <- struct{}{}:
+		defer func() { <-p.awaiting }()
+	default:
+		return doc, tenant, err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, registrationDelay)
+	defer cancel()
+	for errors.Is(err, reader.ErrNotFound) && ctx.Err() == nil {
+		time.Sleep(registrationPoll)
+		doc, tenant, err = p.files.Usable(t.Slug, id)
+	}
+	return doc, tenant, err
+}
+
+func allowsRegistration(t *reader.Tenant) bool {
+	return t.Registration == "open" || t.Registration == "token"
 }
 
 // applicationFeatures maps each value of [Options.Handles] to the metadata that advertises it.

@@ -90,7 +90,7 @@ func (p *Provider) buildMetadata(ctx context.Context, t *reader.Tenant) (map[str
 	if slices.Contains(grantTypes, string(oidc.GrantTypeDeviceCode)) {
 		m["device_authorization_endpoint"] = issuerURL(t, pathDevice)
 	}
-	if t.Registration == "open" || t.Registration == "token" {
+	if allowsRegistration(t) {
 		m["registration_endpoint"] = issuerURL(t, pathRegister)
 	}
 	if len(t.ClientMetadataHosts) > 0 {

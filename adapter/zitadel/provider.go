@@ -115,6 +115,7 @@ type Provider struct {
 	documents     *fetcher[*reader.Client]    // Client ID Metadata Documents
 
 	checks   chan struct{} // limits concurrent secret checks, each of which can need 19 MiB or more
+	awaiting chan struct{} // limits the requests in awaitClient
 	creating sync.Map      // store keys for which putIfAbsent is running
 	warned   warnings
 }
@@ -151,6 +152,7 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 		untrustedKeys: newFetcher(guarded, maxUntrustedKeysSize, parseKeys),
 		documents:     newFetcher(guarded, maxDocumentSize, parseDocument),
 		checks:        make(chan struct{}, runtime.GOMAXPROCS(0)),
+		awaiting:      make(chan struct{}, maxAwaitedClients),
 	}, nil
 }
 

@@ -106,6 +106,19 @@ func TestMCP(t *testing.T) {
 		t.Run("metadata document", func(t *testing.T) { logInAndRefresh(t, program, document, d.documents.URL, revoke) })
 	})
 
+	t.Run("lagging mirror", func(t *testing.T) {
+		d.startProvider(t)
+		v := d.newVisitor(t)
+		d.mirror.Pause()
+		defer d.mirror.Resume()
+		address := d.start(t, goSDK, "client", server, toJSON(t, confidential)).next("open") // the client has registered
+		pid := d.mirror.PID()
+		defer time.AfterFunc(200*time.Millisecond, func() { syscall.Kill(pid, syscall.SIGCONT) }).Stop()
+		v.want(v.get(address), "Your name")
+
+		v.want(v.authorize(d.issuer, "client_id=unknown"), "Login is not enabled for this application")
+	})
+
 	t.Run("other resources", func(t *testing.T) {
 		d.startProvider(t)
 		v := d.newVisitor(t)
@@ -193,6 +206,7 @@ const accessTokenTTL = "10s"
 // deployment is a cluster with the tenant acme, a mirror and Redis.
 type deployment struct {
 	*live.Cluster
+	mirror       *live.Mirror
 	nginx        string // path of the program
 	address      string // of nginx
 	issuer       string
@@ -231,10 +245,10 @@ func startDeployment(t *testing.T) *deployment {
 	d.Must(d.Servers(0), "tenant", "create", "acme", "--issuer", d.issuer, "--set", "key_policy.alg=ES256", "--set", "token_policy.access_token_ttl="+accessTokenTTL)
 	d.Must(d.Servers(0), "key", "rotate", "-t", "acme")
 	keysDir, secretKeyFile := filepath.Join(d.Dir, "keys"), filepath.Join(d.Dir, "secret.key")
-	mirror := d.StartMirror("mirror", d.MirrorToken("login", "-t", "acme", "--signing-keys"), "--keys-dir", keysDir)
+	d.mirror = d.StartMirror("mirror", d.MirrorToken("login", "-t", "acme", "--signing-keys"), "--keys-dir", keysDir)
 
 	createFile(t, secretKeyFile, strings.Repeat("a1", 32))
-	d.replicaFlags = []string{"-listen", "127.0.0.1:0", "-data-dir", mirror.Dir, "-keys-dir", keysDir, "-redis", redis.URL,
+	d.replicaFlags = []string{"-listen", "127.0.0.1:0", "-data-dir", d.mirror.Dir, "-keys-dir", keysDir, "-redis", redis.URL,
 		"-secret-key-file", secretKeyFile, "-allow-network", "127.0.0.1/32", "-ca-file", d.certFile}
 	for _, name := range []string{"cpctl", "example"} { // see TestMain
 		if err := os.Symlink(live.Self(), filepath.Join(d.Dir, name)); err != nil {

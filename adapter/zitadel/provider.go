@@ -114,7 +114,7 @@ type Provider struct {
 	untrustedKeys *fetcher[[]jose.JSONWebKey] // for the jwks_uri of a self-registered client
 	documents     *fetcher[*reader.Client]    // Client ID Metadata Documents
 
-	checks   chan struct{} // limits concurrent secret checks, each of which can need 19 MiB or more
+	checks   chan struct{} // limits slow hashes, each of which can need 19 MiB or more, to half of the cores
 	awaiting chan struct{} // limits the requests in awaitClient
 	creating sync.Map      // store keys for which putIfAbsent is running
 	warned   warnings
@@ -151,7 +151,7 @@ func New(files *reader.Reader, o Options) (*Provider, error) {
 		trustedKeys:   newFetcher(trustedTransport(o.RootCAs), maxTrustedKeysSize, parseKeys),
 		untrustedKeys: newFetcher(guarded, maxUntrustedKeysSize, parseKeys),
 		documents:     newFetcher(guarded, maxDocumentSize, parseDocument),
-		checks:        make(chan struct{}, runtime.GOMAXPROCS(0)),
+		checks:        make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		awaiting:      make(chan struct{}, maxAwaitedClients),
 	}, nil
 }

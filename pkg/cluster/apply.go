@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -22,6 +23,9 @@ type ApplyRequest struct {
 	// any errors in [Applied.Refused] along with the diff. Permissions are not checked if the caller
 	// has the reader role.
 	Check bool `json:"check,omitempty"`
+
+	// If DryRun and Drift are both set, the leader also returns [Applied.Drift].
+	Drift *drift.Options `json:"drift,omitempty"`
 
 	// Restore indicates that the documents come from an archive. [Applied.Saved] then names an
 	// archive of the previous state.
@@ -74,6 +78,9 @@ type Applied struct {
 	// tenants last. It is truncated like [plan.Plan.Left]; LeftTotal is the full count.
 	Left      []string `json:"left,omitempty"`
 	LeftTotal int      `json:"left_total,omitempty"`
+
+	// Drift is nil if it was not requested, or if an earlier version ignored the request.
+	Drift *drift.Report `json:"drift,omitempty"`
 
 	SideEffects
 

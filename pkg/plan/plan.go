@@ -120,6 +120,10 @@ type Object struct {
 	// has none.
 	NeedsSecret bool `json:"needs_secret,omitempty"`
 
+	// UpdatedBy is who last changed an object that is pruned under the default owner, unless that is
+	// the caller. Unrelated programs often share the default owner by accident.
+	UpdatedBy string `json:"updated_by,omitempty"`
+
 	path    string
 	payload []byte // new document, with both revisions set to 0; nil for a deletion
 	implied bool   // the object is a new tenant's system scope, and no manifest describes it

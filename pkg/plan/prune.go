@@ -2,6 +2,7 @@ package plan
 
 import (
 	"bytes"
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -34,7 +35,35 @@ func (p *planner) prune() error {
 	if p.Brief || restores {
 		return nil
 	}
+	if err := p.addUpdatedBy(); err != nil {
+		return err
+	}
 	return p.findLeft(named)
+}
+
+// defaultOwner is the owner of an apply that specifies none.
+const defaultOwner = "default"
+
+// addUpdatedBy sets [Object.UpdatedBy] of the objects to delete.
+func (p *planner) addUpdatedBy() error {
+	if p.Owner != defaultOwner {
+		return nil
+	}
+	caller := p.source.Meta().UpdatedBy
+	for i := range p.plan.Objects {
+		o := &p.plan.Objects[i]
+		if o.Action != Delete {
+			continue
+		}
+		var meta store.Meta
+		if err := json.Unmarshal(p.img.Get(o.path).Bytes, &meta); err != nil {
+			return err
+		}
+		if meta.UpdatedBy != caller {
+			o.UpdatedBy = meta.UpdatedBy
+		}
+	}
+	return nil
 }
 
 // orphanedTenants returns the owner's tenants that the manifests no longer mention.

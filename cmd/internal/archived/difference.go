@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -38,7 +39,10 @@ func (s *State) Apply(_ context.Context, wanted []plan.Wanted, a cluster.ApplyRe
 	applied.DryRun = true
 	applied.Index = s.Image.Index
 	applied.Revision = s.Image.Revision()
-	return applied, nil
+	if a.Drift != nil {
+		applied.Drift, err = drift.Find(s.Image, wanted, p, *a.Drift)
+	}
+	return applied, err
 }
 
 // withPlaceholders returns a copy of the manifests with placeholders for the secrets in their

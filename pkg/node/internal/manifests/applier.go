@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/applier"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -185,7 +186,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	}
 	p, err := plan.New(img, wanted, r.Options, r.made)
 	if err != nil {
-		return nil, false, a.refuse(ctx, r, withStateErrors(img, p, command, err))
+		return nil, false, a.refuse(ctx, r, r.withStateErrors(img, p, command, err))
 	}
 
 	answer = cluster.AppliedBy(p)
@@ -200,6 +201,12 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	if r.Fingerprint != "" && r.Fingerprint != answer.Fingerprint {
 		return nil, false, a.refuse(ctx, r, store.Errorf(store.CodeConflict, "the diff has changed since it was shown; nothing was changed").
 			WithHint("review the changes again with cpctl diff, and create a new plan if you used one"))
+	}
+	if r.Drift != nil && r.mode.dryRun() && r.mode.source == fromManifests {
+		answer.Drift, err = drift.Find(img, wanted, p, *r.Drift)
+		if err != nil {
+			return nil, false, err
+		}
 	}
 	if len(p.Objects) == 0 {
 		return answer, false, nil

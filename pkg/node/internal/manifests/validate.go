@@ -85,14 +85,18 @@ func refusalOf(img *store.Image, p *plan.Plan, command *mutation.Command) *store
 }
 
 // withStateErrors takes the validation errors of the invalid manifests and adds the errors that the
-// applier would report for the valid ones, so that the caller sees all problems at once.
-func withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
+// leader would report for the valid ones, so that the caller sees all problems at once.
+func (r *request) withStateErrors(img *store.Image, p *plan.Plan, command *mutation.Command, err error) error {
 	var invalid *store.Error
 	if p == nil || !errors.As(err, &invalid) || invalid.Code != store.CodeInvalid {
 		return err
 	}
 	if more := refusalOf(img, p, command); more != nil {
 		invalid.Fields = append(invalid.Fields, more.Fields...)
+	}
+	var missing *store.Error
+	if r.mode.checksEverything() && r.mode.source == fromManifests && errors.As(r.needSecrets(p), &missing) {
+		invalid.Fields = append(invalid.Fields, missing.Fields...)
 	}
 	return invalid
 }

@@ -3,6 +3,8 @@ package writing
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
@@ -20,6 +22,9 @@ func ShowAnswer(e *cli.Env, ans *mutation.Answer) error { return ShowAnswerAs(e,
 func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 	if ans.Note != "" {
 		e.Note("%s", ans.Note)
+	}
+	if note := ManagedNote(ans); note != "" {
+		e.Note("%s", note)
 	}
 	if ans.Replayed {
 		e.Note("%s: already applied with this request ID; showing the original result", ans.Name)
@@ -43,6 +48,30 @@ func ShowAnswerAs(e *cli.Env, ans *mutation.Answer, what string) error {
 		e.Note("save the secret now; it will not be shown again")
 		return e.Pairs([]output.Pair{{"client_secret", ans.Secret}})
 	})
+}
+
+// ManagedNote returns a warning if a write has changed fields that a manifest sets, or else "".
+func ManagedNote(ans *mutation.Answer) string {
+	var doc struct {
+		Applied *store.Applied `json:"applied"`
+	}
+	if len(ans.Difference) == 0 || json.Unmarshal(ans.Document, &doc) != nil || doc.Applied == nil {
+		return ""
+	}
+	var paths []string
+	for _, f := range ans.Difference {
+		isSet := func(field string) bool {
+			return f.Path == field || (f.Note != "" && strings.HasPrefix(f.Path, field+"."))
+		}
+		if slices.ContainsFunc(doc.Applied.Fields, isSet) {
+			paths = append(paths, f.Path)
+		}
+	}
+	if len(paths) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("a manifest (owner %q) sets %s of %s; the next apply overwrites this change unless the manifest matches it",
+		doc.Applied.Owner, strings.Join(paths, ", "), ans.Name)
 }
 
 // outcomeText describes the outcome of a write or a dry run.

@@ -68,8 +68,9 @@ type undo struct {
 	wanted  []plan.Wanted
 	newest  map[string]uint64 // revision of the last change of each object
 	notes   []string          // warnings: what is not reverted, and what the next apply will overwrite
-	by      string            // who made the change
-	restore string            // how to restore the tenants that the change deleted
+	managed []managedRevert
+	by      string // who made the change
+	restore string // how to restore the tenants that the change deleted
 }
 
 func (u *undo) run(ctx context.Context, yes bool) error {
@@ -135,7 +136,7 @@ func (u *undo) show(a *cluster.Applied) error {
 
 // prepare reads the changes made at the revision and builds the patches that revert them.
 func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
-	u.wanted, u.notes, u.newest = nil, nil, map[string]uint64{}
+	u.wanted, u.notes, u.managed, u.newest = nil, nil, nil, map[string]uint64{}
 	revision := u.args.Undo
 	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: revision - 1}, Last: revision}}, 0)
 	if err != nil {
@@ -181,7 +182,7 @@ func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
 	if len(u.wanted) == 0 {
 		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
 	}
-	return nil
+	return u.noteOverwrites(ctx, c)
 }
 
 // findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
@@ -258,12 +259,12 @@ func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan
 		manifest = []byte("null")
 	}
 	u.wanted = append(u.wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: manifest, Expect: expect})
-	u.noteLater(c)
+	u.noteLater(c, later)
 	return err
 }
 
 // noteLater adds notes about the steps that the user must take after the undo.
-func (u *undo) noteLater(c *history.Change) {
+func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	ref := c.Ref()
 	var was struct {
 		Secrets []json.RawMessage `json:"secrets"`
@@ -276,7 +277,11 @@ func (u *undo) noteLater(c *history.Change) {
 	var now struct {
 		Applied *store.Applied `json:"applied"`
 	}
-	if json.Unmarshal(c.After, &now) != nil || now.Applied == nil {
+	current := c.After
+	if len(later) > 0 {
+		current = later[len(later)-1].After
+	}
+	if c.After == nil || json.Unmarshal(current, &now) != nil || now.Applied == nil {
 		return
 	}
 	if c.Before == nil {
@@ -286,8 +291,63 @@ func (u *undo) noteLater(c *history.Change) {
 	fields, _ := c.Difference()
 	fields = slices.DeleteFunc(fields, func(f store.FieldDifference) bool { return !slices.Contains(now.Applied.Fields, f.Path) })
 	if len(fields) > 0 {
-		u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), c.Object, now.Applied.Owner))
+		u.managed = append(u.managed, managedRevert{change: c, later: later, owner: now.Applied.Owner, fields: fields})
 	}
+}
+
+// managedRevert is the revert of fields that a manifest sets.
+type managedRevert struct {
+	change *history.Change
+	later  []history.Change // subsequent changes to the object
+	owner  string
+	fields []store.FieldDifference
+}
+
+// noteOverwrites warns about the reverted values that the next apply will overwrite. The cluster does
+// not store manifests, but the latest apply of an object left it with its manifest's values.
+func (u *undo) noteOverwrites(ctx context.Context, c cli.Cluster) error {
+	applied := map[string]json.RawMessage{} // each object after its latest apply
+	record := func(changes ...history.Change) {
+		for _, change := range changes {
+			if change.Operation == "apply" {
+				applied[change.Object] = change.After
+			}
+		}
+	}
+
+	var unknown []string
+	for _, m := range u.managed {
+		record(*m.change)
+		record(m.later...)
+		if applied[m.change.Object] == nil {
+			unknown = append(unknown, m.change.Object)
+		}
+	}
+	for names := range slices.Chunk(unknown, manyNames) {
+		q := history.Query{Last: u.args.Undo, Filter: history.Filter{Objects: names}}
+		earlier, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: q}, 0)
+		if err != nil {
+			return err
+		}
+		record(earlier.changes...)
+	}
+
+	for _, m := range u.managed {
+		name := m.change.Object
+		if applied[name] == nil { // the apply is no longer in the history
+			u.notes = append(u.notes, fmt.Sprintf("%s of %s: check that the manifest (owner %q) has the reverted values", pathsOf(m.fields), name, m.owner))
+			continue
+		}
+		differing, err := store.Difference(applied[name], m.change.Before)
+		if err != nil {
+			return err
+		}
+		fields := slices.DeleteFunc(m.fields, func(f store.FieldDifference) bool { return !hasField(differing, f.Path) })
+		if len(fields) > 0 {
+			u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), name, m.owner))
+		}
+	}
+	return nil
 }
 
 func pathsOf(fields []store.FieldDifference) string {

@@ -194,6 +194,7 @@ func (r *request) write(c Calls, req *mutation.Request, doc *manifest.Document) 
 		return nil, err
 	}
 	req.ID, req.Again, req.DryRun = key, given, r.isTrue("dry_run")
+	req.Differ = true // for the note about fields that a manifest sets
 	if err := r.readIfMatch(req); err != nil {
 		return nil, err
 	}
@@ -210,6 +211,7 @@ func (r *request) write(c Calls, req *mutation.Request, doc *manifest.Document) 
 
 	r.responseHeader.Set("Cache-Control", "no-store") // the response may contain a secret
 	r.note(answer.Note)
+	r.note(writing.ManagedNote(answer))
 	if !answer.DryRun && !answer.Changed {
 		r.setETag(answer.Document)
 	}

@@ -72,6 +72,12 @@ var (
 	// harmless matches an empty value, a short number, a boolean or null.
 	harmless = lazy.Regexp(`^(?:[-+0-9.]{1,12}|true|false|null)?[ \t]*(?:[\]},]|$)`)
 
+	// swallowedField matches what looks like a further field inside a quoted string.
+	swallowedField = lazy.Regexp(`[,{][ \t]*\\*["']?[A-Za-z0-9_./-]+\\*["']?[ \t]*:(?:[^/]|/[^/])`)
+
+	// plainURI matches an unquoted URL.
+	plainURI = lazy.Regexp(`^[A-Za-z][A-Za-z0-9+.-]*://[^\s,"'\]}]*`)
+
 	// userinfo matches the user name and password in a URL.
 	userinfo = lazy.Regexp(`://[^/\s"'@]*:[^/\s"'@]*@`)
 )
@@ -95,6 +101,61 @@ var publicNames = sync.OnceValue(func() map[string]bool {
 // freeNames lists the fields that are maps with user-defined keys and public values.
 var freeNames = []string{"labels", "annotations", "localized"}
 
+// privateNames lists the fields in which any value may be a secret, whatever its key.
+var privateNames = []string{"settings", "jwks"}
+
+// publicItems returns the length of the string or list items at the start of text, which belongs to a
+// public field. A colon in these does not start another field.
+//
+// The text may have syntax errors, so publicItems stops at anything that could be another field. That
+// includes a string whose closing quote is missing or may belong to a later value.
+func publicItems(text string) (length int) {
+	for {
+		rest := strings.TrimLeft(text[length:], " \t[,-")
+		if rest == "" {
+			return length
+		}
+
+		var end int
+		if quote := rest[0]; quote == '"' || quote == '\'' {
+			end = 1 + quotedLength(rest[1:], quote)
+			isClosed := end > 1 && rest[end-1] == quote && endsValue(rest[end:])
+			if !isClosed || swallowedField().MatchString(rest[:end]) {
+				return length
+			}
+		} else if end = len(plainURI().FindString(rest)); end == 0 {
+			return length
+		}
+		length = len(text) - len(rest) + end
+	}
+}
+
+// endsValue reports whether rest may follow a complete value on its line.
+func endsValue(rest string) bool {
+	rest = strings.TrimLeft(rest, " \t")
+	return rest == "" || strings.IndexByte(",]}#", rest[0]) >= 0
+}
+
+// bracketedLength returns the length of the object or list at the start of text, or len(text) if it does
+// not end on this line.
+func bracketedLength(text string) int {
+	depth := 0
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"', '\'':
+			i += quotedLength(text[i+1:], text[i])
+		case '{', '[':
+			depth++
+		case '}', ']':
+			depth--
+			if depth <= 0 {
+				return i + 1
+			}
+		}
+	}
+	return len(text)
+}
+
 // hideSecrets redacts possible secrets in the last element of lines and returns that line. The
 // earlier lines are needed to recognize secrets that span several lines. The result at is the
 // position to which the given column has moved in the redacted line.
@@ -104,6 +165,8 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 	missing := false // that value has not started yet
 	list := -1       // column of a possibly secret key whose children are on later lines
 	free := -1       // column of a key in freeNames whose children are on later lines
+	public := -1     // column of a public key whose list items may be on later lines
+	private := -1    // column of a key in privateNames whose children may be on later lines
 	open := 0        // unclosed brackets of a redacted list
 	var h redactor
 	for i, whole := range lines {
@@ -144,9 +207,21 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 		if !isIn(free) {
 			free = -1
 		}
+		if !isIn(public) {
+			public = -1
+		}
+		if !isIn(private) {
+			private = -1
+		}
 
 		named := false
-		freeUntil := 0 // bytes left in the line after an inline map such as labels: {...}
+		if end := publicItems(line); public >= 0 && end > 0 {
+			h.show(line[:end])
+			line = line[end:]
+		}
+		inPrivate := private >= 0
+		privateUntil := len(whole) // bytes left in the line after an inline value such as settings: {...}
+		freeUntil := 0             // bytes left in the line after an inline map such as labels: {...}
 		for line != "" {
 			found := nameAndValue().FindStringSubmatchIndex(line)
 			if found == nil {
@@ -168,24 +243,29 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			}
 
 			named = true
+			isPrivate := inPrivate || len(line) > privateUntil
+			if slices.Contains(privateNames, name) && !isPrivate {
+				private, privateUntil = column, len(line)-bracketedLength(line)
+			}
 			switch {
 			case secret && line != "" && secretSource().MatchString(line):
 				continue
-			case slices.Contains(freeNames, name):
+			case !isPrivate && slices.Contains(freeNames, name):
 				if strings.Trim(line, " \t{") == "" {
 					free = column
 				}
 				freeUntil = len(line) - max(strings.IndexByte(line, '}'), 0)
 				continue
-			case !secret && (publicNames()[name] || free >= 0 || (len(line) > freeUntil && freeUntil > 0)):
-				if line != "" && (line[0] == '"' || line[0] == '\'') {
-					end := quotedLength(line[1:], line[0]) + 1
-					h.show(line[:end])
-					line = line[end:]
+			case !secret && !isPrivate && (publicNames()[name] || free >= 0 || (len(line) > freeUntil && freeUntil > 0)):
+				if line == "" || line[0] == '[' {
+					public = column
 				}
+				end := publicItems(line)
+				h.show(line[:end])
+				line = line[end:]
 				continue
 			case !secret && line == "":
-				list = column
+				list, public = column, -1
 				continue
 			case !secret && (line[0] == '{' || harmless().MatchString(line)): // an object's fields are checked one by one
 				continue
@@ -200,6 +280,9 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 				if end == len(line) && (len(line) == 1 || line[end-1] != line[0]) {
 					quote = line[0]
 				}
+				if !endsValue(line[end:]) { // a syntax error: the string may be the key of a secret
+					end = len(line)
+				}
 				h.hide(line[:end])
 				line = line[end:]
 			default: // redact the rest of the line, since a secret may contain commas
@@ -213,7 +296,7 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			}
 		}
 
-		if list >= 0 && !named {
+		if (list >= 0 || inPrivate) && !named {
 			h.hide(line)
 		} else {
 			h.show(line)

@@ -175,3 +175,70 @@ func TestAnExcerptShowsPublicValuesOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestExcerptsMaskByField(t *testing.T) {
+	lastLine := func(text string) string {
+		got, _, _ := strings.Cut((&source{text: []byte(text)}).excerpt(position{strings.Count(text, "\n") + 1, 1}), "\n")
+		_, got, _ = strings.Cut(got, "| ")
+		return got
+	}
+	for _, text := range []string{
+		`redirect_uris: ["http://a.example/cb", 'com.example.app:/cb']`,
+		`redirect_uris: [http://a.example/cb, "urn:example:cb"]`,
+		"redirect_uris:\n  - \"http://a.example/cb\"",
+		"{\n  \"redirect_uris\": [\n    \"http://a.example/cb\",",
+		`{"scopes":["orders:read","api:secret"],"client_name":"Shop"}`,
+		"settings:\n  a: b\nclient_name: Shop",
+	} {
+		if got, want := lastLine(text), text[strings.LastIndex(text, "\n")+1:]; got != want {
+			t.Errorf("%q is shown as %q", text, got)
+		}
+	}
+
+	for _, text := range []string{
+		"settings:\n  smtp:\n    name: hunter2",
+		"settings:\n  labels:\n    a: hunter2",
+		"settings:\n  scopes:\n    - \"hunter2\"",
+		"settings:\n  - a:\n      b: 1\n  - hunter2",
+		`settings: {a: "}", description: "hunter2"}`,
+		"settings: {a: 1,\n  description: hunter2}",
+		`{client_name: "Shop, client_secret: hunter2}`,
+		`{scopes: ["a], client_secret: hunter2, client_name: "}`,
+		`{"scopes":["a],"client_secret":"hunter2"}`,
+		"redirect_uris: [\"https://a.example\"\n  client_secret: hunter2",
+		"redirect_uris: [\n  \"client_secret\": \"hunter2\"",
+		"redirect_uris:\n  - client_secret:\n      \"hunter2\"",
+		`redirect_uris: ["https://me:hunter2@a.example/"]`,
+	} {
+		if got := lastLine(text); strings.Contains(got, "hunter2") || !strings.Contains(got, hidden) {
+			t.Errorf("%q is shown as %q", text, got)
+		}
+	}
+}
+
+// A typo next to a secret makes the file unparsable, and must not expose the secret.
+func TestExcerptsHideSecretsNextToTypos(t *testing.T) {
+	for _, text := range []string{
+		`{"scopes": ["a:b"], "client_name": "x", "client_secret": "hunter2"}`,
+		`{scopes: ['a:b', "c"], client_secret: hunter2, client_name: "x"}`,
+		"scopes: [\"a:b\"]\nclient_secret: \"hunter2\"\n",
+		"scopes:\n  - \"a:b\"\nsettings:\n  smtp: {password: hunter2}\n",
+	} {
+		end := strings.Index(text, "client_secret") - 1
+		if end < 0 {
+			end = strings.Index(text, "settings")
+		}
+		for at := range end {
+			for _, typo := range []string{"", `"`, "'", "[", "]", "{", "}", ":", ",", "\n"} {
+				for _, cut := range []int{0, 1} {
+					s := &source{text: []byte(text[:at] + typo + text[at+cut:])}
+					for line := range s.allLines() {
+						if got := s.excerpt(position{line + 1, 1}); strings.Contains(got, "hunter2") {
+							t.Errorf("%q is shown as\n%s", s.text, got)
+						}
+					}
+				}
+			}
+		}
+	}
+}

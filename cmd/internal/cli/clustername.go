@@ -204,3 +204,29 @@ func (e *Env) unusedLocalNode() string {
 	conn.Close()
 	return dir
 }
+
+// IsCluster reports whether c is the cluster that name identifies. name is a cluster ID or the name of
+// a saved context. IsCluster also returns the ID of c.
+func (e *Env) IsCluster(ctx context.Context, c Cluster, name string) (is bool, id string, err error) {
+	id = e.callerHolder().ClusterID // a node of another cluster would reject the certificate
+	if id == "" {
+		status, err := c.Status(ctx)
+		if err != nil {
+			return false, "", err
+		}
+		id = status.ClusterID
+	}
+	if used := e.serverContext(); name == id || (used != nil && used.Name == name) {
+		return true, id, nil
+	}
+
+	contexts, err := e.Contexts()
+	if err != nil {
+		return false, id, err
+	}
+	if named := contexts.Find(name); named != nil {
+		h := ContextHolder(named)
+		is = h != nil && h.ClusterID == id
+	}
+	return is, id, nil
+}

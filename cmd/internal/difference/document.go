@@ -47,6 +47,8 @@ func Summary(a *cluster.Applied) string {
 		return "already applied: the cluster matches the plan (" + objects + ")"
 	case a.LeftTotal > 0:
 		return "unchanged (" + objects + "). " + leftoverText(a)
+	case hasDrift(a.Drift):
+		return "unchanged: apply would change nothing (" + objects + ")"
 	default:
 		return "unchanged: the cluster already matches the manifests (" + objects + ")"
 	}

@@ -55,6 +55,7 @@ func Markdown(a *cluster.Applied, refusal string) string {
 	if !a.Changes() && a.LeftTotal > 0 {
 		writeFenced(&b, "text", leftoverText(a)+"\n")
 	}
+	driftMarkdown(&b, a.Drift)
 	return b.String()
 }
 

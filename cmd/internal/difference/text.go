@@ -70,6 +70,9 @@ func writeObject(b *bytes.Buffer, u output.Painter, o *plan.Object) {
 	if o.Action == plan.Adopt {
 		name += "  (adopted, values unchanged)"
 	}
+	if o.UpdatedBy != "" {
+		name += "  (last changed by " + output.Clean(o.UpdatedBy) + ")"
+	}
 	b.WriteString(u.Change(signs[o.Action], name) + "\n")
 	for _, f := range o.Fields {
 		writeField(b, u, o.Action, f)

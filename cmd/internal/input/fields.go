@@ -250,22 +250,25 @@ func takesText(kind, path string, element bool) bool {
 }
 
 // Selector parses the -l flags of a list command.
-func Selector(given []string) (map[string]string, error) {
+func Selector(given []string) (map[string]string, error) { return SelectorOf("-l", given) }
+
+// SelectorOf is like [Selector] for a flag with another name.
+func SelectorOf(flag string, given []string) (map[string]string, error) {
 	labels := make(map[string]string, len(given))
 	for _, g := range given {
 		key, value, ok := strings.Cut(g, "=")
 		if !ok || key == "" {
-			return nil, cli.Usagef("-l %q must be KEY=VALUE", g)
+			return nil, cli.Usagef("%s %q must be KEY=VALUE", flag, g)
 		}
 		if strings.HasSuffix(key, "!") || strings.HasPrefix(value, "=") {
-			return nil, cli.Usagef("-l %q: only KEY=VALUE selectors are supported", g).
+			return nil, cli.Usagef("%s %q: only KEY=VALUE selectors are supported", flag, g).
 				WithHint("for other conditions, use -o json and filter the output with a tool such as jq")
 		}
-		if err := checkSingleLabel("-l", g); err != nil {
+		if err := checkSingleLabel(flag, g); err != nil {
 			return nil, err
 		}
 		if old, twice := labels[key]; twice && old != value {
-			return nil, cli.Usagef("-l %s cannot be both %q and %q", key, old, value)
+			return nil, cli.Usagef("%s %s cannot be both %q and %q", flag, key, old, value)
 		}
 		labels[key] = value
 	}

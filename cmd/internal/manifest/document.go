@@ -25,7 +25,8 @@ type Document struct {
 
 	members []output.Member
 	source  *source
-	index   int // position in the file, 0-based
+	index   int  // position in the file, 0-based
+	broken  bool // the document has an error, and its fields may be incomplete
 
 	part *part // the part of the file that contains the document
 	item int   // index in that part if the part is a list; otherwise negative

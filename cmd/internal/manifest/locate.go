@@ -11,7 +11,6 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -28,6 +27,9 @@ func (d *Document) Locate(err error) error {
 		at, exact := d.find(f)
 		if !exact {
 			continue
+		}
+		if hint := d.origins(f); hint != "" {
+			typed = typed.WithHint("%s", strings.Trim(hint+"\n"+typed.Hint, "\n"))
 		}
 		rest := append(append([]store.Field{}, typed.Fields[:i]...), typed.Fields[i+1:]...)
 		return &cli.LocatedError{
@@ -86,14 +88,11 @@ func LocateAll(refusals []Refusal) error {
 			faults = append(faults, fault)
 		}
 		last := &faults[len(faults)-1]
-		last.Hint = cmp.Or(typed.Hint, r.Document.valuesHint(last.Line))
+		last.Hint = strings.Trim(last.Hint+"\n"+cmp.Or(typed.Hint, r.Document.valuesHint(last.Line)), "\n")
 	}
 
-	return cli.FaultsError(code, faults)
+	return faultsError(code, faults)
 }
-
-// placeholder matches a placeholder such as ${HOST}.
-var placeholder = lazy.Regexp(`\$\{[A-Za-z_][A-Za-z0-9_]*\}`)
 
 // valuesHint suggests --values if the line contains a placeholder and no values were given.
 func (d *Document) valuesHint(line int) string {
@@ -120,7 +119,7 @@ func (d *Document) valuesHint(line int) string {
 func (d *Document) fault(f store.Field) cli.Fault {
 	at, _ := d.find(f)
 	fault := d.source.fault(at, f.Message)
-	fault.Path = f.Path
+	fault.Path, fault.Hint = f.Path, d.origins(f)
 	return fault
 }
 
@@ -141,12 +140,28 @@ func (s *source) faults(parseErrs []parseError) []cli.Fault {
 // find returns the position of the field that f refers to. If the field is absent, find returns the
 // position of the enclosing object and exact is false.
 func (d *Document) find(f store.Field) (at position, exact bool) {
-	n := d.node()
-	if n == nil || n.Line == 0 {
+	nearest, n := d.findNode(f)
+	if nearest == nil {
 		return d.part.start, false
 	}
+	return d.part.start.plus(position{nearest.Line, nearest.Column}), n != nil && f.Path != ""
+}
 
-	nearest := n
+// origins returns a hint that points to the values that were inserted into the field, or "".
+func (d *Document) origins(f store.Field) string {
+	_, n := d.findNode(f)
+	return d.source.values.origins(n)
+}
+
+// findNode is like [part.walkPath] for the field that f refers to. Both results are nil if the document
+// has no positions.
+func (d *Document) findNode(f store.Field) (nearest, n *yaml.Node) {
+	n = d.node()
+	if n == nil || n.Line == 0 {
+		return nil, nil
+	}
+
+	nearest = n
 	if strings.HasPrefix(f.Path, "scopes[") {
 		n = d.findScope(n, f.Message)
 		if n != nil {
@@ -155,7 +170,7 @@ func (d *Document) find(f store.Field) (at position, exact bool) {
 	} else {
 		nearest, n = d.part.walkPath(n, pathSteps(f.Path))
 	}
-	return d.part.start.plus(position{nearest.Line, nearest.Column}), n != nil && f.Path != ""
+	return nearest, n
 }
 
 // walkPath follows path through the YAML tree. nearest is the deepest node on the path that exists,
@@ -172,14 +187,19 @@ func (p *part) walkPath(from *yaml.Node, path []step) (nearest, at *yaml.Node) {
 	return nearest, at
 }
 
-// unfilled converts a placeholder error to a fault with a position.
-func (d *Document) unfilled(e fillError) cli.Fault {
+// positionOf returns the position of the deepest node on path that exists.
+func (d *Document) positionOf(path []step) position {
 	at := d.part.start
 	if n := d.node(); n != nil && n.Line > 0 {
-		nearest, _ := d.part.walkPath(n, e.path)
+		nearest, _ := d.part.walkPath(n, path)
 		at = at.plus(position{nearest.Line, nearest.Column})
 	}
-	fault := d.source.fault(at, e.message+d.source.values.suggest(e.missing))
+	return at
+}
+
+// unfilled converts a placeholder error to a fault with a position.
+func (d *Document) unfilled(e fillError) cli.Fault {
+	fault := d.source.fault(d.positionOf(e.path), e.message+d.source.values.suggest(e.missing))
 	fault.Path = pathText(e.path)
 	return fault
 }

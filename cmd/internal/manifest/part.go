@@ -118,6 +118,7 @@ func (s *source) openAll(docs []*Document, faults []cli.Fault) ([]*Document, []c
 			if len(unfilled[i]) == 0 {
 				wrong[i] = docs[i].open()
 			}
+			docs[i].broken = len(unfilled[i]) > 0 || wrong[i] != nil
 		}
 	})
 	if s.budget.exhausted() {

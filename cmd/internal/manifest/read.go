@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/internal/text"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // Limits restricts the input of [Read]. A zero field selects the default.
@@ -59,10 +61,15 @@ func (s *source) allLines() []string {
 // extension. A directory is read recursively in path order, and "-" means stdin. The error covers
 // the problems in all files. Read prints a note about skipped files that look like manifests.
 func Read(e *cli.Env, paths []string, limits Limits) ([]*Document, error) {
-	return ReadWith(e, paths, nil, limits)
+	docs, err := ReadWith(e, paths, nil, limits)
+	if err != nil {
+		return nil, err
+	}
+	return docs, nil
 }
 
-// ReadWith is like [Read], but fills in placeholders such as ${HOST} from values.
+// ReadWith is like [Read], but fills in placeholders such as ${HOST} from values. If only some
+// documents have errors, it returns the others along with the error.
 func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Document, error) {
 	if limits.Bytes == 0 {
 		limits.Bytes = defaultBytes
@@ -93,6 +100,11 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 				from = path
 			}
 			b, err := e.ReadText(from, int64(limits.Bytes))
+			var unreadable *store.Error
+			if file.found && errors.As(err, &unreadable) {
+				faults = append(faults, cli.Fault{Message: unreadable.Message, Hint: unreadable.Hint})
+				continue
+			}
 			if err != nil {
 				return nil, err
 			}
@@ -128,10 +140,7 @@ func ReadWith(e *cli.Env, paths []string, values *Values, limits Limits) ([]*Doc
 		}
 	}
 
-	if len(faults) > 0 {
-		return nil, cli.FaultsError(cli.CodeUsage, faults)
-	}
-	return all, nil
+	return slices.DeleteFunc(all, func(d *Document) bool { return d.broken }), faultsError(cli.CodeUsage, faults)
 }
 
 // noDocumentsError returns the error for a file or directory without documents.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"go.yaml.in/yaml/v3"
@@ -26,17 +27,75 @@ type Values struct {
 	files []string
 	names []string // in the order in which the values files define them
 	all   map[string]*value
+	pins  []Pin
 
 	suggestions map[string]string // results of suggest, by name
 }
 
+// clusterKey is the key with which a values file names its cluster. It cannot collide with a value,
+// because it is not a valid placeholder name.
+const clusterKey = "$cluster"
+
+// Pin restricts a values file to one cluster.
+type Pin struct {
+	Cluster string `json:"cluster"` // a context name or a cluster ID
+	Where   string `json:"where"`   // position of the entry, as file:line
+}
+
+// Pins returns the clusters that the values files name.
+func (v *Values) Pins() []Pin {
+	if v == nil {
+		return nil
+	}
+	return v.pins
+}
+
 // value is one entry of a values file. If a string consists of nothing but the placeholder, it is
-// replaced by the value with its JSON type. Otherwise the value's text is inserted into the string.
+// replaced by the result of [value.as]. Otherwise the value's text is inserted into the string.
 type value struct {
 	text string
 	json json.RawMessage // a string, a number, true or false
 	file string
+	at   position
 	used atomic.Bool
+}
+
+// as returns the value as JSON for a field of the given type, such as [store.TypeString]. In other
+// fields, such as settings, the value keeps its own type.
+func (v *value) as(fieldType string) json.RawMessage {
+	isBoolean := slices.Contains([]string{"True", "TRUE", "False", "FALSE"}, v.text) // YAML's other spellings
+	switch {
+	case fieldType == store.TypeString:
+		return output.Quoted(v.text)
+	case fieldType == store.TypeBoolean && isBoolean:
+		return json.RawMessage(strings.ToLower(v.text))
+	}
+	return v.json
+}
+
+// fieldTypes returns the types of the fields of all kinds of manifest, by path.
+var fieldTypes = sync.OnceValue(func() map[string]string {
+	types := map[string]string{}
+	for _, kind := range []string{"tenant", "client", "scope"} {
+		for _, p := range store.Properties(kind) {
+			types[p.Path] = p.Type
+		}
+	}
+	return types
+})
+
+// typeAt returns the type of the field or list item at path, or "" if it is unknown.
+func typeAt(path []step) string {
+	name := ""
+	for _, s := range path {
+		if fieldTypes()[name] == store.TypeMap {
+			return store.TypeString
+		}
+		if s.index < 0 {
+			name = strings.TrimPrefix(name+"."+s.name, ".")
+		}
+	}
+	return fieldTypes()[name]
 }
 
 // ReadValues reads YAML or JSON files that map names to values, such as "HOST: app.example". Later
@@ -83,7 +142,11 @@ func (v *Values) add(file *source) []parseError {
 			anchored[node] = read
 		}
 		switch {
-		case !variableForm().MatchString(key.Value):
+		case key.Value == clusterKey && (wrong != "" || read.text == ""):
+			wrong = clusterKey + " must be the name of a context or a cluster ID"
+		case key.Value != clusterKey && strings.HasPrefix(key.Value, "$"):
+			wrong = fmt.Sprintf("invalid name %q: only %s starts with $", key.Value, clusterKey)
+		case key.Value != clusterKey && !variableForm().MatchString(key.Value):
 			wrong = fmt.Sprintf("invalid name %q: use only letters, digits and _, and do not start with a digit", key.Value)
 		case given[key.Value]:
 			wrong = key.Value + " is defined twice"
@@ -96,10 +159,14 @@ func (v *Values) add(file *source) []parseError {
 		}
 
 		given[key.Value] = true
+		if key.Value == clusterKey {
+			v.pins = append(v.pins, Pin{Cluster: read.text, Where: fmt.Sprintf("%s:%d", file.name, key.Line)})
+			continue
+		}
 		if v.all[key.Value] == nil {
 			v.names = append(v.names, key.Value)
 		}
-		v.all[key.Value] = &value{text: read.text, json: read.json, file: file.name}
+		v.all[key.Value] = &value{text: read.text, json: read.json, file: file.name, at: position{key.Line, key.Column}}
 	}
 	return parseErrs
 }
@@ -249,10 +316,10 @@ func (f *expander) string(doc json.RawMessage) json.RawMessage {
 		return doc
 	}
 
-	// A string that is exactly one placeholder takes the type of the value.
+	// A string that is exactly one placeholder need not stay a string.
 	if name, isAlone := strings.CutPrefix(strings.TrimSuffix(s, "}"), "${"); isAlone && len(s) == len(name)+len("${}") {
 		if value := f.values.all[name]; value != nil && f.use(value) {
-			return value.json
+			return value.as(typeAt(f.path))
 		}
 	}
 	return output.Quoted(f.text(s))

@@ -171,3 +171,25 @@ func FuzzValues(f *testing.F) {
 		}
 	})
 }
+
+func TestValuesTakeTheTypeOfTheirField(t *testing.T) {
+	const manifest = "labels: {a: '${N}'}\nclient_name: ${N}\nscopes: ['${N}']\nfirst_party: ${B}\ndescription: ${B}\nsettings: {a: '${N}'}"
+	const want = `{"labels":{"a":"71"},"client_name":"71","scopes":["71"],"first_party":true,"description":"True","settings":{"a":71}}`
+	if got, _, err := filled(t, manifest, "N: 71\nB: True"); err != nil || !sameJSON(t, []byte(got), []byte(want)) {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
+
+func TestValuesRejectAnInvalidClusterEntry(t *testing.T) {
+	for values, want := range map[string]string{
+		"$cluster:":                "must be the name of a context",
+		"$cluster: ''":             "must be the name of a context",
+		"$cluster: [a]":            "must be the name of a context",
+		"$clutser: a":              "only $cluster starts with $",
+		"$cluster: a\n$cluster: b": "defined twice",
+	} {
+		if _, _, err := filled(t, "a: 1", values); !strings.Contains(report(err), want) {
+			t.Errorf("%q: %s", values, report(err))
+		}
+	}
+}

@@ -13,9 +13,11 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/command/documents"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -30,8 +32,9 @@ type applyFlags struct {
 	wait      *writing.Wait
 	yes       bool
 
-	text  *difference.Text // rendered diff; nil until the plan is known
-	limit time.Duration    // timeout for each request; 0 means none
+	text    *difference.Text // rendered diff; nil until the plan is known
+	limit   time.Duration    // timeout for each request; 0 means none
+	started time.Time
 }
 
 // NewApply returns the command "cpctl apply".
@@ -40,7 +43,8 @@ func NewApply(env *cli.Env) *cobra.Command {
 		Use: "apply -f PATH...", Short: "Apply manifests of tenants, clients and scopes",
 		Long: "Create or update tenants, clients and scopes to match manifests. All changes are made\n" +
 			"atomically, in one revision, and are shown as in \"cpctl diff\". Applying the same manifests\n" +
-			"again changes nothing.\n\n" +
+			"again changes nothing. If more than 100 objects change, a terminal shows a summary instead,\n" +
+			"unless you pass -o wide.\n\n" +
 			"Apply owns the fields that a manifest sets. If you later remove a field from the manifest, it\n" +
 			"is reset to its default. Fields that no manifest has ever set are left alone.\n\n" +
 			"Objects are deleted only with --prune, after you confirm or pass --yes. If more than\n" +
@@ -62,16 +66,19 @@ func NewApply(env *cli.Env) *cobra.Command {
 	a.wait = writing.AddWait(cmd)
 	a.wait.Terse = true
 	fs.BoolVarP(&a.yes, "yes", "y", false, "delete without prompting for confirmation")
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+	cmd.RunE = func(cmd *cobra.Command, _ []string) (err error) {
+		a.started = env.CurrentTime()
 		wanted, err := a.source(cmd)
+		defer func() { a.warn(err) }()
 		if a.dryRun {
 			return a.runDryRun(cmd.Context(), wanted, err)
 		}
 		if err != nil {
 			return err
 		}
-		if err := wanted.readSecrets(env); err != nil {
-			return err
+		_, settings := wanted.withSettingSecrets(env)
+		if missing := manifest.Join(wanted.readSecrets(env), settings); missing != nil {
+			return a.addOtherErrors(cmd.Context(), wanted, missing)
 		}
 
 		limit := env.Flags.Timeout
@@ -85,10 +92,25 @@ func NewApply(env *cli.Env) *cobra.Command {
 			if err := env.NoteCluster(ctx, c); err != nil {
 				return err
 			}
+			if err := wanted.checkCluster(ctx, env, c); err != nil {
+				return err
+			}
 			return a.run(ctx, c, wanted, slow)
 		})
 	}
 	return cmd
+}
+
+// addOtherErrors asks the leader what else is wrong with manifests whose secrets are missing.
+func (a *applyFlags) addOtherErrors(ctx context.Context, wanted *manifests, missing error) error {
+	err := a.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
+		_, err := a.preview(ctx, c, wanted)
+		return err
+	})
+	if manifest.IsInputError(err) && !wanted.withhold {
+		return err // it includes the missing secrets
+	}
+	return missing
 }
 
 // source reads the manifests, or a plan.
@@ -123,6 +145,7 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 // runDryRun shows what would change, as diff does. err is the error from reading the manifests.
 func (a *applyFlags) runDryRun(ctx context.Context, wanted *manifests, err error) error {
 	var result *cluster.Applied
+	a.drift = &drift.Options{}
 	if err == nil {
 		err = a.env.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) (err error) {
 			result, err = a.preview(ctx, c, wanted)
@@ -246,6 +269,9 @@ func (a *applyFlags) show(applied *cluster.Applied) error {
 	if applied.Replayed && applied.Changes() {
 		return a.env.Line(fmt.Sprintf("already applied by an earlier attempt, at revision %d: %s changed", applied.Revision, output.Plural(applied.Total, "object")))
 	}
+	if a.summarizes(applied.Objects) && applied.Changes() {
+		return a.showSummary(applied)
+	}
 	if a.text == nil || !applied.Changes() {
 		return showDifference(a.env, applied)
 	}
@@ -257,7 +283,7 @@ func (a *applyFlags) show(applied *cluster.Applied) error {
 
 // planned starts rendering the diff while the leader is still applying the changes.
 func (a *applyFlags) planned(objects []plan.Object) {
-	if f := a.env.Flags.Output; f == cli.FormatTable || f == cli.FormatWide {
+	if f := a.env.Flags.Output; (f == cli.FormatTable || f == cli.FormatWide) && !a.summarizes(objects) {
 		a.text = difference.NewText(a.env.Painter(), objects)
 	}
 }
@@ -274,7 +300,11 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, result *cluster.Applied
 	var names []string
 	for _, o := range result.Objects {
 		if o.Action == plan.Delete {
-			names = append(names, o.Name)
+			name := o.Name
+			if o.UpdatedBy != "" {
+				name += " (last changed by " + o.UpdatedBy + ")"
+			}
+			names = append(names, name)
 		}
 	}
 	gone := strings.Join(names[:min(len(names), maxNamed)], ", ")
@@ -285,6 +315,7 @@ func (a *applyFlags) confirmDeletes(ctx context.Context, result *cluster.Applied
 	if err := a.env.CanConfirm(false, what); err != nil {
 		return err
 	}
+	a.warn(nil)
 	slugs := deletedTenants(result)
 	for _, slug := range slugs[:min(len(slugs), maxNamed)] {
 		if counts, err := documents.CountTenant(ctx, a.env, slug); err == nil {

@@ -35,6 +35,9 @@ type planFile struct {
 	// from earlier versions do not have them.
 	MaxDeletes *int   `json:"max_deletes,omitempty"`
 	SecretsOut string `json:"secrets_out,omitempty"`
+
+	// Pin restricts the plan to the cluster that its values files name, by ID.
+	Pin *manifest.Pin `json:"pin,omitempty"`
 }
 
 // savePlan writes a plan file.
@@ -53,6 +56,9 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 		Secrets:       m.secrets,
 		MaxDeletes:    &f.maxDeletes,
 		SecretsOut:    f.secretsOut,
+	}
+	if len(m.pins) > 0 {
+		p.Pin = &manifest.Pin{Cluster: cmp.Or(m.clusterID, m.pins[0].Cluster), Where: m.pins[0].Where} // an archive has no ID to resolve it to
 	}
 	b, err := output.JSON(p)
 	if err != nil {
@@ -82,7 +88,11 @@ func loadPlan(e *cli.Env, path string) (*planFile, error) {
 
 // manifests returns the manifests in the plan, without their source locations.
 func (p *planFile) manifests() *manifests {
-	return &manifests{wanted: p.Wanted, secrets: p.Secrets, plan: p}
+	m := &manifests{wanted: p.Wanted, secrets: p.Secrets, plan: p}
+	if p.Pin != nil {
+		m.pins = []manifest.Pin{*p.Pin}
+	}
+	return m
 }
 
 // doneAlready checks whether a conflict is harmless. Every object may already be in its desired

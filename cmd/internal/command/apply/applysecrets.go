@@ -21,6 +21,9 @@ import (
 // readSecrets reads the secrets that the manifests refer to. The error lists every secret that
 // cannot be read.
 func (m *manifests) readSecrets(e *cli.Env) error {
+	if m.secretsRead {
+		return m.secretsErr
+	}
 	var refusals []manifest.Refusal
 	for i := range m.wanted {
 		w := &m.wanted[i]
@@ -42,7 +45,8 @@ func (m *manifests) readSecrets(e *cli.Env) error {
 		manifest.NoteShort(e, name, secret)
 		w.Secret = &secret
 	}
-	return manifest.LocateAll(refusals)
+	m.secretsRead, m.secretsErr = true, manifest.LocateAll(refusals)
+	return m.secretsErr
 }
 
 // announceSecrets sets SecretFollows on clients whose secret is omitted from this dry run but will

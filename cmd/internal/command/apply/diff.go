@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/difference"
+	"github.com/cpctl/cpctl/cmd/internal/input"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/cmd/internal/writing"
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -28,9 +31,13 @@ func NewDiff(env *cli.Env) *cobra.Command {
 			"leader computes the diff with the same code that apply uses. Secrets are never shown.\n\n" +
 			"If apply would fail, diff fails with the same message and exit code. With the reader role, no\n" +
 			"secrets are sent, and neither permissions nor secrets are checked.\n\n" +
+			"Diff also reports drift, which apply leaves alone: in the tenants that the manifests mention,\n" +
+			"objects without an owner, and non-default values in fields that no manifest sets. Drift\n" +
+			"affects --exit-code only with --strict.\n\n" +
 			"Use --out to save a plan that you can review and then apply with \"cpctl apply --plan FILE\".\n" +
 			"A plan contains no secrets. Use -o markdown to format the diff for a pull request comment.",
 		Example: "  cpctl diff -f tenants/\n  cpctl diff -f tenants/ --exit-code >/dev/null || echo 'differs from Git'\n" +
+			"  cpctl diff -f tenants/ --prune --exit-code --strict --ignore-label managed-by=portal\n" +
 			"  cpctl diff -f tenants/ --prune --out plan.json\n  cpctl diff -f tenants/ -o markdown > comment.md",
 		Args: cli.FilesByFlag(env),
 	}
@@ -38,9 +45,21 @@ func NewDiff(env *cli.Env) *cobra.Command {
 	m := newManifestFlags(env, cmd)
 	from := reading.NewFromFlag(env, cmd)
 	exitCode := cmd.Flags().Bool("exit-code", false, "exit with 20 if there is a difference")
+	cmd.Flags().BoolVar(&m.strict, "strict", false, "with --exit-code: count drift as a difference")
+	ignored := cmd.Flags().StringArray("ignore-label", nil, "do not report objects without an owner as drift if they have the label `KEY=VALUE` (repeatable: any may match)")
 	out := cmd.Flags().String("out", "", "save the plan to `FILE`, for apply --plan")
 	cmd.Flags().StringVar(&m.secretsOut, "secrets-out", "", "assume that apply will generate missing secrets in `DIR`; diff writes nothing there")
 	cmd.RunE = func(*cobra.Command, []string) error {
+		if m.strict && !*exitCode {
+			return cli.Usagef("--strict requires --exit-code")
+		}
+		for _, label := range *ignored {
+			if _, err := input.SelectorOf("--ignore-label", []string{label}); err != nil {
+				return err
+			}
+		}
+		m.drift, m.offline = &drift.Options{IgnoreLabels: *ignored}, from.Path != ""
+
 		var result *cluster.Applied
 		wanted, err := m.read()
 		if err == nil {
@@ -50,15 +69,23 @@ func NewDiff(env *cli.Env) *cobra.Command {
 				return err
 			})
 		}
+		if err == nil && m.strict && result.Drift == nil {
+			err = store.Errorf(store.CodeRefused, "cannot check for drift, because a node runs an earlier version").
+				WithHint("upgrade the nodes; or check an archive instead: cpctl diff --from FILE")
+		}
 		if err == nil && *out != "" {
 			err = m.savePlan(*out, wanted, result)
 		}
 
 		err = m.showPreview(result, err)
-		if err == nil && *exitCode && result.Changes() {
+		m.warn(err)
+		if err != nil || !*exitCode {
+			return err
+		}
+		if result.Changes() || (m.strict && result.Drift.Total > 0) {
 			return cli.Exit(cli.ExitDifferent, nil)
 		}
-		return err
+		return nil
 	}
 	return cmd
 }
@@ -68,6 +95,9 @@ func NewDiff(env *cli.Env) *cobra.Command {
 func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
 	if asked, ok := c.(cli.Cluster); ok {
 		if err := m.env.NoteCluster(ctx, asked); err != nil {
+			return nil, err
+		}
+		if err := wanted.checkCluster(ctx, m.env, asked); err != nil {
 			return nil, err
 		}
 	}
@@ -82,7 +112,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 	switch {
 	case wanted.againstArchive:
 	case missing != nil:
-		return result, missing // a real apply would fail on the missing secrets first
+		return result, manifest.Join(missing, err) // a real apply would fail on the missing secrets first
 	case err != nil:
 	case reader:
 		m.env.Note("permissions and secrets for apply were not checked, because you have the reader role")
@@ -94,7 +124,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 
 // compare requests the diff, including the checks that an apply performs.
 func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
-	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.againstArchive, Options: m.options, MaxDeletes: m.maxDeletes}
+	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.againstArchive, Options: m.options, MaxDeletes: m.maxDeletes, Drift: m.drift}
 	if wanted.plan != nil {
 		args.Fingerprint = wanted.plan.Fingerprint
 	}
@@ -138,6 +168,9 @@ func (m *manifestFlags) showPreview(result *cluster.Applied, refusal error) erro
 	if refusal != nil {
 		return refusal
 	}
+	if err == nil && result != nil {
+		err = m.showDrift(result.Drift)
+	}
 	if result != nil && result.Adopted > 0 && result.Created+result.Updated+result.Deleted == 0 {
 		m.env.Note("no values would change; apply would only record that these manifests own the fields")
 	}
@@ -160,4 +193,28 @@ func showDifference(e *cli.Env, a *cluster.Applied) error {
 	}
 	_, err := fmt.Fprintln(e.Wrapped(), difference.Summary(a))
 	return err
+}
+
+// showDrift prints the drift after a diff, in the formats that do not include it. In a pipe it goes to
+// stderr unless it counts as a difference, because scripts expect the summary on the last line.
+func (m *manifestFlags) showDrift(report *drift.Report) error {
+	e := m.env
+	isText := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
+	when := store.Time.String
+	if e.OutTerminal && e.Flags.Output == cli.FormatTable {
+		when = func(t store.Time) string { return output.Span(max(e.CurrentTime().Sub(t.Std()), 0)) + " ago" }
+	}
+
+	switch {
+	case isText && (e.OutTerminal || m.strict):
+		if text := difference.Drift(e.Painter(), report, when); text != "" {
+			_, err := io.WriteString(e.Wrapped(), "\n"+text)
+			return err
+		}
+	case isText, e.Flags.Output == cli.FormatName && m.strict:
+		for line := range strings.Lines(difference.Drift(output.Painter{}, report, when)) {
+			e.Note("%s", strings.TrimSuffix(line, "\n"))
+		}
+	}
+	return nil
 }

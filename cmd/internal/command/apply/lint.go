@@ -1,10 +1,14 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -39,7 +43,8 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  refused-value       a stored value that is no longer accepted, or a secret in a manifest\n\n" +
 			"These rules are warnings, which affect --exit-code only with --strict:\n\n" +
 			"  unused-client       a client in the cluster without a reported use for 90 days\n" +
-			"  issuer-collision    two tenants whose issuers are served at the same URLs\n\n" +
+			"  issuer-collision    two tenants whose issuers are served at the same URLs\n" +
+			"  placeholder         a ${NAME} in a manifest that is checked without --values\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
 			"rules and the \"missing-\" rules apply only to the cluster.\n\n" +
 			"Use -t SLUG to check a single tenant. With -f, it sets the tenant of manifests that have none.",
@@ -160,7 +165,7 @@ func appendDocument[T any](all *[]*T, doc json.RawMessage) error {
 
 // lintManifests checks the manifests in files.
 func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
-	read := &manifestFlags{env: e, files: files, values: values, options: plan.Options{Owner: "default"}}
+	read := &manifestFlags{env: e, files: files, values: values, offline: true, options: plan.Options{Owner: "default"}}
 	all, err := read.read()
 	if err != nil {
 		return nil, err
@@ -168,12 +173,11 @@ func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
 
 	docs := lint.Documents{Manifests: true}
 	for _, w := range all.wanted {
+		for _, p := range all.placeholders[w.Ref().String()] {
+			docs.Placeholders = append(docs.Placeholders, lint.Placeholder{Object: w.Ref(), Path: p.Path, Text: p.Text})
+		}
 		if err := addManifest(&docs, w); err != nil {
-			var wrong *json.UnmarshalTypeError
-			if errors.As(err, &wrong) {
-				return nil, all.documents[w.Ref().String()].Invalid(wrong.Field, "has a value of the wrong type: "+wrong.Value)
-			}
-			return nil, store.Errorf(store.CodeInvalid, "%s: %v", all.documents[w.Ref().String()].Where(), err)
+			return nil, all.decodeError(w.Ref().String(), err)
 		}
 	}
 
@@ -182,6 +186,20 @@ func lintManifests(e *cli.Env, files, values []string) ([]lint.Finding, error) {
 		findings[i].File = all.documents[findings[i].Object].Source()
 	}
 	return findings, nil
+}
+
+// decodeError returns the error for a manifest whose values do not fit its kind of document.
+func (m *manifests) decodeError(name string, err error) error {
+	d, hint := m.documents[name], ""
+	if found := m.placeholders[name]; found != nil {
+		hint = "to fill in " + found[0].Text + ", pass --values FILE"
+	}
+	var wrong *json.UnmarshalTypeError
+	if errors.As(err, &wrong) {
+		field := store.Field{Path: wrong.Field, Message: "has a value of the wrong type: " + wrong.Value}
+		return d.Locate(store.Invalid(d.Where(), []store.Field{field}).WithHint("%s", hint))
+	}
+	return store.Errorf(store.CodeInvalid, "%s: %v", d.Where(), err).WithHint("%s", hint)
 }
 
 // addManifest overlays a manifest on a default document and adds the result to docs. It keeps
@@ -221,6 +239,11 @@ func addManifest(docs *lint.Documents, w plan.Wanted) error {
 
 // showFindings prints the findings in the requested output format.
 func showFindings(e *cli.Env, findings []lint.Finding) error {
+	if e.OutTerminal && e.Flags.Output == cli.FormatTable && len(findings) > 0 {
+		e.Skimmable = true
+		return showGroups(e, findings)
+	}
+
 	l := cli.Listing{Kind: "finding_list"}
 	t := output.Table{Titles: []string{"OBJECT", "RULE", "WHAT TO DO"}}
 	var names []string
@@ -238,4 +261,45 @@ func showFindings(e *cli.Env, findings []lint.Finding) error {
 		t.Rows = append(t.Rows, []string{f.Object, rule, f.Message})
 	}
 	return e.List(l, "findings", func() []string { return names }, func() output.Table { return t })
+}
+
+// showGroups prints the findings for a terminal: each rule once, and under it each distinct message once,
+// with its objects.
+func showGroups(e *cli.Env, findings []lint.Finding) error {
+	const most = 10 // objects per message
+	type group struct{ rule, message string }
+	objects := map[group][]string{}
+	counts := map[string]int{} // by rule
+	var firsts []lint.Finding  // the first finding of each group
+	for _, f := range findings {
+		g := group{f.Rule, f.Message}
+		if objects[g] == nil {
+			firsts = append(firsts, f)
+		}
+		objects[g] = append(objects[g], f.Object)
+		counts[f.Rule]++
+	}
+	slices.SortStableFunc(firsts, func(a, b lint.Finding) int { return cmp.Compare(a.Rule, b.Rule) })
+
+	var b strings.Builder
+	u := e.Painter()
+	for i, f := range firsts {
+		if i == 0 || f.Rule != firsts[i-1].Rule {
+			color, noun := output.Red, "finding"
+			if f.Warning {
+				color, noun = output.Yellow, "warning"
+			}
+			fmt.Fprintf(&b, "\n%s (%s)\n", u.Color(color, f.Rule), output.Plural(counts[f.Rule], noun))
+		}
+		names := objects[group{f.Rule, f.Message}]
+		for _, name := range names[:min(len(names), most)] {
+			fmt.Fprintf(&b, "  %s\n", u.Title(output.Clean(name)))
+		}
+		if more := len(names) - most; more > 0 {
+			fmt.Fprintf(&b, "  and %d more (-o wide lists all)\n", more)
+		}
+		fmt.Fprintln(&b, output.Indented("    "+output.Clean(f.Message), e.ReadingWidth(), 4))
+	}
+	_, err := io.WriteString(e.Out, strings.TrimPrefix(b.String(), "\n"))
+	return err
 }

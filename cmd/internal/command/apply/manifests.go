@@ -2,7 +2,12 @@ package apply
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
+	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -10,6 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -23,6 +29,11 @@ type manifestFlags struct {
 	options    plan.Options
 	maxDeletes int
 	secretsOut string
+	drift      *drift.Options // nil if a diff should not report drift
+	strict     bool           // drift counts as a difference
+	offline    bool           // no apply will follow, so secrets are not needed
+
+	warnings []string // about placeholders; printed by warn
 }
 
 func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
@@ -47,6 +58,15 @@ type manifests struct {
 	secrets   map[string]*manifest.Secret   // secret sources, keyed by client name
 	plan      *planFile                     // the saved plan that supplied the manifests; nil if read with -f
 	values    *manifest.Values              // placeholder values
+	pins      []manifest.Pin                // the clusters that the values are for
+	clusterID string                        // set once pins has been checked
+
+	placeholders map[string][]manifest.Placeholder // placeholders that were not filled, keyed by object name
+
+	// Each secret is read only once, because its file may be a pipe.
+	secretsRead bool
+	secretsErr  error
+	filled      map[int]json.RawMessage // manifests with the secrets of their settings, by index in wanted
 
 	withhold       bool // neither read nor send secrets
 	willGenerate   bool // missing client secrets will be generated before the apply
@@ -66,20 +86,89 @@ func (m *manifestFlags) read() (*manifests, error) {
 	if err != nil {
 		return nil, err
 	}
-	docs, err := manifest.ReadWith(m.env, m.files, values, manifest.Limits{})
-	if err != nil {
-		return nil, err
+	docs, unreadable := manifest.ReadWith(m.env, m.files, values, manifest.Limits{})
+	if unreadable == nil {
+		values.NoteUnused(m.env)
 	}
-	values.NoteUnused(m.env)
 
-	all := &manifests{secrets: map[string]*manifest.Secret{}, values: values}
+	all := &manifests{secrets: map[string]*manifest.Secret{}, values: values, pins: values.Pins(), placeholders: map[string][]manifest.Placeholder{}}
 	all.wanted, all.documents, err = manifest.WantedOf(docs, m.env.Tenant)
 	for name, d := range all.documents {
 		if d.Secret != nil {
 			all.secrets[name] = d.Secret
 		}
+		if found := d.Placeholders(); found != nil {
+			all.placeholders[name] = found
+		}
 	}
-	return all, err
+	if err := manifest.Join(unreadable, err); err != nil {
+		return nil, manifest.Join(err, m.missingSecrets(all), manifest.CheckOffline(all.wanted, all.documents))
+	}
+	m.warnings = all.placeholderWarnings()
+	return all, nil
+}
+
+// missingSecrets returns the errors of the secrets that cannot be read, if the command needs secrets.
+func (m *manifestFlags) missingSecrets(all *manifests) error {
+	if m.offline {
+		return nil
+	}
+	if _, err := m.env.ClientOptions(); err != nil || m.env.IsReader() {
+		return nil
+	}
+	_, settings := all.withSettingSecrets(m.env)
+	return manifest.Join(all.readSecrets(m.env), settings)
+}
+
+// placeholderWarnings returns warnings about the first few placeholders that were not filled.
+func (m *manifests) placeholderWarnings() (warnings []string) {
+	const most = 5
+	total := 0
+	for _, name := range slices.Sorted(maps.Keys(m.placeholders)) {
+		for _, p := range m.placeholders[name] {
+			total++
+			if total <= most {
+				warnings = append(warnings, fmt.Sprintf("%s: %s: %s is taken literally; to fill it in, pass --values FILE", p.Where(), p.Path, p.Text))
+			}
+		}
+	}
+	if total > most {
+		warnings = append(warnings, "and "+output.Plural(total-most, "more placeholder")+"; to list them: cpctl lint -f PATH")
+	}
+	return warnings
+}
+
+// warn prints the warnings about the manifests once, unless the command fails with err. An error in a
+// field with a placeholder has its own hint.
+func (m *manifestFlags) warn(err error) {
+	if err != nil {
+		return
+	}
+	for _, warning := range m.warnings {
+		m.env.Note("warning: %s", warning)
+	}
+	m.warnings = nil
+}
+
+// checkCluster returns an error if a values file is for another cluster than c. It must be called
+// before any manifest or secret is sent.
+func (m *manifests) checkCluster(ctx context.Context, e *cli.Env, c cli.Cluster) error {
+	for _, pin := range m.pins {
+		is, id, err := e.IsCluster(ctx, c, pin.Cluster)
+		if err != nil {
+			return err
+		}
+		if !is {
+			name, err := e.ClusterName(ctx, c)
+			if err != nil {
+				return err
+			}
+			return store.Errorf(store.CodeRefused, "%s: the values are for the cluster %q, but this command uses %s, with the ID %s; nothing was changed", pin.Where, pin.Cluster, name, id).
+				WithHint("select the right cluster with --context NAME, or pass the values for this one; see: cpctl context list")
+		}
+		m.clusterID = id
+	}
+	return nil
 }
 
 // refuseUnread returns an error if an object would be pruned only because its manifest was skipped
@@ -126,12 +215,26 @@ func (m *manifests) apply(ctx context.Context, e *cli.Env, c reading.Source, arg
 	if args.DryRun {
 		m.announceSecrets(wanted)
 	}
-	p := e.Progress(func() string { return doing + " " + output.Plural(len(wanted), "manifest") })
+	var status atomic.Value
+	status.Store(doing + " " + output.Plural(len(wanted), "manifest"))
+	if planned := args.Planned; planned != nil {
+		args.Planned = func(objects []plan.Object) {
+			status.Store("committing " + output.Plural(len(objects), "change"))
+			planned(objects)
+		}
+	}
+	start := e.CurrentTime()
+	p := e.Progress(func() string {
+		return fmt.Sprintf("%s (%s)", status.Load(), e.CurrentTime().Sub(start).Round(time.Second))
+	})
 	defer p.Stop()
 
 	applied, err := c.Apply(ctx, wanted, args)
 	if missing != nil && !m.againstArchive {
-		return applied, missing
+		if applied != nil && applied.Refused != nil {
+			err = applied.Refused
+		}
+		return applied, manifest.Join(missing, manifest.LocateObjects(err, m.documents))
 	}
 	return applied, manifest.LocateObjects(err, m.documents)
 }
@@ -146,7 +249,7 @@ func (m *manifests) withSettingSecrets(e *cli.Env) ([]plan.Wanted, error) {
 		w := &wanted[i]
 		filled, err := w.Manifest, error(nil)
 		if !m.withhold {
-			filled, err = manifest.ReadSettingSecrets(e, w.Manifest)
+			filled, err = m.readSettingSecrets(e, i)
 		}
 		if err != nil {
 			name := w.Ref().String()
@@ -161,4 +264,20 @@ func (m *manifests) withSettingSecrets(e *cli.Env) ([]plan.Wanted, error) {
 		w.Manifest = filled
 	}
 	return wanted, manifest.LocateAll(refusals)
+}
+
+// readSettingSecrets returns the manifest at index i with the secrets of its settings filled in.
+func (m *manifests) readSettingSecrets(e *cli.Env, i int) (json.RawMessage, error) {
+	if filled := m.filled[i]; filled != nil {
+		return filled, nil
+	}
+	filled, err := manifest.ReadSettingSecrets(e, m.wanted[i].Manifest)
+	if err != nil {
+		return nil, err
+	}
+	if m.filled == nil {
+		m.filled = map[int]json.RawMessage{}
+	}
+	m.filled[i] = filled
+	return filled, nil
 }

@@ -30,6 +30,15 @@ type Documents struct {
 	// Manifests indicates that the documents come from manifests. They then have no secrets, and
 	// the cluster may contain additional objects.
 	Manifests bool
+
+	// Placeholders lists the placeholders in manifests that were read without values.
+	Placeholders []Placeholder
+}
+
+// Placeholder is text such as ${HOST} in a field of a manifest.
+type Placeholder struct {
+	Object     store.Ref
+	Path, Text string
 }
 
 // Finding is a problem reported by a rule.

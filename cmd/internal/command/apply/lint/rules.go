@@ -44,6 +44,7 @@ var clusterRules = []rule{
 var warningRules = []rule{
 	{"issuer-collision", collidingIssuers},
 	{"unused-client", unusedClients},
+	{"placeholder", unfilledPlaceholders},
 }
 
 const (
@@ -52,6 +53,12 @@ const (
 	highestUse       = 90 // highest share of a quota that may be used without a finding, in percent
 	firstKeysTime    = time.Minute
 )
+
+func unfilledPlaceholders(c *check) {
+	for _, p := range c.Placeholders {
+		c.add(p.Object, fmt.Sprintf("Pass --values FILE, because %s in %s would be stored as text.", p.Text, p.Path))
+	}
+}
 
 func tenantRef(t *store.Tenant) store.Ref { return store.Ref{Kind: "tenant", Tenant: t.Slug} }
 

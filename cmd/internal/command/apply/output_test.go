@@ -1,0 +1,66 @@
+package apply
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/plan"
+)
+
+func TestLintGroupsFindingsOnATerminal(t *testing.T) {
+	var manifests strings.Builder
+	for i := range 12 {
+		fmt.Fprintf(&manifests, "---\nkind: client\ntenant: acme\nclient_id: app%02d\ntoken_endpoint_auth_method: none\nrequire_pkce: false\n", i)
+	}
+	file := clitest.SaveFile(t, "all.yaml", manifests.String())
+
+	w := clitest.NewWorld()
+	if r := w.Run("lint", "-f", file); strings.Count(r.Out, "Set require_pkce") != 12 {
+		t.Errorf("in a pipe: %+v", r)
+	}
+	w.Terminal, w.Columns = true, 80
+	r := w.Run("lint", "-f", file, "--exit-code")
+	if r.Code != 20 || strings.Count(r.Out, "Set require_pkce") != 1 || !strings.Contains(r.Out, "(12 findings)") || !strings.Contains(r.Out, "and 2 more") {
+		t.Errorf("on a terminal: %+v", r)
+	}
+	if r := w.Run("lint", "-f", file, "-o", "wide"); !strings.Contains(r.Out, "client/acme/app11") {
+		t.Errorf("-o wide: %+v", r)
+	}
+}
+
+func TestApplySummarizesManyChangesOnATerminal(t *testing.T) {
+	file := clitest.SaveFile(t, "all.yaml", "kind: tenant\nslug: acme\n")
+	w := clitest.NewWorld()
+	w.Applied.Created = manyChanges + 1
+	for i := range w.Applied.Created {
+		w.Applied.Objects = append(w.Applied.Objects, plan.Object{Action: plan.Create, Name: fmt.Sprint("client/acme/app", i)})
+	}
+
+	if r := w.Run("apply", "-f", file); strings.Count(r.Out, "+ client/") != 101 {
+		t.Errorf("in a pipe: %+v", r)
+	}
+	w.Terminal, w.Columns = true, 80
+	if r := w.Run("apply", "-f", file); strings.Contains(r.Out, "client/") || !strings.Contains(clitest.CompactText(r.Out), "client101000") || !strings.Contains(r.Out, "101 added") {
+		t.Errorf("on a terminal: %+v", r)
+	}
+	for _, args := range [][]string{{"apply", "-o", "wide"}, {"diff"}} {
+		if r := w.Run(append(args, "-f", file)...); strings.Count(r.Out, "+ client/") != 101 {
+			t.Errorf("%s: %+v", args, r)
+		}
+	}
+}
+
+// Like an earlier version, the fake cluster ignores the request for drift.
+func TestStrictDiffFailsIfDriftWasNotChecked(t *testing.T) {
+	file := clitest.SaveFile(t, "all.yaml", "kind: tenant\nslug: acme\n")
+	w := clitest.NewWorld()
+	if r := w.Run("diff", "-f", file, "--exit-code"); r.Code != 0 {
+		t.Errorf("without --strict: %+v", r)
+	}
+	r := w.Run("diff", "-f", file, "--exit-code", "--strict")
+	if r.Code != 8 || r.Out != "" || !strings.Contains(r.Err, "cannot check for drift") {
+		t.Errorf("with --strict: %+v", r)
+	}
+}

@@ -24,7 +24,7 @@ const inSteps = "github needs strategy matrix job runner env vars secrets steps 
 // contexts has the keys of workflows that this project uses, and the contexts that GitHub has at each:
 // https://docs.github.com/en/actions/reference/workflows-and-actions/contexts#context-availability
 var contexts = map[string]string{
-	"name": "", "on": "", "on.push": "", "on.push.*": "", "on.pull_request": "",
+	"name": "", "on": "", "on.push": "", "on.push.*": "", "on.pull_request": "", "on.schedule": "", "on.schedule.cron": "",
 	"permissions": "", "permissions.*": "",
 	"env": "", "env.*": "github secrets inputs vars",
 	"jobs": "", "jobs.*": "",
@@ -349,5 +349,37 @@ func TestReleaseTagsTheAdapter(t *testing.T) {
 		if out, err := bash.CombinedOutput(); err != nil || string(out) != want {
 			t.Errorf("with the existing tag %q: %q, %v; want %q", existing, out, err, want)
 		}
+	}
+}
+
+func TestDriftJobOfTheDocsWorks(t *testing.T) {
+	t.Parallel()
+	const heading = "Find drift"
+	var doc yaml.Node
+	var workflow struct{ Jobs map[string]job }
+	if err := yaml.Unmarshal([]byte(block(t, heading, "yaml")), &doc); err != nil || doc.Decode(&workflow) != nil {
+		t.Fatalf("the job is not valid YAML: %v", err)
+	}
+	if faults := checkWorkflow("", doc.Content[0]); len(faults) > 0 {
+		t.Error(faults)
+	}
+
+	c := one(t)
+	w := newCheckout(t, c)
+	w.run(t, `cpctl apply -f tenants && mkdir bin && ln -s "$(command -v cpctl)" bin/`)
+	github := issuer.New(t)
+	w.createTrusts(t, c, heading, "github", github)
+	w.env = append(w.env, githubVariables(t, github, map[string]any{"repository_id": "456789", "event_name": "schedule"})...)
+	night := func() (string, error) {
+		w.env = append(w.env, "CPCTL_CONFIG="+filepath.Join(t.TempDir(), "context"))
+		return w.runJob(t, workflow.Jobs["drift"], nil)
+	}
+
+	if said, err := night(); err != nil {
+		t.Errorf("without drift: %v\n%s", err, said)
+	}
+	c.Must(c.Nodes[0].Server(), "scope", "create", "manual", "-t", "t00")
+	if said, err := night(); err == nil || !strings.Contains(said, "? scope/t00/manual") {
+		t.Errorf("with drift: %v\n%s", err, said)
 	}
 }

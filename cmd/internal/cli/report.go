@@ -189,6 +189,17 @@ func (e *Env) Note(format string, args ...any) {
 	}
 }
 
+// NoteLines is like [Env.Note] for several lines, whose indentation it preserves.
+func (e *Env) NoteLines(text string) {
+	if e.Flags.quiet {
+		return
+	}
+	for line := range strings.Lines(text) {
+		content := strings.TrimLeft(line, " ")
+		writeLine(e.Err, e.errWidth(), len(line)-len(content), strings.TrimSuffix(content, "\n"))
+	}
+}
+
 // Each calls work for every name, printing errors and continuing. The returned error has the exit
 // code of the first failure.
 func Each[T any](ctx context.Context, e *Env, names []T, work func(T) error) error {

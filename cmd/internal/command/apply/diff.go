@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -212,9 +211,7 @@ func (m *manifestFlags) showDrift(report *drift.Report) error {
 			return err
 		}
 	case isText, e.Flags.Output == cli.FormatName && m.strict:
-		for line := range strings.Lines(difference.Drift(output.Painter{}, report, when)) {
-			e.Note("%s", strings.TrimSuffix(line, "\n"))
-		}
+		e.NoteLines(difference.Drift(output.Painter{}, report, when))
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ var (
 	anchorPunctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
 
-// sourceFiles returns the paths of the repository's files, except test data and executables
+// sourceFiles returns the paths of the repository's files, except test data, npm packages and executables
 // in the root directory.
 func sourceFiles(t *testing.T) (files []string) {
 	t.Helper()
@@ -38,7 +38,7 @@ func sourceFiles(t *testing.T) (files []string) {
 		if err != nil {
 			return err
 		}
-		if entry.IsDir() && slices.Contains([]string{".git", "testdata", "dist", "tour"}, entry.Name()) {
+		if entry.IsDir() && slices.Contains([]string{".git", "testdata", "dist", "tour", "node_modules"}, entry.Name()) {
 			return fs.SkipDir
 		}
 		if entry.Type().IsRegular() && name != "cpctl" {

@@ -17,23 +17,35 @@ import (
 // claims is the payload of a JWT. Numbers are of type [json.Number].
 type claims map[string]any
 
-// lookup returns the claim with the given name. A "." or "/" in the name may separate an object from
-// one of its fields. Field names can contain these characters too, as in "kubernetes.io/namespace",
-// so the longest matching name takes precedence at each level.
-func (c claims) lookup(name string) (value any, ok bool) {
+// lookup returns every claim that has the given name. A "." or "/" in the name may separate an object
+// from one of its fields. Field names can contain these characters too, as in
+// "kubernetes.io/namespace", so a name can match more than one claim.
+func (c claims) lookup(name string) (values []any) {
 	if value, ok := c[name]; ok {
-		return value, true
+		values = append(values, value)
 	}
-	for end := len(name); ; {
-		if end = strings.LastIndexAny(name[:end], "./"); end < 0 {
-			return nil, false
+	for i, r := range name {
+		if r != '.' && r != '/' {
+			continue
 		}
-		if nested, ok := c[name[:end]].(map[string]any); ok {
-			if value, ok := claims(nested).lookup(name[end+1:]); ok {
-				return value, true
+		if nested, ok := c[name[:i]].(map[string]any); ok {
+			values = append(values, claims(nested).lookup(name[i+1:])...)
+		}
+	}
+	return values
+}
+
+// caseVariant returns the name of a claim that differs only in case from a standard claim that go-oidc
+// decodes, or "". Its JSON decoder ignores case, so such a claim could replace the standard one.
+func (c claims) caseVariant() string {
+	for name := range c {
+		for _, standard := range []string{"iss", "aud", "exp", "iat"} {
+			if name != standard && strings.EqualFold(name, standard) {
+				return name
 			}
 		}
 	}
+	return ""
 }
 
 // text returns a top-level string, number or boolean as text, and "" for anything else.
@@ -54,14 +66,17 @@ func scalarText(value any) string {
 // mismatch returns "" if the claims meet a condition, and otherwise the reason. want.Value must not
 // be empty.
 func (c claims) mismatch(want mutation.Claim) string {
-	value, ok := c.lookup(want.Name)
-	if !ok {
+	values := c.lookup(want.Name)
+	switch {
+	case len(values) == 0:
 		return fmt.Sprintf("the JWT lacks this claim, want %q", want.Value)
-	}
-	if want.Name == "email" && c.emailUnverified() {
+	case len(values) > 1: // a custom claim must not stand in for the intended one
+		return fmt.Sprintf("the name is ambiguous: it matches %d claims of the JWT", len(values))
+	case want.Name == "email" && c.emailUnverified():
 		return "the issuer has not verified the address"
 	}
 
+	value := values[0]
 	items, isList := value.([]any)
 	if !isList {
 		items = []any{value}
@@ -73,8 +88,12 @@ func (c claims) mismatch(want mutation.Claim) string {
 	return fmt.Sprintf("got %.120s, want %q", printable(string(got)), want.Value)
 }
 
-// emailUnverified reports whether the issuer states that anyone could have entered the address.
-func (c claims) emailUnverified() bool { return c.text("email_verified") == "false" }
+// emailUnverified reports whether email_verified is present and not true. Some issuers send it as a
+// string, and some never send it.
+func (c claims) emailUnverified() bool {
+	verified, present := c["email_verified"]
+	return present && !strings.EqualFold(scalarText(verified), "true")
+}
 
 // subject returns the name of the caller for the audit log and the history. It is a valid
 // [pki.Identity.Subject].

@@ -28,7 +28,7 @@ func TestClaimsMatchExactlyOrByMembership(t *testing.T) {
 		"groups=ops": true, "groups=7": true, "groups=op": false, "groups=dev,ops": false, "groups=deep": false,
 		"kubernetes.io/namespace=shop": true, "kubernetes.io.pod.name=web-0": true, "kubernetes.io/pod/name=web-0": true,
 		"kubernetes.io=shop": false, "namespace=shop": false, "https://example.com/team=blue": true,
-		"a.b=flat": true, "a.b=nested": false, "a/b=nested": true, "email=ana@example.com": false,
+		"a.b=flat": false, "a.b=nested": false, "a/b=nested": true, "email=ana@example.com": false,
 	} {
 		name, value, _ := strings.Cut(condition, "=")
 		if reason := all.mismatch(mutation.Claim{Name: name, Value: value}); (reason == "") != want {
@@ -44,6 +44,9 @@ func TestSubjectNamesTheRealCaller(t *testing.T) {
 		`{"sub": "system:serviceaccount:shop:login"}`:                                              "system:serviceaccount:shop:login",
 		`{"sub": "u1", "email": "ana@example.com"}`:                                                "ana@example.com",
 		`{"sub": "u1", "email": "ana@example.com", "email_verified": "false"}`:                     "u1",
+		`{"sub": "u1", "email": "ana@example.com", "email_verified": "False"}`:                     "u1",
+		`{"sub": "u1", "email": "ana@example.com", "email_verified": 0}`:                           "u1",
+		`{"sub": "u1", "email": "ana@example.com", "email_verified": "true"}`:                      "ana@example.com",
 		`{"sub": "\u001b[2Jana\n"}`:                                                                "?[2Jana?",
 		`{}`:                                                                                       "unknown",
 	} {

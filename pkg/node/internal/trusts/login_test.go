@@ -41,6 +41,7 @@ func TestLoginNamesTheCheckThatFailed(t *testing.T) {
 	cases := []struct{ name, jwt, want string }{
 		{"wrong audience", w.jwt(map[string]any{"aud": "other"}), "audience"},
 		{"no audience", w.jwt(map[string]any{"aud": nil}), "audience"},
+		{"audience in another case", w.jwt(map[string]any{"aud": nil, "AUD": "cpctl"}), "format"},
 		{"wrong issuer", w.jwt(map[string]any{"iss": w.issuer.URL + "/"}), "issuer"},
 		{"wrong claim", w.jwt(map[string]any{"sub": "test2"}), "claim sub"},
 		{"missing claim", w.jwt(map[string]any{"sub": nil}), "claim sub"},
@@ -88,8 +89,11 @@ func TestLoginAcceptsALargeJWTWithSeveralAudiences(t *testing.T) {
 	_, err := w.login("staff", w.jwt(claims), w.csr())
 	check(t, err)
 	claims["azp"] = "api"
-	if _, err := w.login("staff", w.jwt(claims), w.csr()); failedCheck(err) != "audience" {
-		t.Errorf("an ID token of another client: %s", failedCheck(err))
+	for _, audience := range []any{claims["aud"], "cpctl"} {
+		claims["aud"] = audience
+		if _, err := w.login("staff", w.jwt(claims), w.csr()); failedCheck(err) != "audience" {
+			t.Errorf("another client's token for %v: %s", audience, failedCheck(err))
+		}
 	}
 }
 

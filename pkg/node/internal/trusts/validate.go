@@ -39,9 +39,15 @@ const (
 	maxStored    = 48 << 10 // CA certificates, JWKS
 )
 
-// genericClaims are the same for all of an issuer's callers, or differ for each JWT, so they do not
-// identify a caller.
-var genericClaims = []string{"iss", "aud", "azp", "exp", "iat", "nbf", "jti", "nonce", "typ", "ver", "acr", "amr", "auth_time", "email_verified"}
+// genericClaims do not identify a caller.
+var genericClaims = []string{
+	// These are the same for all of an issuer's callers, or differ for each JWT.
+	"iss", "aud", "azp", "exp", "iat", "nbf", "jti", "nonce", "typ", "ver", "acr", "amr", "auth_time", "email_verified",
+
+	// Any user of a CI service can get these values in a project of their own.
+	"ref", "ref_path", "ref_type", "ref_protected", "environment", "environment_protected", "deployment_tier",
+	"event_name", "pipeline_source", "project_visibility", "runner_environment", "workflow", "branch",
+}
 
 func invalid(format string, args ...any) *store.Error {
 	return store.Errorf(store.CodeInvalid, format, args...)
@@ -192,7 +198,7 @@ func checkClaims(t *mutation.Trust) error {
 		return invalid("a trust for GitHub requires the claim repository_id or repository_owner_id, because names can pass to other owners").WithHint(githubIDHint)
 	case !identifies:
 		return invalid("a trust requires a claim that identifies the caller; otherwise every user of the issuer could log in").
-			WithHint("for example: --claim sub=system:serviceaccount:NAMESPACE:NAME, or --claim groups=GROUP")
+			WithHint("for example: --claim project_id=ID, --claim sub=system:serviceaccount:NAMESPACE:NAME, or --claim groups=GROUP")
 	}
 	return nil
 }

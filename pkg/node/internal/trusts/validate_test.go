@@ -31,6 +31,7 @@ func TestCreateRejectsUnsafeTrusts(t *testing.T) {
 		{"--ttl must be between", func(t *trust) { t.TTL = store.Duration(25 * time.Hour) }},
 		{"identifies the caller", func(t *trust) { t.Claims = nil }},
 		{"identifies the caller", func(t *trust) { t.Claims = claim("aud", "cpctl") }},
+		{"identifies the caller", func(t *trust) { t.Claims = append(claim("ref", "main"), claim("environment", "production")...) }},
 		{"printable text", func(t *trust) { t.Claims = claim("sub", "") }},
 		{"printable text", func(t *trust) { t.Claims = claim("sub", "test\r") }},
 		{"requires the claim repository_id", func(t *trust) { t.Issuer, t.Claims = "github", claim("repository", "acme/shop") }},

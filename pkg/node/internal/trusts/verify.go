@@ -45,7 +45,7 @@ const (
 	checkExpiry    = "expiry"
 	checkAge       = "age"
 	checkClaim     = "claim"
-	checkReplay    = "replay"
+	checkReplay    = "replay" // the RPC server recognizes this name
 )
 
 // A verdict is the result of verifying a JWT.
@@ -153,6 +153,9 @@ func verify(ctx context.Context, cache *keyCache, t *mutation.Trust, jwt string,
 	if err != nil {
 		return v.fail(checkFormat, "the payload is not a JSON object")
 	}
+	if name := all.caseVariant(); name != "" {
+		return v.fail(checkFormat, "the claim %q differs from a standard claim only in case", name)
+	}
 	v.check(checkSignature, true, fmt.Sprintf("valid, with key %.64q", header.Kid), "")
 	v.subject = all.subject()
 
@@ -183,9 +186,9 @@ func verifySignature(ctx context.Context, issuer, jwt string, keys []crypto.Publ
 }
 
 func (v *verdict) checkAudience(t *mutation.Trust, audience []string, all claims) {
-	// An ID token for several audiences belongs to the client in azp (OpenID Connect Core 1.0,
-	// section 3.1.3.7).
-	if party := all.text("azp"); t.ClientID != "" && len(audience) > 1 && party != "" && party != t.ClientID {
+	// A token belongs to the client in azp (OpenID Connect Core 1.0, section 3.1.3.7). This also
+	// rejects another client's access token that names the trust's client as its only audience.
+	if party := all.text("azp"); t.ClientID != "" && party != "" && party != t.ClientID {
 		v.fail(checkAudience, "the JWT was issued to client %.100q, not %q", party, t.ClientID)
 		return
 	}

@@ -99,6 +99,27 @@ func TestTrustRejectionsAreBoundedInTheLog(t *testing.T) {
 	}
 }
 
+func TestTrustReplayIsRecordedDuringAFlood(t *testing.T) {
+	t.Parallel()
+	log := new(notes)
+	login := serveLogins(t, newHouse(t), log, func(req cluster.LoginRequest) (*cluster.LoginAnswer, error) {
+		return nil, &store.Error{Code: store.CodeDenied, Fields: []store.Field{{Path: req.JWT}}} // the JWT names the check to fail
+	})
+	csr := request(t).CSR
+	const replays = 5
+	for range int(server.DeniedRate.AtOnce) + replays {
+		login.Exchange(soon(t), "signature", csr)
+	}
+
+	before := log.count()
+	for range replays {
+		login.Exchange(soon(t), "replay", csr)
+	}
+	if got := log.count() - before; got != replays {
+		t.Errorf("%d of %d replays were recorded", got, replays)
+	}
+}
+
 func TestTrustLoginFailsWithoutARequiredAuditLog(t *testing.T) {
 	t.Parallel()
 	h := newHouse(t)

@@ -17,6 +17,9 @@ import (
 // delay joins. The leader lets only half as many wait for an issuer.
 const loginsAtOnce = 8
 
+// replayCheck is the name of the check that fails if a JWT was already used.
+const replayCheck = "replay"
+
 // login handles an anonymous request to exchange a JWT for a certificate.
 func (s *Server) login(ctx context.Context, req cluster.LoginRequest, source string) wire.LoginReply {
 	by := access.Actor{Role: "trust", Name: req.Trust, Source: source}
@@ -80,10 +83,15 @@ func (s *Server) recordLogin(ctx context.Context, issued *cluster.Enrolment, sou
 // callers.
 func (s *Server) recordRejectedLogin(by access.Actor, req *cluster.LoginRequest, rejection *store.Error) {
 	e := audit.Event{Source: by.Source, Type: "login", Target: "trust/" + by.Name, Result: string(rejection.Code), Message: rejection.Message}
+	bucket := &s.record.newcomers
 	if len(rejection.Fields) > 0 {
 		check := rejection.Fields[0]
 		e.Message = check.Path + ": " + check.Message
 		by.Subject = check.Object
+		// A replay suggests a stolen JWT, so a flood of invalid JWTs must not hide it.
+		if check.Path == replayCheck {
+			bucket = &s.record.replays
+		}
 	}
 	e.Actor = by.String()
 
@@ -94,5 +102,5 @@ func (s *Server) recordRejectedLogin(by access.Actor, req *cluster.LoginRequest,
 			return
 		}
 	}
-	s.recordAnonymous("rejected a login with a JWT", e)
+	s.recordWithin(bucket, "rejected a login with a JWT", e)
 }

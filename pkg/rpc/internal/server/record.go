@@ -40,6 +40,7 @@ type auditRecord struct {
 	pending   limit.Once    // requests without a final outcome, by actor, event and request id
 	refusals  limit.Once    // rejected connections and reads, by actor
 	newcomers limit.Bucket  // rejected join and login requests
+	replays   limit.Bucket  // logins with a JWT that was already used
 	denials   limit.Buckets // denied calls, by actor
 }
 
@@ -158,7 +159,12 @@ func (s *Server) recordEnrolment(ctx context.Context, token string, e *audit.Eve
 // recordAnonymous logs and records the rejection of an anonymous caller. All such records share one
 // rate limit.
 func (s *Server) recordAnonymous(logMessage string, e audit.Event) {
-	ok, dropped := s.record.newcomers.Take(1, time.Now())
+	s.recordWithin(&s.record.newcomers, logMessage, e)
+}
+
+// recordWithin logs and records a rejected join or login request, unless the bucket is full.
+func (s *Server) recordWithin(bucket *limit.Bucket, logMessage string, e audit.Event) {
+	ok, dropped := bucket.Take(1, time.Now())
 	if !ok {
 		return
 	}

@@ -80,6 +80,7 @@ func New(node Node, log *slog.Logger) (*Server, error) {
 		conns:        map[net.Conn]bool{},
 	}
 	s.record.newcomers.Rate = DeniedRate
+	s.record.replays.Rate = DeniedRate
 	s.record.denials.Rate = DeniedRate
 	s.record.denials.Most = maxDenied
 	s.mirrors = s.newFeed()

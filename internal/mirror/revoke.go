@@ -18,8 +18,6 @@ import (
 // Deleting a trust has the same effect. The mirror then keeps trying to log in, because an
 // administrator may create another trust with the same name.
 
-const revokedMessage = freshness.TokenRevoked
-
 // recordRevocation durably records that the current token or trust is revoked, as reported by the
 // member at address. It returns false if that was already known.
 func (m *Mirror) recordRevocation(address string) bool {
@@ -71,14 +69,15 @@ func (m *Mirror) withdraw() {
 		err = m.keys.removeAll(m.dir.record.ClusterID)
 	}
 	first := !m.files.withdrawn
-	m.files.withdraw(revokedMessage)
+	m.files.withdraw(freshness.TokenRevoked) // the publisher recognizes this reason, also for a trust
 	m.reportWrites(errors.Join(err, m.replica.Discard(), m.dir.save()))
-	m.updateStatus(func(s *Status) { s.Revoked, s.NotReady, s.Image = true, revokedMessage, nil })
+
+	reason, hint := freshness.TokenRevoked, "put a new token in the token file; the mirror rereads it"
+	if m.cfg.Trust != nil {
+		reason, hint = "the mirror's trust was deleted", "create the trust again; the mirror keeps trying to log in"
+	}
+	m.updateStatus(func(s *Status) { s.Revoked, s.NotReady, s.Image = true, reason, nil })
 	if first {
-		hint := "put a new token in the token file; the mirror rereads it"
-		if m.cfg.Trust != nil {
-			hint = "create the trust again; the mirror keeps trying to log in"
-		}
-		m.log.Error(revokedMessage+": deleted the keys and withdrew the files", "hint", hint)
+		m.log.Error(reason+": deleted the keys and withdrew the files", "hint", hint)
 	}
 }

@@ -21,7 +21,7 @@ type Status struct {
 	// Connections is the number of streams that the mirror has received a state from.
 	Connections uint64
 
-	// Revoked is set while the files are withdrawn because the token was revoked.
+	// Revoked is set while the files are withdrawn because the token was revoked or the trust deleted.
 	Revoked bool
 
 	// Failing is set while the copy, the files or the keys cannot be written.

@@ -44,6 +44,10 @@ func TestTrustMirrorLogsInWithTheCurrentJWT(t *testing.T) {
 	// Deleting the trust withdraws the files, and another trust with the same name restores them.
 	w.run("trust delete pods --yes")
 	until(t, "the mirror withdraws", func() bool { return withdrawn(m) && !exists(key) })
+	m.Logs("the mirror's trust was deleted")
+	if err := lookup(m.Data(), "acme", "web"); err == nil || !strings.Contains(err.Error(), "the trust was deleted") {
+		t.Errorf("a reader gets %v", err)
+	}
 	createTrust("-t acme -t beta")
 	serves(t, m, "beta", "web")
 

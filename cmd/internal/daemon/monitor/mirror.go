@@ -56,7 +56,7 @@ func writeMirrorMetrics(to io.Writer, o Options, s mirror.Status) {
 	one("mirror_ready", "Whether the mirror's files and keys can be used, as reported by /readyz.", number(s.NotReady == ""))
 	one("mirror_connected", "Whether the mirror is connected to a member.", number(s.Member != ""))
 	one("mirror_age_seconds", "Time since the mirror's files were last known to be current; +Inf if that is unknown.", age)
-	one("mirror_revoked", "Whether the mirror has withdrawn its files because its token was revoked.", number(s.Revoked))
+	one("mirror_revoked", "Whether the mirror has withdrawn its files because its token was revoked or its trust was deleted.", number(s.Revoked))
 	one("mirror_write_failing", "Whether the mirror cannot write its copy of the state, its files or its keys.", number(s.Failing))
 	g.sample(g.begin("mirror_connections_total", "counter", "Number of times that the mirror has connected to a member."), float64(s.Connections), nil)
 	if s.Image == nil {

@@ -33,6 +33,7 @@ func TestAClusterTakesTheNextLevelWithItsLastNode(t *testing.T) {
 			first := p.must(0, "tenant", "create", "acme", "--request-id", "made-at-level-1", "-o", "json")
 
 			p.isRefused(old)
+			p.refusesTrusts()
 			p.rotatesAsBefore()
 			p.restoresNothingInPart()
 			p.isReadBy(old)
@@ -82,6 +83,33 @@ func (p *pair) isRefused(old version) {
 	}
 	if now := p.Settled(); now.Nodes[0].Digest != before.Nodes[0].Digest {
 		p.t.Error("a refused request has changed something")
+	}
+}
+
+// refusesTrusts checks that creating a trust and logging in with one fail cleanly, whichever node leads
+// and whichever node receives the request.
+func (p *pair) refusesTrusts() {
+	p.t.Helper()
+	create := strings.Fields("trust create ci --issuer https://issuer.example --claim sub=ci --role reader")
+	for leader := range p.Nodes {
+		p.lead(leader)
+		for i, n := range p.Nodes {
+			want := 8
+			if p.versions[i] != today {
+				want = 10 // the node does not know the command, but another one may
+			}
+			if _, err := today.command(p.Cluster, n.Server(), create...); exitOf(err) != want {
+				p.t.Errorf("%s leads, trust create at %s: %v, want exit %d", p.Nodes[leader].Name, n.Name, err, want)
+			}
+
+			want = 8
+			if p.versions[i] == today && p.versions[leader] == today {
+				want = 3 // no older node is involved, and there is no such trust
+			}
+			if r := p.Cpctl(n.Server(), nil, "login", p.Address(n), "--trust", "ci", "--ca-fingerprint", p.CAFingerprint(n)); r.Exit != want {
+				p.t.Errorf("%s leads, login at %s: exit %d, want %d: %s", p.Nodes[leader].Name, n.Name, r.Exit, want, r.Stderr)
+			}
+		}
 	}
 }
 

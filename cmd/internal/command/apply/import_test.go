@@ -98,7 +98,7 @@ func TestImportTemplates(t *testing.T) {
 	}
 
 	wantOutput(t, run("list.json"), 2, "list.json:2: the file is a template", "AUTH0_KEYWORD_REPLACE_MAPPINGS", "--placeholders")
-	wantOutput(t, run("list.json", "--placeholders"), 0, "${URLS}")
+	wantOutput(t, run("list.json", "--placeholders"), 0, "redirect_uris:\n  - ${URLS}", "!allowed_cors_origins:\n")
 	wantOutput(t, run("value.yaml"), 2, "value.yaml:4: the file is a template", "helm template")
 	wantOutput(t, run("value.yaml", "--placeholders"), 0, "${URL}/cb")
 	wantOutput(t, run("loop.yaml", "--placeholders"), 2, "loop.yaml:2: the file is a template", "!--placeholders")

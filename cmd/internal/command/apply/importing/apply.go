@@ -146,7 +146,7 @@ const maxQuotedValue = 40
 // valueSuffix returns the value that a note is about, in parentheses, or "" if it adds nothing.
 func valueSuffix(f sourceField, n Note) string {
 	text := cmp.Or(numberOf(f.value), textOf(f.value))
-	isFlag := slices.Contains([]string{"on", "true", "+", "-1"}, text)
+	isFlag := slices.Contains([]string{"on", "true", "false", "+", "-1"}, text)
 	isScalar := len(text) <= maxQuotedValue && !strings.ContainsAny(text, "[{,")
 	switch {
 	case isSecretField(f.path):

@@ -278,13 +278,13 @@ func TestMissingPagesErrorHasTheExportCommand(t *testing.T) {
 		`{"clients":[{"client_id":"a","app_type":"spa"}],"total":2}`:                    "a0deploy export",
 		`{"resources":[{"client_id":"a","authorities":["jobs.run"]}],"totalResults":2}`: "/oauth/clients?count=",
 	} {
-		var refusal *store.Error
-		if _, err := convert("", document); !errors.As(err, &refusal) {
+		var invalid *store.Error
+		if _, err := convert("", document); !errors.As(err, &invalid) {
 			t.Fatalf("%s: %v", document, err)
 		}
-		_, command, _ := strings.Cut(refusal.Hint, "\n  ")
+		_, command, _ := strings.Cut(invalid.Hint, "\n  ")
 		if !strings.Contains(command, begins) || !strings.Contains(string(docs), command) {
-			t.Errorf("the hint is %q, want a command with %q that the docs have", refusal.Hint, begins)
+			t.Errorf("the hint is %q, want a command with %q that the docs have", invalid.Hint, begins)
 		}
 	}
 }
@@ -435,10 +435,10 @@ func FuzzConvert(f *testing.F) {
 		}
 		for _, o := range r.Objects {
 			if (o.Rejected == "") != (o.Manifest != nil) {
-				t.Fatalf("%s is refused (%q) and has the manifest %s", o.Name, o.Rejected, o.Manifest)
+				t.Fatalf("%s is rejected (%q) and has the manifest %s", o.Name, o.Rejected, o.Manifest)
 			}
 			if o.Rejected != "" && o.NeedsSecret {
-				t.Fatalf("%s is refused and needs a secret", o.Name)
+				t.Fatalf("%s is rejected and needs a secret", o.Name)
 			}
 		}
 	})

@@ -173,7 +173,9 @@ func (o *Object) addOrigin(uri string) error {
 func (o *Object) addRedirectURIsTo(field string) (err error) {
 	for _, uri := range o.list("redirect_uris") {
 		if hasPlaceholder(uri) {
-			if strings.Contains(uri, "*") || o.addVariable(field, uri) != nil {
+			// A placeholder for a whole URI probably includes a path, so it cannot serve as an origin.
+			originUnknown := field == "allowed_cors_origins" && !strings.Contains(uri, "/")
+			if originUnknown || strings.Contains(uri, "*") || o.addVariable(field, uri) != nil {
 				err = fmt.Errorf("the redirect URIs with placeholders applied here too; add the actual values to %s", field)
 			}
 			continue

@@ -242,6 +242,14 @@ func TestOIDCProvider(t *testing.T) {
 		}
 	})
 
+	t.Run("introspection", func(t *testing.T) {
+		api, other := newRelyingParty(t, e, "api"), newRelyingParty(t, e, "other")
+		token := newRelyingParty(t, e, "job", `audience=["api"]`).post("/token", clientCredentials, "")["access_token"]
+		if forAPI, forOther := api.introspect(token), other.introspect(token); forAPI["active"] != true || forOther["active"] != false {
+			t.Errorf("the token's audience gets %v, and another client gets %v", forAPI, forOther)
+		}
+	})
+
 	t.Run("PAR", func(t *testing.T) {
 		rp := newRelyingParty(t, e, "par", "require_pushed_authorization_requests=true")
 		if redirect := rp.authorize(rp.authorizationRequest()); redirect.Get("error") != "invalid_request" {

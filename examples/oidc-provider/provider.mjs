@@ -53,7 +53,15 @@ function newProvider(options, { tenant, jwks, scopes }, signingKeys) {
     extraClientMetadata: { properties: ['cpctl'] }, // client.cpctl is the published document
     features: { // DPoP and pushed authorization requests are enabled by default
       backchannelLogout: enabled, clientCredentials: enabled, encryption: enabled, jwtIntrospection: enabled,
-      jwtResponseModes: enabled, jwtUserinfo: enabled, requestObjects: enabled, revocation: enabled, introspection: enabled,
+      jwtResponseModes: enabled, jwtUserinfo: enabled, requestObjects: enabled, revocation: enabled,
+      introspection: { // by default, every confidential client could introspect every token
+        enabled: true,
+        async allowedPolicy(ctx, caller, token) {
+          if (caller.clientId === token.clientId) return true
+          const owner = await usableClient(options, token.clientId)
+          return caller.clientAuthMethod !== 'none' && token.kind !== 'RefreshToken' && Boolean(owner?.audience.includes(caller.clientId))
+        },
+      },
       externalSigningSupport: { enabled: true, ack: 'experimental-01' }, // for VerificationKey
       resourceIndicators: {
         getResourceServerInfo(ctx, resource, client) {

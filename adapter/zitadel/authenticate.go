@@ -47,7 +47,7 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 	if err != nil {
 		return client{}, err
 	}
-	if !p.options.DisableUseReports {
+	if !p.options.DisableUseReports && !c.isDocument() {
 		p.uses.Used(c.Client, secret)
 	}
 	return c, nil

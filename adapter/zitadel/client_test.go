@@ -155,12 +155,14 @@ func TestClientFromMetadataDocument(t *testing.T) {
 		network.Connect(x.provider)
 	}
 	start()
+	hasUseReports := x.provider.WatchUseReports()
 
 	const id = "https://app.test/client.json"
 	tokens := x.ok(x.refresh(id, x.tokens(id, "scope", "", "resource", "https://mcp.example/")))
 	got, c := claims(t, tokens.get("access_token")), x.lastLogin.Client
 	x.equal("the token", []any{got["client_id"], got["aud"], got["scope"]}, "["+id+" [https://mcp.example] openid orders]")
 	x.equal("the client", []any{c.ClientName, c.Registered, c.FirstParty}, "[App true false]")
+	x.equal("reported to the node", hasUseReports(), false)
 	x.want(x.post("/oauth/token", id, "grant_type", "client_credentials"), 400, "unauthorized_client")
 	for uri, status := range map[string]int{"http://localhost:49152/cb": 302, "cursor://auth/cb": 302, "ms-msdt:/x": 400, "http://shop.example/cb": 400} {
 		x.want(x.authorize(id, "redirect_uri", uri), status, "")
@@ -175,9 +177,10 @@ func TestClientFromMetadataDocument(t *testing.T) {
 		x.want(x.authorize(unfetched), 403, "")
 	}
 	x.equal("the connections", network.Dialed(), "[203.0.113.1:443]")
-	for _, path := range []string{"/impostor", "/secret", "/basic", "/dpop", "/large", "/missing"} {
+	for _, path := range []string{"/impostor", "/secret", "/basic", "/dpop", "/large", "/missing", "/" + strings.Repeat("x", 2100)} {
 		x.want(x.authorize("https://app.test"+path), 403, "")
 	}
+	x.tokens("https://app.test/" + strings.Repeat("x", 1000)) // longer than a file name
 	x.want(x.refresh("https://app.test/down", tokens), 503, "temporarily_unavailable")
 
 	withKey := func(id string) response {

@@ -23,6 +23,11 @@ const (
 	maxNameLength   = 200 // characters; longer names are truncated
 )
 
+// documentUIDPrefix starts the UID of a client that comes from a document, and that no node knows.
+const documentUIDPrefix = "document:"
+
+func (c client) isDocument() bool { return strings.HasPrefix(c.UID, documentUIDPrefix) }
+
 // documentClient returns the client whose ID is the URL of a Client ID Metadata Document
 // (draft-ietf-oauth-client-id-metadata-document), restricted by the tenant's current settings.
 func (p *Provider) documentClient(ctx context.Context, id string) (client, error) {
@@ -107,7 +112,7 @@ func parseDocument(address string, text []byte) (*reader.Client, error) {
 		return nil, errors.New("default_max_age must not be negative")
 	}
 
-	c.UID, c.Enabled, c.Registered, c.RequirePKCE = "document:"+hash(address), true, true, true
+	c.UID, c.Enabled, c.Registered, c.RequirePKCE = documentUIDPrefix+hash(address), true, true, true
 	c.ResponseTypes = []string{string(oidc.ResponseTypeCode)}
 	if len(c.GrantTypes) == 0 {
 		c.GrantTypes = []string{string(oidc.GrantTypeCode)}

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 // FakeNetwork replaces a guard's resolver and dialer, so that no test of the guard opens a socket.
@@ -114,4 +116,10 @@ func (p *Provider) BlockSlowHashes() (release func()) {
 			<-p.checks
 		}
 	}
+}
+
+// WatchUseReports makes the provider keep its use reports. The result reports whether there are any.
+func (p *Provider) WatchUseReports() (hasReports func() bool) {
+	p.uses = reader.NewReporter(&reader.Reader{}) // there is no socket, so flushing a report fails
+	return func() bool { return p.uses.Flush() != nil }
 }

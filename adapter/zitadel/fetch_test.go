@@ -1,9 +1,11 @@
 package zitadel
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -51,6 +53,23 @@ func TestGuardChecksEachConnection(t *testing.T) {
 	if want := []string{"203.0.113.1:8443", "10.9.0.1:8443"}; !slices.Equal(n.Dialed(), want) {
 		t.Errorf("dialed %v, want %v", n.Dialed(), want)
 	}
+}
+
+func TestGuardStopsDialingWhenTheFetchTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := NewFakeNetwork(t, serveText)
+		n.resolve("app.test", slices.Repeat([]string{"203.0.113.1"}, 100)...)
+		g := &guard{lookup: n.lookup, dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, addressTimeout)
+			defer cancel()
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}
+		start := time.Now()
+		if _, err := g.dialContext(t.Context(), "tcp", "app.test:443"); err == nil || time.Since(start) > fetchTimeout {
+			t.Errorf("got the error %v after %s of simulated time", err, time.Since(start))
+		}
+	})
 }
 
 func TestFetcherLimitsSizeTimeAndRedirects(t *testing.T) {

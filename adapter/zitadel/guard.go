@@ -38,6 +38,9 @@ func (g *guard) dialContext(ctx context.Context, network, address string) (net.C
 	if err != nil {
 		return nil, err
 	}
+	// The transport lets a dial outlive its request, and a host can have hundreds of unreachable addresses.
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
 	ips, err := g.lookup(ctx, "ip", host)
 	if err != nil {
 		return nil, err
@@ -51,6 +54,9 @@ func (g *guard) dialContext(ctx context.Context, network, address string) (net.C
 		var conn net.Conn
 		if conn, err = g.dial(ctx, network, net.JoinHostPort(ip.String(), port)); err == nil {
 			return conn, nil
+		}
+		if ctx.Err() != nil {
+			break
 		}
 	}
 	return nil, err

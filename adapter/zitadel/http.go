@@ -30,7 +30,7 @@ func invalidRequest(description string) error {
 // parseForm returns the parameters in a request's query and body. Only resource may have several
 // values (RFC 6749 section 3.1, RFC 8707 section 2). The form is usable even if there is an error.
 func parseForm(r *http.Request) (url.Values, error) {
-	if err := r.ParseForm(); err != nil {
+	if len(r.URL.RawQuery) > maxRequestSize || r.ParseForm() != nil {
 		return r.Form, invalidRequest("the parameters are malformed or larger than 64 KiB")
 	}
 	for name, values := range r.Form {

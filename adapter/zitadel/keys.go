@@ -78,9 +78,15 @@ func (p *Provider) signAccessToken(t *reader.Tenant, typ jose.ContentType, claim
 	return sign(key, typ, claims)
 }
 
+// tokenClaims are the claims of an access token or an ID token.
+type tokenClaims struct {
+	oidc.TokenClaims
+	SessionID string `json:"sid"`
+}
+
 // verifyToken returns the claims of a JWT that the tenant issued, even if it has expired. The error
 // is invalid_grant for any other token.
-func (p *Provider) verifyToken(ctx context.Context, token string) (*oidc.TokenClaims, error) {
+func (p *Provider) verifyToken(ctx context.Context, token string) (*tokenClaims, error) {
 	jws, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, oidc.ErrInvalidGrant()
@@ -97,7 +103,7 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*oidc.TokenCl
 	if err != nil {
 		return nil, unavailable(ctx, err)
 	}
-	var claims oidc.TokenClaims
+	var claims tokenClaims
 	payload, ok := verifySignature(jws, keys)
 	if !ok || json.Unmarshal(payload, &claims) != nil || claims.Issuer != t.Issuer {
 		return nil, oidc.ErrInvalidGrant()
@@ -106,7 +112,7 @@ func (p *Provider) verifyToken(ctx context.Context, token string) (*oidc.TokenCl
 }
 
 // verifyHint is verifyToken for an id_token_hint. It rejects access tokens, which have no azp claim.
-func (p *Provider) verifyHint(ctx context.Context, token string) (*oidc.TokenClaims, error) {
+func (p *Provider) verifyHint(ctx context.Context, token string) (*tokenClaims, error) {
 	claims, err := p.verifyToken(ctx, token)
 	if err == nil && (claims.AuthorizedParty == "" || claims.Subject == "") {
 		return nil, oidc.ErrInvalidGrant()

@@ -13,33 +13,40 @@ import (
 )
 
 // LogoutRequest is a logout that is waiting for the user's confirmation. Any site can start one, so
-// the page must ask the user, and protect its form against cross-site requests.
+// the page must ask the user, and protect its form against cross-site requests. It may skip the question
+// only if the hint belongs to the browser's current session (RP-Initiated Logout section 2).
 type LogoutRequest struct {
 	ID     string
 	Tenant *reader.Tenant
 	Client *reader.Client // the client that the request names, or nil
+
+	// HintSubject and HintSessionID are the sub and sid claims of the id_token_hint, if there is one.
+	HintSubject   string
+	HintSessionID string
 
 	target string
 }
 
 // pendingLogout is the stored form of a [LogoutRequest].
 type pendingLogout struct {
-	Client string    `json:"client,omitempty"`
-	Target string    `json:"target"` // where the browser goes after the logout
-	Until  time.Time `json:"until"`
+	Client    string    `json:"client,omitempty"`
+	Subject   string    `json:"subject,omitempty"` // empty if there is no id_token_hint
+	SessionID string    `json:"sid,omitempty"`
+	Target    string    `json:"target"` // where the browser goes after the logout
+	Until     time.Time `json:"until"`
 }
 
 // endSession serves the logout endpoint (OpenID Connect RP-Initiated Logout 1.0).
 func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
-	subject, logout, err := p.parseLogout(r)
+	logout, err := p.parseLogout(r)
 	switch {
 	case errors.Is(err, errUnavailable):
 		p.refuse(w, r, err)
 	case err != nil:
 		p.options.Refuse(w, r, http.StatusBadRequest, "You have not been logged out, because the application sent an invalid request.")
-	case subject != "":
-		p.logOut(w, r, subject, logout.Target)
+	case p.options.LogoutPage == "" && logout.Subject != "":
+		p.logOut(w, r, logout.Subject, logout.Target)
 	case p.options.LogoutPage == "":
 		p.options.Refuse(w, r, http.StatusBadRequest, "You have not been logged out, because the application did not send an id_token_hint.")
 	default:
@@ -52,44 +59,44 @@ func (p *Provider) endSession(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// parseLogout validates a logout request. The subject is empty if there is no id_token_hint.
-func (p *Provider) parseLogout(r *http.Request) (subject string, logout *pendingLogout, err error) {
+// parseLogout validates a logout request.
+func (p *Provider) parseLogout(r *http.Request) (*pendingLogout, error) {
 	form, err := parseForm(r)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
-	logout = &pendingLogout{Client: form.Get("client_id"), Target: p.URL(r, "/"), Until: time.Now().Add(loginTime)}
+	logout := &pendingLogout{Client: form.Get("client_id"), Target: p.URL(r, "/"), Until: time.Now().Add(loginTime)}
 	if hint := form.Get("id_token_hint"); hint != "" {
 		claims, err := p.verifyHint(r.Context(), hint)
 		if err != nil {
-			return "", nil, err
+			return nil, err
 		}
 		if logout.Client != "" && logout.Client != claims.AuthorizedParty {
-			return "", nil, errors.New("id_token_hint belongs to another client")
+			return nil, errors.New("id_token_hint belongs to another client")
 		}
-		subject, logout.Client = claims.Subject, claims.AuthorizedParty
+		logout.Client, logout.Subject, logout.SessionID = claims.AuthorizedParty, claims.Subject, claims.SessionID
 	}
 	if logout.Client == "" { // without a client, post_logout_redirect_uri cannot be validated
-		return "", logout, nil
+		return logout, nil
 	}
 
 	c, err := p.client(r.Context(), logout.Client)
 	if err != nil {
-		return "", nil, err
+		return nil, err
 	}
 	uri := form.Get("post_logout_redirect_uri")
 	if uri == "" {
-		return subject, logout, nil
+		return logout, nil
 	}
 	registered := reader.Client{ApplicationType: c.ApplicationType, RedirectURIs: c.PostLogoutRedirectURIs}
 	if !registered.AllowsRedirect(uri) {
-		return "", nil, errors.New("post_logout_redirect_uri is not registered")
+		return nil, errors.New("post_logout_redirect_uri is not registered")
 	}
 	logout.Target = uri
 	if state := form.Get("state"); state != "" {
 		logout.Target = withQuery(uri, url.Values{"state": {state}})
 	}
-	return subject, logout, nil
+	return logout, nil
 }
 
 // LogoutRequest returns the logout that the id parameter of a request to [Options.LogoutPage]
@@ -108,7 +115,7 @@ func (p *Provider) readLogout(ctx context.Context, id string) (*LogoutRequest, e
 	if json.Unmarshal(text, &logout) != nil || !time.Now().Before(logout.Until) {
 		return nil, ErrNoLogin
 	}
-	l := &LogoutRequest{ID: id, Tenant: tenantOf(ctx), target: logout.Target}
+	l := &LogoutRequest{ID: id, Tenant: tenantOf(ctx), HintSubject: logout.Subject, HintSessionID: logout.SessionID, target: logout.Target}
 	if logout.Client != "" {
 		c, err := p.client(ctx, logout.Client)
 		if err != nil {

@@ -4,24 +4,26 @@ package main
 
 import "net/http"
 
-// logout asks the user to confirm a logout request without an ID token, which any site can send.
+// logout asks the user to confirm a logout, unless the request has an ID token from the current session.
 func (p *pages) logout(w http.ResponseWriter, r *http.Request) error {
 	logout, err := p.provider.LogoutRequest(r)
 	if err != nil {
 		return err
 	}
-	switch r.PostFormValue("answer") {
-	case "yes":
-		session, err := p.sessions.current(r, logout.Tenant)
-		if err != nil {
-			return err
-		}
-		var subject string
-		if session != nil {
-			subject = session.Subject
-		}
+	session, err := p.sessions.current(r, logout.Tenant)
+	if err != nil {
+		return err
+	}
+	var subject string
+	if session != nil {
+		subject = session.Subject
+	}
+	hintIsCurrent := session != nil && session.ID == logout.HintSessionID
+
+	switch answer := r.PostFormValue("answer"); {
+	case answer == "yes", hintIsCurrent:
 		p.provider.FinishLogout(w, r, logout, subject) // calls sessions.endAll
-	case "no":
+	case answer == "no":
 		p.redirect(w, r, "/")
 	default:
 		show(w, http.StatusOK, "logout", logout)

@@ -265,6 +265,13 @@ func TestReplicasShareSessions(t *testing.T) {
 		hint, _ := v.logIn("leaver")
 		otherDevice.want(otherDevice.get(d.issuer), "You are logged out")
 		v.want(v.get(d.issuer+"/end_session?id_token_hint="+hint), "You are logged out")
+
+		// An ID token from another session logs nobody out, whoever sends it.
+		v.logIn("leaver")
+		for _, sender := range []*visitor{v, otherUser, d.newVisitor(t)} {
+			sender.want(sender.get(d.issuer+"/end_session?id_token_hint="+hint), "Log out?")
+		}
+		v.want(v.get(d.issuer), "You are logged in as leaver")
 	})
 
 	t.Run("device", func(t *testing.T) {

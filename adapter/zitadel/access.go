@@ -120,7 +120,7 @@ func (p *Provider) introspect(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case errors.Is(err, errUnavailable):
 		p.writeError(w, r, err)
-	case err != nil || !t.owner.mayIntrospect(caller.ClientID, t.grant):
+	case err != nil || !t.owner.mayIntrospect(caller.ClientID, t.grant, p.options.Strict):
 		writeJSON(w, http.StatusOK, &oidc.IntrospectionResponse{})
 	default:
 		writeJSON(w, http.StatusOK, &oidc.IntrospectionResponse{

@@ -45,7 +45,7 @@ func (p *Provider) authorize(w http.ResponseWriter, r *http.Request) {
 		err = p.startLogin(r.Context(), c, id, request, form)
 	}
 	if err != nil {
-		p.respondError(w, r, request, err)
+		p.respondErrorUnseen(w, r, c, request, err)
 		return
 	}
 	redirect(w, r, p.URL(r, "/login?id="+id))
@@ -134,7 +134,7 @@ func checkCodeRequest(c client, form url.Values) error {
 
 // newUserGrant returns a grant that a user must approve, and fills in the client's defaults in request.
 func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequest, form url.Values) (*grant, error) {
-	g, err := p.newGrant(ctx, c, form)
+	g, err := p.newGrant(ctx, c, form, true)
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +152,23 @@ func (p *Provider) newUserGrant(ctx context.Context, c client, request *authRequ
 		request.MaxAge = oidc.NewMaxAge(uint(*c.DefaultMaxAge))
 	}
 	return g, nil
+}
+
+// respondErrorUnseen is respondError for a request for which the user has not seen a page. Anyone can
+// register a client for any site, so redirecting to it would make the issuer an open redirector (RFC 9700
+// section 4.11.2). Loopback URIs and custom schemes lead to the user's own device.
+func (p *Provider) respondErrorUnseen(w http.ResponseWriter, r *http.Request, c client, request *authRequest, err error) {
+	untrusted := c.Registered && !c.FirstParty && strings.HasPrefix(strings.ToLower(request.RedirectURI), "https:")
+	switch {
+	case !p.options.Strict || !untrusted:
+		p.respondError(w, r, request, err)
+	case errors.Is(err, errUnavailable):
+		p.refuse(w, r, err)
+	default:
+		e := oidc.DefaultToServerError(err, "")
+		reason := strings.TrimSuffix(string(e.ErrorType)+": "+e.Description, ": ")
+		p.options.Refuse(w, r, http.StatusBadRequest, "The application's login request failed ("+reason+").")
+	}
 }
 
 // respondError sends an error to the client's redirect URI.

@@ -171,10 +171,10 @@ func intersect(list, allowed []string) []string {
 }
 
 // requestedScopes returns the scopes to grant for a request's scope parameter.
-func (p *Provider) requestedScopes(ctx context.Context, c client, parameter string) ([]string, error) {
+func (p *Provider) requestedScopes(ctx context.Context, c client, parameter string, allByDefault bool) ([]string, error) {
 	requested := strings.Fields(parameter)
 	if len(requested) == 0 {
-		return p.defaultScopes(ctx, c)
+		return p.defaultScopes(ctx, c, allByDefault)
 	}
 	scopes := c.allowed(requested)
 	if len(scopes) == 0 {
@@ -184,12 +184,12 @@ func (p *Provider) requestedScopes(ctx context.Context, c client, parameter stri
 }
 
 // defaultScopes returns the scopes for a request that specifies none: the client's default_scopes,
-// or else those of its scopes that the tenant marks as default, or else all of its scopes.
-func (p *Provider) defaultScopes(ctx context.Context, c client) ([]string, error) {
+// or else those of its scopes that the tenant marks as default, or else, with allByDefault, all of them.
+func (p *Provider) defaultScopes(ctx context.Context, c client, allByDefault bool) ([]string, error) {
 	if len(c.DefaultScopes) > 0 {
 		return c.allowed(c.DefaultScopes), nil
 	}
-	var defaults []string
+	defaults := []string{}
 	for _, name := range c.Scopes {
 		scope, err := p.scope(ctx, name)
 		if err != nil {
@@ -201,7 +201,7 @@ func (p *Provider) defaultScopes(ctx context.Context, c client) ([]string, error
 	}
 	// No operator chooses defaults for a self-registered client, and openid alone opens no API.
 	useless := c.Registered && slices.Equal(defaults, []string{oidc.ScopeOpenID})
-	if len(defaults) == 0 || useless {
+	if allByDefault && (len(defaults) == 0 || useless) {
 		return c.allowed(c.Scopes), nil
 	}
 	return defaults, nil

@@ -193,6 +193,8 @@ func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, deci
 	switch {
 	case err != nil:
 		p.refuse(w, r, err)
+	case denial != nil && slices.Contains(g.Request.Prompt, oidc.PromptNone):
+		p.respondErrorUnseen(w, r, c, g.Request, denial)
 	case denial != nil:
 		p.respondError(w, r, g.Request, denial)
 	default:

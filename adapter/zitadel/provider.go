@@ -57,6 +57,13 @@ type Options struct {
 	//   - [Provider.Grant] sends login_required if the user's authentication is older than Login.MaxAge.
 	//   - Client credentials and tokens are not accepted in a URL's query.
 	//   - ID tokens do not have the nonstandard claim client_id.
+	//   - A token for a resource can be introspected only by its own client and by that resource, not by
+	//     the other services in the client's audience.
+	//   - An error goes to the https redirect URI of a self-registered client only after the user has had
+	//     a chance to see a page. Otherwise it goes to Refuse, so that the issuer is not an open redirector.
+	//
+	// Strict also gives a client_credentials request without scopes all of the client's scopes if none of
+	// them is a default. Without Strict, such a token has no scopes.
 	Strict bool
 
 	// RefreshGracePeriod is how long a public client's refresh token is still accepted after it was
@@ -79,8 +86,9 @@ type Options struct {
 	// "/device". Setting it enables the device grant (RFC 8628). See [Provider.DeviceLogin].
 	DevicePage string
 
-	// LogoutPage is the path of the page on which users confirm a logout that has no id_token_hint,
-	// such as "/logout". If it is empty, such a logout fails. See [Provider.LogoutRequest].
+	// LogoutPage is the path of the page on which users confirm a logout, such as "/logout". See
+	// [LogoutRequest]. If it is empty, a logout without an id_token_hint fails, and anyone who has one of
+	// a user's ID tokens, even an expired one, can log that user out.
 	LogoutPage string
 
 	// AllowedNetworks lists private, loopback or link-local networks from which the provider may fetch
@@ -172,7 +180,7 @@ const (
 	pathRegister       = "/register" // the proxy sends it to a node
 )
 
-// maxRequestSize limits the body of a request to a protocol endpoint, in bytes.
+// maxRequestSize limits the query and the body of a request to a protocol endpoint, each in bytes.
 const maxRequestSize = 64 << 10
 
 // ServeHTTP implements http.Handler.

@@ -30,6 +30,7 @@ func TestAuthorizeValidatesTheRequest(t *testing.T) {
 		x.equal("state and iss", r.get("state")+" "+r.get("iss"), "s "+x.issuer)
 	}
 	x.want(x.authorize("spa", "redirect_uri", callback+"|https://evil.example/"), 400, "")
+	x.want(x.authorize("spa", "state", strings.Repeat("x", 64<<10)), 400, "")
 
 	posted := x.want(x.send("/authorize", authorization("spa")), 302, "")
 	x.ok(x.redeem("spa", x.send(posted.location(), nil).get("code")))
@@ -42,6 +43,29 @@ func TestAuthorizeValidatesTheRequest(t *testing.T) {
 	if to := x.authorize("spa", "response_mode", "fragment").location(); !strings.HasPrefix(to, callback+"#code=") {
 		t.Errorf("redirected to %s", to)
 	}
+}
+
+func TestAuthorizeIsNoOpenRedirectorWithStrict(t *testing.T) {
+	const loopback = "http://127.0.0.1/cb"
+	x := newFixture(t, object{"quotas": object{"max_registered_clients": 1}}, map[string]object{
+		"spa": nil, "stranger": {"registered": true, "application_type": "native", "redirect_uris": []string{callback, loopback}},
+	})
+	x.want(x.authorize("stranger", "scope", "admin"), 302, "invalid_scope")
+
+	x.start(zitadel.Options{Strict: true})
+	if page := x.want(x.authorize("stranger", "scope", "admin"), 400, "").Body.String(); !strings.Contains(page, "invalid_scope") {
+		t.Errorf("the error page does not name the error: %s", page)
+	}
+	x.want(x.authorize("stranger", "scope", "admin", "redirect_uri", loopback), 302, "invalid_scope")
+	x.want(x.authorize("spa", "scope", "admin"), 302, "invalid_scope")
+
+	deny := func(id string, pairs ...string) response {
+		return x.send(x.send("/authorize", authorization(id, pairs...)).location()+"&deny=1", nil)
+	}
+	x.want(deny("stranger"), 302, "access_denied")
+	x.want(deny("stranger", "prompt", "none"), 400, "")
+	x.want(deny("spa", "prompt", "none"), 302, "consent_required")
+	x.tokens("stranger", "prompt", "none")
 }
 
 func TestSessionMustSatisfyTheRequest(t *testing.T) {

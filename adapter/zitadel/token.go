@@ -71,7 +71,7 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 	if c.isPublic() {
 		return nil, oidc.ErrInvalidClient()
 	}
-	g, err := p.newGrant(ctx, c, form)
+	g, err := p.newGrant(ctx, c, form, p.options.Strict)
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +79,10 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 	return p.issueAccessToken(ctx, c, *g)
 }
 
-// newGrant returns a grant with the scopes and resources that a request asks for.
-func (p *Provider) newGrant(ctx context.Context, c client, form url.Values) (*grant, error) {
-	scopes, err := p.requestedScopes(ctx, c, form.Get("scope"))
+// newGrant returns a grant with the scopes and resources that a request asks for. For
+// allByDefault, see [Provider.defaultScopes].
+func (p *Provider) newGrant(ctx context.Context, c client, form url.Values, allByDefault bool) (*grant, error) {
+	scopes, err := p.requestedScopes(ctx, c, form.Get("scope"), allByDefault)
 	if err != nil {
 		return nil, err
 	}

@@ -441,3 +441,29 @@ func TestStoredGrantsOfVersion03(t *testing.T) {
 		x.equal("active", x.isActive("web", tokens), true)
 	}
 }
+
+func TestMachineGetsAllScopesByDefaultOnlyWithStrict(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{
+		"job":    confidential(object{"scopes": []string{"orders"}}),
+		"chosen": confidential(object{"default_scopes": []string{"orders"}}),
+	})
+	scope := func(id string) string {
+		return x.ok(x.post("/oauth/token", id, "grant_type", "client_credentials")).get("scope")
+	}
+	x.equal("the scope without a default", scope("job"), "")
+	x.equal("the default scope", scope("chosen"), "orders")
+	x.start(zitadel.Options{Strict: true})
+	x.equal("the scope with Strict", scope("job"), "orders")
+	x.equal("the default scope with Strict", scope("chosen"), "orders")
+}
+
+func TestIntrospectionFollowsTheTokensResourceWithStrict(t *testing.T) {
+	x := newFixture(t, nil, map[string]object{
+		"spa": {"audience": []string{"billing", "https://mcp.example"}}, "billing": confidential(nil),
+	})
+	whole, narrowed := x.tokens("spa"), x.tokens("spa", "resource", "https://mcp.example")
+	x.equal("active for another service without Strict", x.isActive("billing", narrowed), true)
+	x.start(zitadel.Options{Strict: true})
+	x.equal("active for another service", x.isActive("billing", narrowed), false)
+	x.equal("active without a resource", x.isActive("billing", whole), true)
+}

@@ -4,19 +4,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/doclimit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-const (
-	// listedSecretsLevel is the lowest cluster level at which a client has the ended_secrets field.
-	listedSecretsLevel = 3
-
-	// maxListedSecrets is the maximum length of a client's ended_secrets.
-	maxListedSecrets = 10
-
-	// maxListedKeys is the maximum number of revoked keys that a keyset lists.
-	maxListedKeys = 32
-)
+// EndedSecretsLevel is the lowest cluster level at which a client lists its revoked and expired
+// secrets in ended_secrets.
+const EndedSecretsLevel = 3
 
 // Withheld describes a credential that is not restored, because it was revoked after the archive
 // was saved.
@@ -137,7 +131,7 @@ func hasSecretID(c *store.Client, id string) bool {
 // keepEndedSecrets copies the current client's revoked and expired secrets into the ended_secrets
 // of the restored client c.
 func (k *Known) keepEndedSecrets(c, current *store.Client) {
-	if k.img.Counters().Level < listedSecretsLevel {
+	if k.img.Counters().Level < EndedSecretsLevel {
 		return
 	}
 
@@ -147,7 +141,7 @@ func (k *Known) keepEndedSecrets(c, current *store.Client) {
 	}
 	if len(missing) > 0 {
 		all := append(missing, c.EndedSecrets...)
-		c.EndedSecrets = all[:min(len(all), maxListedSecrets)]
+		c.EndedSecrets = all[:min(len(all), doclimit.EndedSecrets)]
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/doclimit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -39,7 +40,7 @@ func SortKeys(ks *store.Keyset) {
 			if k.State == store.KeyRevoked {
 				revoked++
 			}
-			return revoked > maxListedKeys
+			return revoked > doclimit.RevokedKeys
 		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/doclimit"
 	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/internal/secrethash"
 )
@@ -99,7 +100,6 @@ const (
 	maxIdentityProviders = 50
 	maxClientKeys        = 20
 	maxSecrets           = 10 // at most two secrets are valid; the rest have expired and await removal
-	maxEndedSecrets      = 10
 	maxHint              = 16 // characters
 	secretMarkBytes      = 16
 )
@@ -305,8 +305,8 @@ func (c *Client) checkSecrets(errs *fieldErrors) {
 		}
 	}
 
-	if len(c.EndedSecrets) > maxEndedSecrets {
-		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), maxEndedSecrets)
+	if len(c.EndedSecrets) > doclimit.EndedSecrets {
+		errs.add("ended_secrets", "has %d secrets; at most %d are allowed", len(c.EndedSecrets), doclimit.EndedSecrets)
 	}
 	for i, s := range c.EndedSecrets {
 		checkText(fmt.Sprintf("ended_secrets[%d].reason", i), s.Reason, maxReason, errs)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cpctl/cpctl/internal/doclimit"
 	"github.com/cpctl/cpctl/internal/jsontree"
 )
 
@@ -76,10 +77,9 @@ var keyStates = []string{KeyNext, KeyActive, KeyRetiring, KeyRevoked}
 
 // Limits for a keyset.
 const (
-	maxLiveKeys    = 64 // total keys in the states "next", "active" and "retiring"
-	maxRevokedKeys = 32
-	maxReason      = 200 // characters of the reason for revoking a key or a secret
-	maxChain       = 10  // certificates per key
+	maxLiveKeys = 64  // total keys in the states "next", "active" and "retiring"
+	maxReason   = 200 // characters of the reason for revoking a key or a secret
+	maxChain    = 10  // certificates per key
 )
 
 // SigningAlgs are the signing algorithms that every version of cpctl supports. The first is the
@@ -167,8 +167,8 @@ func (ks *Keyset) checkFields(errs *fieldErrors) {
 	if n := count[KeyNext]; n > 1 {
 		errs.add("keys", `has %d keys in state "next"; at most one is allowed`, n)
 	}
-	if n := count[KeyRevoked]; n > maxRevokedKeys {
-		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, maxRevokedKeys)
+	if n := count[KeyRevoked]; n > doclimit.RevokedKeys {
+		errs.add("keys", "has %d revoked keys; at most %d are allowed", n, doclimit.RevokedKeys)
 	}
 	if n := ks.liveKeys(); n > maxLiveKeys {
 		errs.add("keys", "has %d unrevoked keys; at most %d are allowed", n, maxLiveKeys)

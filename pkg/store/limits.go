@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/doclimit"
 )
 
 // Limits describes the constraints on a field's value. Every valid value satisfies them, but
@@ -189,7 +191,7 @@ func clientLimits() map[string]Limits {
 		"jwks_uri":                   {Length: maxURI, Form: formPage},
 		"identity_providers":         {Items: maxIdentityProviders, Form: formProvider},
 		"secrets":                    {Items: maxSecrets},
-		"ended_secrets":              {Items: maxEndedSecrets},
+		"ended_secrets":              {Items: doclimit.EndedSecrets},
 		"ended_secrets.reason":       {Length: maxReason},
 		"secrets.state":              {Values: secretStates},
 		"secrets.hint":               {Length: maxHint},
@@ -233,7 +235,7 @@ func scopeLimits() map[string]Limits {
 func keysetLimits() map[string]Limits {
 	limits := map[string]Limits{
 		"tenant":                  {Form: formSlug},
-		"keys":                    {Items: maxLiveKeys + maxRevokedKeys},
+		"keys":                    {Items: maxLiveKeys + doclimit.RevokedKeys},
 		"keys.kid":                {Form: formKeyID},
 		"keys.alg":                {Values: KeyAlgs()},
 		"keys.state":              {Values: keyStates},

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/cpctl/cpctl/internal/doclimit"
 )
 
 // DefaultOverlap is how long a client's old secret stays valid after a rotation, which leaves time
@@ -82,7 +84,7 @@ func (c *Client) RememberEnded(before []Secret, now Time, by string) {
 		if old.expired(now) {
 			ended.EndedAt, ended.EndedBy = old.ExpiresAt, ""
 		}
-		c.EndedSecrets = append([]EndedSecret{ended}, c.EndedSecrets[:min(len(c.EndedSecrets), maxEndedSecrets-1)]...)
+		c.EndedSecrets = append([]EndedSecret{ended}, c.EndedSecrets[:min(len(c.EndedSecrets), doclimit.EndedSecrets-1)]...)
 	}
 
 	// Drop the oldest entries until the document fits its size limit.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/cpctl/cpctl/internal/doclimit"
 )
 
 // A client remembers the last secrets that it no longer has, by their marks or hashes, and says who
@@ -34,7 +36,7 @@ func TestAnEndedSecretIsKnownAgain(t *testing.T) {
 	for i := range 30 {
 		c.RememberEnded([]Secret{{ID: fmt.Sprint("x", i), Hash: fmt.Sprint("x", i)}}, 100, "unix/0")
 	}
-	if len(c.EndedSecrets) != maxEndedSecrets || c.EndedSecrets[0].ID != "x29" {
-		t.Errorf("%d are remembered, the first is %+v; want the newest %d", len(c.EndedSecrets), c.EndedSecrets[0], maxEndedSecrets)
+	if len(c.EndedSecrets) != doclimit.EndedSecrets || c.EndedSecrets[0].ID != "x29" {
+		t.Errorf("%d are remembered, the first is %+v; want the newest %d", len(c.EndedSecrets), c.EndedSecrets[0], doclimit.EndedSecrets)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/revocation"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
@@ -17,10 +18,6 @@ const (
 	// StoredLevel is the lowest cluster level at which a restore accepts archived documents that
 	// [Accept] would reject.
 	StoredLevel = 3
-
-	// EndedLevel is the lowest cluster level at which revoked and expired client secrets are
-	// tracked.
-	EndedLevel = 3
 
 	// sizeReserve is the room, in bytes, for the revision numbers that the applier adds.
 	sizeReserve = 64
@@ -67,7 +64,8 @@ type Need struct {
 	Level   uint32
 	Because string
 
-	// Ends names a client that loses a secret, if any. Such secrets are tracked from [EndedLevel] on.
+	// Ends names a client that loses a secret, if any. Such secrets are tracked from
+	// [revocation.EndedSecretsLevel] on.
 	Ends string
 }
 
@@ -90,7 +88,7 @@ func (n *Need) add(ref store.Ref, was *store.Doc, b []byte, decoded any) {
 		n.Level = level
 		n.Because = fmt.Sprintf("%s of %s", member, ref)
 	}
-	if client, ok := decoded.(*store.Client); ok && was != nil && n.Ends == "" && n.Level < EndedLevel && endsSecret(was, *client) {
+	if client, ok := decoded.(*store.Client); ok && was != nil && n.Ends == "" && n.Level < revocation.EndedSecretsLevel && endsSecret(was, *client) {
 		n.Ends = ref.String()
 	}
 }

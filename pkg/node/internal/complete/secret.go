@@ -55,9 +55,9 @@ func (r *PendingRequest) clientSecret(img *store.Image, now store.Time) (*Comple
 }
 
 // rememberEnded records the secrets that were removed from a client, unless the cluster cannot be
-// raised to [EndedLevel].
+// raised to [revocation.EndedSecretsLevel].
 func (r *PendingRequest) rememberEnded(client *store.Client, before []store.Secret, now store.Time) {
-	if !r.OmitNewDefaults || r.level >= EndedLevel {
+	if !r.OmitNewDefaults || r.level >= revocation.EndedSecretsLevel {
 		client.RememberEnded(before, now, access.Author(r.actor))
 	}
 }

@@ -39,9 +39,9 @@ func (a *Applier) reachLevel(ctx context.Context, r *request, p *plan.Plan, img 
 		r.effects.RaisedLevel, raised = r.need.Level, true
 	}
 	if remembersSecret {
-		r.forgets = core.Reach(ctx, a.Levels, complete.EndedLevel, "ended_secrets of "+r.need.Ends, r.mode.dryRun()) != nil
+		r.forgets = core.Reach(ctx, a.Levels, revocation.EndedSecretsLevel, "ended_secrets of "+r.need.Ends, r.mode.dryRun()) != nil
 		if !r.forgets {
-			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, complete.EndedLevel), true
+			r.effects.RaisedLevel, raised = max(r.effects.RaisedLevel, revocation.EndedSecretsLevel), true
 		}
 	}
 	return raised, nil

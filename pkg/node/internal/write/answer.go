@@ -75,7 +75,7 @@ func (w *Writer) answerFromState(ctx context.Context, pending *complete.PendingR
 // that nothing changed. A request that was sent only once needs no record.
 func (w *Writer) recordAnswer(ctx context.Context, pending *complete.PendingRequest, answer *mutation.Answer, err error) (*mutation.Answer, error) {
 	var refusal *store.Error
-	isFinal := err == nil || (errors.As(err, &refusal) && followsFromState(refusal))
+	isFinal := err == nil || (errors.As(err, &refusal) && propose.IsFinal(refusal))
 	if !pending.Request.Again || !isFinal {
 		return answer, err
 	}
@@ -96,16 +96,6 @@ func (w *Writer) recordAnswer(ctx context.Context, pending *complete.PendingRequ
 	}
 
 	return answer, err
-}
-
-// followsFromState reports whether e follows from the replicated state. Other errors are specific
-// to this node, so a retry elsewhere may succeed and they must not be recorded as final.
-func followsFromState(e *store.Error) bool {
-	switch e.Code {
-	case store.CodeInvalid, store.CodeNotFound, store.CodeExists, store.CodeConflict, store.CodeRequestReused, store.CodeRefused:
-		return true
-	}
-	return false
 }
 
 // answerRepeated responds to a retry from the record of the original request.

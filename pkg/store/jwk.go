@@ -225,6 +225,9 @@ func hasUnknownKeyType(key *jsontree.Node) bool {
 // hasLevel3Key reports whether jwks, a valid key set or null, contains a key that requires cluster
 // level 3.
 func hasLevel3Key(jwks []byte) bool {
+	if len(jwks) == 0 {
+		return false
+	}
 	set, _ := jsontree.Parse(jwks) // already validated
 	if set == nil {
 		return false

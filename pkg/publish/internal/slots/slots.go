@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -29,6 +30,9 @@ const (
 
 // ErrClosed is returned when a marker is used after Close.
 var ErrClosed = errors.New("closed")
+
+// blankSlot is a slot that has never been written.
+var blankSlot = strings.Repeat(" ", SlotSize-1) + "\n"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -50,10 +54,7 @@ func Frame(sequence uint64, body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("marker record of %d bytes is too large for its slot", len(b))
 	}
 
-	for len(b) < SlotSize-1 {
-		b = append(b, ' ')
-	}
-	b = append(b, '\n')
+	b = append(b, blankSlot[len(b):]...)
 	copy(b, checksum(b))
 	return b, nil
 }
@@ -154,7 +155,7 @@ func (m *File) Write(v any) error {
 func Sound(b []byte) bool {
 	for i := range len(b) / SlotSize {
 		slot := b[i*SlotSize : (i+1)*SlotSize]
-		if _, _, whole := Decode(slot); !whole && !bytes.Equal(slot, Blank()[:SlotSize]) {
+		if _, _, whole := Decode(slot); !whole && string(slot) != blankSlot {
 			return false
 		}
 	}
@@ -214,7 +215,4 @@ func (m *File) Sync() error { return m.Sys.Datasync(m.FD) }
 func (m *File) Close() error { return unix.Close(m.FD) }
 
 // Blank returns the content of a marker file with two empty slots.
-func Blank() []byte {
-	line := append(bytes.Repeat([]byte(" "), SlotSize-1), '\n')
-	return append(line, line...)
-}
+func Blank() []byte { return []byte(blankSlot + blankSlot) }

@@ -25,6 +25,14 @@ func (n *Node) ReadIndex(ctx context.Context) (uint64, error) {
 	})
 }
 
+// NotifyCommit sends the commit index to a follower that may be waiting for it, without waiting for
+// the next log entry. It does nothing unless this node is the leader.
+func (n *Node) NotifyCommit(nodeID string) {
+	if r := n.running.Load(); r != nil {
+		r.transport.NotifyCommit(raft.ServerID(nodeID))
+	}
+}
+
 // confirmIndex runs one round of leadership confirmation and returns the commit index.
 func (n *Node) confirmIndex() (uint64, error) {
 	r, l := n.running.Load(), n.lead.Load()

@@ -59,6 +59,7 @@ type fake struct {
 	admits   []cluster.AdmitRequest
 	exports  []string // as they were recorded
 	waited   uint64   // for WaitApplied
+	notified []string // node IDs passed to NotifyCommit
 	private  []byte   // of PrivateJWK; none: unavailable
 	rekey    func(roll string) (*cluster.Rekeyed, error)
 	rolls    []string        // that Rekey was asked for
@@ -211,6 +212,12 @@ func (f *fake) Write(ctx context.Context, req *mutation.Request, by access.Actor
 		return f.write(ctx, req)
 	}
 	return &mutation.Answer{Outcome: mutation.Created, Name: "tenant/" + req.Name, Index: 7, Revision: 3, Note: by.String()}, nil
+}
+
+func (f *fake) NotifyCommit(nodeID string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.notified = append(f.notified, nodeID)
 }
 
 func (f *fake) WaitApplied(_ context.Context, index uint64) error {

@@ -292,6 +292,24 @@ func TestWhatCannotBeRecordedIsNotDone(t *testing.T) {
 	}
 }
 
+func TestForwardedWriteSendsTheCommitIndexToItsNode(t *testing.T) {
+	t.Parallel()
+	f := &fake{leads: true}
+	serveFake(t, f)
+	ana := access.Actor{Role: access.Operator, Name: "ana", Serial: "0a"}
+	for method, caller := range map[string]*wire.Caller{
+		"Cluster.Write": {By: ana, Gone: t.Context()},
+		"Peer.Write":    {By: access.Actor{Role: access.Node, Name: "n2", Serial: "0b"}, NodeID: "id-2", Gone: t.Context()},
+	} {
+		call := &wire.Call[mutation.Request]{From: &ana, Args: mutation.Request{ID: "r", Op: mutation.OpTenantCreate, Name: "acme"}}
+		call.Arrived(caller, method)
+		server.Calls[method].Serve(f.server, call, new(wire.Reply[*mutation.Answer]))
+	}
+	if len(f.writes) != 2 || !slices.Equal(f.notified, []string{"id-2"}) {
+		t.Errorf("%d writes notified %q, want 2 writes that notify only id-2", len(f.writes), f.notified)
+	}
+}
+
 func TestAForwardedCallIsOnRecordWhereItBegan(t *testing.T) {
 	t.Parallel()
 	f := &fake{leads: true}

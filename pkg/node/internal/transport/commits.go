@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -16,9 +17,20 @@ import (
 // more to send. The notice is a request that Raft itself could have sent: it names the last entry
 // the follower acknowledged in this term and commits nothing beyond it. If the notice is lost,
 // Raft's own request follows after the timeout.
+//
+// During a series of writes, a notice per entry would double the number of requests, although the
+// next entry carries the commit index anyway. Notices are then held for up to noticeDelay, except
+// for a follower that may be waiting for one; see [Transport.NotifyCommit].
+
+// noticeDelay is the longest that a notice is held. It is held only if the follower's last two
+// batches of entries were less than noticeDelay apart.
+const noticeDelay = 10 * time.Millisecond
 
 // commitNotices tracks each follower's log position and commit index on the leader.
 type commitNotices struct {
+	// released is called when a follower's notice has been held for noticeDelay.
+	released func(raft.ServerID)
+
 	mu        sync.Mutex
 	followers map[raft.ServerID]*follower
 }
@@ -28,6 +40,11 @@ type follower struct {
 	address raft.ServerAddress
 	notice  raft.AppendEntriesRequest // latest commit notice that was sent, or is being sent, to the follower
 	sending bool
+
+	lastEntries time.Time   // when the follower last accepted entries
+	held        bool        // more entries are expected to carry the commit index
+	timer       *time.Timer // ends the hold; nil before the first one
+	awaited     uint64      // commit index that is sent even during a hold
 }
 
 // confirm records a request that a follower accepted.
@@ -48,8 +65,40 @@ func (c *commitNotices) confirm(id raft.ServerID, at raft.ServerAddress, request
 	if c.followers[id] == nil {
 		c.followers[id] = new(follower)
 	}
-	c.followers[id].address = at
-	c.followers[id].notice = notice
+	f := c.followers[id]
+	f.address = at
+	f.notice = notice
+	if len(request.Entries) == 0 {
+		return
+	}
+
+	f.held = time.Since(f.lastEntries) < noticeDelay
+	f.lastEntries = time.Now()
+	if !f.held {
+		return
+	}
+	if f.timer == nil {
+		f.timer = time.AfterFunc(noticeDelay, func() { c.release(id) })
+	} else {
+		f.timer.Reset(noticeDelay)
+	}
+}
+
+// release ends the hold on a follower's notice.
+func (c *commitNotices) release(id raft.ServerID) {
+	c.mu.Lock()
+	c.followers[id].held = false
+	c.mu.Unlock()
+	c.released(id)
+}
+
+// await exempts a follower's notices from holds until it has been sent the given commit index.
+func (c *commitNotices) await(id raft.ServerID, index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if f := c.followers[id]; f != nil {
+		f.awaited = max(f.awaited, index)
+	}
 }
 
 // leader is the subset of raft.Raft needed to build a commit notice.
@@ -66,6 +115,9 @@ func (c *commitNotices) next(id raft.ServerID, r leader) (notice raft.AppendEntr
 	defer c.mu.Unlock()
 	f := c.followers[id]
 	if f == nil || f.sending || r.State() != raft.Leader || r.CurrentTerm() != f.notice.Term {
+		return notice, "", false
+	}
+	if f.held && f.notice.LeaderCommitIndex >= f.awaited {
 		return notice, "", false
 	}
 
@@ -94,8 +146,17 @@ func (c *commitNotices) ids() []raft.ServerID {
 	return slices.Collect(maps.Keys(c.followers))
 }
 
+// NotifyCommit sends the current commit index to a follower as soon as possible, even during a
+// series of writes. It does nothing unless this node is the leader.
+func (t *Transport) NotifyCommit(id raft.ServerID) {
+	if r := t.serves.Load(); r != nil {
+		t.commits.await(id, r.CommitIndex())
+		t.notifyCommit(id)
+	}
+}
+
 // notifyCommit sends the commit index to a follower in the background, unless the follower already
-// has it or Raft is about to send it.
+// has it, Raft is about to send it, or the notice is held.
 func (t *Transport) notifyCommit(id raft.ServerID) {
 	r := t.serves.Load()
 	if r == nil {

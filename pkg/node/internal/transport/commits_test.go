@@ -2,7 +2,9 @@ package transport
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -79,4 +81,50 @@ func TestANoticeCommitsOnlyWhatTheFollowerHasConfirmed(t *testing.T) {
 	if _, _, ok := c.next("n2", leads); ok {
 		t.Error("the follower is told twice")
 	}
+}
+
+func TestNoticeIsHeldDuringASeriesOfWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var released atomic.Int32
+		c := commitNotices{released: func(raft.ServerID) { released.Add(1) }}
+		var last uint64
+		replicate := func() {
+			c.confirm("n2", "address", &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: last, PrevLogTerm: 3, LeaderCommitIndex: last,
+				Entries: []*raft.Log{{Index: last + 1, Term: 3}}})
+			last++
+		}
+		wantNotice := func(when string, want bool) {
+			t.Helper()
+			notice, _, ok := c.next("n2", fakeLeader{raft.Leader, 3, last, last})
+			if ok != want || (ok && notice.LeaderCommitIndex != last) {
+				t.Fatalf("%s: notice = %t with commit index %d, want %t with %d", when, ok, notice.LeaderCommitIndex, want, last)
+			}
+			c.sent("n2")
+		}
+
+		replicate()
+		wantNotice("after a single write", true)
+		for range 5 {
+			time.Sleep(noticeDelay / 2)
+			replicate()
+			wantNotice("during a series", false)
+		}
+
+		c.await("n2", last)
+		wantNotice("when the follower waits", true)
+		c.await("n2", last+1) // committed with the other follower's copy
+		replicate()
+		wantNotice("when the follower waits for an entry that it receives later", true)
+		replicate()
+		wantNotice("when the follower no longer waits", false)
+
+		time.Sleep(noticeDelay)
+		synctest.Wait()
+		if n := released.Load(); n != 1 {
+			t.Errorf("the notice was released %d times, want once", n)
+		}
+		wantNotice("after the series", true)
+		replicate()
+		wantNotice("after a pause", true)
+	})
 }

@@ -19,7 +19,7 @@ const (
 	Batch = 128
 
 	// commitTimeout is the longest delay before a follower learns the commit index. The transport
-	// usually notifies it immediately.
+	// usually notifies it much sooner.
 	commitTimeout = 50 * time.Millisecond
 )
 

@@ -36,7 +36,7 @@ const (
 //   - A heartbeat bypasses Raft's main loop only if it changes no state (heartbeats.go).
 //   - Replication requests are retried until the follower responds (redial.go), and their size
 //     adapts to the speed of the link (callsize.go).
-//   - Followers are notified of commits immediately (commits.go).
+//   - Followers are notified of commits without waiting for Raft's timeout (commits.go).
 //   - A stalled snapshot transfer does not block Raft's main loop (snapshotbody.go).
 //   - Entries are rejected when the node is low on disk space (room.go).
 //   - A leader with a stalled disk lets the other nodes hold an election (standback.go).
@@ -113,6 +113,7 @@ func New(config Config) *Transport {
 
 	t := &Transport{config: config, mainLoop: make(chan raft.RPC, 1)}
 	t.alive, t.end = context.WithCancel(context.Background())
+	t.commits.released = t.notifyCommit
 	t.layer = newStreamLayer(t.alive, config)
 	t.self = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(config.Self), Addr: []byte(config.Address)}
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

@@ -49,6 +49,11 @@ type row[A, R any] struct {
 func (c *row[A, R]) Messages() (call, reply any) { return new(wire.Call[A]), new(wire.Reply[R]) }
 func (c *row[A, R]) OnlyReads() bool             { return c.record == nil }
 
+// commitNotifier is a [Node] that can send its commit index to a follower on demand.
+type commitNotifier interface {
+	NotifyCommit(nodeID string)
+}
+
 // Serve executes the call with the caller's timeout.
 func (c *row[A, R]) Serve(s *Server, arrived, answer any) {
 	call, reply := arrived.(*wire.Call[A]), answer.(*wire.Reply[R])
@@ -62,6 +67,10 @@ func (c *row[A, R]) Serve(s *Server, arrived, answer any) {
 	defer cancel()
 
 	v, err := c.do(ctx, s, Caller{Actor: call.By(), Forwarded: call.PassedOn(), Conn: call.Caller()}, call.Args)
+	if n, ok := s.node.(commitNotifier); ok && call.Caller().NodeID != "" {
+		// After a forwarded write or a read index, the calling node waits until it has applied the index.
+		n.NotifyCommit(call.Caller().NodeID)
+	}
 	if err != nil {
 		reply.Stamp = s.stamp(nil)
 		reply.Err, reply.Gone = wire.Refusal(err)
@@ -122,12 +131,23 @@ func (do signal[A]) Serve(_ *Server, arrived, _ any) {
 	do(call.Caller(), call.Args)
 }
 
-// serveCalls serves the calls to a service on one connection, each in its own goroutine. It is
-// compatible with net/rpc, including the error messages.
+// serveCalls serves the calls to a service on one connection, concurrently. It is compatible with
+// net/rpc, including the error messages.
 func (s *Server) serveCalls(codec rpc.ServerCodec, service string) {
 	defer codec.Close()
 	var running sync.WaitGroup
 	defer running.Wait()
+
+	// A new goroutine has to grow its stack several times during a write, so the connection keeps
+	// one goroutine for its calls. Further goroutines start only while that one is busy.
+	worker := make(chan func())
+	defer close(worker)
+	running.Go(func() {
+		for serve := range worker {
+			serve()
+		}
+	})
+
 	for {
 		var r rpc.Request
 		if codec.ReadRequestHeader(&r) != nil {
@@ -146,10 +166,15 @@ func (s *Server) serveCalls(codec rpc.ServerCodec, service string) {
 			codec.WriteResponse(&rpc.Response{Seq: r.Seq, Error: err.Error()}, struct{}{})
 			continue
 		}
-		running.Go(func() {
+		serve := func() {
 			c.Serve(s, call, reply)
 			codec.WriteResponse(&rpc.Response{Seq: r.Seq}, reply)
-		})
+		}
+		select {
+		case worker <- serve:
+		default:
+			running.Go(serve)
+		}
 	}
 }
 

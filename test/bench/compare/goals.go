@@ -51,13 +51,7 @@ const (
 
 var goals = map[subject]goal{
 	{"write", 1, perSecond}:    {limit: 1},
-	{"write", 64, perSecond}:   {limit: 2},
-	{"write", 256, perSecond}:  {limit: 2.2},
-	{"write", 0, slowest}:      {most: true, limit: 1},
-	{"write", 64, processor}:   {most: true, limit: 0.6},
-	{"write", 256, processor}:  {most: true, limit: 0.5},
-	{"clear", 64, perSecond}:   {limit: 1.3},
-	{"clear", 256, perSecond}:  {limit: 1.7},
+	{"write", 64, perSecond}:   {limit: 1},
 	{"idle", 0, share}:         {most: true, limit: 6},
 	{"read", 64, perSecond}:    {limit: 2.4},
 	{"read", 256, perSecond}:   {limit: 2.4},

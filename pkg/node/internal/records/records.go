@@ -28,24 +28,6 @@ func TrustOf(img *store.Image, serial string) (status mutation.TrustStatus, know
 	return status, known
 }
 
-// Nodes returns the record of each node's newest certificate, by the ID of the node.
-func Nodes(img *store.Image) map[string]mutation.Certificate {
-	nodes := map[string]mutation.Certificate{}
-	for doc := range img.Scan(applier.CertsPrefix) {
-		var c mutation.Certificate
-		if !img.System(doc.Path, &c) || c.NodeID == "" {
-			continue
-		}
-
-		known, ok := nodes[c.NodeID]
-		if !ok || applier.Newer(c, known) {
-			nodes[c.NodeID] = c
-		}
-	}
-
-	return nodes
-}
-
 // Leaving returns the member removals that are committed but not yet complete.
 func Leaving(img *store.Image) (l mutation.LeavingNodes) {
 	img.System(applier.LeavingPath, &l)

@@ -2,6 +2,7 @@ package records_test
 
 import (
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -93,5 +94,24 @@ func TestANodeNameIsOneWord(t *testing.T) {
 		if err := records.CheckNodeName(name); (err == nil) != good || err != nil && !errors.Is(err, store.ErrInvalid) {
 			t.Errorf("%q: %v, want it good: %v", name, err, good)
 		}
+	}
+}
+
+// The test is not parallel, because the other tests would replace the cached records.
+func TestNodesAreDecodedOnlyAfterACertificateChanges(t *testing.T) {
+	l := coretest.NewLeader(t)
+	first := records.Nodes(l.Image())
+	l.Write(mutation.Request{Op: mutation.OpTenantCreate, Name: "acme"})
+	if reflect.ValueOf(records.Nodes(l.Image())).UnsafePointer() != reflect.ValueOf(first).UnsafePointer() {
+		t.Error("an unrelated write made Nodes decode the records again")
+	}
+
+	before := l.Image()
+	l.PutRecord(mutation.SysCert, mutation.Certificate{Serial: "0b", Role: "node", Name: "n2", NodeID: "id-2", NotAfter: l.Now() + store.Time(1e12), IssuedAt: l.Now()})
+	if got := records.Nodes(l.Image()); got["id-2"].Name != "n2" {
+		t.Errorf("a new certificate is missing: %+v", got)
+	}
+	if got := records.Nodes(before); len(got) != 1 {
+		t.Errorf("the earlier state has the nodes %+v", got)
 	}
 }

@@ -1,6 +1,7 @@
 package query
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"iter"
@@ -35,68 +36,108 @@ func List(img *store.Image, a cluster.ListRequest, pageBytes int) (*cluster.List
 	}
 
 	r := &cluster.ListAnswer{Items: []json.RawMessage{}}
+	matches := labelFilter(a.Labels)
 	size := 0
-	for d, name := range documents(img, a) {
-		atLimit := a.Limit > 0 && len(r.Items) == a.Limit
+	for d, name := range selected(img, a) {
+		atLimit := a.Limit > 0 && len(r.Items)+len(r.Names) == a.Limit
 		pageFull := pageBytes > 0 && size > pageBytes
 		if atLimit || pageFull {
 			r.Continue = cmp.Or(r.Continue, a.Continue)
 			return r, nil
 		}
 
+		r.Continue = name
+		if !matches(d) {
+			continue
+		}
+		if a.NamesOnly {
+			r.Names = append(r.Names, name)
+			size += len(name) + len(`"",`)
+			continue
+		}
 		b, err := viewOf(d)
 		if err != nil {
 			return nil, err
 		}
-		if hasLabels(b, a.Labels) {
-			r.Items = append(r.Items, b)
-			size += len(b)
-		}
-		r.Continue = name
+		r.Items = append(r.Items, b)
+		size += len(b)
 	}
 
 	r.Continue = ""
 	return r, nil
 }
 
-// documents yields the documents that a list request selects, with their names, starting after the
-// name a.Continue.
-func documents(img *store.Image, a cluster.ListRequest) func(yield func(*store.Doc, string) bool) {
+// selected is like [documents], but also applies a.SimilarTo.
+func selected(img *store.Image, a cluster.ListRequest) iter.Seq2[*store.Doc, string] {
+	if a.SimilarTo == "" {
+		return documents(img, a)
+	}
 	return func(yield func(*store.Doc, string) bool) {
-		if a.Kind == "tenant" {
-			Tenants(img, a.Continue)(yield)
-			return
+		var best *store.Doc
+		var bestName string
+		for d, name := range documents(img, a) {
+			isSimilar := store.Suggest(a.SimilarTo, []string{name}) != ""
+			if isSimilar && (best == nil || store.Suggest(a.SimilarTo, []string{bestName, name}) == name) {
+				best, bestName = d, name
+			}
 		}
+		if best != nil {
+			yield(best, bestName)
+		}
+	}
+}
 
-		prefix := "tenants/" + a.Tenant + "/" + a.Kind + "s/"
+// documents yields the documents of a kind whose names start with a.Prefix, with their names, starting
+// after the name a.Continue.
+func documents(img *store.Image, a cluster.ListRequest) iter.Seq2[*store.Doc, string] {
+	if a.Kind == "tenant" {
+		return tenantsWithPrefix(img, a.Prefix, a.Continue)
+	}
+	return func(yield func(*store.Doc, string) bool) {
+		prefix := "tenants/" + a.Tenant + "/" + a.Kind + "s/" + store.EscapeName(a.Prefix)
 		start := prefix
 		if a.Continue != "" {
-			start = store.Ref{Kind: a.Kind, Tenant: a.Tenant, Name: a.Continue}.Path() + "\x00"
+			start = max(start, store.Ref{Kind: a.Kind, Tenant: a.Tenant, Name: a.Continue}.Path()+"\x00")
 		}
 		for d := range img.ScanFrom(prefix, start) {
-			if ref, err := store.ParsePath(d.Path); err == nil && !yield(d, ref.Name) {
+			// The path of "web" also starts with "web.", so check the name too.
+			if name := documentName(d); strings.HasPrefix(name, a.Prefix) && !yield(d, name) {
 				return
 			}
 		}
 	}
 }
 
+// documentName returns the name of a client or scope.
+func documentName(d *store.Doc) string {
+	if client, ok := d.Head.(*store.ClientHead); ok { // faster than parsing the path
+		return client.ClientID
+	}
+	ref, _ := store.ParsePath(d.Path) // paths in the state are valid
+	return ref.Name
+}
+
 // Tenants yields the document and slug of each tenant whose slug sorts after the given one. It skips
 // over each tenant's clients, scopes and keysets without reading them.
 func Tenants(img *store.Image, after string) iter.Seq2[*store.Doc, string] {
+	return tenantsWithPrefix(img, "", after)
+}
+
+// tenantsWithPrefix is like [Tenants], but yields only the slugs that start with slugPrefix.
+func tenantsWithPrefix(img *store.Image, slugPrefix, after string) iter.Seq2[*store.Doc, string] {
 	const prefix = "tenants/"
-	start := prefix
+	start := prefix + slugPrefix
 	if after != "" {
-		start = prefix + after + "0" // '0' sorts right after '/', so this skips that tenant's documents
+		start = max(start, prefix+after+"0") // '0' sorts right after '/', so this skips that tenant's documents
 	}
 	return func(yield func(*store.Doc, string) bool) {
 		for start := start; ; {
 			slug := ""
-			for d := range img.ScanFrom(prefix, start) {
+			for d := range img.ScanFrom(prefix+slugPrefix, start) {
 				slug, _, _ = strings.Cut(d.Path[len(prefix):], "/")
 				break
 			}
-			if slug == "" {
+			if slug == "" || !strings.HasPrefix(slug, slugPrefix) {
 				return
 			}
 			if d := img.Get(store.TenantPath(slug)); d != nil && !yield(d, slug) {
@@ -107,12 +148,28 @@ func Tenants(img *store.Image, after string) iter.Seq2[*store.Doc, string] {
 	}
 }
 
-// hasLabels reports whether a document has all of the labels.
-func hasLabels(doc []byte, want map[string]string) bool {
+// labelFilter returns a function that reports whether a document has all of the labels. It decodes
+// only the documents that contain the labels' text.
+func labelFilter(want map[string]string) func(*store.Doc) bool {
 	if len(want) == 0 {
-		return true
+		return func(*store.Doc) bool { return true }
 	}
 
+	mayBeEscaped := func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\<>&`, r) }
+	var members [][]byte // as in a canonical document
+	for key, value := range want {
+		if !strings.ContainsFunc(key+value, mayBeEscaped) {
+			members = append(members, []byte(key+`": "`+value+`"`))
+		}
+	}
+	return func(d *store.Doc) bool {
+		isMissing := func(member []byte) bool { return !bytes.Contains(d.Bytes, member) }
+		return !slices.ContainsFunc(members, isMissing) && hasLabels(d.Bytes, want)
+	}
+}
+
+// hasLabels reports whether a document has all of the labels.
+func hasLabels(doc []byte, want map[string]string) bool {
 	var d struct {
 		Labels map[string]string `json:"labels"`
 	}

@@ -133,3 +133,51 @@ func TestPagesAreTheList(t *testing.T) {
 		}
 	}
 }
+
+func TestStateAppliesLabelsAndLimit(t *testing.T) {
+	img := someState(t)
+	for _, c := range []struct {
+		labels  map[string]string
+		limit   int
+		want    []string
+		omitted int
+	}{
+		{nil, 2, []string{"client/acme/Web", "client/acme/batch"}, 1},
+		{map[string]string{"id": "web"}, 0, []string{"client/acme/Web", "client/acme/web"}, 0},
+		{map[string]string{"id": "web"}, 1, []string{"client/acme/Web"}, 1},
+		{map[string]string{"client_id": "web"}, 1, nil, 0}, // a field, not a label
+	} {
+		a := cluster.StateRequest{Kinds: []string{"client"}, Labels: c.labels, Limit: c.limit}
+		items, err := State(img, a)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []string
+		for item := range items {
+			got = append(got, nameOf(t, item.Document))
+		}
+		if omitted := Omitted(img, a); !slices.Equal(got, c.want) || omitted != c.omitted {
+			t.Errorf("%+v: got %q and %d omitted", c, got, omitted)
+		}
+	}
+}
+
+func TestListSelectsNames(t *testing.T) {
+	img := someState(t)
+	for _, c := range []struct{ kind, prefix, similarTo, want string }{
+		{"client", "", "", "Web batch web"},
+		{"client", "W", "", "Web"},
+		{"client", "web.", "", ""},
+		{"client", "", "wep", "web"},
+		{"client", "", "xeb", "Web"}, // a tie
+		{"client", "", "unlike", ""},
+		{"tenant", "g", "", "globex"},
+		{"tenant", "acme/", "", ""},
+		{"tenant", "", "acne", "acme"},
+	} {
+		r, err := List(img, cluster.ListRequest{Kind: c.kind, Tenant: "acme", NamesOnly: true, Prefix: c.prefix, SimilarTo: c.similarTo}, 0)
+		if err != nil || len(r.Items) > 0 || strings.Join(r.Names, " ") != c.want {
+			t.Errorf("%+v: got %+v, %v", c, r, err)
+		}
+	}
+}

@@ -53,12 +53,20 @@ type ListRequest struct {
 	Limit    int               `json:"limit,omitempty"`
 	Continue string            `json:"continue,omitempty"` // the name after which to continue
 	Read     ReadOptions       `json:"read"`
+
+	// NamesOnly requests [ListAnswer.Names] instead of documents. Prefix selects the names that start
+	// with it, and SimilarTo only the name that store.Suggest would choose. Earlier versions ignore
+	// all three and return documents, so the caller must filter too.
+	NamesOnly bool   `json:"names_only,omitempty"`
+	Prefix    string `json:"prefix,omitempty"`
+	SimilarTo string `json:"similar_to,omitempty"`
 }
 
 // ListAnswer is a page of documents in the form shown to users. Continue is empty on the last page.
 type ListAnswer struct {
 	ReadInfo
 	Items    []json.RawMessage `json:"items"`
+	Names    []string          `json:"names,omitempty"` // see [ListRequest.NamesOnly]
 	Continue string            `json:"continue,omitempty"`
 }
 
@@ -67,13 +75,19 @@ type StateRequest struct {
 	Tenants []string    `json:"tenants,omitempty"` // slugs; empty means all tenants
 	Kinds   []string    `json:"kinds"`             // tenant, scope, client or keyset, in the desired order
 	Read    ReadOptions `json:"read"`
+
+	// Labels selects the documents that have all of these labels, and Limit the first of those; 0 means
+	// all. Earlier versions ignore both, so the caller must apply them too.
+	Labels map[string]string `json:"labels,omitempty"`
+	Limit  int               `json:"limit,omitempty"`
 }
 
 // StateAnswer contains the requested documents, grouped by tenant. If all tenants were requested,
 // the global keyset comes last.
 type StateAnswer struct {
 	ReadInfo
-	Items []StateItem `json:"items"`
+	Items   []StateItem `json:"items"`
+	Omitted int         `json:"omitted,omitempty"` // number of documents beyond the request's limit
 }
 
 // StateItem is a document in the form shown to users.

@@ -88,12 +88,14 @@ func (c *Client) List(ctx context.Context, args cluster.ListRequest) (*cluster.L
 			all = page
 		} else {
 			all.Items, all.Continue = append(all.Items, page.Items...), page.Continue
+			all.Names = append(all.Names, page.Names...)
 		}
-		if page.Continue == "" || (limit > 0 && len(all.Items) >= limit) {
+		count := len(all.Items) + len(all.Names)
+		if page.Continue == "" || (limit > 0 && count >= limit) {
 			return all, nil
 		}
 		if limit > 0 {
-			args.Limit = limit - len(all.Items)
+			args.Limit = limit - count
 		}
 		args.Continue = page.Continue
 		args.Read.MinIndex = max(args.Read.MinIndex, all.Index) // later pages may be newer but not older

@@ -22,6 +22,6 @@ func (c *Client) State(ctx context.Context, args cluster.StateRequest) (*cluster
 	if err != nil {
 		return nil, suggestStale(args.Read, err)
 	}
-	answer.ReadInfo = *reply.Read
+	answer.ReadInfo, answer.Omitted = *reply.Read, reply.Omitted
 	return answer, nil
 }

@@ -61,7 +61,7 @@ func (s *State) State(_ context.Context, a cluster.StateRequest) (*cluster.State
 		return nil, err
 	}
 
-	r := &cluster.StateAnswer{ReadInfo: s.info()}
+	r := &cluster.StateAnswer{ReadInfo: s.info(), Omitted: query.Omitted(s.Image, a)}
 	for item, err := range documents {
 		if err != nil {
 			return nil, err

@@ -37,7 +37,7 @@ func CompleteNames(env *Env, kind string, most int) Completer {
 		}
 
 		return CompleteFromServer(env, cmd, args, to, func(ctx context.Context, c Cluster) ([]string, error) {
-			names, err := ListNames(ctx, c, kind, tenant)
+			names, err := FindNames(ctx, c, cluster.ListRequest{Kind: kind, Tenant: tenant, Prefix: strings.TrimPrefix(to, prefix)})
 			for i := range names {
 				names[i] = prefix + names[i]
 			}
@@ -149,21 +149,32 @@ func CompleteFlag(cmd *cobra.Command, flag string, f Completer) {
 	}
 }
 
-// ListNames returns the names of objects of one kind, for suggestions and completion. It uses a
-// stale read and times out after [Patience].
+// ListNames returns the names of all objects of one kind. See [FindNames].
 func ListNames(ctx context.Context, c lister, kind, tenant string) ([]string, error) {
+	return FindNames(ctx, c, cluster.ListRequest{Kind: kind, Tenant: tenant})
+}
+
+// FindNames returns the names of the objects that req selects, for suggestions and completion. Nodes
+// of earlier versions return other names too. It uses a stale read and times out after [Patience].
+func FindNames(ctx context.Context, c lister, req cluster.ListRequest) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
-	page, err := c.List(ctx, cluster.ListRequest{Kind: kind, Tenant: tenant, Read: cluster.ReadOptions{Stale: true}})
+	req.NamesOnly, req.Read.Stale = true, true
+	page, err := c.List(ctx, req)
 	if err != nil {
 		return nil, err
 	}
+	return NamesOf(page), nil
+}
 
-	names := make([]string, 0, len(page.Items))
+// NamesOf returns the names in the response to a request for names only. Nodes of earlier versions
+// respond with documents instead.
+func NamesOf(page *cluster.ListAnswer) []string {
+	names := slices.Clone(page.Names)
 	for _, item := range page.Items {
 		names = append(names, output.RefOf(item).Name)
 	}
-	return names, nil
+	return names
 }
 
 // Patience is the timeout for requests that fetch suggestions or completions.

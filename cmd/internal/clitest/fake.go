@@ -26,6 +26,7 @@ type Fake struct {
 	Requests []mutation.Request
 	Gets     []cluster.GetRequest
 	Lists    []cluster.ListRequest
+	States   []cluster.StateRequest
 	Dialed   [][]string
 	As       *pki.Credentials // of the last dial
 	Hint     string           // how to log in anew, as it was told then
@@ -213,6 +214,7 @@ func (f *Fake) List(ctx context.Context, a cluster.ListRequest) (*cluster.ListAn
 func (f *Fake) State(ctx context.Context, a cluster.StateRequest) (*cluster.StateAnswer, error) {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
+	f.States = append(f.States, a)
 	if f.Fail != nil {
 		return nil, f.Fail
 	}

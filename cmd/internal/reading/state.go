@@ -47,19 +47,40 @@ func (o Object) HasLabels(wanted map[string]string) bool {
 // or for all tenants if slugs is empty. The result is sorted by tenant, then in the order of kinds,
 // then by name.
 func ReadState(ctx context.Context, c Source, slugs []string, read cluster.ReadOptions, kinds ...string) ([]Object, cluster.ReadInfo, error) {
-	r, err := c.State(ctx, cluster.StateRequest{Tenants: slugs, Kinds: kinds, Read: read})
+	s, err := Select(ctx, c, cluster.StateRequest{Tenants: slugs, Kinds: kinds, Read: read})
+	return s.Objects, s.ReadInfo, err
+}
+
+// Selection is the result of [Select].
+type Selection struct {
+	cluster.ReadInfo
+	Objects []Object
+	Omitted int // number of objects beyond the limit
+}
+
+// Select is like [ReadState] for a request that may have labels and a limit. It applies both itself,
+// because nodes of earlier versions ignore them.
+func Select(ctx context.Context, c Source, req cluster.StateRequest) (Selection, error) {
+	r, err := c.State(ctx, req)
 	if err != nil {
-		return nil, cluster.ReadInfo{}, explainState(ctx, c, slugs, err)
+		return Selection{}, explainState(ctx, c, req.Tenants, err)
 	}
 
-	all := make([]Object, len(r.Items))
-	for i, item := range r.Items {
-		all[i] = Object{Ref: output.RefOf(item.Document), Document: item.Document, Exports: item.Exports}
-		if kind := all[i].Ref.Kind; kind == "tenant" || kind == "keyset" {
-			all[i].Ref.Name = "" // these kinds are identified by their tenant alone
+	s := Selection{ReadInfo: r.ReadInfo, Objects: make([]Object, 0, len(r.Items)), Omitted: r.Omitted}
+	for _, item := range r.Items {
+		o := Object{Ref: output.RefOf(item.Document), Document: item.Document, Exports: item.Exports}
+		if o.Ref.Kind == "tenant" || o.Ref.Kind == "keyset" {
+			o.Ref.Name = "" // these kinds are identified by their tenant alone
+		}
+		if o.HasLabels(req.Labels) {
+			s.Objects = append(s.Objects, o)
 		}
 	}
-	return all, r.ReadInfo, nil
+	if req.Limit > 0 && len(s.Objects) > req.Limit {
+		s.Omitted += len(s.Objects) - req.Limit
+		s.Objects = s.Objects[:req.Limit]
+	}
+	return s, nil
 }
 
 // explainState adds a hint to an error from a state request.

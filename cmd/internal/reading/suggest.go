@@ -10,6 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/internal/fields"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -35,7 +36,7 @@ func Suggest(ctx context.Context, c Source, ref store.Ref, err error) error {
 		return err
 	}
 
-	names, lerr := cli.ListNames(ctx, c, ref.Kind, in)
+	names, lerr := cli.FindNames(ctx, c, cluster.ListRequest{Kind: ref.Kind, Tenant: in, SimilarTo: ref.Name})
 	if lerr != nil {
 		return typed.WithHint("%s", see)
 	}

@@ -76,7 +76,12 @@ func NewExport(env *cli.Env) *cobra.Command {
 			if bound := env.BoundTo(); bound != "" && slugs == nil {
 				slugs = []string{bound}
 			}
-			all, _, err = reading.ReadState(ctx, c, slugs, cluster.ReadOptions{}, "tenant", "scope", "client")
+			req := cluster.StateRequest{Tenants: slugs, Kinds: []string{"tenant", "scope", "client"}}
+			if dir == "" { // a directory may also hold files of objects without the labels
+				req.Labels = wanted
+			}
+			selection, err := reading.Select(ctx, c, req)
+			all = selection.Objects
 			return err
 		}
 		if *hashes {
@@ -95,17 +100,17 @@ func NewExport(env *cli.Env) *cobra.Command {
 		if dir != "" {
 			return exportTree(env, &manifest.Tree{Dir: dir, By: "export"}, all, exportChoice{slugs, wanted, prune, force})
 		}
-		return exportStream(env, all, wanted)
+		return exportStream(env, all)
 	}
 	return cmd
 }
 
 // exportStream prints manifests as YAML documents, JSON Lines or names.
-func exportStream(e *cli.Env, all []reading.Object, wanted map[string]string) error {
+func exportStream(e *cli.Env, all []reading.Object) error {
 	out := bufio.NewWriterSize(e.Out, 64<<10)
 	first := true
 	for _, o := range all {
-		if minimal.IsGiven(o.Document) || !o.HasLabels(wanted) {
+		if minimal.IsGiven(o.Document) {
 			continue
 		}
 

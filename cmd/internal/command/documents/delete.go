@@ -112,15 +112,15 @@ func confirmDelete(ctx context.Context, e *cli.Env, w *writing.Flags, ref store.
 // version support.
 func CountTenant(ctx context.Context, e *cli.Env, slug string) (counts store.Counts, err error) {
 	err = e.WithCluster(ctx, func(ctx context.Context, c cli.Cluster) error {
-		clients, err := c.List(ctx, cluster.ListRequest{Kind: "client", Tenant: slug})
+		clients, err := c.List(ctx, cluster.ListRequest{Kind: "client", Tenant: slug, NamesOnly: true})
 		if err != nil {
 			return err
 		}
-		scopes, err := c.List(ctx, cluster.ListRequest{Kind: "scope", Tenant: slug})
+		scopes, err := c.List(ctx, cluster.ListRequest{Kind: "scope", Tenant: slug, NamesOnly: true})
 		if err != nil {
 			return err
 		}
-		counts.Clients, counts.Scopes = len(clients.Items), len(scopes.Items)
+		counts.Clients, counts.Scopes = len(cli.NamesOf(clients)), len(cli.NamesOf(scopes))
 		counts.Keys, err = keys.Count(ctx, c, slug)
 		return err
 	})

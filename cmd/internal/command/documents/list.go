@@ -63,13 +63,12 @@ func newList(env *cli.Env, n *noun) *cobra.Command {
 
 // listNoun prints the documents of a kind, or one page of them.
 func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args cluster.ListRequest, read *reading.Flags, arrange *reading.ListFlags) error {
-	// 1. Read the documents. With --sort or --all-tenants, read all of them and apply the limit
-	// afterward.
+	// 1. Read the documents. With --sort, read all of them and apply the limit afterward.
 	limit := args.Limit
-	if arrange.All || arrange.Sort != "" {
+	if arrange.Sort != "" {
 		args.Limit = 0
 	}
-	r, err := readList(ctx, c, args, arrange.All)
+	r, left, err := readPage(ctx, c, args, arrange.All)
 	if err != nil {
 		return reading.Suggest(ctx, c, store.Ref{Kind: n.kind, Tenant: args.Tenant}, err)
 	}
@@ -88,7 +87,6 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 	if err != nil {
 		return err
 	}
-	left := 0
 	if args.Limit != limit && len(objects) > limit {
 		left = len(objects) - limit
 		objects = objects[:limit]
@@ -111,21 +109,25 @@ func listNoun(ctx context.Context, e *cli.Env, c reading.Source, n *noun, args c
 
 // readList reads the documents of a kind in a tenant, or in all of them.
 func readList(ctx context.Context, c reading.Source, args cluster.ListRequest, allTenants bool) (*cluster.ListAnswer, error) {
+	r, _, err := readPage(ctx, c, args, allTenants)
+	return r, err
+}
+
+// readPage is like readList. A list of all tenants cannot be continued, so for that it also returns the
+// number of documents beyond the limit.
+func readPage(ctx context.Context, c reading.Source, args cluster.ListRequest, allTenants bool) (r *cluster.ListAnswer, omitted int, err error) {
 	if !allTenants {
-		return c.List(ctx, args)
+		r, err = c.List(ctx, args)
+		return r, 0, err
 	}
 
-	all := new(cluster.ListAnswer)
-	objects, info, err := reading.ReadState(ctx, c, nil, args.Read, args.Kind)
+	s, err := reading.Select(ctx, c, cluster.StateRequest{Kinds: []string{args.Kind}, Labels: args.Labels, Limit: args.Limit, Read: args.Read})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-
-	all.ReadInfo = info
-	for _, o := range objects {
-		if o.HasLabels(args.Labels) {
-			all.Items = append(all.Items, o.Document)
-		}
+	r = &cluster.ListAnswer{ReadInfo: s.ReadInfo}
+	for _, o := range s.Objects {
+		r.Items = append(r.Items, o.Document)
 	}
-	return all, nil
+	return r, s.Omitted, nil
 }

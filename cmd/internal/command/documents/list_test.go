@@ -39,3 +39,28 @@ func TestColumnsAreCompletedAfterEachComma(t *testing.T) {
 		t.Errorf("got %q, want id,grant_types", got.Out)
 	}
 }
+
+// The fake ignores filters, as a node of an earlier version does.
+func TestFiltersAreSentToTheNodeAndAppliedAgain(t *testing.T) {
+	w := clitest.NewWorld()
+	w.Docs = map[string]string{"tenant/acme": `{"kind":"tenant","slug":"acme"}`}
+	for id, team := range map[string]string{"api": "a", "web": "b", "wiki": "b"} {
+		w.Docs["client/acme/"+id] = `{"kind":"client","tenant":"acme","client_id":"` + id + `","labels":{"team":"` + team + `"}}`
+	}
+
+	w.Run("client", "list", "-A", "-l", "team=b", "--limit", "1", "-o", "name").Want(t, 0, "client/acme/web\n", "1 more not shown; to see them, raise --limit\n")
+	w.Run("export", "-l", "team=a", "-o", "name").Want(t, 0, "client/acme/api\n", "")
+	if list, export := w.States[0], w.States[1]; list.Limit != 1 || list.Labels["team"] != "b" || export.Labels["team"] != "a" {
+		t.Errorf("the requests were %+v", w.States)
+	}
+
+	if got := w.Run("__complete", "client", "get", "acme/we"); !strings.HasPrefix(got.Out, "acme/web\n:") {
+		t.Errorf("the completions are %q", got.Out)
+	}
+	if got := w.Run("client", "get", "-t", "acme", "wikki"); !strings.Contains(got.Err, `did you mean "wiki"?`) {
+		t.Errorf("the error is %q", got.Err)
+	}
+	if complete, suggest := w.Lists[0], w.Lists[1]; !complete.NamesOnly || complete.Prefix != "we" || suggest.SimilarTo != "wikki" {
+		t.Errorf("the requests were %+v", w.Lists)
+	}
+}

@@ -193,8 +193,11 @@ func (c httpCalls) List(ctx context.Context, a cluster.ListRequest) (*cluster.Li
 // State returns a lazy iterator over the documents of several tenants, all at the same revision.
 func (c httpCalls) State(ctx context.Context, a cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error) {
 	var info cluster.ReadInfo
-	documents, err := retryWithoutLeader(ctx, func() (all iter.Seq2[cluster.StateItem, error], err error) {
-		all, info, err = c.s.documents(ctx, c.by.Actor, &a)
+	documents, err := retryWithoutLeader(ctx, func() (iter.Seq2[cluster.StateItem, error], error) {
+		all, reply, err := c.s.documents(ctx, c.by.Actor, &a)
+		if err == nil {
+			info = *reply.Read
+		}
 		return all, err
 	})
 	return documents, info, err

@@ -161,7 +161,7 @@ func (s *Server) sendDocuments(ctx context.Context, conn io.ReadWriter, by acces
 		return err
 	}
 
-	documents, info, err := s.documents(ctx, by, req.Documents)
+	documents, reply, err := s.documents(ctx, by, req.Documents)
 	if errors.Is(err, store.ErrDenied) {
 		s.recordRefusal(by, "read", "stream."+req.Op, err)
 	}
@@ -174,11 +174,11 @@ func (s *Server) sendDocuments(ctx context.Context, conn io.ReadWriter, by acces
 	if err := wire.WriteSequence(conn, documents); err != nil {
 		return err
 	}
-	return wire.WriteJSON(conn, wire.StreamReply{Read: &info})
+	return wire.WriteJSON(conn, reply)
 }
 
-func (s *Server) documents(ctx context.Context, by access.Actor, a *cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], cluster.ReadInfo, error) {
-	var none cluster.ReadInfo
+func (s *Server) documents(ctx context.Context, by access.Actor, a *cluster.StateRequest) (iter.Seq2[cluster.StateItem, error], wire.StreamReply, error) {
+	var none wire.StreamReply
 	if a == nil {
 		return nil, none, store.Errorf(store.CodeInvalid, "invalid request: the read arguments are missing")
 	}
@@ -208,5 +208,5 @@ func (s *Server) documents(ctx context.Context, by access.Actor, a *cluster.Stat
 		return nil, none, err
 	}
 	documents, err := query.State(img, *a)
-	return documents, info, err
+	return documents, wire.StreamReply{Read: &info, Omitted: query.Omitted(img, *a)}, err
 }

@@ -36,6 +36,7 @@ type StreamReply struct {
 	Restored *cluster.RestoreAnswer `json:"restored,omitempty"`
 	Applied  *cluster.Applied       `json:"applied,omitempty"`
 	Read     *cluster.ReadInfo      `json:"read,omitempty"`
+	Omitted  int                    `json:"omitted,omitempty"` // see [cluster.StateAnswer]
 }
 
 // Failure returns the error of a reply, which may be nil.

@@ -30,6 +30,7 @@ type file struct {
 	last     time.Time // time of the newest change, in whole seconds
 	size     int64     // bytes in complete S2 blocks
 	marks    []mark    // set only while the file is being written
+	tail     tail      // likewise
 }
 
 // mark is a file offset at which a command starts, so that a reader can seek to it.

@@ -36,16 +36,16 @@ func (f *Filter) Match(c *Change) bool {
 }
 
 // lineFilter returns a fast check on undecoded lines. If the check returns false, the line cannot
-// match.
+// match. It also accepts several lines at once.
 func (f *Filter) lineFilter() func(line []byte) bool {
 	objects := make([][]byte, len(f.Objects))
 	for i, name := range f.Objects {
 		objects[i], _ = json.Marshal(name) // encoded as in a line; cannot fail for a string
 	}
-	tenant := []byte("/" + f.Tenant)
+	tenant, inTenant := []byte("/"+f.Tenant+`"`), []byte("/"+f.Tenant+"/")
 	return func(line []byte) bool {
 		has := func(object []byte) bool { return bytes.Contains(line, object) }
-		return (f.Tenant == "" || has(tenant)) && (len(objects) == 0 || slices.ContainsFunc(objects, has))
+		return (f.Tenant == "" || has(tenant) || has(inTenant)) && (len(objects) == 0 || slices.ContainsFunc(objects, has))
 	}
 }
 

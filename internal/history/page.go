@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 )
 
@@ -46,7 +45,7 @@ type Hole struct {
 type Source interface {
 	Page(context.Context, Query) (*Page, error)
 	Reach(context.Context, Point)
-	Wait(ctx context.Context, revision uint64)
+	Wait(ctx context.Context, after Point, f Filter) Point
 	Fill(context.Context, Fetch) (filled bool, err error)
 }
 
@@ -135,15 +134,30 @@ func (r *pageReader) goTo(p Point) {
 
 // read processes the lines of f that come after Next.
 func (r *pageReader) read(ctx context.Context, f *file) {
-	from := f.markBefore(r.Next.Revision)
-	r.previous = from.at
 	r.placed = false
 	r.end = f.to.Revision
-	_ = f.read(from.offset, func(line []byte) bool { return ctx.Err() == nil && r.take(line) })
+	if blocks := f.tail.after(r.Next.Revision); blocks != nil {
+		r.previous = blocks[0].from
+		for _, b := range blocks {
+			for _, line := range b.lines() {
+				if !r.take(line.text, line.change) {
+					return
+				}
+			}
+		}
+		return
+	}
+
+	from := f.markBefore(r.Next.Revision)
+	r.previous = from.at
+	_ = f.read(from.offset, func(line []byte) bool {
+		return ctx.Err() == nil && r.take(line, func() *Change { return r.decodeIfMatching(line) })
+	})
 }
 
-// take processes one line. It returns false if the page is full or the query is complete.
-func (r *pageReader) take(line []byte) bool {
+// take processes one line, which decode turns into a change or nil. It returns false if the page is
+// full or the query is complete.
+func (r *pageReader) take(line []byte, decode func() *Change) bool {
 	at, more, ok := readPoint(line)
 	switch {
 	case !ok, at.Revision > r.end:
@@ -171,7 +185,7 @@ func (r *pageReader) take(line []byte) bool {
 			return false
 		}
 		r.progressed = true
-		r.add(line)
+		r.add(line, decode)
 	}
 	r.position++
 	if !more {
@@ -183,16 +197,20 @@ func (r *pageReader) take(line []byte) bool {
 }
 
 // add appends the line's change to the page if it matches the filter.
-func (r *pageReader) add(line []byte) {
+func (r *pageReader) add(line []byte, decode func() *Change) {
 	if !r.mayMatch(line) {
 		return
 	}
-	c, err := readHead(line)
-	if err != nil || !r.Match(c) {
-		return
-	}
-	if json.Unmarshal(line, c) == nil {
+	if c := decode(); c != nil && r.Match(c) {
 		r.Changes = append(r.Changes, *c)
 		r.size += len(line)
 	}
+}
+
+// decodeIfMatching decodes a line, including its documents, only if it matches the filter.
+func (r *pageReader) decodeIfMatching(line []byte) *Change {
+	if head, err := readHead(line); err != nil || !r.Match(head) {
+		return nil
+	}
+	return decodeLine(line)
 }

@@ -45,9 +45,9 @@ type Record struct {
 
 	mu      sync.Mutex // guards the fields below
 	queue   []*entry
-	queued  int           // number of documents in queue
-	files   []file        // sorted by revision; the last one is being written
-	changed chan struct{} // closed and replaced when files changes
+	queued  int       // number of documents in queue
+	files   []file    // sorted by revision; the last one is being written
+	waiters []*waiter // calls of Wait that are blocked
 
 	moving sync.RWMutex // read-locked while reading files, write-locked while renaming or deleting them
 
@@ -85,7 +85,6 @@ func New(o Options) *Record {
 	}
 	r := &Record{
 		opts:    o,
-		changed: make(chan struct{}),
 		wake:    make(chan struct{}, 1),
 		hurry:   make(chan struct{}, 1),
 		quit:    make(chan struct{}),
@@ -140,6 +139,13 @@ func notify(c chan struct{}) {
 // Reach waits until all changes up to p have been written or dropped. Changes that arrived in a Raft
 // snapshot were never passed to Add, so they become a gap in the history.
 func (r *Record) Reach(ctx context.Context, p Point) {
+	r.mu.Lock()
+	reached := len(r.files) > 0 && r.files[len(r.files)-1].to == p
+	r.mu.Unlock()
+	if reached {
+		return
+	}
+
 	e := &entry{Change: Change{Point: p}, before: p, written: make(chan struct{})}
 	r.add(e)
 	notify(r.hurry)
@@ -159,29 +165,60 @@ func (r *Record) Page(ctx context.Context, q Query) (*Page, error) {
 	return pageOf(ctx, r.list(), q)
 }
 
-// list returns a copy of the current file list.
+// list returns the current file list, which the caller must not modify.
 func (r *Record) list() []file {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Clone(r.files)
+	return r.files
 }
 
-// Wait blocks until there are changes after the given revision, or ctx is done.
-func (r *Record) Wait(ctx context.Context, revision uint64) {
-	for {
-		r.mu.Lock()
-		changed := r.changed
-		available := len(r.files) > 0 && r.files[len(r.files)-1].to.Revision > revision
-		r.mu.Unlock()
-		if available {
-			return
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return
-		}
+// Wait blocks until there are changes after a point that may match f, or ctx is done. It returns the
+// point from which to continue, which is past the changes that are known not to match.
+func (r *Record) Wait(ctx context.Context, after Point, f Filter) Point {
+	w := &waiter{at: after, mayMatch: f.lineFilter(), woken: make(chan struct{})}
+	r.mu.Lock()
+	if !w.wakeIfBehind(r.files) {
+		r.waiters = append(r.waiters, w)
 	}
+	r.mu.Unlock()
+
+	select {
+	case <-w.woken:
+	case <-ctx.Done():
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiters = slices.DeleteFunc(r.waiters, func(other *waiter) bool { return other == w })
+	return w.at
+}
+
+// waiter is a call of [Record.Wait]. Record.mu guards it.
+type waiter struct {
+	at       Point
+	mayMatch func(lines []byte) bool
+	woken    chan struct{}
+}
+
+// wakeIfBehind moves the waiter past the changes that cannot match. If other changes remain, it wakes
+// the waiter and returns true.
+func (w *waiter) wakeIfBehind(files []file) bool {
+	if len(files) == 0 {
+		return false
+	}
+
+	last := &files[len(files)-1]
+	for _, b := range last.tail.after(w.at.Revision) {
+		if !b.from.is(w.at) || w.mayMatch(b.text) {
+			break
+		}
+		w.at = b.to
+	}
+	if last.to.Revision <= w.at.Revision {
+		return false
+	}
+	close(w.woken)
+	return true
 }
 
 // update replaces the list of files.
@@ -189,8 +226,7 @@ func (r *Record) update(change func(files []file) []file) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.files = change(slices.Clone(r.files)) // readers may still hold the old slice
-	close(r.changed)
-	r.changed = make(chan struct{})
+	r.waiters = slices.DeleteFunc(r.waiters, func(w *waiter) bool { return w.wakeIfBehind(r.files) })
 }
 
 // run writes the changes until the record is closed.

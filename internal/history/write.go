@@ -171,12 +171,17 @@ func (r *Record) flush() {
 	if r.writer == nil || r.writer.unflushed == 0 {
 		return
 	}
+	var newest tail
+	if !r.writer.spilled {
+		newest = r.writer.tail.with(r.writer.to, r.writer.reached, r.writer.text)
+	}
 	if err := r.writer.flush(); err != nil {
 		r.finish()
 		r.fail(err, 0)
 		return
 	}
 
+	r.writer.tail = newest
 	w := r.writer.file
 	r.update(func(files []file) []file {
 		if last := len(files) - 1; last >= 0 && (files[last].path == w.path || files[last].isEmpty()) {
@@ -205,7 +210,7 @@ func (r *Record) finish() {
 	r.moving.Lock()
 	defer r.moving.Unlock()
 	f := w.file
-	f.marks = nil
+	f.marks, f.tail = nil, nil
 	var err error
 	if f.isEmpty() {
 		err = disk.Remove(r.opts.Disk, f.path)

@@ -29,6 +29,7 @@ type writer struct {
 	begun  time.Time
 
 	text      []byte // lines not yet passed to out
+	spilled   bool   // text lacks some of the lines that are not flushed yet
 	reached   Point  // the point after the last complete command, flushed or not
 	unflushed uint64 // number of commands that are not flushed yet
 	newest    time.Time
@@ -87,6 +88,7 @@ func (w *writer) added(c *Change) error {
 		return nil
 	}
 	_, err := w.out.Write(w.text)
+	w.spilled = true
 	w.text = w.text[:0]
 	return err
 }
@@ -105,6 +107,7 @@ func (w *writer) flush() error {
 	}
 
 	w.unflushed = 0
+	w.spilled = false
 	w.to = w.reached
 	w.last = w.newest
 	w.size = w.offset

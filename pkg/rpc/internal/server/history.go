@@ -74,7 +74,10 @@ func (s *Server) history(ctx context.Context, by Caller, a cluster.HistoryReques
 			return &cluster.HistoryAnswer{Page: *answer, ReadInfo: info, Tenant: a.Tenant}, nil
 		}
 		a.After, a.Skip = answer.Next, answer.Skip
-		s.changes.Wait(wait, answer.Next.Revision)
+		// The history can be ahead of the visible state for a moment, and a cursor must not be.
+		if skipped := s.changes.Wait(wait, a.After, a.Filter); skipped.Revision <= s.node.Image().Revision() {
+			a.After = skipped
+		}
 	}
 }
 
@@ -144,7 +147,9 @@ func (s *Server) fillHistoryGaps() {
 		}
 		s.changes.Reach(s.ctx, history.PointOf(s.node.Image()))
 		for _, m := range s.node.Members() {
-			if p, heard := s.node.LastHeard(m.ID); m.ID == s.node.ID() || !heard || !p.History {
+			p, heard := s.node.LastHeard(m.ID)
+			unpolled := !heard && !m.Voter // non-voters do not poll each other
+			if m.ID == s.node.ID() || (!p.History && !unpolled) {
 				continue
 			}
 			ask := func(ctx context.Context, q history.Query) (*history.Page, error) {

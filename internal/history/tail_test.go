@@ -1,0 +1,65 @@
+package history
+
+import (
+	"context"
+	"os"
+	"testing"
+	"testing/synctest"
+)
+
+func TestTailServesRecentChangesWithoutTheFile(t *testing.T) {
+	p, r := newPast(t, 1), New(options(t))
+	defer r.Close()
+	for range 20 {
+		r.Add(p.goOn())
+		reach(t, r, p.state)
+	}
+	if err := os.Truncate(r.list()[0].path, 0); err != nil {
+		t.Fatal(err)
+	}
+	want(t, "from memory", r, p, p.effects[10].After)
+
+	var pages [2]*Page
+	for i := range pages {
+		pages[i], _ = r.Page(t.Context(), Query{After: p.effects[10].After, Filter: Filter{Tenant: "acme"}})
+	}
+	for i, c := range pages[0].Changes {
+		if c.After != nil && &c.After[0] != &pages[1].Changes[i].After[0] {
+			t.Fatalf("%s was decoded for each reader", c.Object)
+		}
+	}
+}
+
+func TestWaitSkipsTheChangesOfOtherTenants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, r := newPast(t, 1), New(options(t))
+		defer r.Close()
+		start := p.state
+		reach(t, r, start)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		same, other := make(chan Point, 1), make(chan Point, 1)
+		go func() { same <- r.Wait(ctx, start, Filter{Tenant: "acme"}) }()
+		go func() { other <- r.Wait(ctx, start, Filter{Tenant: "ac"}) }()
+		synctest.Wait()
+
+		for range 20 {
+			r.Add(p.goOn())
+			reach(t, r, p.state)
+		}
+		synctest.Wait()
+		if len(same) != 1 || len(other) != 0 {
+			t.Fatalf("woke %d watchers of the tenant and %d of another, want 1 and 0", len(same), len(other))
+		}
+		at := <-same
+		for _, e := range p.effects {
+			if len(e.Documents) > 0 && e.After.Revision <= at.Revision {
+				t.Errorf("the tenant's watcher skipped revision %d", e.After.Revision)
+			}
+		}
+		cancel()
+		if at := <-other; at != p.state {
+			t.Errorf("the other watcher continues at %s, want %s", at, p.state)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/test/simnet"
 )
 
@@ -35,5 +36,45 @@ func TestEveryMemberKnowsWhoLags(t *testing.T) {
 		known(true)
 		c.says.Delete(late.Name())
 		known(false)
+	})
+}
+
+func TestNonVotersPollEachOtherOnlyIfTheLeaderCannotRelay(t *testing.T) {
+	t.Parallel()
+	simnet.Run(t, func(t *testing.T) {
+		c := newTrio(t, "n1")
+		leader := c.leader()
+		var readers []*Node
+		for _, name := range []string{"r1", "r2"} {
+			c.quiet[name], c.dirs[name] = true, t.TempDir()+"/"+name
+			readers = append(readers, c.open(name, true))
+		}
+		t.Cleanup(func() { c.close("r1"); c.close("r2") })
+		polls := func(from, to *Node) bool {
+			time.Sleep(members.LostAfter) // simulated time
+			_, fresh := from.heard(to.ID())
+			return fresh
+		}
+
+		time.Sleep(members.LostAfter)
+		if polls(readers[0], readers[1]) {
+			t.Error("a non-voter polls another one")
+		}
+		if !polls(readers[0], leader) || !polls(leader, readers[1]) {
+			t.Error("the leader and the non-voters do not poll each other")
+		}
+
+		c.says.Store("n1", func(p *cluster.Progress) { p.KnownLevel = 3 })
+		if !polls(readers[0], readers[1]) {
+			t.Error("the non-voters do not poll each other under a leader of an earlier version")
+		}
+
+		c.says.Delete("n1")
+		c.mu.Lock()
+		c.mute = map[string]bool{"n1": true}
+		c.mu.Unlock()
+		if !polls(readers[0], readers[1]) {
+			t.Error("the non-voters do not poll each other while the leader is silent")
+		}
 	})
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +19,9 @@ const (
 	watchEvery = 500 * time.Millisecond
 
 	followerTurns = 6 // followers poll the members only every sixth tick, because they need the results only for status output
+
+	// relayLevel is the lowest KnownLevel of the versions that relay the members' reports to non-voters.
+	relayLevel = 4
 )
 
 // heard returns a member's latest status and whether it is recent.
@@ -91,7 +95,7 @@ func (n *Node) watch() {
 			return
 		}
 		if n.cfg.Probe != nil && (n.Leads() || turn%followerTurns == 0 || !n.clock.Known()) {
-			n.probeAll()
+			n.probeRoutinely()
 		}
 		n.noteDisks()
 		n.membership.KeepAddress()
@@ -166,16 +170,49 @@ func (n *Node) pollMembers() {
 	}
 }
 
-// probeAll polls all other members concurrently.
+// probeRoutinely is the periodic poll. A voter polls every member, because it may become the leader.
+// A non-voter polls only the voters, so that its cost does not grow with the number of non-voters;
+// for status output, the voters relay what they know about the others. If the leader cannot do that,
+// or rejects this node, a non-voter polls the other non-voters too.
+func (n *Node) probeRoutinely() {
+	all := n.Members()
+	if len(all) > 0 { // empty if the Raft configuration is unavailable
+		n.peers.Prune(all)
+	}
+	self, isMember := members.Find(all, n.self.NodeID)
+	if !isMember || self.Voter {
+		n.probeAll()
+		return
+	}
+
+	began := time.Now()
+	n.probe(slices.DeleteFunc(slices.Clone(all), func(m cluster.Member) bool { return !m.Voter }))
+	leader, _ := n.Leader()
+	report, _ := n.LastHeard(leader.ID)
+	if report.Seen.Before(began) || report.KnownLevel < relayLevel {
+		n.probe(slices.DeleteFunc(all, func(m cluster.Member) bool { return m.Voter }))
+	}
+}
+
+// probeAll polls all other members. A leader also records their health.
 func (n *Node) probeAll() {
+	l, all := n.lead.Load(), n.Members()
+	answered, well := n.probe(all)
+	if l != nil && l == n.lead.Load() {
+		n.members.NoteHealth(l.over, time.Now(), all, answered, well)
+	}
+}
+
+// probe polls members concurrently. It returns the IDs of those that responded and of those that are
+// caught up. Both include this node.
+func (n *Node) probe(targets []cluster.Member) (answered, well map[string]bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*watchEvery)
 	defer cancel()
 	var asked sync.WaitGroup
-	l, all := n.lead.Load(), n.Members()
 	var mu sync.Mutex
 	self := n.self.NodeID
-	answered, well := map[string]bool{self: true}, map[string]bool{self: true}
-	for _, m := range all {
+	answered, well = map[string]bool{self: true}, map[string]bool{self: true}
+	for _, m := range targets {
 		if m.ID == self {
 			continue
 		}
@@ -196,12 +233,12 @@ func (n *Node) probeAll() {
 			mu.Lock()
 			answered[m.ID], well[m.ID] = true, n.members.KeepsUp(p)
 			mu.Unlock()
-			n.noteDisks() // update now, so that an unresponsive member does not delay the others' results
+			if m.Voter {
+				n.noteDisks() // update now, so that an unresponsive member does not delay the others' results
+			}
 		})
 	}
 
 	asked.Wait()
-	if l != nil && l == n.lead.Load() {
-		n.members.NoteHealth(l.over, time.Now(), all, answered, well)
-	}
+	return answered, well
 }

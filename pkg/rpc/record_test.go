@@ -77,7 +77,7 @@ func TestEveryMethodIsOnRecordOrARead(t *testing.T) {
 		Cluster.Addresses Cluster.Audit Cluster.AuditCheck Cluster.Certs Cluster.CheckKeys Cluster.CheckSecret Cluster.Get Cluster.Health Cluster.History Cluster.List
 		Cluster.ListTokens Cluster.Ping Cluster.Request Cluster.Roster Cluster.Status
 		Cluster.Trusts Cluster.TestTrust Peer.TestTrust
-		Peer.Audit Peer.AuditCheck Peer.Cancel Peer.Check Peer.CopyAudit Peer.Digest Peer.History Peer.KeySet Peer.Ping Peer.Progress Peer.ReadIndex Peer.Ready`)
+		Peer.Audit Peer.AuditCheck Peer.Cancel Peer.Check Peer.CopyAudit Peer.Digest Peer.History Peer.KeySet Peer.LastReports Peer.Ping Peer.Progress Peer.ReadIndex Peer.Ready`)
 	for name, c := range server.Calls {
 		if read := slices.Contains(reads, name); c.OnlyReads() != read {
 			t.Errorf("%s is on record: %v, want %v", name, !c.OnlyReads(), !read)

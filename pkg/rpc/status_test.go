@@ -1,7 +1,9 @@
 package rpc
 
 import (
+	"net"
 	"testing"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -39,5 +41,31 @@ func TestAMemberThatLagsIsDegraded(t *testing.T) {
 	server.Calls["Cluster.Status"].Serve(s, askedBy(access.Local("0"), nil, struct{}{}), &r)
 	if st := r.Value; st.Nodes[1].Reason+st.Nodes[2].Reason != "disk_full" || st.CanLose != 0 {
 		t.Errorf("with a full disk the cluster can lose %d: %+v", st.CanLose, st.Nodes)
+	}
+}
+
+func TestStatusOfANonVoterIncludesWhatTheVotersHaveHeard(t *testing.T) {
+	t.Parallel()
+	members := []cluster.Member{{ID: "id-1", Name: "r1"}, {ID: "id-2", Name: "n2", Voter: true}, {ID: "id-3", Name: "r3"}, {ID: "id-4", Name: "r4"}}
+	now := time.Now()
+	voter := &fake{img: store.NewImage(), members: members,
+		heard: map[string]cluster.Progress{"id-3": {Seen: now, Lagging: true}, "id-4": {Seen: now.Add(-time.Minute), MakesBackups: true}}}
+	s, f := fetching(t, voter, access.Node)
+	f.members, f.heard = members, map[string]cluster.Progress{"id-3": {Seen: now.Add(-time.Hour)}}
+	dial := f.dial
+	f.dial = func(m cluster.Member, protocol string) (net.Conn, error) {
+		if m.ID == "id-4" {
+			return nil, net.ErrClosed
+		}
+		return dial(m, protocol)
+	}
+
+	var r wire.Reply[*cluster.Status]
+	server.Calls["Cluster.Status"].Serve(s, askedBy(access.Local("0"), nil, struct{}{}), &r)
+	if lagging := r.Value.Nodes[2]; lagging.Reason != "lagging" {
+		t.Errorf("r3 is %+v, want lagging", lagging)
+	}
+	if lost := r.Value.Nodes[3]; lost.State != "lost" || lost.LastContactMS < time.Minute.Milliseconds() || !lost.MakesBackups {
+		t.Errorf("r4 is %+v, want lost for a minute, with backups", lost)
 	}
 }

@@ -107,6 +107,7 @@ func admins() []attempt {
 		{"a forwarded enrolment", "Peer.Enrol", rpc.EnrolArgs{NodeID: "evil", Name: "evil"}},
 		{"a forwarded export", "Peer.Export", rpc.ExportArgs{Tenant: "acme"}},
 		{"a node's progress", "Peer.Progress", struct{}{}},
+		{"a node's reports of the members", "Peer.LastReports", struct{}{}},
 		{"a node's mirrors", "Peer.Mirrors", struct{}{}},
 		{"a node's read index", "Peer.ReadIndex", struct{}{}},
 	}

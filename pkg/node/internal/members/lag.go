@@ -52,3 +52,10 @@ func (w *lagWatch) stays(nodeID string, now time.Time, applied, highest uint64) 
 
 	return lag > 0 && now.Sub(mark.at) > w.patience
 }
+
+// forget drops the mark of a former member.
+func (w *lagWatch) forget(nodeID string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.marks, nodeID)
+}

@@ -49,6 +49,18 @@ func (t *Table) Of(nodeID string) (State, bool) {
 	return s, known
 }
 
+// Prune forgets the nodes that are not among the members and have stopped responding.
+func (t *Table) Prune(members []cluster.Member) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id, s := range t.byNode {
+		if !IsFresh(s.Progress) && !isMember(members, id) {
+			delete(t.byNode, id)
+			t.lags.forget(id)
+		}
+	}
+}
+
 // Others returns the latest status of every member except self.
 func (t *Table) Others(self string) (all []cluster.Progress) {
 	t.mu.Lock()

@@ -49,6 +49,7 @@ var Calls = table(
 	reads("Cluster.Addresses", mayInTenant(access.Health), (*Server).addresses),
 	reads("Cluster.Roster", mayNow(access.Status), (*Server).roster),
 	reads("Peer.Progress", anyNode, (*Server).progressHere),
+	reads("Peer.LastReports", anyNode, (*Server).lastReportsHere),
 	reads("Peer.Ready", anyNode, (*Server).readyHere),
 	reads("Peer.ReadIndex", anyNode, (*Server).readIndexHere),
 	changes("Cluster.Check", mayNow(access.Inspect), (*Server).check, checkEvent),

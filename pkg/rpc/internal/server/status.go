@@ -42,7 +42,9 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	reports, silent := make([]*cluster.Progress, len(members)), make([]string, len(members))
+	var relayed []map[string]lastReport
 	var calls parallel.Group
+	calls.Go(func() { relayed = s.relayedReports(ctx, members) })
 	for i, m := range members {
 		if m.ID == s.node.ID() {
 			reports[i] = &self
@@ -59,12 +61,13 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	}
 
 	calls.Wait()
+	last := s.lastReports(members, relayed)
 	voters, alive := 0, 0
 	for i, m := range members {
 		p := reports[i]
 		if m.Voter {
 			voters++
-			if p != nil && !s.lagging(m) && !p.Short { // a voter that lags or has a full disk cannot help to commit
+			if p != nil && !last[m.ID].Lagging && !p.Short { // a voter that lags or has a full disk cannot help to commit
 				alive++
 			}
 		}
@@ -76,7 +79,7 @@ func (s *Server) memberStatus(ctx context.Context) *cluster.Status {
 	}
 
 	for i, m := range members {
-		out.Nodes[i] = s.nodeStatus(m, reports[i], out)
+		out.Nodes[i] = s.nodeStatus(m, reports[i], last, out)
 		out.Nodes[i].Silent = silent[i]
 	}
 	var roll mutation.Rollover
@@ -133,7 +136,7 @@ func (s *Server) progress() cluster.Progress {
 }
 
 // nodeStatus returns the status of a member. p is its progress report, or nil if it did not respond.
-func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.Status) cluster.NodeStatus {
+func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports map[string]lastReport, all *cluster.Status) cluster.NodeStatus {
 	n := cluster.NodeStatus{Name: m.Name, ID: m.ID, Address: m.Address, Role: "follower", State: "lost", LastContactMS: -1}
 	if !m.Voter {
 		n.Role = "non-voter"
@@ -144,9 +147,9 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 		n.Reason, n.Leaving = "leaving", &cluster.Leaving{Why: l.Why, Since: l.At}
 	}
 	if p == nil { // the member did not respond, so use its last report
-		if last, ok := s.node.LastHeard(m.ID); ok {
-			n.Lag, n.LastContactMS = entriesBehind(all, last.Applied), time.Since(last.Seen).Milliseconds()
-			n.MakesBackups = last.MakesBackups || last.LastBackup != 0
+		if last, ok := lastReports[m.ID]; ok {
+			n.Lag, n.LastContactMS = entriesBehind(all, last.Applied), last.AgeMS
+			n.MakesBackups = last.MakesBackups
 		}
 		return n
 	}
@@ -167,7 +170,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 		n.State, n.Reason = "degraded", "audit_log"
 	case p.Reason == "snapshot": // Raft snapshots fail, so its log keeps growing
 		n.State, n.Reason = "degraded", p.Reason
-	case s.lagging(m):
+	case lastReports[m.ID].Lagging:
 		n.State, n.Reason = "degraded", "lagging"
 	case p.SkewMS != 0 && p.Leads: // degraded, because nothing expires while the leader's clock is wrong
 		n.State, n.Reason = "degraded", "clock_skew"
@@ -199,12 +202,6 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, all *cluster.
 
 // level returns the cluster level l, treating 0 as the first level.
 func level(l uint32) uint32 { return max(l, mutation.FoundingLevel) }
-
-// lagging reports whether a member is persistently behind the others.
-func (s *Server) lagging(m cluster.Member) bool {
-	last, known := s.node.LastHeard(m.ID)
-	return known && last.Lagging
-}
 
 // autoremove returns the setting for removing unreachable members automatically, or nil if there is
 // none.

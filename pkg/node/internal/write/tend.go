@@ -1,7 +1,11 @@
 package write
 
 import (
+	"cmp"
 	"context"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,6 +26,14 @@ const (
 	scanInterval = time.Second
 	scanShare    = 50
 
+	// scanAhead is how far a scan looks into the future. If nothing becomes due in that time, there is
+	// no further scan until it has passed or the state changes.
+	scanAhead = time.Minute
+
+	// tendBatch is the maximum number of keysets that are changed concurrently. They share log entries,
+	// so a batch waits for the disk about as long as one keyset does.
+	tendBatch = 32
+
 	// tendPause is the ratio of idle time to time spent generating keys. It limits key generation
 	// to a third of a CPU when thousands of keysets need changes at once.
 	tendPause = 2
@@ -33,10 +45,21 @@ const (
 // KeyKeeper makes automatic keyset changes during one leadership term.
 type KeyKeeper struct {
 	writer     *Writer
-	due        []string // owners of the keysets that need a change
+	due        []dueKeyset // in the order in which they are changed
 	nextScan   time.Time
 	nextChange time.Time
 	failed     map[string]time.Time // last failure, by owner
+
+	// No keyset is due before quietUntil, as long as the state stays at quietIndex.
+	quietUntil time.Time
+	quietIndex uint64
+}
+
+// dueKeyset is a keyset that needs a change.
+type dueKeyset struct {
+	owner   string
+	created uint64 // revision at which the tenant was created if it has no keys yet, otherwise 0
+	slow    bool   // the change may generate an RSA key
 }
 
 // KeyKeeper returns a new [KeyKeeper].
@@ -44,53 +67,102 @@ func (w *Writer) KeyKeeper() *KeyKeeper {
 	return &KeyKeeper{writer: w, failed: map[string]time.Time{}}
 }
 
-// Tend updates at most one keyset that is due. The leader calls it periodically. It does nothing
-// while the leader's clock is wrong.
+// Tend updates one batch of the keysets that are due. The leader calls it periodically. It does
+// nothing while the leader's clock is wrong.
 func (k *KeyKeeper) Tend() {
 	clock := k.writer.Clock
 	now, off := clock.Time()
 	if off != 0 || clock.Unjudged() || now.Before(k.nextChange) {
 		return
 	}
-	if len(k.due) == 0 && !now.Before(k.nextScan) {
+	if k.needsScan(now) {
 		k.findDue(now)
 	}
-	if len(k.due) == 0 {
+	batch := k.nextBatch()
+	if len(batch) == 0 {
 		return
 	}
 
-	owner := k.due[0]
-	k.due = k.due[1:]
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), tendTimeout)
 	defer cancel()
-	if err := k.writer.tendKeysOf(ctx, owner); err != nil {
-		k.writer.Log.Warn("failed to renew signing keys", "tenant", owner, "error", err)
-		k.failed[owner] = now
+	errs := make([]error, len(batch))
+	var changes sync.WaitGroup
+	for i, keyset := range batch {
+		changes.Go(func() { errs[i] = k.writer.tendKeysOf(ctx, keyset.owner) })
+	}
+	changes.Wait()
+	for i, err := range errs {
+		if err != nil {
+			k.writer.Log.Warn("failed to renew signing keys", "tenant", batch[i].owner, "error", err)
+			k.failed[batch[i].owner] = now
+		}
 	}
 	k.nextChange = now.Add((1 + tendPause) * time.Since(begun))
 }
 
-// findDue scans all keysets and queues those that need a change.
+// nextBatch removes the next keysets from the queue. A batch ends with its first slow keyset, so that
+// generating RSA keys never occupies more than one CPU.
+func (k *KeyKeeper) nextBatch() []dueKeyset {
+	batch := k.due[:min(len(k.due), tendBatch)]
+	if i := slices.IndexFunc(batch, func(d dueKeyset) bool { return d.slow }); i >= 0 {
+		batch = batch[:i+1]
+	}
+	k.due = k.due[len(batch):]
+	return batch
+}
+
+// needsScan reports whether it is time for a scan that could find something.
+func (k *KeyKeeper) needsScan(now time.Time) bool {
+	quiet := now.Before(k.quietUntil) && k.writer.Node.Image().Index == k.quietIndex
+	return !quiet && !now.Before(k.nextScan)
+}
+
+// findDue scans all keysets and replaces the queue with those that need a change. Tenants without keys
+// come first, starting with the newest, so that a new tenant does not wait behind a bulk import.
 func (k *KeyKeeper) findDue(now time.Time) {
 	begun := time.Now()
 	img := k.writer.Node.Image()
 	cached := complete.CachedKeySetsOf(img)
+	k.due = nil
+	k.quietUntil, k.quietIndex = now.Add(scanAhead), img.Index
 	check := func(owner string, tenant *store.Tenant) {
 		var keys *store.KeysetHead
 		if doc := img.Get(store.KeysetPath(owner)); doc != nil {
 			keys = doc.Head.(*store.KeysetHead)
 		}
-		if now.Sub(k.failed[owner]) >= tendBackoff && complete.KeysDue(tenant, keys, cached.For(owner), store.TimeOf(now)) {
-			k.due = append(k.due, owner)
+		isDue := func(at time.Time) bool { return complete.KeysDue(tenant, keys, cached.For(owner), store.TimeOf(at)) }
+		if !isDue(now.Add(scanAhead)) {
+			return
 		}
+		k.quietUntil = time.Time{}
+		if !isDue(now) || now.Sub(k.failed[owner]) < tendBackoff {
+			return
+		}
+
+		due := dueKeyset{owner: owner, slow: mayUseRSA(tenant, keys)}
+		if keys == nil {
+			due.created = tenant.CreateRevision
+		}
+		k.due = append(k.due, due)
 	}
 
 	check(store.GlobalOwner, nil)
 	for doc, slug := range query.Tenants(img, "") {
 		check(slug, doc.Head.(*store.Tenant))
 	}
+	slices.SortStableFunc(k.due, func(a, b dueKeyset) int { return cmp.Compare(b.created, a.created) })
 	k.nextScan = now.Add(max(scanInterval, scanShare*time.Since(begun)))
+}
+
+// mayUseRSA reports whether a change of a keyset may generate an RSA key, which takes a thousand times
+// as long as other keys. tenant is nil for the platform's keyset, and keys is nil if there are none.
+func mayUseRSA(tenant *store.Tenant, keys *store.KeysetHead) bool {
+	if tenant == nil {
+		return true
+	}
+	isRSA := func(alg string) bool { return strings.HasPrefix(alg, "RS") || strings.HasPrefix(alg, "PS") }
+	return isRSA(tenant.KeyPolicy.Alg) || slices.ContainsFunc(tenant.MoreKeyAlgs, isRSA) || (keys != nil && isRSA(keys.Alg))
 }
 
 // tendKeysOf updates a keyset that is due. The change applies only to the revision that it was

@@ -32,13 +32,14 @@ func newWriter(t *testing.T) (*Writer, *coretest.Leader) {
 		Log:     slog.New(slog.DiscardHandler),
 	})
 	return New(Options{
-		Node:   leader,
-		Keys:   leader.CompleterKeys(),
-		Clock:  clock,
-		Gate:   new(propose.WriterGate),
-		Levels: &levels{leader: leader},
-		Log:    slog.New(slog.DiscardHandler),
-		Record: func(audit.Event) {},
+		Node:    leader,
+		Keys:    leader.CompleterKeys(),
+		Clock:   clock,
+		Gate:    new(propose.WriterGate),
+		Levels:  &levels{leader: leader},
+		Log:     slog.New(slog.DiscardHandler),
+		Record:  func(audit.Event) {},
+		HasRoom: func() error { return nil },
 	}), leader
 }
 

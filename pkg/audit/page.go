@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"os"
@@ -43,6 +44,26 @@ func openPart(dir, name string, p *logFile) (_ *logFile, err error) {
 	return p, nil
 }
 
+// offsetBefore returns the offset of an audit record at or shortly before the one with the given
+// sequence number, or 0. It uses a binary search, which treats a damaged record as too late.
+func (f *logFile) offsetBefore(seq uint64) int64 {
+	const closeEnough = 4 << 10
+	r := bufio.NewReaderSize(nil, 2*closeEnough)
+	low, high := int64(0), f.size
+	for high-low > closeEnough {
+		middle := low + (high-low)/2
+		r.Reset(io.NewSectionReader(f.f, middle, min(f.size-middle, 2*maxLine)))
+		partial, _ := r.ReadBytes('\n') // after an error, line is incomplete and fails to parse
+		line, _ := r.ReadBytes('\n')
+		if found, _, err := readPosition(bytes.TrimSuffix(line, []byte("\n"))); err == nil && found <= seq {
+			low = middle + int64(len(partial))
+		} else {
+			high = middle
+		}
+	}
+	return low
+}
+
 // addLines adds the audit records of a file to a page and reports whether the page is full.
 func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int) (full bool, err error) {
 	if st, err := from.f.Stat(); err == nil && !from.newest && st.ModTime().Before(since) {
@@ -52,6 +73,8 @@ func (p *Page) addLines(from *logFile, since time.Time, maxBytes int, size *int)
 	at, useOffset := int64(0), p.Next.File == from.firstSeq && p.Next.Offset > 0 && p.Next.Offset <= from.size
 	if useOffset {
 		at = p.Next.Offset
+	} else if p.Next.Seq > from.firstSeq {
+		at = from.offsetBefore(p.Next.Seq)
 	}
 	r := bufio.NewReaderSize(io.NewSectionReader(from.f, at, from.size-at), maxLine)
 	for {

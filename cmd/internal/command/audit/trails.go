@@ -67,13 +67,17 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 		}
 	}
 
-	var wg sync.WaitGroup
 	first := make([]page, len(t.logs))
-	for i, one := range t.logs {
-		wg.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
+	if q.Limit > 0 && q.Since != nil {
+		first = t.fetchNewest(ctx, q.Limit)
+	} else {
+		var wg sync.WaitGroup
+		for i, one := range t.logs {
+			wg.Go(func() { first[i] = t.fetchPage(ctx, one, cluster.AuditRequest{}) })
+		}
+		wg.Wait()
 	}
 
-	wg.Wait()
 	for _, p := range first {
 		if err := t.addPage(p); err != nil {
 			return nil, err
@@ -178,15 +182,22 @@ func decode(line string) *audit.Line {
 // its own record of an applied change, so markPrinted returns false if another node's record of the
 // same change was already printed.
 func (t *memberLogs) markPrinted(line string) bool {
-	if !strings.Contains(line, `"source":"`+auditlines.Source+`"`) {
+	if !isChange(line) {
 		return true
 	}
-	l := decode(line)
-	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %s %s", l.Revision, l.Type, l.Target, l.Message))
-	key := string(sum[:])
+	key := changeKey(decode(line))
 	known := t.printed[key]
 	t.printed[key] = true
 	return !known
+}
+
+// isChange reports whether a record describes an applied change, which every node logs.
+func isChange(line string) bool { return strings.Contains(line, `"source":"`+auditlines.Source+`"`) }
+
+// changeKey returns a key that is the same for all nodes' records of a change.
+func changeKey(l *audit.Line) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d %s %s %s", l.Revision, l.Type, l.Target, l.Message))
+	return string(sum[:])
 }
 
 // showMerged shows all existing records, sorted by time.

@@ -5,11 +5,13 @@
 //	go run ./test/bench restart -clients 100000  # where the time goes when a node with many clients restarts
 //	go run ./test/bench restore -mib 64          # a restore under load: its time, memory and disk
 //	go run ./test/bench failover -rounds 30      # how long nobody can change anything when the leader goes
+//	go run ./test/bench growth                   # costs that must not grow with the cluster
 //
 // -h after one of them prints its flags.
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -26,6 +28,7 @@ var commands = map[string]func(*bench, *flag.FlagSet) func() error{
 	"restart":  (*bench).restartAlone,
 	"restore":  (*bench).restore,
 	"failover": (*bench).failover,
+	"growth":   (*bench).growth,
 }
 
 func main() {
@@ -43,6 +46,7 @@ func run(args []string) error {
 	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
 	dir := flags.String("dir", "", "where to make the data directories (default the system's directory for temporary files)")
 	logs := flags.String("logs", "", "where to keep the logs of the nodes (default they go with the directories)")
+	binary := flags.String("binary", "", "the cpctl to measure (default one that is built from this source)")
 	measure := commands[args[0]](b, flags)
 	flags.Parse(args[1:])
 
@@ -51,7 +55,9 @@ func run(args []string) error {
 		return err
 	}
 	defer remove()
-	if b.Cluster, err = nodes.Build(base, *logs); err != nil {
+	if *binary != "" {
+		b.Cluster = &nodes.Cluster{Binary: *binary, Base: base, Logs: cmp.Or(*logs, base)}
+	} else if b.Cluster, err = nodes.Build(base, *logs); err != nil {
 		return err
 	}
 	defer b.End()

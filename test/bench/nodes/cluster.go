@@ -25,6 +25,8 @@ type Cluster struct {
 	Args   []string // of every node, besides its name and addresses
 	Files  string   // where the nodes publish their files, each below its name; "" for the data directories
 	Nodes  []*Node
+
+	joined int // number of nodes ever added, so that no name is reused
 }
 
 // Node is one of them. The process is that of its last start.
@@ -106,13 +108,15 @@ func (c *Cluster) Found(count int) error {
 }
 
 // Join adds a node with an empty directory and returns when its socket answers.
-// The first founds the cluster.
-func (c *Cluster) Join() (*Node, error) {
-	i := len(c.Nodes) + 1
+// The first founds the cluster. The node gets args in addition to c.Args.
+func (c *Cluster) Join(args ...string) (*Node, error) {
+	c.joined++
+	i := c.joined
 	n := &Node{Name: fmt.Sprintf("n%d", i), Dir: filepath.Join(c.Base, fmt.Sprintf("n%d", i)), profiles: c.Base}
 	n.Files = n.Dir
 	pid := os.Getpid() // measurements side by side have addresses of their own
 	n.args = append([]string{"node", "--data-dir", n.Dir, "--name", n.Name, "--listen", fmt.Sprintf("127.%d.%d.%d:0", 64+pid%128, pid>>7%256, i)}, c.Args...)
+	n.args = append(n.args, args...)
 	if c.Files != "" {
 		n.Files = filepath.Join(c.Files, n.Name)
 		n.args = append(n.args, "--files-dir", n.Files)

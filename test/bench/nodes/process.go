@@ -98,6 +98,17 @@ func CPU(all ...*Process) (sum time.Duration, err error) {
 	return sum, nil
 }
 
+// Written returns the number of bytes that the process has written to files and sockets.
+func (p *Process) Written() (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.cmd.Process.Pid))
+	if err != nil {
+		return 0, err
+	}
+	var read, written int64
+	_, err = fmt.Sscanf(string(b), "rchar: %d\nwchar: %d", &read, &written)
+	return written, err
+}
+
 // Memory is what a process has and had at most, resident, in bytes; Mapped is what of
 // it are pages of files, which the system takes back when it needs them.
 type Memory struct{ Now, Most, Mapped int64 }

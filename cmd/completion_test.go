@@ -79,7 +79,7 @@ func TestCompletionIsSilentAndSoon(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		names, err := cli.ListNames(t.Context(), hanging{}, "tenant", "")
+		names, err := cli.FindNames(t.Context(), hanging{}, cluster.ListRequest{Kind: "tenant"})
 		if took := time.Since(start); err == nil || names != nil || took > time.Second {
 			t.Errorf("%v, %v after %v", names, err, took)
 		}

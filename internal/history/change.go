@@ -71,6 +71,8 @@ type Change struct {
 	Object string          `json:"object,omitempty"`
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
+
+	shared *sharedDifference // set if the change comes from the tail
 }
 
 // Ref returns a reference to the changed object.
@@ -79,8 +81,11 @@ func (c *Change) Ref() store.Ref {
 	return ref
 }
 
-// Difference returns the fields that differ between Before and After.
+// Difference returns the fields that differ between Before and After. The caller must not modify them.
 func (c *Change) Difference() ([]store.FieldDifference, error) {
+	if c.shared != nil && c.shared.appliesTo(c) {
+		return c.shared.compute()
+	}
 	return store.Difference(c.Before, c.After)
 }
 

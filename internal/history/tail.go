@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // tailBytes is the maximum size of a tail's lines.
@@ -38,7 +40,7 @@ func (t tail) with(from, to Point, text []byte) tail {
 	b.lines = sync.OnceValue(func() (lines []tailLine) {
 		for line := range bytes.Lines(b.text) {
 			line = bytes.TrimSuffix(line, []byte("\n"))
-			lines = append(lines, tailLine{line, sync.OnceValue(func() *Change { return decodeLine(line) })})
+			lines = append(lines, tailLine{line, sync.OnceValue(func() *Change { return decodeShared(line) })})
 		}
 		return lines
 	})
@@ -66,6 +68,28 @@ func (t tail) after(revision uint64) tail {
 		}
 	}
 	return nil
+}
+
+// sharedDifference lets all copies of a change compare its documents only once.
+type sharedDifference struct {
+	before, after json.RawMessage
+	compute       func() ([]store.FieldDifference, error)
+}
+
+// appliesTo reports whether c still has the same documents. [Page.Restrict] may have removed one.
+func (d *sharedDifference) appliesTo(c *Change) bool {
+	return bytes.Equal(d.before, c.Before) && bytes.Equal(d.after, c.After)
+}
+
+// decodeShared is like [decodeLine], for a change that is copied for many readers.
+func decodeShared(line []byte) *Change {
+	c := decodeLine(line)
+	if c != nil {
+		d := &sharedDifference{before: c.Before, after: c.After}
+		d.compute = sync.OnceValues(func() ([]store.FieldDifference, error) { return store.Difference(d.before, d.after) })
+		c.shared = d
+	}
+	return c
 }
 
 // decodeLine returns the change in a line, or nil if the line is invalid.

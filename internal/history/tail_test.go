@@ -3,8 +3,11 @@ package history
 import (
 	"context"
 	"os"
+	"reflect"
 	"testing"
 	"testing/synctest"
+
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
 func TestTailServesRecentChangesWithoutTheFile(t *testing.T) {
@@ -24,8 +27,17 @@ func TestTailServesRecentChangesWithoutTheFile(t *testing.T) {
 		pages[i], _ = r.Page(t.Context(), Query{After: p.effects[10].After, Filter: Filter{Tenant: "acme"}})
 	}
 	for i, c := range pages[0].Changes {
-		if c.After != nil && &c.After[0] != &pages[1].Changes[i].After[0] {
-			t.Fatalf("%s was decoded for each reader", c.Object)
+		other := pages[1].Changes[i]
+		first, _ := c.Difference()
+		second, _ := other.Difference()
+		if len(first) > 0 && &first[0] != &second[0] {
+			t.Fatalf("%s was decoded or compared for each reader", c.Object)
+		}
+
+		other.Before = nil // as for a reader who may not see it
+		got, _ := other.Difference()
+		if want, _ := store.Difference(nil, other.After); !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s: the difference reveals a withheld document: %+v", c.Object, got)
 		}
 	}
 }

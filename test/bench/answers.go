@@ -31,7 +31,9 @@ func (b *bench) smallAnswers() error {
 				return err
 			}
 		}
-		time.Sleep(settleTime)
+		if err := awaitIdle(clusters[0].Nodes); err != nil {
+			return err
+		}
 
 		for _, command := range smallCommands {
 			var cpu [2][]time.Duration
@@ -71,4 +73,16 @@ func (b *bench) costOf(args, prints string) (cpu time.Duration, written int64, e
 	}
 	after, err := b.Nodes[0].Written()
 	return used[0] + cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime(), after - before, err
+}
+
+// awaitIdle waits until nodes have finished their background work, such as publishing and snapshots.
+func awaitIdle(group []*nodes.Node) error {
+	const period = 2 * time.Second
+	for range 10 {
+		used, err := cpuDuring(func() error { time.Sleep(period); return nil }, group)
+		if err != nil || used[0] < period/50 {
+			return err
+		}
+	}
+	return nil
 }

@@ -102,7 +102,7 @@ func CompleteObjects(env *Env) Completer {
 		}
 		names := func(kind, tenant, prefix, suffix string) []cobra.Completion {
 			return CompleteFromServer(env, cmd, args, to, func(ctx context.Context, c Cluster) ([]string, error) {
-				all, err := ListNames(ctx, c, kind, tenant)
+				all, err := FindNames(ctx, c, cluster.ListRequest{Kind: kind, Tenant: tenant, Prefix: strings.TrimPrefix(to, prefix)})
 				for i := range all {
 					all[i] = prefix + all[i] + suffix
 				}
@@ -147,11 +147,6 @@ func CompleteFlag(cmd *cobra.Command, flag string, f Completer) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, f); err != nil {
 		panic(err)
 	}
-}
-
-// ListNames returns the names of all objects of one kind. See [FindNames].
-func ListNames(ctx context.Context, c lister, kind, tenant string) ([]string, error) {
-	return FindNames(ctx, c, cluster.ListRequest{Kind: kind, Tenant: tenant})
 }
 
 // FindNames returns the names of the objects that req selects, for suggestions and completion. Nodes

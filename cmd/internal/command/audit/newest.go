@@ -14,8 +14,7 @@ import (
 // nodes of every version.
 
 const (
-	spareRecords = 8 // records that are fetched beyond the limit, which usually saves a second round
-	growth       = 8 // factor by which a range that was too short is extended
+	growth = 4 // factor by which a range that was too short is extended
 
 	// formerRecords is the minimum number of records that are kept of a former member's log. Its end is
 	// unknown, so each round has to read all of it.
@@ -35,7 +34,7 @@ func (t *memberLogs) fetchNewest(ctx context.Context, limit int) []page {
 	ends := make([]logEnd, len(t.logs))
 	var wg sync.WaitGroup
 	for i, one := range t.logs {
-		wg.Go(func() { ends[i] = t.fetchEnd(ctx, one, min(limit, math.MaxInt32-spareRecords)+spareRecords) })
+		wg.Go(func() { ends[i] = t.fetchEnd(ctx, one, limit) })
 	}
 	wg.Wait()
 

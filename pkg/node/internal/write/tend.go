@@ -34,7 +34,7 @@ const (
 	// so a batch waits for the disk about as long as one keyset does.
 	tendBatch = 32
 
-	// tendPause is the ratio of idle time to time spent generating keys. It limits key generation
+	// tendPause is the ratio of idle time to time spent generating RSA keys. It limits key generation
 	// to a third of a CPU when thousands of keysets need changes at once.
 	tendPause = 2
 
@@ -98,7 +98,9 @@ func (k *KeyKeeper) Tend() {
 			k.failed[batch[i].owner] = now
 		}
 	}
-	k.nextChange = now.Add((1 + tendPause) * time.Since(begun))
+	if batch[len(batch)-1].slow { // for other keys, the size of a batch is limit enough
+		k.nextChange = now.Add((1 + tendPause) * time.Since(begun))
+	}
 }
 
 // nextBatch removes the next keysets from the queue. A batch ends with its first slow keyset, so that

@@ -156,15 +156,15 @@ func labelFilter(want map[string]string) func(*store.Doc) bool {
 	}
 
 	mayBeEscaped := func(r rune) bool { return r < ' ' || r > '~' || strings.ContainsRune(`"\<>&`, r) }
-	var members [][]byte // as in a canonical document
+	var texts [][]byte
 	for key, value := range want {
 		if !strings.ContainsFunc(key+value, mayBeEscaped) {
-			members = append(members, []byte(key+`": "`+value+`"`))
+			texts = append(texts, []byte(value+`"`), []byte(key+`"`))
 		}
 	}
 	return func(d *store.Doc) bool {
-		isMissing := func(member []byte) bool { return !bytes.Contains(d.Bytes, member) }
-		return !slices.ContainsFunc(members, isMissing) && hasLabels(d.Bytes, want)
+		isMissing := func(text []byte) bool { return !bytes.Contains(d.Bytes, text) }
+		return !slices.ContainsFunc(texts, isMissing) && hasLabels(d.Bytes, want)
 	}
 }
 

@@ -43,7 +43,7 @@ func BenchmarkExport(b *testing.B) {
 	env := &cli.Env{Out: io.Discard, Err: io.Discard}
 	b.Run("stream", func(b *testing.B) {
 		for b.Loop() {
-			if err := exportStream(env, all, nil); err != nil {
+			if err := exportStream(env, all); err != nil {
 				b.Fatal(err)
 			}
 		}

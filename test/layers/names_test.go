@@ -15,7 +15,7 @@ import (
 var update = flag.Bool("update", false, "add the exported names of this version to testdata/names.txt; what is there stays")
 
 // exported has a line for each exported name below pkg/: a Go expression, and its type. A field is that of an
-// empty value, a method has its receiver for its first parameter, and a generic type or function is taken for string.
+// empty value, a method has its receiver for its first parameter, and a generic name is instantiated (see typeArguments).
 const exported = "testdata/names.txt"
 
 // A name that is gone, or has another type, breaks the programs of others: keep it as an alias or a function that calls
@@ -39,6 +39,16 @@ func TestEveryExportedNameOfAnEarlierVersionIsThere(t *testing.T) {
 	for _, p := range now.packages {
 		if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, p.Name()+".") }) {
 			t.Errorf("%s has no names of %s: go test ./test/layers -update adds them", exported, p.Path())
+		}
+	}
+}
+
+// Without this test, a name that -update cannot record would go unnoticed until the next release.
+func TestEveryExportedNameCanBeRecorded(t *testing.T) {
+	now := loadNames(t)
+	for _, name := range now.all {
+		if err := now.check(now.line(t, name)); err != nil {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }
@@ -106,7 +116,7 @@ func loadNames(t *testing.T) *names {
 func (n *names) add(o types.Object) {
 	name := o.Pkg().Name() + "." + o.Name()
 	if generic, ok := o.Type().(interface{ TypeParams() *types.TypeParamList }); ok && generic.TypeParams().Len() > 0 {
-		name += "[string]"
+		name += typeArguments(generic.TypeParams())
 	}
 	n.all = append(n.all, name)
 	if _, ok := o.(*types.TypeName); !ok || types.IsInterface(o.Type()) {
@@ -126,6 +136,21 @@ func (n *names) add(o types.Object) {
 			n.all = append(n.all, "(*"+name+")."+f.Name())
 		}
 	}
+}
+
+// typeArguments returns a list of type arguments for params, such as "[string]". Each is string if its
+// constraint allows that, and otherwise the constraint itself.
+func typeArguments(params *types.TypeParamList) string {
+	var args []string
+	for param := range params.TypeParams() {
+		constraint := param.Constraint()
+		if types.Satisfies(types.Typ[types.String], constraint.Underlying().(*types.Interface)) {
+			args = append(args, "string")
+		} else {
+			args = append(args, types.TypeString(constraint, (*types.Package).Name))
+		}
+	}
+	return "[" + strings.Join(args, ",") + "]"
 }
 
 func (n *names) addFields(name string, s *types.Struct) {

@@ -14,13 +14,13 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
-var update = flag.Bool("update", false, "write the golden log of the newest level if it is missing")
+var update = flag.Bool("update", false, "write the golden logs that are missing")
 
-// goldenLog has the entries of a level, each behind its length.
-func goldenLog(level uint32) string { return fmt.Sprintf("testdata/level%d.log.gz", level) }
+// goldenLog returns the file of a golden log, in which each entry follows its length.
+func goldenLog(name string) string { return "testdata/" + name + ".log.gz" }
 
 // goldenState has what each entry leads to, one a line.
-func goldenState(level uint32) string { return fmt.Sprintf("testdata/level%d.state", level) }
+func goldenState(name string) string { return "testdata/" + name + ".state" }
 
 // TestTheRulesOfALevelNeverChange applies a log of each level, refusals and retries
 // included, and compares the digest after every entry. Nodes of two versions apply the
@@ -28,22 +28,29 @@ func goldenState(level uint32) string { return fmt.Sprintf("testdata/level%d.sta
 // words of a refusal may change.
 func TestTheRulesOfALevelNeverChange(t *testing.T) {
 	for level := uint32(1); level <= mutation.Level; level++ {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) { wantGolden(t, level) })
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			name := fmt.Sprint("level", level)
+			wantGolden(t, name, func() [][]byte { return randomLog(t, level) })
+			if n := len(golden(t, name)); n < 50 {
+				t.Errorf("the log has only %d entries", n)
+			}
+		})
 	}
 }
 
-func wantGolden(t *testing.T, level uint32) {
-	if _, err := os.Stat(goldenLog(level)); *update && os.IsNotExist(err) {
-		writeGolden(t, level)
+// wantGolden replays a golden log. With -update, it first records the log from generate if it is missing.
+func wantGolden(t *testing.T, name string, generate func() [][]byte) {
+	if _, err := os.Stat(goldenLog(name)); *update && os.IsNotExist(err) {
+		writeGolden(t, name, generate())
 	}
-	want, err := os.ReadFile(goldenState(level))
+	want, err := os.ReadFile(goldenState(name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	w := newWorld(t)
 	lines := strings.Split(strings.TrimSuffix(string(want), "\n"), "\n")
-	entries := golden(t, level)
-	if len(entries) != len(lines) || len(entries) < 50 {
+	entries := golden(t, name)
+	if len(entries) != len(lines) {
 		t.Fatalf("%d entries lead to %d states", len(entries), len(lines))
 	}
 	for i, entry := range entries {
@@ -57,9 +64,9 @@ func wantGolden(t *testing.T, level uint32) {
 }
 
 // golden reads the entries of the log.
-func golden(t *testing.T, level uint32) (entries [][]byte) {
+func golden(t *testing.T, name string) (entries [][]byte) {
 	t.Helper()
-	f, err := os.ReadFile(goldenLog(level))
+	f, err := os.ReadFile(goldenLog(name))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,19 +109,16 @@ func (w *world) entry(entry []byte) string {
 	return fmt.Sprintf("%d %.16s %.16s%s", img.Revision(), img.DataDigest(), img.StateDigest(), results.String())
 }
 
-// writeGolden makes the log: commands at random, in entries of one to four.
-func writeGolden(t *testing.T, level uint32) {
+// randomLog returns random commands, in entries of one to four.
+func randomLog(t *testing.T, level uint32) (entries [][]byte) {
 	t.Helper()
 	ahead := newWorld(t) // the state that the commands are made for
 	c := newChaos(ahead, uint64(level))
 	c.past = append(c.past, c.command(ahead.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Generation: 1, Level: 1})))
 	ahead.apply(c.past[0])
 	var parts [][]byte
-	var log bytes.Buffer
 	flush := func() {
-		entry := mutation.EncodeEntry(parts)
-		log.Write(binary.AppendUvarint(nil, uint64(len(entry))))
-		log.Write(entry)
+		entries = append(entries, mutation.EncodeEntry(parts))
 		parts = nil
 	}
 	parts = append(parts, mutation.AppendCommand(nil, c.past[0]))
@@ -135,7 +139,17 @@ func writeGolden(t *testing.T, level uint32) {
 	if len(parts) > 0 {
 		flush()
 	}
-	var packed bytes.Buffer
+	return entries
+}
+
+// writeGolden stores a log and the state after each of its entries.
+func writeGolden(t *testing.T, name string, entries [][]byte) {
+	t.Helper()
+	var log, packed bytes.Buffer
+	for _, entry := range entries {
+		log.Write(binary.AppendUvarint(nil, uint64(len(entry))))
+		log.Write(entry)
+	}
 	zw, err := gzip.NewWriterLevel(&packed, gzip.BestCompression)
 	if err != nil {
 		t.Fatal(err)
@@ -146,15 +160,15 @@ func writeGolden(t *testing.T, level uint32) {
 	if err := zw.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(goldenLog(level), packed.Bytes(), 0o644); err != nil {
+	if err := os.WriteFile(goldenLog(name), packed.Bytes(), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	w := newWorld(t)
 	var states strings.Builder
-	for _, entry := range golden(t, level) {
+	for _, entry := range golden(t, name) {
 		states.WriteString(w.entry(entry) + "\n")
 	}
-	if err := os.WriteFile(goldenState(level), []byte(states.String()), 0o644); err != nil {
+	if err := os.WriteFile(goldenState(name), []byte(states.String()), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -30,7 +30,7 @@ type Report struct {
 	Total   int      `json:"total"`   // number of objects with drift
 
 	// These objects are not drift.
-	Registered int `json:"registered"` // self-registered clients
+	Registered int `json:"registered"` // self-registered clients, unless they are first-party
 	Ignored    int `json:"ignored"`    // objects that match Options.IgnoreLabels
 }
 
@@ -124,8 +124,17 @@ func (f *finder) check(d *store.Doc, report *Report) error {
 	w := f.wanted[d.Path]
 	if w == nil {
 		if client, ok := d.Head.(*store.ClientHead); ok && client.Registered {
-			report.Registered++
-			return nil
+			// Only an operator can set first_party, which adopts the client.
+			var adopted struct {
+				FirstParty bool `json:"first_party"`
+			}
+			if err := json.Unmarshal(d.Bytes, &adopted); err != nil {
+				return err
+			}
+			if !adopted.FirstParty {
+				report.Registered++
+				return nil
+			}
 		}
 		// A team may manage the clients of a tenant without managing the tenant itself.
 		if ref.Kind != "client" && ref.Kind != "scope" {

@@ -135,6 +135,7 @@ func TestWeekOfGitPortalAndColleague(t *testing.T) {
 	w.expect(t, 0, toTest, "4 added")
 	w.expect(t, 8, "cpctl --context production apply -f git --values test.yaml", `test.yaml:1: the values are for the cluster "test"`)
 	w.expect(t, 8, "cpctl --server "+node.Server()+" diff -f git --values test.yaml")
+	w.expect(t, 8, "cpctl --context test --server "+node.Server()+","+staging.Address(staging.Nodes[0])+" apply -f git --values test.yaml", "the values are for")
 	w.expect(t, 8, "cpctl --context test diff -f git --values test.yaml --out plan.json && cpctl --context production apply --plan plan.json", "the values are for")
 	w.expect(t, 0, "cpctl --server "+node.Server()+" diff -f git --values production.yaml", "4 to add")
 	w.expect(t, 0, toProduction, "4 added")
@@ -214,6 +215,12 @@ func TestWeekOfGitPortalAndColleague(t *testing.T) {
 	w.expect(t, 0, ana+"scope get billing -t acme")
 	w.expect(t, 0, ana+"client get web -t acme -o json", `"first_party": true`, "https://app.example/cb")
 	w.expect(t, 0, "cpctl --context test client get web -t acme -o json", "https://app.test.example/cb")
+
+	// A self-registered client becomes drift once somebody lets it skip the consent page.
+	w.expect(t, 0, ana+"client update app -t acme --set first_party=true")
+	if r := nightly(append([]string{"client/acme/app by operator/ana"}, manual[2:]...)...); r.Registered != 0 {
+		t.Errorf("%d self-registered", r.Registered)
+	}
 }
 
 func TestErrorsOfADirectoryAreReportedInOneRun(t *testing.T) {

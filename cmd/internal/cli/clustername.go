@@ -208,13 +208,24 @@ func (e *Env) unusedLocalNode() string {
 // IsCluster reports whether c is the cluster that name identifies. name is a cluster ID or the name of
 // a saved context. IsCluster also returns the ID of c.
 func (e *Env) IsCluster(ctx context.Context, c Cluster, name string) (is bool, id string, err error) {
-	id = e.callerHolder().ClusterID // a node of another cluster would reject the certificate
-	if id == "" {
+	servers, err := e.Servers()
+	if err != nil {
+		return false, "", err
+	}
+
+	// A node of another cluster would reject the certificate, but a socket does not check it.
+	certified := e.callerHolder().ClusterID
+	hasSocket := slices.ContainsFunc(servers, func(server string) bool { return !IsRemote(server) })
+	id = certified
+	if certified == "" || hasSocket {
 		status, err := c.Status(ctx)
 		if err != nil {
 			return false, "", err
 		}
 		id = status.ClusterID
+	}
+	if certified != "" && certified != id {
+		return false, id, nil // the servers belong to different clusters
 	}
 	if used := e.serverContext(); name == id || (used != nil && used.Name == name) {
 		return true, id, nil

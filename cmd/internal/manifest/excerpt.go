@@ -136,10 +136,10 @@ func endsValue(rest string) bool {
 	return rest == "" || strings.IndexByte(",]}#", rest[0]) >= 0
 }
 
-// bracketedLength returns the length of the object or list at the start of text, or len(text) if it does
-// not end on this line.
-func bracketedLength(text string) int {
-	depth := 0
+// bracketedLength returns the length of the object or list at the start of text, given that depth
+// brackets are already open. If it does not end on this line, the results are len(text) and the number
+// of brackets that are still open.
+func bracketedLength(text string, depth int) (length, open int) {
 	for i := 0; i < len(text); i++ {
 		switch text[i] {
 		case '"', '\'':
@@ -149,11 +149,11 @@ func bracketedLength(text string) int {
 		case '}', ']':
 			depth--
 			if depth <= 0 {
-				return i + 1
+				return i + 1, 0
 			}
 		}
 	}
-	return len(text)
+	return len(text), depth
 }
 
 // hideSecrets redacts possible secrets in the last element of lines and returns that line. The
@@ -168,6 +168,11 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 	public := -1     // column of a public key whose list items may be on later lines
 	private := -1    // column of a key in privateNames whose children may be on later lines
 	open := 0        // unclosed brackets of a redacted list
+
+	// JSON and YAML's flow style need not indent the children of a key in privateNames.
+	privateOpen := 0        // unclosed brackets of its value
+	privateMissing := false // its value has not started yet
+
 	var h redactor
 	for i, whole := range lines {
 		line := whole
@@ -178,8 +183,9 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 
 		start := strings.TrimLeft(line, " \t")
 		indent := len(line) - len(start)
+		isBlank := start == "" || start[0] == '#'
 		isIn := func(column int) bool {
-			return column >= 0 && (indent > column || start == "" || (indent == column && strings.HasPrefix(start, "- ")))
+			return column >= 0 && (indent > column || isBlank || (indent == column && strings.HasPrefix(start, "- ")))
 		}
 		isBelow := isIn(below) || open > 0 || strings.HasPrefix(start, ": ") ||
 			(below >= 0 && missing && strings.IndexByte("\"'", start[0]) >= 0)
@@ -219,7 +225,12 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			h.show(line[:end])
 			line = line[end:]
 		}
-		inPrivate := private >= 0
+		inBrackets := privateOpen > 0 || (privateMissing && strings.HasPrefix(start, "{"))
+		if inBrackets {
+			_, privateOpen = bracketedLength(start, privateOpen)
+		}
+		privateMissing = privateMissing && isBlank
+		inPrivate := private >= 0 || inBrackets
 		privateUntil := len(whole) // bytes left in the line after an inline value such as settings: {...}
 		freeUntil := 0             // bytes left in the line after an inline map such as labels: {...}
 		for line != "" {
@@ -236,7 +247,11 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			if !isName && strings.HasPrefix(line[end:], "//") {
 				end += len(line[end:]) - len(strings.TrimLeftFunc(line[end:], func(r rune) bool { return !strings.ContainsRune(" \t\"'", r) }))
 			}
-			h.show(line[:end])
+			if !isName && !named && inPrivate { // a list item, such as the URL of a webhook
+				h.hide(line[:end])
+			} else {
+				h.show(line[:end])
+			}
 			line = line[end:]
 			if !isName {
 				continue
@@ -245,7 +260,9 @@ func hideSecrets(lines []string, column int) (shown string, at int) {
 			named = true
 			isPrivate := inPrivate || len(line) > privateUntil
 			if slices.Contains(privateNames, name) && !isPrivate {
-				private, privateUntil = column, len(line)-bracketedLength(line)
+				length, unclosed := bracketedLength(line, 0)
+				private, privateUntil = column, len(line)-length
+				privateOpen, privateMissing = unclosed, line == ""
 			}
 			switch {
 			case secret && line != "" && secretSource().MatchString(line):

@@ -189,6 +189,8 @@ func TestExcerptsMaskByField(t *testing.T) {
 		"{\n  \"redirect_uris\": [\n    \"http://a.example/cb\",",
 		`{"scopes":["orders:read","api:secret"],"client_name":"Shop"}`,
 		"settings:\n  a: b\nclient_name: Shop",
+		"{\"settings\": {\n\"a\": {}\n},\n\"client_name\": \"Shop\"",
+		"{\"settings\": {}}\n{\"client_name\": \"Shop\"}",
 	} {
 		if got, want := lastLine(text), text[strings.LastIndex(text, "\n")+1:]; got != want {
 			t.Errorf("%q is shown as %q", text, got)
@@ -197,6 +199,10 @@ func TestExcerptsMaskByField(t *testing.T) {
 
 	for _, text := range []string{
 		"settings:\n  smtp:\n    name: hunter2",
+		"settings:\n# a comment\n  name: hunter2",
+		"settings:\n  hooks:\n    - https://chat.example/hunter2",
+		"{\"kind\": \"tenant\", \"settings\": {\n  \"name\": \"hunter2\"",
+		"{\n  \"settings\":\n  {\n    \"name\": \"hunter2\"",
 		"settings:\n  labels:\n    a: hunter2",
 		"settings:\n  scopes:\n    - \"hunter2\"",
 		"settings:\n  - a:\n      b: 1\n  - hunter2",

@@ -35,7 +35,7 @@ func helpText(cmd *cobra.Command, width int) string {
 	if cmd.HasExample() {
 		b.WriteString("\nExamples:\n")
 		for line := range strings.Lines(strings.Trim(cmd.Example, "\n")) {
-			b.WriteString(foldCommand(strings.TrimSuffix(line, "\n"), width) + "\n")
+			b.WriteString(output.FoldCommand(strings.TrimSuffix(line, "\n"), width) + "\n")
 		}
 	}
 	writeCommands(&b, cmd, width)
@@ -90,31 +90,6 @@ func ownFlags(cmd *cobra.Command) *pflag.FlagSet {
 	cmd.LocalFlags().VisitAll(add)
 	cmd.InheritedFlags().VisitAll(add)
 	return own
-}
-
-// foldCommand wraps a long command line with shell continuations, breaking before a flag or a pipe.
-func foldCommand(line string, width int) string {
-	const end, indent = ` \`, "      "
-	if width == 0 || len(line) <= width {
-		return line
-	}
-
-	quotes := 0
-	at := 0 // last break point that leaves room for the backslash
-	for i := range len(line) - 1 {
-		switch {
-		case line[i] == '\'' || line[i] == '"':
-			quotes++
-		case i+len(end) > width && at > 0:
-			return line[:at] + end + "\n" + foldCommand(indent+line[at+1:], width)
-		case line[i] == ' ' && (line[i+1] == '-' || line[i+1] == '|') && quotes%2 == 0 && strings.TrimSpace(line[:i]) != "":
-			at = i
-		}
-	}
-	if at == 0 {
-		return line
-	}
-	return line[:at] + end + "\n" + foldCommand(indent+line[at+1:], width)
 }
 
 // flagsText formats the help for flags. On a terminal, a long flag name gets its own line, which

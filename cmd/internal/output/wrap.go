@@ -176,3 +176,28 @@ func Truncate(text string, most int) string {
 	}
 	return text
 }
+
+// FoldCommand wraps a long command line with shell continuations, breaking before a flag or a pipe.
+func FoldCommand(line string, width int) string {
+	const end, indent = ` \`, "      "
+	if width == 0 || len(line) <= width {
+		return line
+	}
+
+	quotes := 0
+	at := 0 // last break point that leaves room for the backslash
+	for i := range len(line) - 1 {
+		switch {
+		case line[i] == '\'' || line[i] == '"':
+			quotes++
+		case i+len(end) > width && at > 0:
+			return line[:at] + end + "\n" + FoldCommand(indent+line[at+1:], width)
+		case line[i] == ' ' && (line[i+1] == '-' || line[i+1] == '|') && quotes%2 == 0 && strings.TrimSpace(line[:i]) != "":
+			at = i
+		}
+	}
+	if at == 0 {
+		return line
+	}
+	return line[:at] + end + "\n" + FoldCommand(indent+line[at+1:], width)
+}

@@ -263,20 +263,20 @@ func showFindings(e *cli.Env, findings []lint.Finding) error {
 	return e.List(l, "findings", func() []string { return names }, func() output.Table { return t })
 }
 
-// showGroups prints the findings for a terminal: each rule once, and under it each distinct message once,
-// with its objects.
+// showGroups prints the findings for a terminal: each rule once, and under it each distinct piece of
+// advice once, followed by its objects.
 func showGroups(e *cli.Env, findings []lint.Finding) error {
-	const most = 10 // objects per message
-	type group struct{ rule, message string }
-	objects := map[group][]string{}
+	const most = 10 // findings per piece of advice
+	type group struct{ rule, advice string }
+	members := map[group][]lint.Finding{}
 	counts := map[string]int{} // by rule
 	var firsts []lint.Finding  // the first finding of each group
 	for _, f := range findings {
-		g := group{f.Rule, f.Message}
-		if objects[g] == nil {
+		g := group{f.Rule, f.Advice}
+		if members[g] == nil {
 			firsts = append(firsts, f)
 		}
-		objects[g] = append(objects[g], f.Object)
+		members[g] = append(members[g], f)
 		counts[f.Rule]++
 	}
 	slices.SortStableFunc(firsts, func(a, b lint.Finding) int { return cmp.Compare(a.Rule, b.Rule) })
@@ -291,14 +291,17 @@ func showGroups(e *cli.Env, findings []lint.Finding) error {
 			}
 			fmt.Fprintf(&b, "\n%s (%s)\n", u.Color(color, f.Rule), output.Plural(counts[f.Rule], noun))
 		}
-		names := objects[group{f.Rule, f.Message}]
-		for _, name := range names[:min(len(names), most)] {
-			fmt.Fprintf(&b, "  %s\n", u.Title(output.Clean(name)))
+		fmt.Fprintln(&b, output.Indented("  "+output.Clean(f.Advice), e.ReadingWidth(), 2))
+		all := members[group{f.Rule, f.Advice}]
+		for _, member := range all[:min(len(all), most)] {
+			fmt.Fprintf(&b, "  %s\n", u.Title(output.Clean(member.Object)))
+			if member.Detail != "" {
+				fmt.Fprintln(&b, output.FoldCommand("    "+output.Clean(member.Detail), e.Width()))
+			}
 		}
-		if more := len(names) - most; more > 0 {
+		if more := len(all) - most; more > 0 {
 			fmt.Fprintf(&b, "  and %d more (-o wide lists all)\n", more)
 		}
-		fmt.Fprintln(&b, output.Indented("    "+output.Clean(f.Message), e.ReadingWidth(), 4))
 	}
 	_, err := io.WriteString(e.Out, strings.TrimPrefix(b.String(), "\n"))
 	return err

@@ -30,6 +30,24 @@ func TestLintGroupsFindingsOnATerminal(t *testing.T) {
 	}
 }
 
+func TestLintPrintsAdviceOnceAndFoldsCommands(t *testing.T) {
+	w := clitest.NewWorld()
+	for _, id := range []string{"blog", "shop"} {
+		w.Docs["client/acme/"+id] = `{"kind":"client","tenant":"acme","client_id":"` + id + `","application_type":"web",` +
+			`"token_endpoint_auth_method":"none","redirect_uris":["http://` + id + `.acme.example/cb"]}`
+	}
+	w.Terminal, w.Columns, w.Env["NO_COLOR"] = true, 80, "1"
+	r := w.Run("lint")
+	for _, want := range []string{
+		"Allow the app's origin", "Change these URIs to https", "  client/acme/shop\n    http://shop.acme.example/cb\n",
+		"    cpctl client update shop -t acme \\\n      --add allowed_cors_origins=http://shop.acme.example\n",
+	} {
+		if strings.Count(r.Out, want) != 1 {
+			t.Errorf("want %q once in\n%s%s", want, r.Out, r.Err)
+		}
+	}
+}
+
 func TestApplySummarizesManyChangesOnATerminal(t *testing.T) {
 	file := clitest.SaveFile(t, "all.yaml", "kind: tenant\nslug: acme\n")
 	w := clitest.NewWorld()
@@ -42,7 +60,7 @@ func TestApplySummarizesManyChangesOnATerminal(t *testing.T) {
 		t.Errorf("in a pipe: %+v", r)
 	}
 	w.Terminal, w.Columns = true, 80
-	if r := w.Run("apply", "-f", file); strings.Contains(r.Out, "client/") || !strings.Contains(clitest.CompactText(r.Out), "client101000") || !strings.Contains(r.Out, "101 added") {
+	if r := w.Run("apply", "-f", file); strings.Contains(r.Out, "client/") || !strings.Contains(r.Out, "client     101         0         0         0\n") || !strings.Contains(r.Out, "101 added") {
 		t.Errorf("on a terminal: %+v", r)
 	}
 	for _, args := range [][]string{{"apply", "-o", "wide"}, {"diff"}} {

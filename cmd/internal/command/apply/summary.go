@@ -40,7 +40,7 @@ func (a *applyFlags) showSummary(applied *cluster.Applied) error {
 		counts[ref.Kind], tenants[ref.Tenant] = row, true
 	}
 
-	t := output.Table{Titles: []string{"KIND", "ADDED", "CHANGED", "DELETED", "ADOPTED"}}
+	t := output.Table{Titles: []string{"KIND", "ADDED>", "CHANGED>", "DELETED>", "ADOPTED>"}}
 	for _, kind := range store.Kinds {
 		if row, found := counts[kind]; found {
 			t.Rows = append(t.Rows, []string{kind, strconv.Itoa(row[0]), strconv.Itoa(row[1]), strconv.Itoa(row[2]), strconv.Itoa(row[3])})

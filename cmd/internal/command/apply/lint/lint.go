@@ -6,6 +6,7 @@ package lint
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -50,6 +51,11 @@ type Finding struct {
 
 	// Warning marks a finding that counts for --exit-code only with --strict.
 	Warning bool `json:"warning,omitempty"`
+
+	// Advice is Message without Detail, so that objects can share it. Detail is a command to run, the
+	// value to change, or "".
+	Advice string `json:"-"`
+	Detail string `json:"-"`
 }
 
 // Check runs all rules as of now and returns the findings, sorted by object and rule.
@@ -84,8 +90,15 @@ type check struct {
 	findings []Finding
 }
 
-func (c *check) add(object store.Ref, message string) {
-	c.findings = append(c.findings, Finding{Rule: c.rule, Object: object.String(), Message: message, Warning: c.warning})
+func (c *check) add(object store.Ref, message string) { c.addDetailed(object, message, message, "") }
+
+// addCommand adds a finding that running a command fixes.
+func (c *check) addCommand(object store.Ref, action, command, reason string) {
+	c.addDetailed(object, fmt.Sprintf("%s with %q, because %s.", action, command, reason), action+", because "+reason+".", command)
+}
+
+func (c *check) addDetailed(object store.Ref, message, advice, detail string) {
+	c.findings = append(c.findings, Finding{Rule: c.rule, Object: object.String(), Message: message, Warning: c.warning, Advice: advice, Detail: detail})
 }
 
 // days returns the number of whole days since t.

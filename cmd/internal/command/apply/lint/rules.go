@@ -75,7 +75,8 @@ func httpRedirectURIs(c *check) {
 			if err != nil || u.Scheme != "http" || isLoopback(u.Hostname()) {
 				continue
 			}
-			c.add(clientRef(client), fmt.Sprintf("Change %s to https, because http traffic can be intercepted.", uri))
+			const advice = "Change %s to https, because http traffic can be intercepted."
+			c.addDetailed(clientRef(client), fmt.Sprintf(advice, uri), fmt.Sprintf(advice, "these URIs"), uri)
 		}
 	}
 }
@@ -102,8 +103,9 @@ func browserClientsWithoutOrigin(c *check) {
 			continue
 		}
 		if origin := firstOrigin(client.RedirectURIs); origin != "" {
-			c.add(clientRef(client), fmt.Sprintf("Allow the app's origin with %q, because browsers block token responses without CORS.",
-				"cpctl client update "+client.ClientID+" -t "+client.Tenant+" --add allowed_cors_origins="+origin))
+			c.addCommand(clientRef(client), "Allow the app's origin",
+				"cpctl client update "+client.ClientID+" -t "+client.Tenant+" --add allowed_cors_origins="+origin,
+				"browsers block token responses without CORS")
 		}
 	}
 }
@@ -214,8 +216,8 @@ func clientsWithoutSecret(c *check) {
 			return s.ExpiresAt == 0 || s.ExpiresAt.Std().After(c.now)
 		})
 		if usesSecret(client) && !valid {
-			c.add(clientRef(client), fmt.Sprintf("Generate a secret with %q, because the client authenticates with %s and has none.",
-				rotateSecret(client), client.TokenEndpointAuthMethod))
+			c.addCommand(clientRef(client), "Generate a secret", rotateSecret(client),
+				"the client authenticates with "+client.TokenEndpointAuthMethod+" and has none")
 		}
 	}
 }
@@ -226,7 +228,7 @@ func oldSecrets(c *check) {
 			if !usesSecret(client) || s.State != store.SecretActive || s.CreatedAt == 0 || c.now.Sub(s.CreatedAt.Std()) <= longestSecretAge {
 				continue
 			}
-			c.add(clientRef(client), fmt.Sprintf("Rotate secret %s with %q, because it is %d days old.", s.ID, rotateSecret(client), c.days(s.CreatedAt)))
+			c.addCommand(clientRef(client), "Rotate secret "+s.ID, rotateSecret(client), fmt.Sprintf("it is %d days old", c.days(s.CreatedAt)))
 		}
 	}
 }
@@ -249,9 +251,8 @@ func oldKeys(c *check) {
 			if period <= 0 || key.State != "active" || since == 0 || c.now.Sub(since.Std()) <= time.Duration(period) {
 				continue
 			}
-			c.add(store.Ref{Kind: "key", Tenant: set.Tenant, Name: key.KID},
-				fmt.Sprintf("Rotate the key with %q, because it has been active for %d days and key_policy.rotation_period is %s.",
-					"cpctl key rotate -t "+set.Tenant, c.days(since), period))
+			c.addCommand(store.Ref{Kind: "key", Tenant: set.Tenant, Name: key.KID}, "Rotate the key", "cpctl key rotate -t "+set.Tenant,
+				fmt.Sprintf("it has been active for %d days and key_policy.rotation_period is %s", c.days(since), period))
 		}
 	}
 }
@@ -263,8 +264,7 @@ func tenantsWithoutKeys(c *check) {
 	for _, t := range c.Tenants {
 		pending := t.KeyPolicy.Rotates && c.now.Sub(t.UpdatedAt.Std()) < firstKeysTime
 		if algs[t.Slug] == nil && !pending {
-			c.add(tenantRef(t), fmt.Sprintf("Generate signing keys with %q, because the tenant cannot sign tokens without them.",
-				"cpctl key rotate -t "+t.Slug))
+			c.addCommand(tenantRef(t), "Generate signing keys", "cpctl key rotate -t "+t.Slug, "the tenant cannot sign tokens without them")
 		}
 	}
 }
@@ -272,8 +272,7 @@ func tenantsWithoutKeys(c *check) {
 func tenantsWithoutIssuer(c *check) {
 	for _, t := range c.Tenants {
 		if t.Issuer == "" {
-			c.add(tenantRef(t), fmt.Sprintf("Set the issuer with %q, because tokens and authorization server metadata require it.",
-				"cpctl tenant update "+t.Slug+" --issuer URL"))
+			c.addCommand(tenantRef(t), "Set the issuer", "cpctl tenant update "+t.Slug+" --issuer URL", "tokens and authorization server metadata require it")
 		}
 	}
 }
@@ -346,11 +345,11 @@ func algsWithoutKey(c *check) {
 			signs := keys[t.Slug]
 			switch {
 			case alg != t.KeyPolicy.Alg && !slices.Contains(t.MoreKeyAlgs, alg):
-				c.add(clientRef(client), fmt.Sprintf("Add a key with %q, because %s is %s and the tenant has no key for it.",
-					"cpctl tenant update "+t.Slug+" --add more_key_algs="+alg, wants.field, alg))
+				c.addCommand(clientRef(client), "Add a key", "cpctl tenant update "+t.Slug+" --add more_key_algs="+alg,
+					fmt.Sprintf("%s is %s and the tenant has no key for it", wants.field, alg))
 			case alg == t.KeyPolicy.Alg && signs != nil && !slices.Contains(signs, alg): // the keys were not rotated after the policy changed
-				c.add(clientRef(client), fmt.Sprintf("Rotate the key with %q, because %s is %s and the active key uses %s.",
-					"cpctl key rotate -t "+t.Slug, wants.field, alg, signs[0]))
+				c.addCommand(clientRef(client), "Rotate the key", "cpctl key rotate -t "+t.Slug,
+					fmt.Sprintf("%s is %s and the active key uses %s", wants.field, alg, signs[0]))
 			}
 		}
 		c.addUnencryptable(client)

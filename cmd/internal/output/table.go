@@ -25,7 +25,8 @@ const Gap = "   "
 
 // Write prints the table without borders. columns is the terminal width, or 0 for no limit. To fit
 // the table, Write tries wrapping long cells, then dropping minor columns, and finally continuing
-// each row on the next line. It never breaks a word.
+// each row on the next line. If two lines are not enough, it labels each cell instead of printing a
+// header. It never breaks a word.
 func (t Table) Write(to io.Writer, headers bool, columns int) error {
 	rows := make([][]string, 0, len(t.Rows)+1)
 	header := make([]string, len(t.Titles))
@@ -49,10 +50,38 @@ func (t Table) Write(to io.Writer, headers bool, columns int) error {
 			}
 		}
 	}
+	if headers && l.linesPerRow() > 2 {
+		return writeLabeled(to, rows[0], rows[1:], columns)
+	}
 	if !l.Fits() || t.Style.colored() { // tablewriter's padding after a styled cell cannot be trimmed
 		return l.Write(to, rows)
 	}
 	return writeTable(to, rows, l.Right)
+}
+
+// writeLabeled prints each row as its first cell, followed by the other cells with their titles. It
+// omits empty cells.
+func writeLabeled(to io.Writer, titles []string, rows [][]string, columns int) error {
+	indent := strings.Repeat(" ", continuationIndent)
+	var b strings.Builder
+	for _, row := range rows {
+		line := Indented(row[0], columns, continuationIndent)
+		for i := 1; i < len(row); i++ {
+			if row[i] == "-" {
+				continue
+			}
+			cell := titles[i] + " " + row[i]
+			if width(line)+len(Gap)+width(cell) <= columns {
+				line += Gap + cell
+				continue
+			}
+			b.WriteString(line + "\n")
+			line = Indented(indent+cell, columns, continuationIndent)
+		}
+		b.WriteString(line + "\n")
+	}
+	_, err := io.WriteString(to, b.String())
+	return err
 }
 
 // Titles returns a copy of a table's header in bold.
@@ -207,6 +236,18 @@ func (l *Layout) writeCells(b *strings.Builder, row []string, indent, from, end 
 
 // Fits reports whether the rows fit into the terminal.
 func (l *Layout) Fits() bool { return l.Columns == 0 || l.total() <= l.Columns }
+
+// linesPerRow returns the number of lines over which a row's columns are spread.
+func (l *Layout) linesPerRow() int {
+	lines, used := 1, -len(Gap)
+	for i, w := range l.Widths {
+		used += len(Gap) + w
+		if l.Columns > 0 && used > l.Columns && i > 0 {
+			lines, used = lines+1, continuationIndent+w
+		}
+	}
+	return lines
+}
 
 func (l *Layout) total() int {
 	total := -len(Gap)

@@ -9,6 +9,8 @@ func TestATableFitsIntoTheTerminal(t *testing.T) {
 	findings := Table{Titles: []string{"OBJECT", "WHAT TO DO"}, Rows: [][]string{
 		{"client/acme/web", "use https, or an address on the loopback interface"}, {"tenant/acme", "make keys with: cpctl key rotate -t acme"}}}
 	keys := Table{Titles: []string{"KID", "AGE>", "STATE"}, Minor: []string{"AGE"}, Rows: [][]string{{"vTVHq0bTzXq0Zc0tq6zqkR", "3h", "active"}}}
+	clients := Table{Titles: []string{"ID", "SCOPES>", "LABELS", "CREATED", "UPDATED"}, Rows: [][]string{
+		{"0192f2c8-7b1e-7c55", "1", "", "2026-02-10T21:00:00Z", "2026-02-11T21:00:00Z"}, {"web", "2", "a=b", "2026-02-10T21:00:00Z", ""}}}
 
 	for _, tt := range []struct {
 		fact    string
@@ -37,6 +39,13 @@ KID                      AGE
     STATE
 vTVHq0bTzXq0Zc0tq6zqkR    3h
     active
+`},
+		{"cells are labeled if a row needs more than two lines", clients, 44, `
+0192f2c8-7b1e-7c55   SCOPES 1
+    CREATED 2026-02-10T21:00:00Z
+    UPDATED 2026-02-11T21:00:00Z
+web   SCOPES 2   LABELS a=b
+    CREATED 2026-02-10T21:00:00Z
 `},
 	} {
 		var b strings.Builder

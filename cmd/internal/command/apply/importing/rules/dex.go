@@ -83,6 +83,8 @@ func dexServer() []Rule {
 		{Field: "web", Action: Drop, Severity: Minor, Text: "configures the Dex process", Source: "cmd/dex/config.go"},
 		{Field: "connectors", Action: Drop,
 			Text: "configure the same identity providers in the authorization server", Source: "cmd/dex/config.go"},
+		{Field: "connectors.grantTypes", Action: Drop, Severity: Decision,
+			Text: "users of this connector could use only these grant types; the authorization server must enforce that", Source: "cmd/dex/config.go"},
 		{Field: "connectors.config.orgs", Aliases: []string{"connectors.config.org"}, Action: Drop, Severity: Decision,
 			Text: "only members of these organizations could log in; the authorization server must enforce that", Source: "connector/github/github.go"},
 		{Field: "connectors.config.groups", Aliases: []string{"connectors.config.allowedGroups"}, Action: Drop, Severity: Decision,

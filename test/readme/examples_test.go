@@ -64,8 +64,10 @@ MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAEx2cJljnGEdQ8/XjedoRfNmet9X0n
 EkLF9K9qt26UNXqNqCaUT2PKgUrvFRBh+wrPJ8ljWBfxZITQWXgzNIy3zQ==
 -----END PUBLIC KEY-----
 END
+				echo '{clients: [{client_id: blog, app_type: spa, callbacks: ["https://##HOST##/cb"]}]}' >tenant.yaml
+				echo 'HOST: blog.example' >production.yaml
 				cpctl key rotate -t acme`,
-			verify: "cpctl client get shop -t acme; cpctl key get OLD-KID -t acme",
+			verify: "cpctl client get shop -t acme; cpctl key get OLD-KID -t acme; grep -rF 'https://${HOST}/cb' config",
 			skip:   []string{"hydra", "a0deploy", "$UAA"},
 		},
 		{name: "keys", verify: "test -s es256.jwk"},

@@ -62,7 +62,7 @@ func (o *Object) applyRule(r *rules.Rule, f sourceField) {
 	case rules.Convert:
 		converters[r.Converter](o, &n, f.value)
 	case rules.Consult:
-		if isPlain := !strings.Contains(textOf(f.value), `{"`); isPlain && hasPlaceholder(textOf(f.value)) {
+		if isPlainPlaceholder(f.value) {
 			n.set(NotImported, rules.Breaking, "%v", literalRequired(textOf(f.value)))
 		}
 	case rules.Drop:
@@ -101,7 +101,7 @@ func (o *Object) copyField(r *rules.Rule, n *Note, value any) {
 		return
 	}
 	if text, isText := value.(string); isText && r.Separator != "" {
-		value = strings.ReplaceAll(text, r.Separator, " ")
+		value = separateItems(text, r.Separator)
 	}
 	for _, field := range r.To {
 		o.set(field, n, translate(r, value))

@@ -3,6 +3,7 @@ package importing
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -37,6 +38,68 @@ func TestRestrictionsAreDecisions(t *testing.T) {
 			t.Errorf("%s\nhas no decision about %s:\n%s", document, field, got)
 		}
 	}
+}
+
+// The restriction is in the second item of a list, or below a field that has a general note.
+func TestRestrictionsAreNotHiddenByTheirNeighbors(t *testing.T) {
+	const (
+		auth0    = `{%s,"clients":[{"client_id":"a","app_type":"spa"}]}`
+		authelia = `{%s,"identity_providers":{"oidc":{"clients":[{"client_id":"a"}]}}}`
+		dex      = `{%s,"staticClients":[{"id":"a"}]}`
+		keycloak = `{%s,"realm":"r","clients":[{"clientId":"a"}]}`
+	)
+	for _, c := range []struct{ document, settings, want string }{
+		{auth0, `"clientGrants":[{"organization_usage":"deny"},{"organization_usage":"require"}]`, "organization_usage"},
+		{auth0, `"clientGrants":[{"organization_usage":"require"},{"organization_usage":"deny"}]`, "organization_usage"},
+		{auth0, `"resourceServers":[{"subject_type_authorization":{"user":{"policy":"deny_all"}}}]`, "user.policy"},
+		{auth0, `"databases":[{"options":{"passwordPolicy":"good"}}]`, "passwordPolicy"},
+		{authelia, `"authentication_backend":{"ldap":{"users_filter":"(memberOf=staff)"}}`, "users_filter"},
+		{dex, `"connectors":[{"config":{"tenant":"common"}},{"config":{"tenant":"acme"}}]`, "config.tenant"},
+		{dex, `"connectors":[{"grantTypes":["authorization_code"]}]`, "grantTypes"},
+		{keycloak, `"identityProviders":[{"config":{"filteredByClaim":"false"}},{"config":{"filteredByClaim":"true"}}]`, "filteredByClaim"},
+		{keycloak, `"components":{"org.keycloak.storage.UserStorageProvider":[
+			{"config":{"customUserSearchFilter":[""]}},{"config":{"customUserSearchFilter":["(ou=staff)"]}}]}`, "customUserSearchFilter"},
+	} {
+		document := fmt.Sprintf(c.document, c.settings)
+		got := describe(convert("", document))
+		if !regexp.MustCompile(`decision tenant/acme: \S+` + c.want + ": ").MatchString(got) {
+			t.Errorf("%s\nhas no decision about %s:\n%s", document, c.want, got)
+		}
+	}
+}
+
+func TestReportHasNoSecrets(t *testing.T) {
+	const spring = `{"registration":{"client-id":"a","client-secret":"%s","authorization-grant-types":["client_credentials"]}}`
+	for document, want := range map[string]string{
+		fmt.Sprintf(spring, "${app.secret:hunter2}"):                                          "${app.secret} is a placeholder",
+		fmt.Sprintf(spring, "{noop}${app.secret:hunter2:x}"):                                  "${app.secret} is a placeholder",
+		fmt.Sprintf(spring, "$(env:app.secret:hunter2)"):                                      "$(env:app.secret) is a placeholder",
+		fmt.Sprintf(spring, "${app.secret}"):                                                  "${app.secret} is a placeholder",
+		`{"client_id":"a","app_type":"spa","client_metadata":{"api_key":"${KEY:hunter2}"}}`:   "settings.api_key",
+		`{"client_id":"a","app_type":"spa","client_metadata":{"password":"hunter2-$ABC"}}`:    "settings.password",
+		`{"client_id":"a","app_type":"spa","callbacks":["https://ana:hunter2@a.example/cb"]}`: "https://ana:xxxxx@a.example/cb",
+		`{"client_id":"a","app_type":"spa","logo_uri":"https://ana:hunter2@${HOST}/logo"}`:    "https://ana:xxxxx@${HOST}/logo",
+	} {
+		wantParts(t, document, describe(convert("", document)), want, "!hunter2")
+	}
+}
+
+// Keycloak separates the items of an attribute with ##, which also encloses a placeholder.
+func TestPlaceholderInAKeycloakList(t *testing.T) {
+	for attribute, want := range map[string]string{
+		`"default.acr.values":"gold##silver##bronze"`:                                   `["gold","silver","bronze"]`,
+		`"post.logout.redirect.uris":"https://a.example/##https://app##ENV##.example/"`: `["https://a.example/","https://app${ENV}.example/"]`,
+		`"post.logout.redirect.uris":"https://a.example/####URL##"`:                     `["https://a.example/","${URL}"]`,
+	} {
+		document := `{"clientId":"a","redirectUris":["https://a.example/cb"],"attributes":{` + attribute + `}}`
+		files := []File{{Documents: []json.RawMessage{json.RawMessage(document)}}}
+		wantParts(t, document, describe(Convert(files, Options{Tenant: "acme", Now: now, Placeholders: true})), want)
+	}
+}
+
+func TestPlaceholderInTheNameOfASetting(t *testing.T) {
+	const document = `{"client_id":"a","app_type":"spa","client_metadata":{"${KEY}":"x","team":"shop"}}`
+	wantParts(t, document, describe(convert("", document)), `"settings":{"team":"shop"}`, "${KEY} is a placeholder")
 }
 
 func TestRefreshLifetimesAreIdleOrAbsolute(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/command/apply/importing/rules"
+	"github.com/cpctl/cpctl/internal/lazy"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -97,9 +98,16 @@ type Note struct {
 
 // set replaces the outcome, severity and text of a note.
 func (n *Note) set(outcome Outcome, severity rules.Severity, format string, args ...any) {
-	n.Outcome, n.Detail = outcome, fmt.Sprintf(format, args...)
+	n.Outcome, n.Detail = outcome, hidePasswords(fmt.Sprintf(format, args...))
 	n.Minor, n.Decide, n.Action = false, false, false
 	n.raise(severity)
+}
+
+var urlPassword = lazy.Regexp(`(://[^/@:\s]*:)[^/@\s]+@`)
+
+// hidePasswords masks the password of each URL in text.
+func hidePasswords(text string) string {
+	return urlPassword().ReplaceAllString(text, "${1}xxxxx@")
 }
 
 // raise gives a note a severity, unless it already has a more important one.
@@ -119,7 +127,7 @@ func (n Note) isSignificant() bool { return n.Outcome != Imported && !n.Minor }
 
 // note adds a note to the object.
 func (o *Object) note(field string, outcome Outcome, severity rules.Severity, format string, args ...any) {
-	n := Note{Field: field}
+	n := Note{Field: hidePasswords(field)}
 	n.set(outcome, severity, format, args...)
 	o.Notes = append(o.Notes, n)
 }

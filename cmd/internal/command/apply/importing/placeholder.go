@@ -40,6 +40,29 @@ func hasPlaceholder(text string) bool {
 	return template().MatchString(text) || namedPlaceholder().MatchString(text)
 }
 
+// isPlainPlaceholder reports whether a string or a list of strings has a placeholder. The fields of an
+// object are left to their own rules.
+func isPlainPlaceholder(value any) bool {
+	text := textOf(value)
+	return !strings.Contains(text, `{"`) && hasPlaceholder(text)
+}
+
+// hashes matches ##NAME## or a single ##. Between two words, as in a##b##c, the hashes are separators.
+var hashes = lazy.Regexp(`\B##\w+##|##\w+##\B|##`)
+
+// separateItems replaces each separator in text with a space, and keeps placeholders intact.
+func separateItems(text, separator string) string {
+	if separator != "##" {
+		return strings.ReplaceAll(text, separator, " ")
+	}
+	return hashes().ReplaceAllStringFunc(text, func(match string) string {
+		if match == separator {
+			return " "
+		}
+		return match
+	})
+}
+
 // errPlaceholder is wrapped by all errors about placeholders.
 var errPlaceholder = errors.New("is a placeholder")
 
@@ -93,6 +116,9 @@ func (o *Object) resolveValue(field string, value any) any {
 	switch v := value.(type) {
 	case string:
 		text, err := o.resolve(v)
+		if err != nil && store.SecretKey(field) {
+			err = fmt.Errorf("the value %w, and is not shown because it may contain a secret", errPlaceholder)
+		}
 		if err != nil {
 			o.note(field, NotImported, lossSeverity(field, rules.Breaking), "%v", err)
 			return nil
@@ -109,6 +135,10 @@ func (o *Object) resolveValue(field string, value any) any {
 	case map[string]any:
 		object := map[string]any{}
 		for _, key := range sortedKeys(v) {
+			if hasPlaceholder(key) {
+				o.note(field, NotImported, rules.Breaking, "the name %v", literalRequired(key))
+				continue
+			}
 			if resolved := o.resolveValue(field+"."+key, v[key]); resolved != nil || v[key] == nil {
 				object[key] = resolved
 			}

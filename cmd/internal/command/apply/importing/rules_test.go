@@ -119,6 +119,11 @@ func TestRulesAreWellFormed(t *testing.T) {
 func TestRulesTakeEffect(t *testing.T) {
 	referenced := referencedFields()
 	var got strings.Builder
+	for _, f := range formats() {
+		loopback := [...]string{"ExactPort", "AnyPortOnIP", "AnyPortIfOmitted", "AnyPortIfNative"}[f.Loopback]
+		fmt.Fprintf(&got, "%s: Loopback=%s EmptyListIsMissing=%t RejectUnknownFields=%t PageSizes=%v Layout=%v\n",
+			f.Title, loopback, f.EmptyListIsMissing, f.RejectUnknownFields, f.PageSizes, f.Layout)
+	}
 	for _, r := range allRules() {
 		isReferenced := referenced[r.format.Title+" "+r.Field]
 		listsObjects := r.Field == "clients" || r.Field == r.format.ScopePath || slices.Contains(r.format.ClientPaths, r.Field)
@@ -385,6 +390,34 @@ func TestRulesRejectAClientWithAnInvalidBool(t *testing.T) {
 		client[r.Field] = "${SWITCH}"
 		if o := convertClient(t, r.format, client); !strings.Contains(o.Rejected, r.Field+` has the invalid value "${SWITCH}"`) {
 			t.Errorf("%s: rejected with %q: %s", r, o.Rejected, o.Manifest)
+		}
+	}
+}
+
+// A placeholder in a field that is imported must be named in the report, and must not reach the manifest.
+func TestRulesReportAPlaceholder(t *testing.T) {
+	for _, r := range allRules() {
+		if r.Action != rules.Copy || r.Implicit || r.When != nil || r.kind == "scope" {
+			continue
+		}
+		client := minimalClient(r.format)
+		e := &export{format: r.format, clients: []any{client}, settings: map[string]any{}}
+		if r.kind == "client" {
+			client[r.Field] = "##UNSET##"
+		} else {
+			e.settings[r.Field] = "##UNSET##"
+		}
+		result := &Result{byName: map[string]*Object{}, options: &Options{Now: now}}
+		if err := result.addExport(e, "acme"); err != nil {
+			t.Fatal(err)
+		}
+
+		o := result.Objects[slices.IndexFunc(result.Objects, func(o *Object) bool { return o.Ref.Kind == r.kind })]
+		o.writeManifest()
+		reported := o.Rejected != "" || strings.Contains(strings.Join(result.Report(false), "\n"), "UNSET")
+		isSecret := slices.Contains(r.To, "client_secret") // becomes an environment variable, if the client needs it
+		if (!reported && !isSecret) || strings.Contains(string(o.Manifest)+o.Secret, "UNSET") {
+			t.Errorf("%s: reported: %t, manifest: %s", r, reported, o.Manifest)
 		}
 	}
 }

@@ -40,16 +40,22 @@ type ruleSet struct {
 	topLevel, spellings map[string]bool
 	// ids has the top-level fields that provide the client ID.
 	ids map[string]bool
+	// restrictions has the rules that report a field as a decision.
+	restrictions map[string]*rules.Rule
 }
 
 func newRuleSet(all []rules.Rule) *ruleSet {
 	s := &ruleSet{
 		rules: all, fields: map[string]bool{}, parents: map[string]bool{},
 		topLevel: map[string]bool{}, spellings: map[string]bool{}, ids: map[string]bool{},
+		restrictions: map[string]*rules.Rule{},
 	}
-	for _, r := range all {
+	for i, r := range all {
 		for _, name := range r.Names() {
 			s.fields[normalize(name)] = true
+			if r.Action == rules.Drop && r.Severity == rules.Decision {
+				s.restrictions[normalize(name)] = &all[i]
+			}
 			for dot := strings.LastIndexByte(name, '.'); dot > 0; dot = strings.LastIndexByte(name, '.') {
 				name = name[:dot]
 				s.parents[normalize(name)] = true
@@ -72,6 +78,21 @@ func (s *ruleSet) covers(name string) bool {
 		}
 	}
 	return s.parents[name]
+}
+
+// isSwitch reports whether a rule's field only turns something on, so that its value is never written.
+func (s *ruleSet) isSwitch(r *rules.Rule) bool {
+	return r.Value != "" && !slices.ContainsFunc(s.rules, func(other rules.Rule) bool {
+		return other.Field == r.Field && other.To != nil && other.Value == ""
+	})
+}
+
+// matters reports whether a value restricts access or, if the field is not a restriction, is on.
+func (s *ruleSet) matters(path string, value any) bool {
+	if r := s.restrictions[normalize(path)]; r != nil {
+		return !isEmpty(value) && !isHarmless(r, value)
+	}
+	return isOn(value)
 }
 
 // wildcardRule returns the first rule, such as otpPolicy*, that matches a field, or nil.

@@ -24,6 +24,10 @@ import (
 var secretVariable = lazy.Regexp(strings.ReplaceAll(`^(?:\$\{(?:env[.:])?NAME(?::[^}]*)?\}|\$\(env:NAME(?::[^)]*)?\)`+
 	`|\$([A-Z_][A-Z0-9_]*)|##NAME##|@@NAME@@|__NAME__|\{\{-? *(?:must|get)?[eE]nv "NAME" *-?\}\})$`, "NAME", `([A-Za-z_]\w*)`))
 
+// placeholderDefault matches a placeholder that can have a default, such as ${app.secret:value}. The default
+// may be the real secret, so the report prints only the two groups around it.
+var placeholderDefault = lazy.Regexp(`(?s)^(\$[{(](?:env:)?[^:]*)(?::.*)?([})])$`)
+
 // maskedSecret matches other stand-ins for a secret: asterisks, instructions, references and ciphertext.
 var maskedSecret = lazy.Regexp(`(?s)^(?:\*+|(?i:[\[(]?redacted[\])]?|.*placeholder.*)|<.*>|\$[A-Za-z_][\w.-]*|%\w+%|_VALUE_NOT_SHOWN_|\{".*` +
 	`|[\w+]+://.*|vault:.*|ENC[\[(].*|\$ANSIBLE_VAULT.*|\$base64\$.*)$`)
@@ -44,7 +48,8 @@ func (o *Object) setSecret(n *Note, secret string) {
 	case isNamed && o.options.Placeholders:
 		o.SecretEnv = variableName(secret)
 	case isNamed:
-		n.set(NotImported, rules.Breaking, "%s is a placeholder, not a secret; with --placeholders, it names an environment variable", secret)
+		n.set(NotImported, rules.Breaking, "%s is a placeholder, not a secret; with --placeholders, it names an environment variable",
+			placeholderDefault().ReplaceAllString(secret, "$1$2"))
 	case template().MatchString(secret) || maskedSecret().MatchString(secret):
 		n.set(NotImported, rules.Notice, "the value is a placeholder or is masked, so it is not used as the secret")
 	case err != nil:
@@ -94,6 +99,10 @@ func expiryNote(expiry any, now time.Time) Note {
 // setKeys imports public keys. The value is a JWKS, a JWK or a list of JWKs, possibly encoded as a
 // string, or it has keys and certificates in PEM or base64.
 func (o *Object) setKeys(n *Note, value any) {
+	if isPlainPlaceholder(value) && !strings.Contains(textOf(value), `"kty"`) {
+		n.set(NotImported, rules.Breaking, "%v", literalRequired(textOf(value)))
+		return
+	}
 	if text, isText := value.(string); isText && json.Unmarshal([]byte(text), &value) != nil {
 		value = map[string]any{"key": text, "kid": o.get("attributes.jwt.credential.kid")} // Keycloak
 	}

@@ -30,7 +30,7 @@ func (o *Object) readSource(set *ruleSet, source any) {
 	defaults := map[string]sourceField{}
 	for i := range set.rules {
 		r := &set.rules[i]
-		if o.validateField(r) {
+		if o.validateField(set, r) {
 			continue
 		}
 		if value, found := o.defaultOf(r); found {
@@ -41,7 +41,8 @@ func (o *Object) readSource(set *ruleSet, source any) {
 }
 
 // flatten adds the fields of value under dotted paths. It descends into an object only if a rule
-// refers to one of its fields. In a list of objects, the first value that is on is used.
+// refers to one of its fields. In a list of objects, the first value that matters is used, so that
+// a harmless item cannot hide a restriction in a later one.
 func (o *Object) flatten(set *ruleSet, prefix string, value any) {
 	for _, item := range objects(value) {
 		o.flatten(set, prefix, item)
@@ -49,7 +50,7 @@ func (o *Object) flatten(set *ruleSet, prefix string, value any) {
 	object, _ := value.(map[string]any)
 	for _, name := range sortedKeys(object) {
 		path := prefix + name
-		if !isOn(o.get(path)) {
+		if !set.matters(path, o.get(path)) {
 			o.put(path, object[name])
 		}
 		if set.parents[normalize(path)] {
@@ -78,7 +79,7 @@ func (o *Object) isMissing(value any) bool {
 }
 
 // validateField checks the field of a rule against its type, and reports whether it has a value.
-func (o *Object) validateField(r *rules.Rule) (present bool) {
+func (o *Object) validateField(set *ruleSet, r *rules.Rule) (present bool) {
 	for _, name := range r.Names() {
 		if f := o.source[normalize(name)]; !isEmpty(f.value) {
 			switch {
@@ -88,6 +89,9 @@ func (o *Object) validateField(r *rules.Rule) (present bool) {
 				o.validateBool(f)
 			case isChoice(r) && hasPlaceholder(textOf(f.value)):
 				o.reportInvalid(f)
+			case set.isSwitch(r) && isPlainPlaceholder(f.value):
+				o.reportInvalid(f)
+				o.put(f.path, nil)
 			}
 		}
 

@@ -111,6 +111,8 @@ func autheliaServer() []Rule {
 			Text: "cpctl does not sign metadata", Source: "validator/identity_providers.go"},
 		{Field: "identity_providers.oidc.enable_client_debug_messages", Default: "false", Action: Drop, Severity: Minor,
 			Text: "the authorization server provides its own error messages", Source: "oidc/config.go"},
+		{Field: "authentication_backend.ldap.users_filter", Action: Drop, Severity: Decision,
+			Text: "only users who match this LDAP filter could log in; the authorization server must enforce that", Source: "schema/authentication.go"},
 		{Field: "authentication_backend", Action: Drop,
 			Text: "applications identify users by `sub`; export it with `authelia storage user identifiers export`", Source: "oidc/store.go"},
 		{Field: "totp", Default: "on", Action: Drop,

@@ -93,6 +93,8 @@ func dexServer() []Rule {
 			Text: "only members of these teams could log in; the authorization server must enforce that", Source: "connector/bitbucketcloud/bitbucketcloud.go"},
 		{Field: "connectors.config.hostedDomains", Action: Drop, Severity: Decision,
 			Text: "only users of these domains could log in; the authorization server must enforce that", Source: "connector/google/google.go"},
+		{Field: "connectors.config.tenant", Action: Drop, Harmless: []string{"common"}, Severity: Decision,
+			Text: "only users of this Microsoft tenant could log in; the authorization server must enforce that", Source: "connector/microsoft/microsoft.go"},
 		{Field: "connectors.config.userSearch.filter", Action: Drop, Severity: Decision,
 			Text: "only users who match this LDAP filter could log in; the authorization server must enforce that", Source: "connector/ldap/ldap.go"},
 		{Field: "enablePasswordDB", Type: Bool, Default: "false", Action: Drop,

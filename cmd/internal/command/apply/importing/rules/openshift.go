@@ -18,7 +18,9 @@ func openShift() *Format {
 func openShiftClient() []Rule {
 	return []Rule{
 		{Field: "metadata.name", Action: Copy, To: []string{"client_id"}, Source: "oauth/v1/types.go"},
-		{Field: "name", Action: Copy, To: []string{"client_id"}, Text: "used if the client has no `metadata`", Source: "oauth/v1/types.go"},
+		{Field: "name", Action: Copy, To: []string{"client_id"},
+			When: []Condition{IsOff("metadata.name")},
+			Text: "used if the client has no `metadata`", Source: "oauth/v1/types.go"},
 		{Field: "metadata", Action: Drop, Severity: Minor, Text: "Kubernetes metadata", Source: "oauth/v1/types.go"},
 		{Field: "secret", Action: Copy, To: []string{"client_secret"},
 			Text: "a client without a secret is public", Source: "registrystorage/storage.go"},

@@ -149,7 +149,7 @@ func describeKeySource(t *mutation.Trust) string {
 
 func newTrustDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "delete NAME...", Aliases: []string{"rm", "remove", "del", "revoke"}, Short: "Delete a trust and revoke its certificates",
+		Use: "delete NAME...", Aliases: []string{"revoke"}, Short: "Delete a trust and revoke its certificates",
 		Long: "Delete a trust. This revokes its certificates and closes their connections. Its mirrors delete\n" +
 			"their private keys and withdraw their files.",
 		Args: cli.SeveralArgs("NAME"), ValidArgsFunction: completeTrusts(env),

@@ -161,6 +161,11 @@ func TestIncidentsPage(t *testing.T) {
 			},
 		},
 		{
+			heading: "A CI job was compromised",
+			stage:   []string{"cpctl trust create tenants-merge --issuer github --claim repository_id=456789 --role operator"},
+			verify:  []string{"cpctl trust get tenants-merge; test $? = 3"},
+		},
+		{
 			heading:    "A node was stolen",
 			threeNodes: true,
 			stage: slices.Concat(login("admin", "ana", addressN1), []string{

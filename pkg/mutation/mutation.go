@@ -89,8 +89,8 @@ const (
 // Cluster levels. Each command records the level at which it was created, and is always applied
 // with the behavior of that level.
 const (
-	// Level is the highest cluster level that this build supports. Level 4 is not released yet, so it
-	// may still gain fields, values and kinds. A released level never changes.
+	// Level is the highest cluster level that this build supports. Level 4 is released, and a
+	// released level never changes, so a new field, value or kind needs level 5.
 	Level uint32 = 4
 
 	// FoundingLevel is the cluster level at which a new cluster starts. When a request needs a higher

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -53,4 +55,13 @@ func TestUsageReachesEveryMemberAndSurvivesRestarts(t *testing.T) {
 	if !usedAt(second) {
 		t.Error("the use is lost after a restart")
 	}
+
+	// Without raft/committed, a node starts with a state that does not have the client yet.
+	second.Stop()
+	for _, n := range c.Nodes {
+		check(t, os.Remove(filepath.Join(n.Dir, "raft", "committed")))
+		n.Start()
+	}
+	ready(second)
+	until(t, "the saved use is loaded", func() bool { return usedAt(second) })
 }

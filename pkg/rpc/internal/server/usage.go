@@ -18,6 +18,9 @@ import (
 const (
 	usageMethod = "Peer.Usage"
 
+	// firstUsageDelay is short, because a new or restarted member has missed reports.
+	firstUsageDelay = 5 * time.Second
+
 	// usagePruneInterval is how often the table is pruned, and then fetched in full by other members.
 	usagePruneInterval = time.Hour
 
@@ -33,11 +36,21 @@ func (s *Server) ReportUses(uses []cluster.Use) int {
 // KeepUsage loads the table of uses from a file. Until stop is called, it then fetches the
 // reports that other members have received, and saves the table whenever hasRoom returns true.
 func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
-	if err := s.uses.Load(path, s.node.Image(), s.now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Warn("cannot load the last reported uses of clients", "error", err)
+	// The table drops the uses of clients that are not in the state, and those clients would then look
+	// unused. So nothing is loaded or fetched before the state has caught up.
+	loaded := false
+	load := func() {
+		if loaded || s.node.Readable() != nil {
+			return
+		}
+		loaded = true
+		if err := s.uses.Load(path, s.node.Image(), s.now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.log.Warn("cannot load the last reported uses of clients", "error", err)
+		}
 	}
+	load()
 	save := func() int {
-		if !hasRoom() {
+		if !loaded || !hasRoom() {
 			return 0
 		}
 		saved, err := s.uses.Save(path)
@@ -55,13 +68,20 @@ func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
 		var cursors map[string]cluster.UsageCursor
 		pruned, skipSaves := time.Now(), 0
 
-		// The first round comes early, because a new or restarted member has missed reports.
-		for delay := 5 * time.Second; ; delay = usage.Interval {
+		for delay := firstUsageDelay; ; {
 			select {
 			case <-time.After(delay):
 			case <-ctx.Done():
 				return
 			}
+			firstRound := cursors == nil
+			current := !firstRound || s.catchUpForUsage(ctx)
+			load()
+			if !current || !loaded {
+				continue
+			}
+
+			delay = usage.Interval
 			cursors = s.fetchUsage(ctx, cursors)
 			if time.Since(pruned) >= usagePruneInterval {
 				s.uses.Prune(s.node.Image(), s.now())
@@ -76,6 +96,14 @@ func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
 		cancel()
 		<-done
 	}
+}
+
+// catchUpForUsage waits briefly until this node has all committed changes, and reports whether it does.
+func (s *Server) catchUpForUsage(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, firstUsageDelay)
+	defer cancel()
+	index, err := s.readIndex(ctx)
+	return err == nil && s.node.WaitApplied(ctx, index) == nil
 }
 
 // fetchUsage merges the other members' uses after the given cursors, which are keyed by node ID, and

@@ -10,9 +10,9 @@ import (
 
 // Usage holds the last reported uses of clients. In the zero value, everything is unknown.
 type Usage struct {
-	clients map[string]store.Time    // by uid
-	secrets map[[2]string]store.Time // by the client's uid and the secret's ID
-	since   map[string]store.Time    // start of the coverage, by tenant
+	clients  map[string]store.Time    // by uid
+	secrets  map[[2]string]store.Time // by the client's uid and the secret's ID
+	coverage map[string]cluster.Use   // the period in which reports arrived, by tenant
 }
 
 // LastUse is what is known about the use of a client or a secret.
@@ -38,10 +38,10 @@ func ReadUsage(ctx context.Context, e *cli.Env, c Source, tenant, clientID strin
 		return Usage{}
 	}
 
-	all := Usage{map[string]store.Time{}, map[[2]string]store.Time{}, map[string]store.Time{}}
+	all := Usage{map[string]store.Time{}, map[[2]string]store.Time{}, map[string]cluster.Use{}}
 	for _, u := range uses {
 		if u.ClientID == "" {
-			all.since[u.Tenant] = u.Since
+			all.coverage[u.Tenant] = u
 			continue
 		}
 		all.clients[u.UID] = max(all.clients[u.UID], u.Time)
@@ -62,8 +62,9 @@ func (u Usage) Secret(tenant, clientUID, id string, created store.Time) LastUse 
 
 func (u Usage) lastUse(tenant string, last, created store.Time) LastUse {
 	use := LastUse{Time: last}
-	if since := u.since[tenant]; since != 0 {
-		use.Since = max(since, created)
+	// If no report has arrived since the object was created, reporting may have stopped before that.
+	if period := u.coverage[tenant]; period.Since != 0 && period.Time >= created {
+		use.Since = max(period.Since, created)
 	}
 	return use
 }

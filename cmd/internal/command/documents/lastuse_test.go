@@ -25,6 +25,8 @@ func TestLastUseDistinguishesUnknownFromUnused(t *testing.T) {
 	}{
 		{"no reports", nil, "unknown", "unknown", false},
 		{"other clients only", []cluster.Use{coverage}, "none since 2026-02-10T00:00:00Z", "none since 2026-01-01T00:00:00Z", false},
+		{"no report since the secret was created", []cluster.Use{{Tenant: "acme", Since: coverage.Since, Time: ago(48 * time.Hour)}},
+			"unknown", "none since 2026-01-01T00:00:00Z", false},
 		{"recent use", []cluster.Use{coverage, used("u1", 5*time.Minute)}, "5m", "2026-02-10T23:55:00Z", true},
 		{"old use", []cluster.Use{used("u1", 72*time.Hour)}, "3d", "2026-02-08T00:00:00Z", false},
 	} {

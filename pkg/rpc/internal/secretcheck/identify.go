@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -57,7 +58,8 @@ func (c *candidate) key() string { return c.client() + " " + c.ID + " " + c.Expi
 func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswer, error) {
 	// A search is a guess at the secrets of all clients, so it is limited like one.
 	first := s.Continue == ""
-	if first {
+	after, _, _ := strings.Cut(s.Continue, "\n")
+	if c.IsNewSearch(s.IdentifyRequest) {
 		if ok, _ := c.guesses.Take("search "+s.Tenant, 1, time.Now()); !ok {
 			return nil, store.Errorf(store.CodeUnavailable, "too many searches for secrets: try again shortly")
 		}
@@ -73,7 +75,7 @@ func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswe
 		switch {
 		case first && s.matchesQuickly(&one):
 			answer.Matches = append(answer.Matches, one.SecretMatch)
-		case one.hash != "" && !isFast(one.hash) && one.key() > s.Continue:
+		case one.hash != "" && !isFast(one.hash) && one.key() > after:
 			// A different keyed digest rules nothing out, because it may come from another cluster.
 			slow = append(slow, one)
 		}
@@ -93,13 +95,25 @@ func (c *Checks) Identify(ctx context.Context, s Search) (*cluster.IdentifyAnswe
 		position = one.key()
 	}
 	if len(slow) > 0 {
-		answer.Unchecked, answer.Continue = len(slow), position
+		answer.Unchecked, answer.Continue = len(slow), c.continuation(s.IdentifyRequest, position)
 	}
 	if len(answer.Matches) > maxMatches {
 		return nil, store.Errorf(store.CodeRefused, "%d clients share this secret, which is too many to list", len(answer.Matches)).
 			WithHint("search one tenant at a time with -t")
 	}
 	return answer, nil
+}
+
+// continuation returns the token for the page after position. It is bound to the tenant and the secret.
+func (c *Checks) continuation(r cluster.IdentifyRequest, position string) string {
+	return fmt.Sprintf("%s\n%x", position, c.digest("search "+r.Tenant, r.Secret))
+}
+
+// IsNewSearch reports whether r is a new guess, rather than a later page of a search that began at this
+// node. Callers could otherwise avoid the rate limit and the audit log by inventing a continuation.
+func (c *Checks) IsNewSearch(r cluster.IdentifyRequest) bool {
+	position, _, _ := strings.Cut(r.Continue, "\n")
+	return subtle.ConstantTimeCompare([]byte(r.Continue), []byte(c.continuation(r, position))) != 1
 }
 
 func (s *Search) matchesQuickly(c *candidate) bool {

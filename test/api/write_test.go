@@ -136,7 +136,11 @@ func TestSingleObjects(t *testing.T) {
 		}
 
 		const imported = "kAe1vHs0mC6gyrJdTz7mN2wQpXbVfLuE"
-		node.want(200, "", "POST", client+"/rotate-secret?overlap=0s", `{"client_secret": "`+imported+`"}`)
+		node.want(400, "requires overlap=0s", "POST", client+"/rotate-secret?reason=leaked", "")
+		node.want(200, "", "POST", client+"/rotate-secret?overlap=0s&reason=in+a+log", `{"client_secret": "`+imported+`"}`)
+		if list := must("client secret list batch -t secrets --revoked"); !strings.Contains(list, "in a log") {
+			t.Errorf("the reason was not stored:\n%s", list)
+		}
 		check(`"good": true`, imported)
 		check(`"good": false`, secrets[1])
 	})

@@ -57,7 +57,11 @@ var (
 	deleteParams      = []parameter{dryRunParam, {"ignore_not_found", "boolean", "do nothing if the object does not exist"}}
 	deleteScopeParams = append(slices.Clip(deleteParams),
 		parameter{"mode", "string", "for a scope that is in use: restrict (default) rejects the deletion, and detach removes the scope from the objects that use it"})
-	rotateParams = []parameter{dryRunParam, {"overlap", "string", "how long the old secret stays valid, such as 1h; 0s revokes it immediately (default 24h)"}}
+	rotateParams = []parameter{
+		dryRunParam,
+		{"overlap", "string", "how long the old secret stays valid, such as 1h; 0s revokes it immediately (default 24h)"},
+		{"reason", "string", "reason for revoking the old secret; requires overlap=0s"},
+	}
 
 	diffParams = []parameter{
 		{"owner", "string", "owner of the applied objects; objects that belong to another owner are rejected"},

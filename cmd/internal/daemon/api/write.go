@@ -116,6 +116,10 @@ func rotateSecret(c Calls, r *request) (any, error) {
 		}
 		req.Overlap = (*store.Duration)(&overlap)
 	}
+	req.Reason = r.query.Get("reason")
+	if revokes := req.Overlap != nil && *req.Overlap == 0; req.Reason != "" && !revokes {
+		return nil, cli.Usagef("reason requires overlap=0s, because no secret is revoked otherwise")
+	}
 	if len(bytes.TrimSpace(r.body())) > 0 {
 		if _, err := r.readDocument(req); err != nil {
 			return nil, err

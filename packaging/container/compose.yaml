@@ -52,7 +52,6 @@ services:
     read_only: true
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
-    healthcheck: {disable: true} # the image's check needs a node's socket; use /readyz on port 7780
 
 volumes:
   n1: {}

@@ -196,13 +196,20 @@ func TestComposeMirrorFeedsTheServer(t *testing.T) {
 		t.Fatalf("%v\n%s", err, &admin.log)
 	}
 
-	if !services["mirror"].Healthcheck.Disable {
-		t.Error("the mirror has the image's health check, which needs a node's socket")
+	if services["mirror"].Healthcheck.Disable {
+		t.Error("the mirror has no health check")
 	}
 	mirror := prepare("mirror", services["mirror"].Command...)
+	mirror.environ = append(mirror.environ, "CPCTL_HTTP="+freeAddress(t)) // the image sets it
 	mirror.start(t)
 	defer mirror.kill(t)
 	if err := poll.Retry(live.Patience, func() error { return checkServerVolume(filepath.Join(c.Dir, "volume-published")) }); err != nil {
 		t.Error(err)
+	}
+
+	health := exec.Command(live.Self(), containers(t, c.Dir)[0].health...)
+	health.Env = mirror.environ
+	if out, err := health.CombinedOutput(); err != nil {
+		t.Errorf("the image's health check fails for a mirror: %v\n%s", err, out)
 	}
 }

@@ -29,7 +29,8 @@ func newClusterHealth(env *cli.Env) *cobra.Command {
 			"then also exits with 10 if losing one more voter would block writes, or if any member is\n" +
 			"degraded or lost. The error names the member.\n\n" +
 			"--live only checks that the node's process responds, even while it is waiting for its cluster.\n" +
-			"It requests /livez from the address in CPCTL_HTTP, like the container image's health check.",
+			"It requests /livez from the address in CPCTL_HTTP, like the container image's health check,\n" +
+			"so it also works for a mirror.",
 		Example: "  cpctl cluster health --wait\n  cpctl cluster health --can-lose 1",
 		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

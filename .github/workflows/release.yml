@@ -45,4 +45,7 @@ jobs:
           [[ $tagged == "$GITHUB_SHA" ]] || gh api "repos/$GITHUB_REPOSITORY/git/refs" -f "ref=refs/$ref" -f "sha=$GITHUB_SHA"
       - name: publish the release
         env: {GH_TOKEN: "${{ github.token }}"}
-        run: find dist -maxdepth 1 -type f -exec gh release create "$GITHUB_REF_NAME" --notes-file dist/CHANGES.md {} +
+        run: |
+          prerelease=false
+          [[ $GITHUB_REF_NAME != *-* ]] || prerelease=true # otherwise it would become the latest release
+          find dist -maxdepth 1 -type f -exec gh release create "$GITHUB_REF_NAME" --prerelease="$prerelease" --notes-file dist/CHANGES.md {} +

@@ -323,8 +323,9 @@ func TestTheWorkflowOfTheDocsWorks(t *testing.T) {
 	}
 }
 
-// Without a tag of its own, "go get" cannot find a release of the adapter.
-func TestReleaseTagsTheAdapter(t *testing.T) {
+// releaseScript returns the script of a step in the release workflow.
+func releaseScript(t *testing.T, name string) string {
+	t.Helper()
 	text, err := os.ReadFile("../../.github/workflows/release.yml")
 	var workflow struct{ Jobs map[string]job }
 	if err == nil {
@@ -333,12 +334,29 @@ func TestReleaseTagsTheAdapter(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var script string
 	for _, step := range workflow.Jobs["release"].Steps {
-		if step.Name == "tag the adapter" {
-			script = step.Run
+		if step.Name == name {
+			return step.Run
 		}
 	}
+	t.Fatalf("the release workflow has no step %q", name)
+	return ""
+}
+
+func TestReleaseMarksAPrerelease(t *testing.T) {
+	const find = `find() { echo "$*"; }` + "\n"
+	for tag, want := range map[string]string{"v1.2.3": "--prerelease=false", "v1.2.3-rc.1": "--prerelease=true"} {
+		bash := exec.Command("bash", "-ec", find+releaseScript(t, "publish the release"))
+		bash.Env = []string{"GITHUB_REF_NAME=" + tag}
+		if out, err := bash.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: %q, %v; want %s", tag, out, err, want)
+		}
+	}
+}
+
+// Without a tag of its own, "go get" cannot find a release of the adapter.
+func TestReleaseTagsTheAdapter(t *testing.T) {
+	script := releaseScript(t, "tag the adapter")
 
 	// This gh reports $EXISTING as the tag's commit, and prints requests that create a tag.
 	const gh = `gh() { if [[ $2 == */git/refs ]]; then echo "$*"; else echo "$EXISTING"; [[ $EXISTING ]]; fi; }` + "\n"

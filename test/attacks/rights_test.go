@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -113,6 +114,11 @@ func admins() []attempt {
 	}
 }
 
+// withoutAudit removes the calls that an auditor may make.
+func withoutAudit(all []attempt) []attempt {
+	return slices.DeleteFunc(all, func(a attempt) bool { return strings.HasPrefix(a.method, "Cluster.Audit") })
+}
+
 // made is the id of the request that made a tenant's client.
 func made(slug string) string { return "made-" + slug }
 
@@ -194,6 +200,9 @@ func TestNobodyDoesMoreThanTheyMay(t *testing.T) {
 		{"a verifier of acme", c.person(access.Verifier, "login", "acme"), nil, [][]attempt{writes("acme"), writes("globex"), tenantWrites("globex"), reads("globex"), admins()}},
 		{"an operator of acme", c.person(access.Operator, "ana", "acme"), nil, [][]attempt{writes("globex"), writes(store.GlobalOwner)[9:], tenantWrites("globex"), tenantWrites("acme"), reads("globex"), admins()}},
 		{"an operator", c.person(access.Operator, "ana", ""), nil, [][]attempt{admins()}},
+		{"a backup job", c.person(access.Backup, "nightly", ""), nil, [][]attempt{writes("acme"), tenantWrites("globex"), reads("globex"), admins()}},
+		{"an auditor", c.person(access.Auditor, "siem", ""), nil, [][]attempt{writes("acme"), tenantWrites("globex"), withoutAudit(reads("globex")), withoutAudit(admins())}},
+		{"an auditor of acme", c.person(access.Auditor, "siem", "acme"), nil, [][]attempt{writes("acme"), tenantWrites("acme"), reads("globex"), admins()}},
 	}
 	before := c.Settled()
 	for _, tt := range cases {

@@ -27,7 +27,7 @@ func TestArchivesAreForAdministrators(t *testing.T) {
 	for name, who := range map[string]struct {
 		role   access.Role
 		tenant string
-	}{"a reader": {access.Reader, ""}, "an operator": {access.Operator, ""}, "an operator of acme": {access.Operator, "acme"}} {
+	}{"a reader": {access.Reader, ""}, "an operator": {access.Operator, ""}, "an operator of acme": {access.Operator, "acme"}, "an auditor": {access.Auditor, ""}} {
 		for node := range c.Nodes {
 			cert := c.person(who.role, "ana", who.tenant)
 			honest := rpc.NewClient(rpc.Options{Servers: []string{c.at(node)}, Credentials: &cert})

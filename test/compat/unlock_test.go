@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,7 +32,17 @@ func TestUnlockFileKeepsEarlierVersionsOut(t *testing.T) {
 				n.Stop()
 			}
 			contents := func() map[string][]byte {
-				tree := live.Tree(t, n.Dir)
+				tree := map[string][]byte{}
+				dir := os.DirFS(n.Dir)
+				err := fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
+					if err == nil && entry.Type().IsRegular() {
+						tree[name], err = fs.ReadFile(dir, name)
+					}
+					return err
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
 				delete(tree, "lock") // has the ID of the last process
 				return tree
 			}

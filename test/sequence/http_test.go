@@ -22,11 +22,16 @@ var httpSteps = []step{
 	}},
 	{"PATCH or DELETE a client with If-Match", weights{secrets: 1, undo: 2, registration: 1}, (*world).changeClientIfMatch},
 	{"POST, PATCH or DELETE a scope", weights{undo: 1}, func(w *world) bool {
+		if !w.needTenant() {
+			return false
+		}
 		r := pick(w,
-			[3]string{http.MethodPost, "", `{"name": "orders"}`},
 			[3]string{http.MethodPatch, "/orders", `{"default": true}`},
 			[3]string{http.MethodDelete, "/orders?mode=detach", ""})
-		return w.needTenant() && w.mutate(func() result { return w.api(r[0], w.tenantPath()+"/scopes"+r[1], r[2]) }).ok()
+		if !w.api(http.MethodGet, w.tenantPath()+"/scopes/orders", "").ok() {
+			r = [3]string{http.MethodPost, "", `{"name": "orders"}`}
+		}
+		return w.mutate(func() result { return w.api(r[0], w.tenantPath()+"/scopes"+r[1], r[2]) }).ok()
 	}},
 	{"DELETE and POST a tenant", weights{undo: 1, access: 1, mirrors: 1}, func(w *world) bool {
 		body := fmt.Sprintf(`{"slug": "%s", "key_policy": {"alg": "ES256"}}`, w.tenant)

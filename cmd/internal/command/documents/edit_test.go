@@ -77,5 +77,6 @@ func TestAnUnchangedTextChangesNothing(t *testing.T) {
 	w.OnWrite = func(_ context.Context, req *mutation.Request) (*mutation.Answer, error) {
 		return &mutation.Answer{Outcome: mutation.Unchanged, Name: "client/acme/web", DryRun: req.DryRun}, nil
 	}
-	w.Run("client", "edit", "web", "-t", "acme").Want(t, 0, "client/acme/web unchanged\n", "")
+	w.Run("client", "edit", "web", "-t", "acme").Want(t, 0, "client/acme/web unchanged\n",
+		`editor "true" returned immediately; if it opens a window, make it wait, as in VISUAL="code --wait"`+"\n")
 }

@@ -14,11 +14,21 @@ func TestARelease(t *testing.T) {
 		t.Skip("it compiles everything anew, and runs with CPCTL_TEST_RELEASE=1")
 	}
 	t.Setenv("TARGETS", "linux/amd64")
+
+	// Release the newest version in the changelog.
+	_, newest, _ := strings.Cut(read(t, "../../CHANGELOG.md"), "\n## ")
+	newest, _, _ = strings.Cut(newest, "\n## ")
+	heading, changes, _ := strings.Cut(newest, "\n")
+	version, _, _ := strings.Cut(heading, " ")
+	if strings.TrimSpace(changes) == "" {
+		t.Fatalf("the changelog lists no changes for %q", version)
+	}
+
 	var sums [2]string
 	var out string
 	for i := range sums {
 		out = filepath.Join(t.TempDir(), "dist")
-		run(t, "../..", "packaging/release", "1.2.3", out)
+		run(t, "../..", "packaging/release", version, out)
 		b, err := os.ReadFile(filepath.Join(out, "SHA256SUMS"))
 		if err != nil {
 			t.Fatal(err)
@@ -29,17 +39,14 @@ func TestARelease(t *testing.T) {
 		t.Errorf("two releases of one commit have the sums\n%s\n%s", sums[0], sums[1])
 	}
 
-	// The changelog has no version 1.2.3, so the release notes are the unreleased changes.
-	_, unreleased, _ := strings.Cut(read(t, "../../CHANGELOG.md"), " (unreleased)\n")
-	unreleased, _, _ = strings.Cut(unreleased, "\n## ")
-	if notes := read(t, filepath.Join(out, "CHANGES.md")); strings.TrimSpace(notes) != strings.TrimSpace(unreleased) {
-		t.Errorf("release notes:\n%s\nwant:\n%s", notes, unreleased)
+	if notes := read(t, filepath.Join(out, "CHANGES.md")); strings.TrimSpace(notes) != strings.TrimSpace(changes) {
+		t.Errorf("release notes:\n%s\nwant:\n%s", notes, changes)
 	}
 
 	deb := need(t, "dpkg-deb")
 	root := t.TempDir()
-	run(t, out, deb, "-x", "cpctl_1.2.3_amd64.deb", root)
-	if said := run(t, root, "usr/bin/cpctl", "version"); !strings.Contains(said, "v1.2.3") {
+	run(t, out, deb, "-x", "cpctl_"+version+"_amd64.deb", root)
+	if said := run(t, root, "usr/bin/cpctl", "version"); !strings.Contains(said, "v"+version) {
 		t.Errorf("the program says that it is %s", said)
 	}
 	for _, name := range []string{
@@ -61,7 +68,7 @@ func TestARelease(t *testing.T) {
 		}
 	}
 
-	install(t, filepath.Join(out, "cpctl_1.2.3_amd64.deb"))
+	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"))
 }
 
 // install installs and removes a package in a copy of this system, of which nothing stays.
@@ -73,7 +80,7 @@ func install(t *testing.T, deb string) {
 		t.Skip("only root can make a copy of the system")
 	}
 	said := run(t, "", unshare, "--mount", "sh", "testdata/install", deb)
-	if !strings.Contains(said, "v1.2.3") {
+	if !strings.Contains(said, "v"+version) {
 		t.Errorf("the program that was installed says\n%s", said)
 	}
 }

@@ -68,11 +68,11 @@ func TestARelease(t *testing.T) {
 		}
 	}
 
-	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"))
+	install(t, filepath.Join(out, "cpctl_"+version+"_amd64.deb"), version)
 }
 
 // install installs and removes a package in a copy of this system, of which nothing stays.
-func install(t *testing.T, deb string) {
+func install(t *testing.T, deb, version string) {
 	t.Helper()
 	need(t, "dpkg")
 	unshare := need(t, "unshare")

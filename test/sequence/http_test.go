@@ -13,9 +13,11 @@ type etag struct {
 
 // httpSteps use the routes that change one object.
 var httpSteps = []step{
-	{"POST a client", weights{secrets: 1, undo: 1}, func(w *world) bool {
+	{"DELETE and POST a client", weights{secrets: 1, undo: 1}, func(w *world) bool {
 		body := fmt.Sprintf(`{"client_id": "%s", "redirect_uris": ["https://app.example/cb"]}`, w.client)
-		return w.needTenant() && w.move.client != selfRegistered && w.generateSecretOverHTTP(w.tenantPath()+"/clients", body)
+		return w.needTenant() && w.move.client != selfRegistered &&
+			w.mutate(func() result { return w.api(http.MethodDelete, w.clientPath()+"?ignore_not_found=true", "") }).ok() &&
+			w.generateSecretOverHTTP(w.tenantPath()+"/clients", body)
 	}},
 	{"POST rotate-secret", weights{secrets: 2, registration: 1}, func(w *world) bool {
 		return w.needClient() && w.generateSecretOverHTTP(w.clientPath()+"/rotate-secret?overlap="+pick(w, "0s", "1h"), "")

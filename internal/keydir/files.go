@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/internal/savefile"
 	"github.com/cpctl/cpctl/pkg/pki"
@@ -44,6 +45,17 @@ func fileNames(keys map[string][]Key) map[string]Key {
 	return files
 }
 
+// tenantOf returns the tenant that a key file belongs to.
+func tenantOf(name string) string {
+	tenant, _, _ := strings.Cut(name, ".")
+	return tenant
+}
+
+// unchanged reports whether a file has kept its identity, size and modification time. before may be nil.
+func unchanged(before, now fs.FileInfo) bool {
+	return os.SameFile(before, now) && before.ModTime().Equal(now.ModTime()) && before.Size() == now.Size()
+}
+
 func (d *Dir) file(name string) string { return filepath.Join(d.Path, name) }
 
 // mayStay reports whether a file can be kept: it holds either the active key, or an earlier key that
@@ -75,7 +87,7 @@ func (d *Dir) holdsKey(name string, k Key) bool {
 		return false
 	}
 	was := d.checked[name]
-	if was.kid == k.KID && os.SameFile(was.file, st) && was.file.ModTime().Equal(st.ModTime()) && was.file.Size() == st.Size() {
+	if was.kid == k.KID && unchanged(was.file, st) {
 		return true
 	}
 

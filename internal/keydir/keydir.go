@@ -40,8 +40,9 @@ type Dir struct {
 
 	created   bool                   // whether Create created the directory
 	clusterID string                 // cluster of the latest call of Prepare
-	expected  map[string]Key         // the key that each file should hold, by name
+	expected  map[string][]File      // the files that should exist, by tenant
 	checked   map[string]checkedFile // files known to hold the expected key, by name
+	record    cachedRecord
 }
 
 // Key is the public part of a signing key.
@@ -72,13 +73,6 @@ type State struct {
 	Complete bool
 }
 
-// covers reports whether s is authoritative for the tenant that the named file belongs to.
-func (s State) covers(name string) bool {
-	tenant, _, _ := strings.Cut(name, ".")
-	_, listed := s.Keys[tenant]
-	return s.Complete || listed
-}
-
 // File is the file of an active key.
 type File struct {
 	Name string
@@ -100,7 +94,7 @@ type Plan struct {
 	// Modified reports whether Prepare has removed or renamed a file. It is valid after an error too.
 	Modified bool
 
-	// Foreign is the number of files from other clusters.
+	// Foreign is the number of files from other clusters, among those of the tenants in the state.
 	Foreign int
 }
 
@@ -159,15 +153,17 @@ func (d *Dir) Discard() {
 // Prepare removes the files of keys that may no longer sign, and returns the files that the caller
 // must write. It lists the new files in .cpctl-keys before they are written, so that a later run can
 // always remove them. If the directory has been removed, Prepare creates it again.
+//
+// The work is proportional to the tenants in s, unless .cpctl-keys has to be read or written.
 func (d *Dir) Prepare(s State) (plan Plan, err error) {
 	if d.checked == nil {
-		d.expected, d.checked = map[string]Key{}, map[string]checkedFile{}
+		d.expected, d.checked = map[string][]File{}, map[string]checkedFile{}
 	}
 	d.clusterID = s.ClusterID
 	if err := d.Create(); err != nil {
 		return plan, err
 	}
-	stored, err := d.readRecord()
+	stored, err := d.readRecord(s)
 	if err != nil {
 		return plan, err
 	}
@@ -175,17 +171,22 @@ func (d *Dir) Prepare(s State) (plan Plan, err error) {
 	wanted := fileNames(s.Keys)
 	record := d.assignUnmarked(stored, wanted, s.Keys)
 	own := d.ownFiles(record, s.Keys)
-	kept, err := d.clean(own, wanted, s)
+	kept, err := d.clean(own, wanted, s.Keys)
 	if err != nil {
 		return plan, err
 	}
 	plan.Modified = len(kept) < len(own)
 
-	maps.DeleteFunc(d.expected, func(name string, _ Key) bool { return s.covers(name) })
+	if s.Complete {
+		clear(d.expected)
+	}
+	for tenant := range s.Keys {
+		delete(d.expected, tenant)
+	}
 	for _, name := range slices.Sorted(maps.Keys(wanted)) {
 		file := File{Name: name, Key: wanted[name]}
 		if !d.holdsKey(name, file.Key) {
-			if _, err := os.Lstat(d.file(name)); err == nil && !slices.Contains(kept, name) {
+			if _, err := os.Lstat(d.file(name)); err == nil && !kept[name] {
 				if file.Err = d.vacate(name, record); file.Err != nil {
 					plan.Blocked = append(plan.Blocked, file)
 					continue
@@ -194,8 +195,8 @@ func (d *Dir) Prepare(s State) (plan Plan, err error) {
 			}
 			plan.Missing = append(plan.Missing, file)
 		}
-		kept = append(kept, name)
-		d.expected[name] = file.Key
+		kept[name] = true
+		d.expected[file.Key.Tenant] = append(d.expected[file.Key.Tenant], file)
 	}
 
 	next := d.nextRecord(record, kept)
@@ -209,11 +210,11 @@ func (d *Dir) Prepare(s State) (plan Plan, err error) {
 
 // clean goes through this cluster's files, removes those whose keys may no longer sign, and returns
 // the names of the rest.
-func (d *Dir) clean(own []string, wanted map[string]Key, s State) (kept []string, err error) {
+func (d *Dir) clean(own []string, wanted map[string]Key, keys map[string][]Key) (map[string]bool, error) {
+	kept := map[string]bool{}
 	for _, name := range own {
-		tenant, _, _ := strings.Cut(name, ".")
-		if !s.covers(name) || d.mayStay(name, wanted, s.Keys[tenant]) {
-			kept = append(kept, name)
+		if d.mayStay(name, wanted, keys[tenantOf(name)]) {
+			kept[name] = true
 			continue
 		}
 		if err := d.remove(name); err != nil {
@@ -245,13 +246,13 @@ func (d *Dir) Write(file File, jwk []byte) error {
 // does not hold the key that the latest [Dir.Prepare] expected, for example because it was removed or
 // emptied. Checking an unchanged file costs one system call.
 func (d *Dir) Damaged() (tenants []string) {
-	for name, key := range d.expected {
-		if !d.holdsKey(name, key) {
-			tenants = append(tenants, key.Tenant)
+	for tenant, files := range d.expected {
+		if slices.ContainsFunc(files, func(file File) bool { return !d.holdsKey(file.Name, file.Key) }) {
+			tenants = append(tenants, tenant)
 		}
 	}
 	slices.Sort(tenants)
-	return slices.Compact(tenants)
+	return tenants
 }
 
 // RemoveAll removes all key files of a cluster, including those that an earlier process wrote or
@@ -272,9 +273,11 @@ func (d *Dir) RemoveAll(clusterID string) error {
 	}
 
 	// The record may have been removed or damaged since these files were written.
-	for name, key := range d.expected {
-		if d.clusterID == clusterID && d.holdsKey(name, key) {
-			err = errors.Join(err, d.remove(name))
+	for _, files := range d.expected {
+		for _, file := range files {
+			if d.clusterID == clusterID && d.holdsKey(file.Name, file.Key) {
+				err = errors.Join(err, d.remove(file.Name))
+			}
 		}
 	}
 

@@ -2,7 +2,9 @@ package keydir
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -90,6 +92,43 @@ func TestPartialStateLeavesOtherTenantsAlone(t *testing.T) {
 		t.Errorf("plan %+v, damaged %q", plan, c.dir.Damaged())
 	}
 	c.wantFiles(".cpctl-keys globex.jwk")
+}
+
+func TestPartialStateCostsNothingForOtherTenants(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme")
+	c.state.Complete = false
+	var others []byte
+	for i := range 5000 {
+		others = fmt.Appendf(others, "t%04d.jwk cluster/c1\n", i)
+	}
+	c.must(os.WriteFile(c.dir.file(recordName), others, 0o644))
+	c.sync()
+	c.sync() // reads the record that the first call wrote
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	c.sync()
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > uint64(len(others))/4 {
+		t.Errorf("preparing one tenant allocated %d bytes, with a record of %d bytes", allocated, len(others))
+	}
+
+	record, err := os.ReadFile(c.dir.file(recordName))
+	c.must(err)
+	if string(record) != "acme.jwk cluster/c1\n"+string(others) {
+		t.Errorf("the record has %d bytes, want one more line than the %d bytes before", len(record), len(others))
+	}
+}
+
+func TestPartialStateSeesTheEntriesOfAnotherProcess(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme")
+	c.sync()
+	c.sync()
+	newCluster(t, "c1", c.dir.Path, "acme", "globex").sync()
+
+	c.state = State{ClusterID: "c1", Keys: map[string][]Key{"globex": nil}}
+	c.sync()
+	c.wantFiles(".cpctl-keys acme.jwk")
 }
 
 func TestRemoveAllKeepsTheFilesOfOthers(t *testing.T) {

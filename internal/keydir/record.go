@@ -23,20 +23,54 @@ const recordName = ".cpctl-keys"
 // earlier version wrote it.
 type keyRecord map[string]string
 
-func (d *Dir) readRecord() (keyRecord, error) {
-	b, err := os.ReadFile(d.file(recordName))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, unusable(d.file(recordName), err)
-	}
+// cachedRecord is the content of the record's file, so that a change of one tenant does not have to
+// parse the entries of all.
+type cachedRecord struct {
+	file     fs.FileInfo // taken before the file was read; nil if it must be read again
+	byTenant map[string]keyRecord
+}
 
-	record := keyRecord{}
-	for line := range strings.Lines(string(b)) {
-		name, clusterID, _ := strings.Cut(strings.TrimSpace(line), " cluster/")
-		if filepath.Base(name) == name {
-			record[name] = clusterID
+// readRecord returns the entries of the tenants that s covers.
+func (d *Dir) readRecord(s State) (keyRecord, error) {
+	info, err := os.Stat(d.file(recordName))
+	if err != nil || s.Complete || !unchanged(d.record.file, info) {
+		if err := d.loadRecord(info); err != nil {
+			return nil, err
 		}
 	}
+
+	tenants := maps.Keys(s.Keys)
+	if s.Complete {
+		tenants = maps.Keys(d.record.byTenant)
+	}
+	record := keyRecord{}
+	for tenant := range tenants {
+		maps.Copy(record, d.record.byTenant[tenant])
+	}
 	return record, nil
+}
+
+// loadRecord reads the record's file into d.record.
+func (d *Dir) loadRecord(info fs.FileInfo) error {
+	b, err := os.ReadFile(d.file(recordName))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return unusable(d.file(recordName), err)
+	}
+
+	byTenant := map[string]keyRecord{}
+	for line := range strings.Lines(string(b)) {
+		name, clusterID, _ := strings.Cut(strings.TrimSpace(line), " cluster/")
+		if filepath.Base(name) != name {
+			continue
+		}
+		tenant := tenantOf(name)
+		if byTenant[tenant] == nil {
+			byTenant[tenant] = keyRecord{}
+		}
+		byTenant[tenant][name] = clusterID
+	}
+	d.record = cachedRecord{info, byTenant}
+	return nil
 }
 
 // unknownCluster is the cluster ID recorded for files that an earlier version exported from another
@@ -101,8 +135,7 @@ func (d *Dir) hasKeyOf(name string, keys map[string][]Key) bool {
 		return false
 	}
 
-	tenant, _, _ := strings.Cut(name, ".")
-	return slices.ContainsFunc(keys[tenant], func(k Key) bool {
+	return slices.ContainsFunc(keys[tenantOf(name)], func(k Key) bool {
 		if k.State == store.KeyRevoked { // a revoked key has no public part, but a generated key's kid is its thumbprint
 			return k.KID == thumbprint
 		}
@@ -144,7 +177,7 @@ func (d *Dir) setAside(name string) error {
 
 // nextRecord returns a new record that assigns the files in kept to this cluster. Entries of other
 // clusters are retained as long as their files exist.
-func (d *Dir) nextRecord(record keyRecord, kept []string) keyRecord {
+func (d *Dir) nextRecord(record keyRecord, kept map[string]bool) keyRecord {
 	next := keyRecord{}
 	for name, from := range record {
 		if from == d.clusterID {
@@ -154,21 +187,32 @@ func (d *Dir) nextRecord(record keyRecord, kept []string) keyRecord {
 			next[name] = from
 		}
 	}
-	for _, name := range kept {
+	for name := range kept {
 		next[name] = d.clusterID
 	}
 	return next
 }
 
-// saveRecord writes the next record if it differs from the old one.
+// saveRecord replaces the entries in old, which came from readRecord, with those in next. It writes
+// nothing if they are equal.
 func (d *Dir) saveRecord(old, next keyRecord) error {
 	if maps.Equal(old, next) {
 		return nil
 	}
 
+	all := keyRecord{}
+	for _, entries := range d.record.byTenant {
+		maps.Copy(all, entries)
+	}
+	for name := range old {
+		delete(all, name)
+	}
+	maps.Copy(all, next)
+	d.record = cachedRecord{}
+
 	var b []byte
-	for _, name := range slices.Sorted(maps.Keys(next)) {
-		b = fmt.Appendf(b, "%s cluster/%s\n", name, next[name])
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		b = fmt.Appendf(b, "%s cluster/%s\n", name, all[name])
 	}
 	share := func(path string) error { return os.Chmod(path, 0o644) } // a different user may run the next export
 	if err := d.replace(recordName, b, share); err != nil {

@@ -1,6 +1,7 @@
 package keydir
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,11 +19,11 @@ import (
 // maxKeyFile is the size of the largest file that is read as a key.
 const maxKeyFile = 256 << 10
 
-// checkedFile remembers that a file was found to hold the expected key. It stores the key ID and the
+// checkedFile remembers that a file was found to hold the expected key. It stores that key and the
 // file's metadata at that time.
 type checkedFile struct {
 	file fs.FileInfo
-	kid  string
+	key  Key
 }
 
 // fileNames maps file names to active keys. The name is acme.jwk for the tenant's default algorithm
@@ -86,9 +87,13 @@ func (d *Dir) holdsKey(name string, k Key) bool {
 	if err != nil || !st.Mode().IsRegular() || st.Size() > maxKeyFile {
 		return false
 	}
-	was := d.checked[name]
-	if was.kid == k.KID && unchanged(was.file, st) {
-		return true
+	if was := d.checked[name]; unchanged(was.file, st) {
+		if was.key.KID != k.KID {
+			return false
+		}
+		if bytes.Equal(was.key.PublicJWK, k.PublicJWK) { // different imported keys can have the same kid
+			return true
+		}
 	}
 
 	b, err := os.ReadFile(d.file(name))
@@ -96,7 +101,7 @@ func (d *Dir) holdsKey(name string, k Key) bool {
 	if err != nil || !isPrivatePart(b, k) || d.share(d.file(name)) != nil {
 		return false
 	}
-	d.checked[name] = checkedFile{st, k.KID}
+	d.checked[name] = checkedFile{st, k}
 	return true
 }
 

@@ -239,7 +239,20 @@ func (d *Dir) Write(file File, jwk []byte) error {
 	if !isPrivatePart(jwk, file.Key) {
 		return fmt.Errorf("write %s: the private key does not match key %q", d.file(file.Name), file.Key.KID)
 	}
-	return d.replace(file.Name, jwk, d.share)
+
+	// Remembering the file spares the next check from validating the key again. Its metadata is taken
+	// before the rename, when no other program can have changed it.
+	var written fs.FileInfo
+	err := d.replace(file.Name, jwk, func(path string) (err error) {
+		if written, err = os.Lstat(path); err != nil {
+			return err
+		}
+		return d.share(path)
+	})
+	if err == nil {
+		d.checked[file.Name] = checkedFile{written, file.Key}
+	}
+	return err
 }
 
 // Damaged returns, in sorted order, the tenants whose key files need to be written again. Such a file

@@ -63,6 +63,15 @@ func (c *cluster) wantFiles(want string) {
 	}
 }
 
+// allocatedBy returns the number of bytes that work allocates.
+func allocatedBy(work func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	work()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
 func TestDamagedFilesAreRestored(t *testing.T) {
 	c := newCluster(t, "c1", t.TempDir()+"/keys", "acme", "globex", "initech")
 	c.sync()
@@ -105,11 +114,7 @@ func TestPartialStateCostsNothingForOtherTenants(t *testing.T) {
 	c.sync()
 	c.sync() // reads the record that the first call wrote
 
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	c.sync()
-	runtime.ReadMemStats(&after)
-	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > uint64(len(others))/4 {
+	if allocated := allocatedBy(func() { c.sync() }); allocated > uint64(len(others))/4 {
 		t.Errorf("preparing one tenant allocated %d bytes, with a record of %d bytes", allocated, len(others))
 	}
 
@@ -129,6 +134,32 @@ func TestPartialStateSeesTheEntriesOfAnotherProcess(t *testing.T) {
 	c.state = State{ClusterID: "c1", Keys: map[string][]Key{"globex": nil}}
 	c.sync()
 	c.wantFiles(".cpctl-keys acme.jwk")
+}
+
+func TestWrittenKeyIsNotValidatedAgain(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme")
+	c.sync()
+	key := c.state.Keys["acme"][0]
+	successor := newCluster(t, "c1", "", "acme").state.Keys["acme"][0]
+	validation := allocatedBy(func() { isPrivatePart(c.private[key.KID], key) })
+
+	for _, k := range []Key{successor, key} {
+		var holds bool
+		allocated := allocatedBy(func() { holds = c.dir.holdsKey("acme.jwk", k) })
+		if holds != (k.KID == key.KID) || allocated > validation/2 {
+			t.Errorf("holdsKey(%s) = %t and allocated %d bytes; a validation takes %d", k.KID, holds, allocated, validation)
+		}
+	}
+}
+
+func TestOtherKeyWithTheSameIDIsMissing(t *testing.T) {
+	c := newCluster(t, "c1", t.TempDir(), "acme")
+	c.sync()
+	c.sync()
+	c.state.Keys["acme"][0].PublicJWK = newCluster(t, "c1", "", "acme").state.Keys["acme"][0].PublicJWK
+	if plan, err := c.dir.Prepare(c.state); err != nil || len(plan.Missing) != 1 {
+		t.Errorf("Prepare = %+v, %v; want one missing file", plan, err)
+	}
 }
 
 func TestRemoveAllKeepsTheFilesOfOthers(t *testing.T) {

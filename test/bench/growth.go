@@ -62,7 +62,7 @@ func (b *bench) withClusters(name string, count int, measure func(clusters []*be
 // command returns a cpctl command for the cluster's first node.
 func (b *bench) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(b.Binary, args...)
-	cmd.Env = append(os.Environ(), "CPCTL_SERVER="+b.Nodes[0].Server(), "CPCTL_TIMEOUT=2m", "XDG_CONFIG_HOME="+b.Base, "XDG_STATE_HOME="+b.Base)
+	cmd.Env = append(os.Environ(), "CPCTL_SERVER="+b.Nodes[0].Server(), "CPCTL_TIMEOUT=10m", "XDG_CONFIG_HOME="+b.Base, "XDG_STATE_HOME="+b.Base)
 	return cmd
 }
 

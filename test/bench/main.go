@@ -6,6 +6,7 @@
 //	go run ./test/bench restore -mib 64          # a restore under load: its time, memory and disk
 //	go run ./test/bench failover -rounds 30      # how long nobody can change anything when the leader goes
 //	go run ./test/bench growth                   # costs that must not grow with the cluster
+//	go run ./test/bench tenants -tenants 10000   # common operations with many tenants and 20 mirrors
 //
 // -h after one of them prints its flags.
 package main
@@ -29,6 +30,7 @@ var commands = map[string]func(*bench, *flag.FlagSet) func() error{
 	"restore":  (*bench).restore,
 	"failover": (*bench).failover,
 	"growth":   (*bench).growth,
+	"tenants":  (*bench).tenants,
 }
 
 func main() {

@@ -21,6 +21,7 @@ import (
 
 const (
 	clientsPerTenant = 10
+	clientsPerApply  = 20_000 // the limit of one command
 	smallMirrors     = 19
 	tenantsPerMirror = 100 // of each small mirror
 	rotators         = 64  // concurrent callers that rotate all keys
@@ -80,10 +81,7 @@ func (m *manyTenants) runSteps() error {
 		return err
 	}
 	m.address = initial.Nodes[0].Address
-	manifests, archive := filepath.Join(m.Base, "clients.jsonl"), filepath.Join(m.Base, "all.tgz")
-	if err := writeManifests(manifests, func(i int) string { return slug(i / clientsPerTenant) }, 0, m.count*clientsPerTenant); err != nil {
-		return err
-	}
+	archive := filepath.Join(m.Base, "all.tgz")
 
 	const tenant = `{"kind":"tenant","slug":"t%05[1]d","issuer":"https://id.example.com/%[1]d","key_policy":{"alg":"ES256","auto_rotate":true}}`
 	steps := []struct {
@@ -92,7 +90,7 @@ func (m *manyTenants) runSteps() error {
 	}{
 		{"apply the tenants", func(context.Context) error { return m.applyLines(m.count, tenant) }},
 		{"wait for their first keys", m.awaitKeys},
-		{"apply the clients", func(context.Context) error { return m.cpctl("apply", "-f", manifests) }},
+		{"apply the clients", m.applyClients},
 		{"start a mirror of all tenants", func(context.Context) error { return m.addMirror("--all-tenants") }},
 		{"start 19 small mirrors", m.addSmallMirrors},
 		{"cluster status", func(context.Context) error { return m.cpctl("cluster", "status") }},
@@ -212,6 +210,20 @@ func (m *manyTenants) awaitKeys(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+func (m *manyTenants) applyClients(context.Context) error {
+	file, total := filepath.Join(m.Base, "clients.jsonl"), m.count*clientsPerTenant
+	tenantOf := func(client int) string { return slug(client / clientsPerTenant) }
+	for first := 0; first < total; first += clientsPerApply {
+		if err := writeManifests(file, tenantOf, first, min(clientsPerApply, total-first)); err != nil {
+			return err
+		}
+		if err := m.cpctl("apply", "-f", file); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // addMirror creates a token with the given flags, and starts a mirror that receives signing keys.

@@ -146,7 +146,8 @@ func (c *city) nothingLeft(t *testing.T, b *beside) {
 	n := c.Nodes[0]
 	// A connection whose next call waits for its turn notices a few seconds later that its
 	// peer is gone.
-	poll.Until(t, live.Patience, "the node has no sockets but the two at which it listens", func() bool { return sockets(t, n) == 2 })
+	const listeners = 3 // the port, the control socket and the socket for reports of use
+	poll.Until(t, live.Patience, "the node has no sockets but its listeners", func() bool { return sockets(t, n) == listeners })
 	if err := syscall.Kill(n.PID(), syscall.SIGQUIT); err != nil {
 		t.Fatal(err)
 	}

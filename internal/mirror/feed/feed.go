@@ -86,6 +86,7 @@ type Feed struct {
 	groups   map[string]*group   // by token ID
 	byTenant map[string][]*group // by slug; groups for all tenants are under allTenants
 	departed departures
+	aliveAt  time.Time // of the last check for due heartbeats, or the last keepalive
 }
 
 // inbox passes images from the state machine to the feed.
@@ -182,6 +183,7 @@ func (f *Feed) checkSessions() {
 	f.checkTokens()
 
 	now := time.Now()
+	f.aliveAt = now
 	for _, g := range f.groups {
 		for s := range g.sessions {
 			switch {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -206,6 +207,82 @@ func TestKeysAreAuditedOncePerConnectionAndNewKey(t *testing.T) {
 		w.wantGoodbye(m.dial(), protocol.Unavailable)
 		w.wantEqual("keys without an audit log", m.keys["acme"], "private k2")
 		w.connect(token) // a mirror without keys is still served
+	})
+}
+
+func TestSlowKeysDoNotTimeOutTheMirror(t *testing.T) {
+	run(t, func(w *world) {
+		const tenants = 12
+		putKeys := func(kid string) {
+			for i := range tenants {
+				w.putKeys(fmt.Sprint("t", i), kid)
+			}
+			w.commit()
+		}
+		putKeys("k1")
+		m := w.newMirror(w.token())
+		m.hello.SigningKeys, m.timeout = true, protocol.NodeTimeout
+		wantKeys := func(want string) {
+			w.Helper()
+			message, err := m.next()
+			w.must(err)
+			u, ok := message.(*protocol.Update)
+			if !ok {
+				w.Fatalf("got %T before the update, which could make old files fresh", message)
+			}
+			m.ack(u)
+			w.wantEqual("key", m.keys["t0"], want)
+		}
+
+		w.locked(func() { w.keyDelay = 600 * time.Millisecond })
+		start := time.Now()
+		w.must(m.dial())
+		if waited := time.Since(start); waited > protocol.NodeTimeout {
+			w.Errorf("the welcome took %s", waited)
+		}
+		wantKeys("private k1")
+		m.drain()
+
+		w.locked(func() { w.keyDelay, w.logDelay = 0, 600*time.Millisecond })
+		putKeys("k2")
+		wantKeys("private k2")
+	})
+}
+
+func TestStuckNodeTimesOutTheMirror(t *testing.T) {
+	run(t, func(w *world) {
+		m := w.newMirror(w.token("acme"))
+		m.hello.SigningKeys, m.timeout = true, protocol.NodeTimeout
+		w.must(m.dial())
+		m.drain()
+
+		w.locked(func() { w.logDelay = 2 * protocol.NodeTimeout })
+		w.putKeys("acme", "k2")
+		w.commit()
+		if err := m.end(); !errors.Is(err, os.ErrDeadlineExceeded) {
+			w.Errorf("the stream ended with %v, want a timeout", err)
+		}
+	})
+}
+
+func TestLongRoundSendsKeepAlives(t *testing.T) {
+	run(t, func(w *world) {
+		m := w.connect(w.token("acme"))
+		other := w.connect(w.token("globex"))
+		m.drain()
+
+		// Computation takes no simulated time, so backdate the last check instead.
+		w.feed.mu.Lock()
+		w.feed.aliveAt = time.Now().Add(-protocol.HeartbeatInterval)
+		w.putKeys("acme", "k2")
+		w.commit()
+		w.feed.advance()
+		w.feed.mu.Unlock()
+
+		for _, m := range []*mirror{m, other} {
+			m.drain()
+			w.wantEqual("received a keepalive", strings.Contains(m.received.String(), string(protocol.AppendKeepAlive(nil))), true)
+		}
 	})
 }
 

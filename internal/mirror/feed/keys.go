@@ -36,9 +36,11 @@ func activeKeys(img *store.Image, slug string) (active []*store.Key) {
 
 func sameKey(a, b *store.Key) bool { return a.KID == b.KID && bytes.Equal(a.PublicJWK, b.PublicJWK) }
 
-// addKeyChanges adds the tenants whose active keys differ between two images to an update.
-func (update *item) addKeyChanges(changes []*change, prev, img *store.Image) {
+// addKeyChanges adds the tenants whose active keys differ between two images to an update. It
+// calls progress for each tenant.
+func (update *item) addKeyChanges(changes []*change, prev, img *store.Image, progress func()) {
 	for _, c := range changes {
+		progress()
 		path := store.KeysetPath(c.slug)
 		switch {
 		case c.reset && !c.all:

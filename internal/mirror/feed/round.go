@@ -3,6 +3,7 @@ package feed
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/cpctl/cpctl/internal/mirror/protocol"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -66,12 +67,26 @@ func (f *Feed) advance() (woken int) {
 		}
 		update := f.newUpdate(g.token, changes)
 		if g.token.SigningKeys {
-			update.addKeyChanges(changes, prev, img)
+			update.addKeyChanges(changes, prev, img, f.keepAlive)
 		}
 		g.enqueue(update)
 		woken += len(g.sessions)
 	}
 	return woken
+}
+
+// keepAlive queues a keepalive for all mirrors if a long round is delaying their heartbeats. It is
+// called by the work itself and not by a timer, so that mirrors still leave a node that is stuck. f.mu
+// must be held.
+func (f *Feed) keepAlive() {
+	if time.Since(f.aliveAt) < protocol.HeartbeatInterval {
+		return
+	}
+	f.aliveAt = time.Now()
+	message := &item{frames: protocol.AppendKeepAlive(nil)}
+	for _, g := range f.groups {
+		g.enqueue(message)
+	}
 }
 
 // comparePaths updates the digests for the changed paths, and returns the changes of the tenants

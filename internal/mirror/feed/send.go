@@ -58,7 +58,9 @@ func (f *Feed) send(ctx context.Context, s *session) {
 type sender struct {
 	session  *session
 	buf      []byte
-	deadline time.Time // for the current update
+	deadline time.Time         // for the current update
+	lastSent time.Time         // of the last write, or when the sender started
+	welcome  *protocol.Welcome // of the current item, until it is in buf
 	err      error
 }
 
@@ -71,7 +73,7 @@ func (f *Feed) sendItems(ctx context.Context, s *session, items []*item) error {
 		}
 	}()
 
-	w.session = s
+	w.session, w.lastSent = s, time.Now()
 	for _, it := range items {
 		w.deadline = time.Now().Add(updateTimeout)
 		if err := f.sendItem(ctx, w, it); err != nil {
@@ -96,13 +98,12 @@ func (f *Feed) sendItem(ctx context.Context, w *sender, it *item) error {
 		return nil
 	}
 
-	keyFrames, err := f.releaseKeys(ctx, w.session, it)
+	w.welcome = it.welcome
+	keyFrames, err := f.releaseKeys(ctx, w.session, it, w.keepAlive)
 	if err != nil {
 		return err
 	}
-	if it.welcome != nil {
-		w.buf = protocol.AppendWelcome(w.buf, it.welcome)
-	}
+	w.addWelcome()
 	w.buf = append(w.buf, it.frames...)
 	for _, c := range it.changes {
 		w.addChange(it.img, c)
@@ -113,6 +114,24 @@ func (f *Feed) sendItem(ctx context.Context, w *sender, it *item) error {
 	}
 	w.buf = append(w.buf, it.commit...)
 	return nil
+}
+
+func (w *sender) addWelcome() {
+	if w.welcome != nil {
+		w.buf = protocol.AppendWelcome(w.buf, w.welcome)
+		w.welcome = nil
+	}
+}
+
+// keepAlive sends a keepalive if nothing was written for a heartbeat interval. A pending welcome goes
+// first, because keepalives do not extend the time that a mirror waits for it.
+func (w *sender) keepAlive() {
+	if time.Since(w.lastSent) < protocol.HeartbeatInterval {
+		return
+	}
+	w.addWelcome()
+	w.buf = protocol.AppendKeepAlive(w.buf)
+	w.flush()
 }
 
 func (w *sender) addChange(img *store.Image, c *change) {
@@ -163,11 +182,13 @@ func (w *sender) flush() {
 	}
 	s.extend(s.conn.SetWriteDeadline)
 	_, w.err = s.conn.Write(frames)
+	w.lastSent = time.Now()
 }
 
 // releaseKeys returns the frames with an item's private keys, after it has written the audit log. A
 // connection has one line, which covers the keys of its first update. Each later key has its own.
-func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item) (frames [][]byte, err error) {
+// With many tenants this takes longer than a mirror waits, so it calls progress after each step.
+func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item, progress func()) (frames [][]byte, err error) {
 	var keys []store.Ref // to be logged
 	for _, c := range it.keys {
 		if !s.signingKeys {
@@ -183,6 +204,7 @@ func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item) (frames []
 		if err != nil {
 			return nil, goodbyef(protocol.Unavailable, "node %s cannot decrypt the signing keys of %s: %v", f.Node.Name(), c.slug, err)
 		}
+		progress()
 		frames = append(frames, encoded.frame)
 		kids := c.added
 		if it.welcome != nil {
@@ -205,6 +227,7 @@ func (f *Feed) releaseKeys(ctx context.Context, s *session, it *item) (frames []
 		if err := f.Audit(ctx, e, len(keys) > 0); err != nil {
 			return nil, goodbyef(protocol.Unavailable, "%v", err)
 		}
+		progress()
 	}
 	return frames, nil
 }

@@ -45,6 +45,8 @@ type world struct {
 	unsound   *store.Error
 	behind    error
 	lag       time.Duration // how long catching up takes
+	keyDelay  time.Duration // how long decrypting a key takes
+	logDelay  time.Duration // how long writing an audit event takes
 	catchUps  int
 	auditErr  error
 	currentAt time.Time
@@ -86,6 +88,13 @@ func (w *world) locked(f func()) {
 	f()
 }
 
+// pause sleeps in simulated time for a delay that w.mu guards.
+func (w *world) pause(delay *time.Duration) {
+	var d time.Duration
+	w.locked(func() { d = *delay })
+	time.Sleep(d)
+}
+
 func (w *world) catchUp(context.Context) (err error) {
 	var lag time.Duration
 	w.locked(func() {
@@ -97,6 +106,7 @@ func (w *world) catchUp(context.Context) (err error) {
 }
 
 func (w *world) audit(_ context.Context, e audit.Event, secret bool) error {
+	w.pause(&w.logDelay)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if secret && w.auditErr != nil {
@@ -150,6 +160,7 @@ func (n fakeNode) WatchImages(observe func(*store.Image, []string, bool)) {
 }
 
 func (n fakeNode) PrivateJWKAt(_ *store.Image, _, kid string) ([]byte, error) {
+	n.w.pause(&n.w.keyDelay)
 	n.w.locked(func() { n.w.decrypted++ })
 	return []byte("private " + kid), nil
 }
@@ -271,6 +282,7 @@ type mirror struct {
 	docs  map[string][]byte
 	keys  map[string]string // the first private key of each tenant
 
+	timeout  time.Duration // for each read, if not zero
 	conn     net.Conn
 	decoder  *protocol.Decoder
 	received bytes.Buffer // on the current connection
@@ -302,7 +314,7 @@ func (m *mirror) dial() (err error) {
 
 	m.conn = conn
 	m.received.Reset()
-	m.decoder = protocol.NewDecoder(io.TeeReader(conn, &m.received))
+	m.decoder = protocol.NewDecoder(io.TeeReader(timeoutReader{conn, m.timeout}, &m.received))
 	m.hello.Digests = m.digests()
 	go conn.Write(protocol.AppendHello(nil, &m.hello))
 	if m.welcome, err = m.decoder.Welcome(); err != nil {
@@ -311,6 +323,18 @@ func (m *mirror) dial() (err error) {
 	maps.DeleteFunc(m.docs, func(path string, _ []byte) bool { return !slices.Contains(m.welcome.Tenants, protocol.TenantOf(path)) })
 	maps.DeleteFunc(m.keys, func(slug, _ string) bool { return !slices.Contains(m.welcome.Tenants, slug) })
 	return nil
+}
+
+type timeoutReader struct {
+	conn    net.Conn
+	timeout time.Duration
+}
+
+func (r timeoutReader) Read(p []byte) (int, error) {
+	if r.timeout > 0 {
+		r.conn.SetReadDeadline(time.Now().Add(r.timeout))
+	}
+	return r.conn.Read(p)
 }
 
 func (m *mirror) digests() protocol.Digests {

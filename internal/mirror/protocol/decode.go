@@ -144,9 +144,12 @@ func (d *Decoder) Welcome() (*Welcome, error) {
 	return w, decodeJSON(payload, w)
 }
 
-// nodeFrame reads a frame from a node, and returns a goodbye as an error.
+// nodeFrame reads a frame from a node. It skips keepalives, and returns a goodbye as an error.
 func (d *Decoder) nodeFrame() (frameType byte, payload []byte, err error) {
 	frameType, payload, err = d.frame(maxNodeFrame)
+	for err == nil && frameType == frameKeepAlive {
+		frameType, payload, err = d.frame(maxNodeFrame)
+	}
 	if err != nil || frameType != frameGoodbye {
 		return frameType, payload, err
 	}

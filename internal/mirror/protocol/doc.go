@@ -10,7 +10,8 @@
 //	node    welcome update, then (update | heartbeat | cluster)*
 //	update  (reset | put | delete | keys)* commit
 //
-// The node may send a goodbye at any point, and then closes the connection.
+// The node may send a goodbye at any point, and then closes the connection. While it prepares a
+// large update, it sends keepalives, which the decoder skips.
 //
 // The mirror starts with the digest of each tenant that it has, and the first update replaces the
 // tenants that differ. The node therefore needs no history, and restores and recoveries need no

@@ -22,6 +22,7 @@ const (
 	frameKeys      = 'k' // JSON
 	frameCommit    = 'c' // index, term, revision, digest
 	frameHeartbeat = 'h' // age and elapsed time in nanoseconds
+	frameKeepAlive = 'a' // empty
 	frameGoodbye   = 'g' // JSON
 )
 
@@ -83,6 +84,10 @@ func AppendCommit(b []byte, c Commit) []byte {
 func AppendHeartbeat(b []byte, h Heartbeat) []byte {
 	return appendWordFrame(b, frameHeartbeat, uint64(h.Age), uint64(h.Elapsed))
 }
+
+// AppendKeepAlive appends a frame that only keeps the mirror from timing out. Unlike a heartbeat, it
+// does not make the mirror's files fresh.
+func AppendKeepAlive(b []byte) []byte { return appendHeader(b, frameKeepAlive, 0) }
 
 // AppendGoodbye appends a goodbye frame to b.
 func AppendGoodbye(b []byte, g *Goodbye) []byte { return appendJSON(b, frameGoodbye, g) }

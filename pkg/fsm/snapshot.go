@@ -12,7 +12,7 @@ import (
 
 const (
 	minReplayed   = 50_000 // base threshold, in document changes; replaying that many takes a few seconds
-	quietReplayed = 1_000  // the threshold while the log is idle, when a snapshot delays no writes
+	quietReplayed = 1_000  // lowest threshold while the log is idle, when a snapshot delays no writes
 )
 
 // SnapshotDue reports whether a new Raft snapshot would make a restart several times faster. Raft's
@@ -23,13 +23,15 @@ func (f *FSM) SnapshotDue(quiet bool) bool {
 		return false // Snapshot would fail
 	}
 
+	n := f.Image().Counts()
 	threshold := f.cfg.Replayed
 	if threshold == 0 {
-		n := f.Image().Counts()
 		threshold = minReplayed + 2*int64(n.Clients+n.Scopes) // a larger state takes longer to load, so a snapshot saves less time
 	}
 	if quiet {
-		threshold = min(threshold, quietReplayed)
+		// A snapshot writes every document, so this limits its cost to eight documents per change.
+		documents := 3*n.Tenants + n.Clients + n.Scopes // a tenant also has a keyset and a JWKS
+		threshold = min(threshold, max(quietReplayed, int64(documents/8)))
 	}
 	return f.unsaved.Load() > threshold
 }

@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -194,4 +195,25 @@ func TestASnapshotIsDueAfterManyChanges(t *testing.T) {
 	due(restarted, "after a start that did all of it again", true)
 	restarted.cfg.Hold = func() error { return errors.New("the state is wrong") }
 	due(restarted, "while none may be taken", false)
+}
+
+func TestIdleSnapshotThresholdGrowsWithTheState(t *testing.T) {
+	const clients = 16_000
+	tx := store.NewImage().Begin()
+	for i := range clients {
+		id := fmt.Sprint("c", i)
+		doc := fmt.Appendf(nil, "{\n  \"client_id\": %q,\n  \"tenant\": \"acme\"\n}\n", id)
+		if err := tx.Load(store.ClientPath("acme", id), doc); err != nil {
+			t.Fatal(err)
+		}
+	}
+	img, _ := tx.Freeze(0, 0)
+	f, _ := start(t, img)
+
+	for changes, want := range map[int64]bool{quietReplayed + 1: false, clients / 8: false, clients/8 + 1: true} {
+		f.unsaved.Store(changes)
+		if got := f.SnapshotDue(true); got != want {
+			t.Errorf("SnapshotDue(true) after %d changes to %d clients = %t, want %t", changes, clients, got, want)
+		}
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -19,30 +18,6 @@ const (
 	maxLine   = 4 << 10 // bytes of one use as JSON
 	batchSize = 1000    // uses per call of the table, which bounds the time that it is locked
 )
-
-// Save writes the table to a file if it has changed, and returns the number of entries written.
-func (t *Table) Save(path string) (entries int, err error) {
-	t.mu.Lock()
-	if !t.unsaved {
-		t.mu.Unlock()
-		return 0, nil
-	}
-	uses := t.uses()
-	t.unsaved = false
-	t.mu.Unlock()
-
-	var b bytes.Buffer
-	encoder := json.NewEncoder(&b)
-	for i := range uses {
-		_ = encoder.Encode(&uses[i]) // it has only strings and times
-	}
-	if err = disk.Save(disk.Real{}, path, b.Bytes()); err != nil {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.unsaved = true
-	}
-	return len(uses), err
-}
 
 // Load merges a saved table into t. It skips damaged lines.
 func (t *Table) Load(path string, img *store.Image, now store.Time) error {

@@ -88,7 +88,7 @@ var basicPlan = []planTest{
 		rp.wantError(rp.request("response_type="), "invalid_request")
 	}},
 	{"oidcc-idtoken-signature", func(rp *relyingParty) {
-		signed, err := jose.ParseSigned(rp.logIn("").IDToken, []jose.SignatureAlgorithm{jose.RS256})
+		signed, err := jose.ParseSignedCompact(rp.logIn("").IDToken, []jose.SignatureAlgorithm{jose.RS256})
 		rp.check(err == nil && signed.Signatures[0].Header.KeyID != "", "the ID token is not signed with RS256 and a key ID: %v", err)
 	}},
 	{"oidcc-idtoken-unsigned", func(rp *relyingParty) {
@@ -232,7 +232,7 @@ var logoutPlan = []planTest{
 	{"oidcc-rp-initiated-logout-bad-id-token-hint", func(rp *relyingParty) {
 		// The hint has the same claims and key ID as the real one, but another key signs it.
 		request := rp.logoutRequest()
-		hint, err := jose.ParseSigned(request.Get("id_token_hint"), []jose.SignatureAlgorithm{jose.RS256})
+		hint, err := jose.ParseSignedCompact(request.Get("id_token_hint"), []jose.SignatureAlgorithm{jose.RS256})
 		rp.must(err)
 		key, err := rsa.GenerateKey(rand.Reader, 2048)
 		rp.must(err)

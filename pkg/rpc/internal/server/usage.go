@@ -34,8 +34,9 @@ func (s *Server) ReportUses(uses []cluster.Use) int {
 }
 
 // KeepUsage loads the table of uses from a file. Until stop is called, it then fetches the
-// reports that other members have received, and saves the table whenever hasRoom returns true.
-func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
+// reports that other members have received, and passes the table to write, which saves it and returns
+// the number of entries written.
+func (s *Server) KeepUsage(path string, write func(*usage.Table) (int, error)) (stop func()) {
 	// The table drops the uses of clients that are not in the state, and those clients would then look
 	// unused. So nothing is loaded or fetched before the state has caught up.
 	loaded := false
@@ -50,10 +51,10 @@ func (s *Server) KeepUsage(path string, hasRoom func() bool) (stop func()) {
 	}
 	load()
 	save := func() int {
-		if !loaded || !hasRoom() {
+		if !loaded {
 			return 0
 		}
-		saved, err := s.uses.Save(path)
+		saved, err := write(&s.uses)
 		if err != nil {
 			s.log.Warn("cannot save the last reported uses of clients", "error", err)
 		}

@@ -122,8 +122,12 @@ func (r Repository) Delete(name string) error {
 	return nil
 }
 
-// Stored decodes a document of the image.
+// Stored decodes a document of the image. It returns an error if d is nil, so it accepts any result
+// of [Image.Get].
 func Stored[T any](d *Doc) (*T, error) {
+	if d == nil {
+		return nil, Errorf(CodeNotFound, "the document does not exist")
+	}
 	v := new(T)
 	switch any(v).(type) {
 	case *Client, *Scope: // the most numerous kinds take the fast path

@@ -83,6 +83,12 @@ func TestMetadataDescribesWhatTheServerHas(t *testing.T) {
 	}
 }
 
+// "restore --only tenants" can create a tenant that has no scopes, not even openid.
+func TestMetadataOfATenantWithoutScopes(t *testing.T) {
+	_, tenant := tenantWith(t, bothEndpoints)
+	checkFields(t, jsonObject(metadataFor(store.NewImage(), tenant)), `{"scopes_supported": ["openid"], "claims_supported": ["sub"]}`)
+}
+
 func TestRegistrationConfirmsOnlyWhatWorks(t *testing.T) {
 	const web = `"redirect_uris": ["https://a.example/cb"], `
 	const device = `"urn:ietf:params:oauth:grant-type:device_code"`

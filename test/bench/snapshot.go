@@ -36,7 +36,8 @@ func (b *bench) snapshots() error {
 // reads lets one caller read until every node has taken a snapshot of its own, and looks afterwards
 // at what went on meanwhile. The nodes have something to save, and nobody writes any more.
 func (b *bench) reads() error {
-	if _, err := b.write(1, 64, nodes.Numbers(0, 2*seeds), b.update); err != nil {
+	// An idle node takes a snapshot once an eighth of its documents have changed.
+	if _, err := b.write(1, 64, nodes.Numbers(0, max(2*seeds, b.clients/4)), b.update); err != nil {
 		return err
 	}
 	leader, _, err := b.leader()

@@ -71,17 +71,16 @@ func NewExport(env *cli.Env) *cobra.Command {
 			return err
 		}
 
+		var tree *manifest.Tree
+		if dir != "" {
+			tree = &manifest.Tree{Dir: dir, By: "export"}
+		}
 		var all []reading.Object
-		readAll := func(ctx context.Context, c reading.Source) error {
+		readAll := func(ctx context.Context, c reading.Source) (err error) {
 			if bound := env.BoundTo(); bound != "" && slugs == nil {
 				slugs = []string{bound}
 			}
-			req := cluster.StateRequest{Tenants: slugs, Kinds: []string{"tenant", "scope", "client"}}
-			if dir == "" { // a directory may also hold files of objects without the labels
-				req.Labels = wanted
-			}
-			selection, err := reading.Select(ctx, c, req)
-			all = selection.Objects
+			all, err = readForExport(ctx, c, tree, slugs, wanted)
 			return err
 		}
 		if *hashes {
@@ -97,12 +96,42 @@ func NewExport(env *cli.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if dir != "" {
-			return exportTree(env, &manifest.Tree{Dir: dir, By: "export"}, all, exportChoice{slugs, wanted, prune, force})
+		if tree != nil {
+			return exportTree(env, tree, all, exportChoice{slugs, wanted, prune, force})
 		}
 		return exportStream(env, all)
 	}
 	return cmd
+}
+
+// readForExport returns the objects that have the labels. If tree has files of any other objects, it
+// returns all objects instead, because the export must know which of those still exist. tree may be nil.
+func readForExport(ctx context.Context, c reading.Source, tree *manifest.Tree, slugs []string, labels map[string]string) ([]reading.Object, error) {
+	req := cluster.StateRequest{Tenants: slugs, Kinds: []string{"tenant", "scope", "client"}, Labels: labels}
+	selection, err := reading.Select(ctx, c, req)
+	if err != nil || tree == nil || len(labels) == 0 {
+		return selection.Objects, err
+	}
+
+	others, err := filesWithoutObject(tree, selection.Objects, slugs)
+	if err != nil || len(others) == 0 {
+		return selection.Objects, err
+	}
+	req.Labels = nil
+	selection, err = reading.Select(ctx, c, req)
+	return selection.Objects, err
+}
+
+// filesWithoutObject returns the paths of the files in tree that belong to none of the objects. If slugs
+// is not empty, it ignores the files of other tenants.
+func filesWithoutObject(tree *manifest.Tree, objects []reading.Object, slugs []string) ([]string, error) {
+	exists := map[store.Ref]bool{}
+	for _, o := range objects {
+		exists[o.Ref] = true
+	}
+	return tree.Strays(func(ref store.Ref) bool {
+		return exists[ref] || (len(slugs) > 0 && !slices.Contains(slugs, ref.Tenant))
+	})
 }
 
 // exportStream prints manifests as YAML documents, JSON Lines or names.
@@ -203,10 +232,6 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 	done := treeExport{FormatVersion: store.FormatVersion, Kind: "export", Out: tree.Dir, Written: []string{}, Gone: []string{}, Removed: choice.prune, Kept: []string{}}
 
 	// 1. Write the files of existing objects.
-	exists := map[store.Ref]bool{}
-	for _, o := range all {
-		exists[o.Ref] = true
-	}
 	changes, unchanged, err := compareTree(tree, all, choice.labels)
 	if err != nil {
 		return err
@@ -225,9 +250,7 @@ func exportTree(e *cli.Env, tree *manifest.Tree, all []reading.Object, choice ex
 	done.Unchanged = unchanged
 
 	// 2. Report or prune the files of objects that do not exist.
-	strays, err := tree.Strays(func(ref store.Ref) bool {
-		return exists[ref] || (len(choice.slugs) > 0 && !slices.Contains(choice.slugs, ref.Tenant))
-	})
+	strays, err := filesWithoutObject(tree, all, choice.slugs)
 	if err != nil {
 		return err
 	}

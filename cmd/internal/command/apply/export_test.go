@@ -3,14 +3,54 @@ package apply
 import (
 	"encoding/json"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 	"github.com/cpctl/cpctl/cmd/internal/manifest"
 	"github.com/cpctl/cpctl/cmd/internal/reading"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/dataset"
 )
+
+func TestExportToADirectoryFetchesOnlyTheLabeledObjects(t *testing.T) {
+	w := clitest.NewWorld()
+	for _, team := range []string{"blog", "shop"} {
+		w.Docs["client/acme/"+team] = `{"kind":"client","tenant":"acme","client_id":"` + team + `","labels":{"team":"` + team + `"}}`
+	}
+	dir := t.TempDir()
+	export := func(team string) (unfiltered bool) {
+		t.Helper()
+		w.States = nil
+		if r := w.Run("export", "-l", "team="+team, "--out", dir, "--prune"); r.Code != 0 {
+			t.Fatalf("%+v", r)
+		}
+		return slices.ContainsFunc(w.States, func(req cluster.StateRequest) bool { return req.Labels == nil })
+	}
+	wantFiles := func(want ...string) {
+		t.Helper()
+		if got, _ := fs.Glob(os.DirFS(filepath.Join(dir, "acme", "clients")), "*"); !slices.Equal(got, want) {
+			t.Errorf("the directory has %v, want %v", got, want)
+		}
+	}
+
+	if export("shop") || export("shop") {
+		t.Error("all objects were fetched, although the directory has only files of the selected ones")
+	}
+	wantFiles("shop.yaml")
+
+	// The file of another team is pruned only once its client is deleted.
+	export("blog")
+	wantFiles("blog.yaml", "shop.yaml")
+	delete(w.Docs, "client/acme/shop")
+	export("blog")
+	wantFiles("blog.yaml")
+}
 
 // someState is what reading.ReadState returns of a data set.
 func someState(b *testing.B, size dataset.Size) []reading.Object {

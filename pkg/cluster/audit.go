@@ -79,6 +79,9 @@ type FormerMember struct {
 	// member has a copy.
 	Holder *MemberName `json:"holder,omitempty"`
 
+	// Last is the sequence number of the last record in Holder's copy. Earlier versions omit it.
+	Last uint64 `json:"last,omitempty"`
+
 	// MissingAfter is set if the copy of the node's audit log is incomplete. It is the time of the
 	// last copied record.
 	MissingAfter time.Time `json:"missing_after,omitzero"`

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	messages "github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -57,6 +59,13 @@ func TestAuditCopiesAfterSelfRemovalAndTruncation(t *testing.T) {
 		r := c.Must(other.Server(), "audit", "--type", "member.remove", "-o", "json")
 		return bytes.Contains(r.Stdout, []byte(`"result":"ok"`))
 	})
+
+	// "audit --limit" starts reading the copy near its end.
+	client := rpc.NewClient(rpc.Options{Servers: []string{other.Server()}})
+	defer client.Close()
+	if end, err := client.Audit(t.Context(), messages.AuditRequest{End: true}); err != nil || len(end.Former) != 1 || end.Former[0].Last == 0 {
+		t.Errorf("the end of the former member's log is not reported: %+v, %v", end, err)
+	}
 
 	// Every member reports one damaged copy, and reads the intact one.
 	truncateAuditCopy(t, other)

@@ -16,8 +16,8 @@ import (
 const (
 	growth = 4 // factor by which a range that was too short is extended
 
-	// formerRecords is the minimum number of records that are kept of a former member's log. Its end is
-	// unknown, so each round has to read all of it.
+	// formerRecords is the minimum number of records that are kept of a former member's log if the node
+	// does not report where it ends. Each round then has to read all of it.
 	formerRecords = 4096
 )
 
@@ -58,16 +58,19 @@ func (t *memberLogs) fetchNewest(ctx context.Context, limit int) []page {
 
 // fetchEnd returns the last count matching records of a log.
 func (t *memberLogs) fetchEnd(ctx context.Context, one *memberLog, count int) logEnd {
-	if one.holder != "" {
+	last := one.copyEnd
+	if one.holder == "" {
+		r, err := t.c.Audit(ctx, cluster.AuditRequest{Node: one.node.ID, End: true})
+		if err != nil || r.Silent != "" {
+			return logEnd{page: page{one, r, err}}
+		}
+		last = r.Next.Seq
+	} else if last == 0 {
 		return t.fetchAfter(ctx, one, 0, max(count, formerRecords))
-	}
-	r, err := t.c.Audit(ctx, cluster.AuditRequest{Node: one.node.ID, End: true})
-	if err != nil || r.Silent != "" {
-		return logEnd{page: page{one, r, err}}
 	}
 
 	for span := uint64(count); ; span *= growth {
-		end := t.fetchAfter(ctx, one, r.Next.Seq-min(span, r.Next.Seq), count)
+		end := t.fetchAfter(ctx, one, last-min(span, last), count)
 		if !end.truncated || len(end.reply.Lines) == count {
 			return end
 		}

@@ -56,16 +56,32 @@ func TestLimitShowsTheEndOfTheMergedLogs(t *testing.T) {
 }
 
 func TestLimitFetchesOnlyTheEndOfALog(t *testing.T) {
-	w := clitest.NewWorld()
-	withLogs(w, randomLogs(1, 2000), "id-2")
-	var sent atomic.Int64
-	serve := w.OnAudit
-	w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
-		r, err := serve(a)
-		sent.Add(int64(len(r.Lines)))
-		return r, err
+	logs := randomLogs(1, 2000)
+	former := cluster.FormerMember{ID: "id-1", Name: "n1", Expires: clitest.Noon, Holder: &cluster.MemberName{ID: "id-2", Name: "n2"}}
+	newest := func(former ...cluster.FormerMember) (out string, records int64) {
+		w := clitest.NewWorld()
+		withLogs(w, logs, "id-2")
+		var sent atomic.Int64
+		serve := w.OnAudit
+		w.OnAudit = func(a cluster.AuditRequest) (*cluster.AuditAnswer, error) {
+			r, err := serve(a)
+			sent.Add(int64(len(r.Lines)))
+			r.Former = former
+			return r, err
+		}
+		return w.Run("audit", "-o", "json", "--limit", "3").Out, sent.Load()
 	}
-	if got := w.Run("audit", "-o", "json", "--limit", "1"); strings.Count(got.Out, "\n") != 1 || sent.Load() > 20 {
-		t.Errorf("the node sent %d records for %q", sent.Load(), got.Out)
+
+	if out, sent := newest(); strings.Count(out, "\n") != 3 || sent > 60 {
+		t.Errorf("the node sent %d records for %q", sent, out)
+	}
+
+	want, sent := newest(former) // an earlier version does not report the end of the copy
+	if sent < int64(len(logs[former.ID])) {
+		t.Fatalf("the node sent only %d records, so the former member's log was not read", sent)
+	}
+	former.Last = uint64(len(logs[former.ID]))
+	if got, sent := newest(former); got != want || sent > 120 {
+		t.Errorf("with a former member, the node sent %d records for\n%swant\n%s", sent, got, want)
 	}
 }

@@ -34,6 +34,7 @@ type memberLogs struct {
 type memberLog struct {
 	node       cluster.MemberName
 	holder     string // if node is a former member, the ID of the member that has a copy of its log
+	copyEnd    uint64 // sequence number of the last record in that copy; 0 if unknown
 	cursor     audit.Cursor
 	lines      []string // records that were fetched but not shown yet
 	nextTime   time.Time
@@ -63,7 +64,7 @@ func openLogs(ctx context.Context, e *cli.Env, c cli.Cluster, nodes []cluster.Me
 	}
 	for _, f := range former {
 		if f.Holder != nil {
-			t.logs = append(t.logs, &memberLog{node: cluster.MemberName{Name: f.Name, ID: f.ID}, holder: f.Holder.ID})
+			t.logs = append(t.logs, &memberLog{node: cluster.MemberName{Name: f.Name, ID: f.ID}, holder: f.Holder.ID, copyEnd: f.Last})
 		}
 	}
 

@@ -81,6 +81,7 @@ func (s *Server) formerMembers(ctx context.Context, by Caller, own []audit.Copy,
 				best, f.Holder = c, &holder
 			}
 		}
+		f.Last = best.Last
 		if !best.Complete {
 			f.MissingAfter, f.Damaged = best.Until, best.Damaged
 		}

@@ -12,6 +12,7 @@ func TestFrozenStringsNeverChange(t *testing.T) {
 		{OutcomeDecided, "it was decided that"},
 		{UnknownMethod, "rpc: can't find method "},
 		{UnknownStream, "unknown stream"},
+		{ReplayCheck, "replay"},
 		{LogFull, "too little disk space is left for the log"},
 		{RevokedBy, "revoked by "},
 		{LeftCluster, "left the cluster, as "},

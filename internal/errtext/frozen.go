@@ -27,6 +27,9 @@ const (
 	// UnknownStream begins the error of a server that does not support a stream.
 	UnknownStream = "unknown stream"
 
+	// ReplayCheck is the path of the field error with which the leader rejects a JWT that was already used.
+	ReplayCheck = "replay"
+
 	// LogFull is the whole error with which a follower rejects entries when its disk is nearly full.
 	LogFull = "too little disk space is left for the log"
 

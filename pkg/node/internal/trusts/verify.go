@@ -14,6 +14,7 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -45,7 +46,7 @@ const (
 	checkExpiry    = "expiry"
 	checkAge       = "age"
 	checkClaim     = "claim"
-	checkReplay    = "replay" // the RPC server recognizes this name
+	checkReplay    = errtext.ReplayCheck
 )
 
 // A verdict is the result of verifying a JWT.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/errtext"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/audit"
 	"github.com/cpctl/cpctl/pkg/cluster"
@@ -16,9 +17,6 @@ import (
 // loginsAtOnce limits concurrent logins with a JWT. They have their own slots, so that they cannot
 // delay joins. The leader lets only half as many wait for an issuer.
 const loginsAtOnce = 8
-
-// replayCheck is the name of the check that fails if a JWT was already used.
-const replayCheck = "replay"
 
 // login handles an anonymous request to exchange a JWT for a certificate.
 func (s *Server) login(ctx context.Context, req cluster.LoginRequest, source string) wire.LoginReply {
@@ -89,7 +87,7 @@ func (s *Server) recordRejectedLogin(by access.Actor, req *cluster.LoginRequest,
 		e.Message = check.Path + ": " + check.Message
 		by.Subject = check.Object
 		// A replay suggests a stolen JWT, so a flood of invalid JWTs must not hide it.
-		if check.Path == replayCheck {
+		if check.Path == errtext.ReplayCheck {
 			bucket = &s.record.replays
 		}
 	}

@@ -72,7 +72,7 @@ type Change struct {
 	Before json.RawMessage `json:"before,omitempty"`
 	After  json.RawMessage `json:"after,omitempty"`
 
-	shared *sharedDifference // set if the change comes from the tail
+	memo *memo // set if the change comes from the tail
 }
 
 // Ref returns a reference to the changed object.
@@ -83,10 +83,8 @@ func (c *Change) Ref() store.Ref {
 
 // Difference returns the fields that differ between Before and After. The caller must not modify them.
 func (c *Change) Difference() ([]store.FieldDifference, error) {
-	if c.shared != nil && c.shared.appliesTo(c) {
-		return c.shared.compute()
-	}
-	return store.Difference(c.Before, c.After)
+	type differenceKey struct{}
+	return Memoize(c, differenceKey{}, func() ([]store.FieldDifference, error) { return store.Difference(c.Before, c.After) })
 }
 
 // Effect describes the documents that a command changed. [Record.Add] does not keep a reference to

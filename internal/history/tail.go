@@ -3,10 +3,9 @@ package history
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 	"slices"
 	"sync"
-
-	"github.com/cpctl/cpctl/pkg/store"
 )
 
 // tailBytes is the maximum size of a tail's lines.
@@ -70,24 +69,32 @@ func (t tail) after(revision uint64) tail {
 	return nil
 }
 
-// sharedDifference lets all copies of a change compare its documents only once.
-type sharedDifference struct {
-	before, after json.RawMessage
-	compute       func() ([]store.FieldDifference, error)
+// memo holds the results that were computed from a change in the tail. All copies of the change point
+// to it.
+type memo struct {
+	original *Change
+	results  sync.Map
 }
 
-// appliesTo reports whether c still has the same documents. [Page.Restrict] may have removed one.
-func (d *sharedDifference) appliesTo(c *Change) bool {
-	return bytes.Equal(d.before, c.Before) && bytes.Equal(d.after, c.After)
+// Memoize returns the result of compute, which must depend only on c and key. Readers of a recent
+// change share one result for each key, and must not modify it. A reader whose copy of the change was
+// modified, for example by [Page.Restrict], gets a result of its own.
+func Memoize[T any](c *Change, key any, compute func() (T, error)) (T, error) {
+	if c.memo == nil || !reflect.DeepEqual(c, c.memo.original) {
+		return compute()
+	}
+	once, ok := c.memo.results.Load(key)
+	if !ok {
+		once, _ = c.memo.results.LoadOrStore(key, sync.OnceValues(compute))
+	}
+	return once.(func() (T, error))()
 }
 
 // decodeShared is like [decodeLine], for a change that is copied for many readers.
 func decodeShared(line []byte) *Change {
 	c := decodeLine(line)
 	if c != nil {
-		d := &sharedDifference{before: c.Before, after: c.After}
-		d.compute = sync.OnceValues(func() ([]store.FieldDifference, error) { return store.Difference(d.before, d.after) })
-		c.shared = d
+		c.memo = &memo{original: c}
 	}
 	return c
 }

@@ -42,6 +42,31 @@ func TestTailServesRecentChangesWithoutTheFile(t *testing.T) {
 	}
 }
 
+func TestMemoizeSharesResultsOnlyBetweenEqualCopies(t *testing.T) {
+	original := decodeShared([]byte(`{"revision":7,"tenant_uid":"new","former_tenant_uid":"old","before":{},"after":{}}`))
+	computed := 0
+	tenantsOf := func(c Change, key string) string {
+		result, _ := Memoize(&c, key, func() (string, error) {
+			computed++
+			return key + " " + c.TenantUID + " " + c.FormerTenantUID, nil
+		})
+		return result
+	}
+
+	if first, second := tenantsOf(*original, "a"), tenantsOf(*original, "a"); first != "a new old" || second != first || computed != 1 {
+		t.Errorf("two readers got %q and %q, from %d computations", first, second, computed)
+	}
+	if got := tenantsOf(*original, "b"); got != "b new old" {
+		t.Errorf("another key gives %q", got)
+	}
+
+	page := Page{Changes: []Change{*original}}
+	page.Restrict("new")
+	if got := tenantsOf(page.Changes[0], "a"); got != "a new " {
+		t.Errorf("a restricted reader got %q", got)
+	}
+}
+
 func TestWaitSkipsTheChangesOfOtherTenants(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p, r := newPast(t, 1), New(options(t))

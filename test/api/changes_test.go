@@ -117,3 +117,22 @@ func TestChangesAreFollowed(t *testing.T) {
 	bot.want(403, "bound to tenant", "GET", "/v1/changes?tenant=globex", "")
 	bot.want(400, "invalid cursor", "GET", "/v1/changes?cursor=yesterday", "")
 }
+
+// Streams share the encoding of a change, but only the last change that a stream gets of a command has a cursor.
+func TestChangesHaveTheCursorsOfTheirOwnStream(t *testing.T) {
+	t.Parallel()
+	c := live.Found(t, 1)
+	node := socket(t, c.Nodes[0])
+	all, _ := node.follow("?cursor=now")
+	start := all().Cursor
+	node.want(200, "", "POST", "/v1/apply", manifests)
+
+	first := all()
+	if first.Object == "" || first.Cursor != "" {
+		t.Fatalf("the first of several changes is %+v", first)
+	}
+	one, _ := node.follow("?object=" + first.Object + "&cursor=" + start)
+	if e := one(); e.Object != first.Object || e.Cursor == "" {
+		t.Errorf("the only change of a filtered stream is %+v", e)
+	}
+}

@@ -169,15 +169,12 @@ func (f *follower) reset(ctx context.Context, a *cluster.HistoryAnswer) error {
 
 // write sends an event on one line.
 func (f *follower) write(e changes.Event) error {
-	var line bytes.Buffer
-	to := json.NewEncoder(&line)
-	to.SetEscapeHTML(false)
-	if err := to.Encode(e); err != nil {
+	text, err := encodeEvent(e)
+	if err != nil {
 		return err
 	}
 
 	f.lastSent = time.Now()
-	text := output.EscapeControls(line.Bytes())
 	if !f.events {
 		_, err := f.writer.Write(text)
 		return err
@@ -187,6 +184,25 @@ func (f *follower) write(e changes.Event) error {
 			return err
 		}
 	}
-	_, err := fmt.Fprintf(f.writer, "data: %s\n", text) // text ends in a newline, so a blank line ends the event
+	_, err = fmt.Fprintf(f.writer, "data: %s\n", text) // text ends in a newline, so a blank line ends the event
 	return err
+}
+
+// encodeEvent returns an event as a line of JSON, which the caller must not modify. A change is encoded
+// once for all streams.
+func encodeEvent(e changes.Event) ([]byte, error) {
+	encode := func() ([]byte, error) {
+		var line bytes.Buffer
+		to := json.NewEncoder(&line)
+		to.SetEscapeHTML(false)
+		err := to.Encode(e)
+		return output.EscapeControls(line.Bytes()), err
+	}
+	if e.Change == nil {
+		return encode()
+	}
+
+	// Whether a change has a cursor depends on the stream's filter. The other fields follow from the change.
+	type lineKey struct{ cursor string }
+	return history.Memoize(e.Change, lineKey{e.Cursor}, encode)
 }

@@ -1,6 +1,7 @@
 package reader
 
 import (
+	"bytes"
 	"errors"
 	"runtime/debug"
 	"sync"
@@ -171,7 +172,7 @@ func (c *Cache) isCurrent() bool {
 		d.close()
 		return now == c.at
 	}
-	return c.mark.read() == c.seen && freshness.Since(c.until) < 0
+	return c.mark.equals(&c.seen) && freshness.Since(c.until) < 0
 }
 
 // catchUp evicts the entries that have changed. It returns the current record and the entry for
@@ -255,15 +256,25 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 // mark is a shared memory mapping of data/.applied, in which the node's writes appear immediately.
 type mark struct{ slots []byte }
 
-// read returns a copy of the whole file, because a slot may be only partly written. If the file
-// was truncated, accessing the mapping faults and read returns zeros.
+// read returns a copy of the whole file, because a slot may be only partly written. It returns zeros
+// if the file was truncated.
 func (m *mark) read() (b [appliedSize]byte) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if recover() != nil {
-			b = [appliedSize]byte{}
-		}
-	}()
-	copy(b[:], m.slots)
+	if !m.access(func() { copy(b[:], m.slots) }) {
+		clear(b[:])
+	}
 	return b
+}
+
+// equals reports whether the file has the given content. Every lookup calls it, so it makes no copy.
+func (m *mark) equals(b *[appliedSize]byte) (equal bool) {
+	return m.access(func() { equal = bytes.Equal(m.slots, b[:]) }) && equal
+}
+
+// access calls fn, which reads the mapping. It returns false if the read faults because the file was
+// truncated.
+func (m *mark) access(fn func()) (ok bool) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() { ok = recover() == nil }()
+	fn()
+	return true
 }

@@ -202,6 +202,9 @@ func (r *request) write(c Calls, req *mutation.Request, doc *manifest.Document) 
 	if err := r.readIfMatch(req); err != nil {
 		return nil, err
 	}
+	if err := r.checkIfNoneMatch(req); err != nil {
+		return nil, err
+	}
 
 	answer, err := c.(writer).Write(r.Context(), *req)
 	if errors.Is(err, store.ErrConflict) && req.IfRevision != nil {
@@ -253,6 +256,17 @@ func (r *request) readIfMatch(req *mutation.Request) error {
 	}
 	req.IfRevision, req.IfUID = &revision, uid
 	return nil
+}
+
+// checkIfNoneMatch rejects an If-None-Match header, which would otherwise be ignored. The exception is
+// "*" on a create, which never changes an existing object anyway.
+func (r *request) checkIfNoneMatch(req *mutation.Request) error {
+	values := r.Header["If-None-Match"]
+	creates := req.Op == mutation.OpTenantCreate || req.Op == mutation.OpClientCreate || req.Op == mutation.OpScopeCreate
+	if values == nil || (creates && strings.Join(values, ",") == "*") {
+		return nil
+	}
+	return cli.Usagef("If-None-Match is not supported for this request").WithHint("to change only the version that you read, use If-Match")
 }
 
 // preconditionError is a conflict with the If-Match header.

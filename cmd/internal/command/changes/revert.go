@@ -1,0 +1,362 @@
+package changes
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/internal/history"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// This file computes the patches with which "cpctl undo" reverts a revision.
+
+// prepare reads the changes made at the revision and builds the patches that revert them.
+func (u *undo) prepare(ctx context.Context, c cli.Cluster) error {
+	u.wanted, u.notes, u.managed, u.newest = nil, nil, nil, map[string]uint64{}
+	revision := u.args.Undo
+	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: history.Query{After: history.Point{Revision: revision - 1}, Last: revision}}, 0)
+	if err != nil {
+		return err
+	}
+	switch {
+	case revision > f.Revision:
+		return store.Errorf(store.CodeNotFound, "revision %d does not exist yet; the newest is %d", revision, f.Revision)
+	case len(f.changes) == 0 || len(f.holes) > 0:
+		return errNotInHistory(revision, f.oldest)
+	}
+	u.by = f.changes[0].Actor
+	u.restore = restoreHint(ctx, c, f.changes)
+
+	later := map[string][]history.Change{}
+	if err := u.findLater(ctx, c, f.changes, later); err != nil {
+		return err
+	}
+	ofTenant := map[string][]history.Change{} // changes to each tenant document, from the undone revision on
+	for _, c := range f.changes {
+		if c.Ref().Kind == "tenant" {
+			ofTenant[c.Object] = append([]history.Change{c}, later[c.Object]...)
+		}
+	}
+	for i := range f.changes {
+		c := &f.changes[i]
+		tenant, changed := ofTenant[tenantName(c)]
+		if !changed {
+			tenant = later[tenantName(c)]
+		}
+		expect, err := checkIdentity(c, later[c.Object], tenant)
+		if err != nil {
+			return err
+		}
+		if err := u.addRevert(c, later[c.Object], expect); err != nil {
+			return err
+		}
+		u.newest[c.Object] = c.Revision
+		if n := len(later[c.Object]); n > 0 {
+			u.newest[c.Object] = later[c.Object][n-1].Revision
+		}
+	}
+	if len(u.wanted) == 0 {
+		return store.Errorf(store.CodeRefused, "revision %d has no changes that can be reverted; nothing was changed", revision).WithHint("%s", strings.Join(u.notes, "\n"))
+	}
+	return u.noteOverwrites(ctx, c)
+}
+
+// findLater looks up the subsequent changes to the same objects and their tenants, and stores them in
+// the map later under the object's name.
+func (u *undo) findLater(ctx context.Context, c cli.Cluster, changes []history.Change, later map[string][]history.Change) error {
+	q := history.Query{After: changes[0].Point}
+	if len(changes) <= manyNames { // with more objects, read the history unfiltered
+		for i := range changes {
+			q.Objects = append(q.Objects, changes[i].Object)
+			if slug := changes[i].Ref().Tenant; slug != "" && slug != store.GlobalOwner {
+				q.Objects = append(q.Objects, tenantName(&changes[i]))
+			}
+		}
+		q.Objects = slices.Compact(slices.Sorted(slices.Values(q.Objects)))
+	}
+	f, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: q}, 0)
+	if err != nil {
+		return err
+	}
+	if len(f.holes) > 0 {
+		noteHoles(u.env, f.holes)
+		return store.Errorf(store.CodeUnavailable, "cannot check for later changes because the history has gaps; nothing was changed")
+	}
+	for _, change := range f.changes {
+		later[change.Object] = append(later[change.Object], change)
+	}
+	return nil
+}
+
+// addRevert adds the patch that reverts c to u.wanted. The parameter later holds the object's
+// subsequent changes.
+func (u *undo) addRevert(c *history.Change, later []history.Change, expect *plan.Identity) error {
+	ref := c.Ref()
+	switch {
+	case c.Object == "":
+		return nil
+	case ref.Kind == "keyset":
+		if !strings.HasPrefix(c.Operation, "tenant.") {
+			u.notes = append(u.notes, fmt.Sprintf("undo does not change signing keys; see: cpctl key list -t %s", ref.Tenant))
+		}
+		return nil
+	case ref.Kind == "tenant" && c.After == nil:
+		return store.Errorf(store.CodeRefused, "tenant %q was deleted with all its objects and can be restored only from an archive; nothing was changed", ref.Tenant).
+			WithHint("%s", u.restore)
+	case ref.Kind == "tenant" && c.Before == nil:
+		return store.Errorf(store.CodeRefused, "this change created tenant %q, and undo does not delete tenants; nothing was changed", ref.Tenant).
+			WithHint("cpctl tenant delete %s", ref.Tenant)
+	}
+
+	if c.After == nil && isRegistered(c.Before) {
+		u.notes = append(u.notes, fmt.Sprintf("%s was self-registered and is not restored; it can register again, or you can run: cpctl restore FILE %[1]s", c.Object))
+		return nil // recreating it here would make it a trusted, operator-created client
+	}
+
+	patch, notes, err := reversePatch(c)
+	if err != nil {
+		return err
+	}
+	u.notes = append(u.notes, notes...)
+	if len(patch) == 0 && len(notes) > 0 {
+		return nil
+	}
+	if len(patch) == 0 {
+		if len(secretDifference(c)) > 0 {
+			u.notes = append(u.notes, fmt.Sprintf("%s is unchanged: a revoked secret cannot be restored; see: cpctl history %[1]s", c.Object))
+		}
+		return nil // nothing to revert: only the secrets or the owner changed
+	}
+	if err := checkConflict(c, later); err != nil {
+		return err
+	}
+	manifest, err := json.Marshal(patch)
+	if c.Before == nil {
+		manifest = []byte("null")
+	}
+	u.wanted = append(u.wanted, plan.Wanted{Kind: ref.Kind, Tenant: ref.Tenant, Name: ref.Name, Manifest: manifest, Expect: expect})
+	u.noteLater(c, later)
+	return err
+}
+
+// noteLater adds notes about the steps that the user must take after the undo.
+func (u *undo) noteLater(c *history.Change, later []history.Change) {
+	ref := c.Ref()
+	var was struct {
+		Secrets []json.RawMessage `json:"secrets"`
+	}
+	if c.After == nil && json.Unmarshal(c.Before, &was) == nil && len(was.Secrets) > 0 {
+		u.notes = append(u.notes, fmt.Sprintf("%s has no secret; to generate one: cpctl client secret rotate %s -t %s; to restore the old one from an archive: cpctl restore FILE %[1]s --replace",
+			c.Object, ref.Name, ref.Tenant))
+	}
+
+	var now struct {
+		Applied *store.Applied `json:"applied"`
+	}
+	current := c.After
+	if len(later) > 0 {
+		current = later[len(later)-1].After
+	}
+	if c.After == nil || json.Unmarshal(current, &now) != nil || now.Applied == nil {
+		return
+	}
+	if c.Before == nil {
+		u.notes = append(u.notes, fmt.Sprintf("%s is defined in a manifest (owner %q): remove the manifest, or the next apply will recreate the object", c.Object, now.Applied.Owner))
+		return
+	}
+	fields, _ := c.Difference()
+	fields = slices.DeleteFunc(fields, func(f store.FieldDifference) bool { return !slices.Contains(now.Applied.Fields, f.Path) })
+	if len(fields) > 0 {
+		u.managed = append(u.managed, managedRevert{change: c, later: later, owner: now.Applied.Owner, fields: fields})
+	}
+}
+
+// managedRevert is the revert of fields that a manifest sets.
+type managedRevert struct {
+	change *history.Change
+	later  []history.Change // subsequent changes to the object
+	owner  string
+	fields []store.FieldDifference
+}
+
+// noteOverwrites warns about the reverted values that the next apply will overwrite. The cluster does
+// not store manifests, but the latest apply of an object left it with its manifest's values.
+func (u *undo) noteOverwrites(ctx context.Context, c cli.Cluster) error {
+	applied := map[string]json.RawMessage{} // each object after its latest apply
+	record := func(changes ...history.Change) {
+		for _, change := range changes {
+			if change.Operation == "apply" {
+				applied[change.Object] = change.After
+			}
+		}
+	}
+
+	var unknown []string
+	for _, m := range u.managed {
+		record(*m.change)
+		record(m.later...)
+		if applied[m.change.Object] == nil {
+			unknown = append(unknown, m.change.Object)
+		}
+	}
+	for names := range slices.Chunk(unknown, manyNames) {
+		q := history.Query{Last: u.args.Undo, Filter: history.Filter{Objects: names}}
+		earlier, err := source(c.History).all(ctx, cluster.HistoryRequest{Query: q}, 0)
+		if err != nil {
+			return err
+		}
+		record(earlier.changes...)
+	}
+
+	for _, m := range u.managed {
+		name := m.change.Object
+		if applied[name] == nil { // the apply is no longer in the history
+			u.notes = append(u.notes, fmt.Sprintf("%s of %s: check that the manifest (owner %q) has the reverted values", pathsOf(m.fields), name, m.owner))
+			continue
+		}
+		differing, err := store.Difference(applied[name], m.change.Before)
+		if err != nil {
+			return err
+		}
+		fields := slices.DeleteFunc(m.fields, func(f store.FieldDifference) bool { return !hasField(differing, f.Path) })
+		if len(fields) > 0 {
+			u.notes = append(u.notes, fmt.Sprintf("%s of %s: update the manifest too (owner %q), or the next apply will overwrite the reverted values", pathsOf(fields), name, m.owner))
+		}
+	}
+	return nil
+}
+
+func pathsOf(fields []store.FieldDifference) string {
+	var paths []string
+	for _, f := range fields {
+		paths = append(paths, f.Path)
+	}
+	return strings.Join(paths, ", ")
+}
+
+// isRegistered reports whether doc is a self-registered client.
+func isRegistered(doc json.RawMessage) bool {
+	var client struct {
+		Registered bool `json:"registered"`
+	}
+	return json.Unmarshal(doc, &client) == nil && client.Registered
+}
+
+// checkConflict returns an error if a field that c changed has since been set to a different value.
+func checkConflict(c *history.Change, later []history.Change) error {
+	if len(later) == 0 {
+		return nil
+	}
+	now := later[len(later)-1].After
+	refuse := func(at uint64, field string) error {
+		return store.Errorf(store.CodeConflict, "%s of %s was later changed, at revision %d; nothing was changed", field, c.Object, at).
+			WithHint("see: cpctl history %s", c.Object)
+	}
+	switch {
+	case now == nil && c.After != nil:
+		return store.Errorf(store.CodeConflict, "%s was later deleted, at revision %d; nothing was changed", c.Object, later[len(later)-1].Revision).
+			WithHint("to restore it: cpctl undo %d", later[len(later)-1].Revision)
+	case now != nil && c.After == nil:
+		return store.Errorf(store.CodeConflict, "%s was later recreated, at revision %d; nothing was changed", c.Object, later[0].Revision)
+	}
+
+	fields, err := c.Difference()
+	if err != nil {
+		return err
+	}
+	since, err := store.Difference(c.After, now)
+	if err != nil {
+		return err
+	}
+	left, err := store.Difference(c.Before, now) // fields that differ from before the change
+	if err != nil {
+		return err
+	}
+	for _, f := range since {
+		if c.Before != nil && (!hasField(fields, f.Path) || !hasField(left, f.Path)) {
+			continue
+		}
+		for i := range slices.Backward(later) {
+			changed, err := later[i].Difference()
+			if err != nil {
+				return err
+			}
+			if hasField(changed, f.Path) {
+				return refuse(later[i].Revision, f.Path)
+			}
+		}
+	}
+	return nil
+}
+
+func hasField(fields []store.FieldDifference, path string) bool {
+	return slices.ContainsFunc(fields, func(f store.FieldDifference) bool { return f.Path == path })
+}
+
+// reversePatch returns the merge patch that resets the fields changed by c to their previous
+// values. Secrets in settings cannot be restored, so it returns a note for each such setting.
+func reversePatch(c *history.Change) (patch map[string]any, notes []string, err error) {
+	fields, err := c.Difference()
+	if err != nil {
+		return nil, nil, err
+	}
+
+	patch = map[string]any{}
+	for _, f := range fields {
+		if bytes.Contains(f.Old, []byte(`{"sealed":true}`)) {
+			if !keepsSecrets(f.Old, f.New) {
+				notes = append(notes, fmt.Sprintf("%s of %s is unchanged: a removed secret cannot be restored", f.Path, c.Object))
+				continue
+			}
+			notes = append(notes, fmt.Sprintf("%s of %s keeps its current secret", f.Path, c.Object))
+		}
+		group, key, inGroup := strings.Cut(f.Path, ".")
+		value := f.Old
+		if value == nil {
+			value = json.RawMessage("null")
+		}
+		if !inGroup {
+			patch[f.Path] = value
+			continue
+		}
+		members, _ := patch[group].(map[string]json.RawMessage)
+		if members == nil {
+			members = map[string]json.RawMessage{}
+			patch[group] = members
+		}
+		members[key] = value
+	}
+	return patch, notes, nil
+}
+
+// keepsSecrets compares two versions of a setting, and reports whether the current version has a
+// secret everywhere that the old version has one. It cannot compare the secrets themselves, because
+// the history does not store them.
+func keepsSecrets(old, now json.RawMessage) bool {
+	var was, is any
+	if json.Unmarshal(old, &was) != nil || json.Unmarshal(now, &is) != nil {
+		return false
+	}
+	var keeps func(was, is any) bool
+	keeps = func(was, is any) bool {
+		before, _ := was.(map[string]any)
+		after, _ := is.(map[string]any)
+		if before["sealed"] != nil {
+			return after["sealed"] != nil
+		}
+		for name, value := range before {
+			if !keeps(value, after[name]) {
+				return false
+			}
+		}
+		return true
+	}
+	return keeps(was, is)
+}

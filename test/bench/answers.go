@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -9,10 +10,12 @@ import (
 	"github.com/cpctl/cpctl/test/bench/nodes"
 )
 
-// smallCommands print the same few lines regardless of the number of clients.
+// smallCommands print the same few lines regardless of the number of clients. DIR stands for a
+// temporary directory.
 var smallCommands = []struct{ args, prints string }{
 	{"client list -A --limit 10", "c0-app"},
 	{"export -l team=x7", "c7-app"},
+	{"export -l team=x7 --out DIR", "written"},
 	{"audit --limit 1", "TIME"},
 	{"__complete client get -t t0 c77-", "c77-app"},
 	{"client get -t t0 c77-apq", `did you mean "c77-app"`},
@@ -61,7 +64,11 @@ func (b *bench) costOf(args, prints string) (cpu time.Duration, written int64, e
 	if err != nil {
 		return 0, 0, err
 	}
-	cmd := b.command(strings.Fields(args)...)
+	words := strings.Fields(args)
+	if i := slices.Index(words, "DIR"); i >= 0 {
+		words[i] = filepath.Join(b.Base, "out")
+	}
+	cmd := b.command(words...)
 	used, err := cpuDuring(func() error {
 		if out, err := cmd.CombinedOutput(); !strings.Contains(string(out), prints) {
 			return fmt.Errorf("cpctl %s did not print %q (%v): %s", args, prints, err, out)

@@ -137,7 +137,12 @@ func (k *Known) keepEndedSecrets(c, current *store.Client) {
 
 	var missing []store.EndedSecret
 	for _, e := range endedInClient(current, c, Change{Time: k.now, Restore: true}) {
-		missing = append(missing, e.endedSecret())
+		ended := e.endedSecret()
+		// An Entry has no reason, so copy it from the document.
+		if i := slices.IndexFunc(current.EndedSecrets, func(s store.EndedSecret) bool { return s.ID == e.ID && s.Hash == e.Hash }); i >= 0 {
+			ended.Reason = current.EndedSecrets[i].Reason
+		}
+		missing = append(missing, ended)
 	}
 	if len(missing) > 0 {
 		all := append(missing, c.EndedSecrets...)

@@ -36,3 +36,21 @@ func TestMergeSecretsKeepsAnArchivedRetiringSecret(t *testing.T) {
 		})
 	}
 }
+
+func TestRestoredClientKeepsRevocationReasons(t *testing.T) {
+	tx := store.NewImage().Begin()
+	tx.SetCounters(store.Counters{Level: Level})
+	img, _ := tx.Freeze(1, 1)
+
+	// After an earlier restore, two secrets can have the same ID.
+	ended := []store.EndedSecret{
+		{ID: "s2", Hash: "third", EndedAt: 30, EndedBy: "operator/ana"},
+		{ID: "s2", Hash: "second", EndedAt: 20, EndedBy: "operator/ana", Reason: "precaution"},
+		{ID: "s1", Hash: "first", EndedAt: 10, EndedBy: "operator/ana", Reason: "leaked"},
+	}
+	restored := new(store.Client)
+	In(img, 100).keepEndedSecrets(restored, &store.Client{EndedSecrets: ended})
+	if !slices.Equal(restored.EndedSecrets, ended) {
+		t.Errorf("got %+v, want %+v", restored.EndedSecrets, ended)
+	}
+}

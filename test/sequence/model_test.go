@@ -33,12 +33,15 @@ const (
 
 	revokedMirrorToken rule = "revoked-mirror-token" // a revoked mirror token never works again
 	mirrorBinding      rule = "mirror-binding"       // a mirror token gives its tenant whenever that exists, and never a namesake
+
+	secretIdentity   rule = "secret-identity"   // identify finds valid and revoked secrets, and no others
+	revocationReason rule = "revocation-reason" // a client lists a revoked secret with its reason
 )
 
 var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
-	staleETag, getRevision, revokedMirrorToken, mirrorBinding,
+	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
 }
 
 type violation struct {
@@ -58,6 +61,8 @@ func (w *world) violate(r rule, format string, args ...any) {
 type model struct {
 	secrets          map[clientRef][]*secret // all that a client id has ever had
 	secretByHash     map[string]*secret
+	lastRevoked      map[clientRef]*secret
+	searches         map[string]int // calls of identify, by tenant and node
 	revokedKeys      map[revokedKeyIn]bool
 	reinstatedKeys   map[jwk]bool    // an archive may bring their revocation back
 	verifyOnly       map[string]bool // by kid: keys imported with --verify-until
@@ -78,6 +83,8 @@ func newModel() model {
 	return model{
 		secrets:        map[clientRef][]*secret{},
 		secretByHash:   map[string]*secret{},
+		lastRevoked:    map[clientRef]*secret{},
+		searches:       map[string]int{},
 		revokedKeys:    map[revokedKeyIn]bool{},
 		reinstatedKeys: map[jwk]bool{},
 		verifyOnly:     map[string]bool{},
@@ -114,6 +121,7 @@ func (w *world) check() {
 	w.checkRegistrations()
 	w.checkMirrorTokens()
 	w.checkTrusts()
+	w.checkChangedClients()
 }
 
 // probe runs requests that look for a violation. They stay in the script only if they find one.

@@ -3,8 +3,10 @@ package sequence
 import (
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/internal/secrethash"
@@ -15,7 +17,8 @@ type secret struct {
 	text     string
 	file     string
 	variable string
-	revoked  bool // or replaced, or expired
+	revoked  bool   // or replaced, or expired
+	reason   string // given with --reason
 
 	// mayBeRevoked is set if the cluster is free to treat the secret either way: its client became
 	// public, or it was reinstated and an archive may bring its revocation back.
@@ -27,11 +30,17 @@ var secretSteps = []step{
 		if !w.needClient() {
 			return false
 		}
-		overlap := pick(w, "0s", "0s", "1ms", "1h")
+		reason := w.unique("Reason")
+		withReason := "0s --reason " + reason
+		overlap := pick(w, "0s", withReason, "1ms", "1h")
 		if !w.writeWithSecret("client secret rotate %s -t %s --overlap %s", w.client, w.tenant, overlap).ok() {
 			return false
 		}
-		w.revokeReplacedSecrets()
+		for _, s := range w.revokeReplacedSecrets() {
+			if overlap == withReason {
+				s.reason = reason
+			}
+		}
 		if len(changedPaths(w.before, w.now)) > 0 {
 			w.endRegistration(w.ref())
 		}
@@ -52,16 +61,29 @@ var secretSteps = []step{
 			w.endRegistration(w.ref())
 		}
 		stored := pick(w, w.now.clients[w.ref()].Secrets...)
-		if !w.write("client secret revoke %s %s -t %s --yes", w.client, stored.ID, w.tenant).ok() {
+		reason, flag := "", ""
+		if !stored.expired() && pick(w, true, true, false) {
+			reason = w.unique("Reason")
+			flag = "--reason " + reason
+		}
+		if !w.write("client secret revoke %s %s -t %s --yes %s", w.client, stored.ID, w.tenant, flag).ok() {
 			return false
 		}
 		if s := w.identify(w.ref(), stored.Hash); s != nil {
-			s.revoked = true
+			s.revoked, s.reason = true, reason
+			w.lastRevoked[w.ref()] = s
 		}
 		return true
 	}},
 	{"client verify-secret", weights{secrets: 4}, func(w *world) bool {
-		return w.needClient() && len(w.secrets[w.ref()]) > 0 && w.compareSecretChecks(pickRecent(w, w.secrets[w.ref()]))
+		if !w.needClient() || len(w.secrets[w.ref()]) == 0 {
+			return false
+		}
+		w.check()
+		s := pickRecent(w, w.secrets[w.ref()])
+		w.checkIdentify(w.ref(), s)
+		w.checkIdentify(w.ref(), &secret{file: w.writeFile("secret", "", "unknown-"+rand.Text())})
+		return w.compareSecretChecks(s)
 	}},
 }
 
@@ -131,19 +153,22 @@ func (w *world) validSecrets(in *state, ref clientRef) (valid []*secret) {
 	return valid
 }
 
-// revokeReplacedSecrets notes the secrets that the last rotation or apply has replaced. Deleting a
-// client or making it public revokes nothing.
-func (w *world) revokeReplacedSecrets() {
+// revokeReplacedSecrets notes and returns the secrets that the last rotation or apply has replaced.
+// Deleting a client or making it public revokes nothing.
+func (w *world) revokeReplacedSecrets() (replaced []*secret) {
 	for ref, c := range w.now.clients {
 		if c.UID != w.before.clients[ref].UID || len(c.Secrets) == 0 {
 			continue
 		}
 		for _, s := range w.validSecrets(w.before, ref) {
 			if !slices.Contains(w.validSecrets(w.now, ref), s) {
-				s.revoked = true
+				s.revoked, s.reason = true, ""
+				w.lastRevoked[ref] = s
+				replaced = append(replaced, s)
 			}
 		}
 	}
+	return replaced
 }
 
 // checkSecrets checks that no client can authenticate with a revoked secret.
@@ -186,4 +211,116 @@ func (w *world) compareSecretChecks(s *secret) bool {
 		w.violate(secretCheck, "/check returns %s, but valid is %t for %s", check, valid && enabled, s.file)
 	}
 	return command.ok() && check.ok()
+}
+
+// checkChangedClients looks up the newest secret and the last revoked secret of each client that the
+// last write has changed or deleted, or whose tenant it has replaced.
+func (w *world) checkChangedClients() {
+	byName := func(a, b clientRef) int { return strings.Compare(a.String(), b.String()) }
+	for _, ref := range slices.SortedFunc(maps.Keys(w.secrets), byName) {
+		tenantUID := w.now.tenants[ref.tenant].UID
+		changed := w.before.files[ref.path()] != w.now.files[ref.path()] || w.before.tenants[ref.tenant].UID != tenantUID
+		if !changed || tenantUID == "" {
+			continue
+		}
+		w.probe(func() {
+			newest := w.secrets[ref][len(w.secrets[ref])-1]
+			w.checkIdentify(ref, newest)
+			if s := w.lastRevoked[ref]; s != nil && s != newest {
+				w.checkIdentify(ref, s)
+			}
+			w.checkReasons(ref)
+		})
+	}
+}
+
+// maxSearches is how often a sequence runs "client secret identify" for one tenant at one node. A node
+// limits the rate of any further searches.
+const maxSearches = 30
+
+// checkIdentify checks that "client secret identify" reports a secret in the state that the model has
+// for it. A revoked secret must be found even if its client was deleted or restored since.
+func (w *world) checkIdentify(ref clientRef, s *secret) {
+	limited := fmt.Sprint(ref.tenant, " at ", w.node)
+	if w.searches[limited] >= maxSearches {
+		return
+	}
+	w.searches[limited]++
+
+	type match struct {
+		ClientID          string `json:"client_id"`
+		ID, State, Reason string
+	}
+	var matches []match
+	r := w.read("client secret identify -t %s -o json < %s", ref.tenant, s.file)
+	if r.code != exitNotFound {
+		if !r.ok() {
+			w.violate(secretIdentity, "the search for %s fails: %s", s.file, r)
+			return
+		}
+		matches = decode[struct{ Items []match }](w, r).Items
+	}
+
+	var valid, wantValid, revoked []match
+	for _, m := range matches {
+		switch {
+		case m.ClientID != ref.id:
+			w.violate(secretIdentity, "%s is a secret of %s only, but identify returns %s", s.file, ref, r)
+		case m.State == "revoked" || m.State == "expired":
+			revoked = append(revoked, m)
+		default:
+			valid = append(valid, m)
+		}
+	}
+	for _, stored := range w.now.clients[ref].Secrets {
+		if w.identify(ref, stored.Hash) == s && !stored.expired() {
+			wantValid = append(wantValid, match{ClientID: ref.id, ID: stored.ID, State: stored.State})
+		}
+	}
+	if !slices.Equal(valid, wantValid) {
+		w.violate(secretIdentity, "%s is valid as %v, but identify returns %s", s.file, wantValid, r)
+	}
+	if s.mayBeRevoked {
+		return
+	}
+	if s.revoked != (len(revoked) > 0) {
+		w.violate(secretIdentity, "%s has revoked=%t, but identify returns %s", s.file, s.revoked, r)
+	}
+
+	// The reason is stored only in the client's document, so it may be lost with that document.
+	listed := slices.ContainsFunc(w.now.clients[ref].EndedSecrets, func(e storedSecret) bool { return w.identify(ref, e.Hash) == s })
+	if listed && !slices.ContainsFunc(revoked, func(m match) bool { return m.Reason == s.reason }) {
+		w.violate(revocationReason, "%s was revoked with the reason %q, but identify returns %s", s.file, s.reason, r)
+	}
+}
+
+// checkReasons checks that "client secret list --revoked" shows the reason of each revoked secret that
+// the client's document lists.
+func (w *world) checkReasons(ref clientRef) {
+	type item struct{ ID, Reason string }
+	var want []item
+	for _, ended := range w.now.clients[ref].EndedSecrets {
+		if s := w.identify(ref, ended.Hash); s != nil && s.reason != "" && !s.mayBeRevoked {
+			want = append(want, item{ended.ID, s.reason})
+		}
+	}
+	if len(want) == 0 {
+		return
+	}
+
+	r := w.read("client secret list %s -t %s --revoked -o json", w.clientWord(ref), ref.tenant)
+	for _, it := range want {
+		if !r.ok() || !slices.Contains(decode[struct{ Items []item }](w, r).Items, it) {
+			w.violate(revocationReason, "secret %s of %s was revoked with the reason %q, but the list is %s", it.ID, ref, it.Reason, r)
+		}
+	}
+}
+
+// clientWord returns the id of a client for use in a command. For a self-registered client, that is a
+// shell variable.
+func (w *world) clientWord(ref clientRef) string {
+	if r := w.registrationOf(ref); r != nil {
+		return r.id
+	}
+	return ref.id
 }

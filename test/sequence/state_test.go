@@ -49,6 +49,8 @@ type client struct {
 	Registered bool
 	AuthMethod string `json:"token_endpoint_auth_method"`
 	Secrets    []storedSecret
+
+	EndedSecrets []storedSecret `json:"ended_secrets"`
 }
 
 type storedSecret struct {

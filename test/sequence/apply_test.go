@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -23,7 +24,12 @@ var applySteps = []step{
 		if _, exists := w.now.clients[w.ref()]; !exists || pick(w, true, false) {
 			manifest += fmt.Sprintf("client_secret: {file: %s}\n", w.pickSecret().file)
 		}
-		return w.applied(w.write("apply -f %s --yes", w.writeFile("manifest", ".yaml", manifest)), w.ref())
+		file := w.writeFile("manifest", ".yaml", manifest)
+		if !w.applied(w.write("apply -f %s --yes", file), w.ref()) {
+			return false
+		}
+		w.probe(func() { w.checkDrift(file) })
+		return true
 	}},
 	{"apply --prune", weights{secrets: 1, undo: 1, access: 1}, func(w *world) bool {
 		// The manifest has one tenant and nothing in it, so everything else that was applied goes.
@@ -52,6 +58,42 @@ func (w *world) applied(r result, adopted ...clientRef) bool {
 		w.adoptRegistration(ref)
 	}
 	return true
+}
+
+// checkDrift runs diff with the manifest of a client that was just applied. The tenant's other clients
+// are drift unless they have an owner or are self-registered, and drift counts only with --strict.
+func (w *world) checkDrift(manifest string) {
+	var want []string
+	for ref, c := range w.now.clients {
+		if ref.tenant == w.tenant && c.Applied.Owner == "" && !c.Registered {
+			want = append(want, ref.String())
+		}
+	}
+	slices.Sort(want)
+
+	if r := w.read("diff -f %s --exit-code", manifest); !r.ok() {
+		w.violate(driftReport, "the manifest was just applied, but diff returns %s", r)
+		return
+	}
+	r := w.read("diff -f %s --exit-code --strict -o json", manifest)
+	type object struct {
+		Name      string
+		Unmanaged bool
+	}
+	objects := decode[struct{ Drift struct{ Objects []object } }](w, r).Drift.Objects
+	var got []string
+	for _, o := range objects {
+		if o.Unmanaged && strings.HasPrefix(o.Name, "client/") {
+			got = append(got, o.Name)
+		}
+	}
+	wantCode := 0
+	if len(objects) > 0 { // scopes and fields can be drift too
+		wantCode = exitDifferent
+	}
+	if !slices.Equal(got, want) || r.code != wantCode {
+		w.violate(driftReport, "want the unmanaged clients %v and status %d, got %s", want, wantCode, r)
+	}
 }
 
 // applyOverHTTP applies a client, and repeats the request at another node.

@@ -1,6 +1,8 @@
 package sequence
 
 import (
+	"net/http"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -16,6 +18,7 @@ var historySteps = []step{
 		if len(changes) == 0 {
 			return false
 		}
+		w.probe(w.compareHistories)
 		change := pickRecent(w, changes)
 		if change.after.uid(path) == "" {
 			return false
@@ -46,6 +49,43 @@ func (w *world) changesOf(prefix string) []write {
 	return slices.DeleteFunc(slices.Clone(w.history), func(change write) bool {
 		return !slices.ContainsFunc(change.paths, func(path string) bool { return strings.HasPrefix(path, prefix) })
 	})
+}
+
+// compareHistories checks that the pages of /v1/history add up to what "cpctl history" prints, and that
+// they have every write to the current tenant.
+func (w *world) compareHistories() {
+	type page struct {
+		Items    []map[string]any
+		Continue string
+	}
+	var items []map[string]any
+	for next := ""; ; {
+		r := w.api(http.MethodGet, "/v1/history?tenant="+w.tenant+"&since=0&limit=5"+next, "")
+		if !r.ok() {
+			w.violate(historyComplete, "/v1/history fails: %s", r)
+			return
+		}
+		p := decode[page](w, r)
+		items = append(items, p.Items...)
+		if p.Continue == "" {
+			break
+		}
+		next = "&continue=" + p.Continue
+	}
+
+	r := w.read("history -t %s --since 0 -o json", w.tenant)
+	if !r.ok() || !reflect.DeepEqual(items, decode[page](w, r).Items) {
+		w.violate(historyComplete, "/v1/history returns %v, but the command returns %s", items, r)
+	}
+	for _, change := range w.changesOf("tenants/" + w.tenant + "/") {
+		listed := slices.ContainsFunc(items, func(item map[string]any) bool {
+			revision, _ := item["revision"].(float64)
+			return change.before.revision < uint64(revision) && uint64(revision) <= change.after.revision
+		})
+		if !listed {
+			w.violate(historyComplete, "the history lacks the change of %v in revision %d", change.paths, change.after.revision)
+		}
+	}
 }
 
 // undo reverts an earlier change. That must fail if the object or its tenant has been replaced

@@ -36,12 +36,16 @@ const (
 
 	secretIdentity   rule = "secret-identity"   // identify finds valid and revoked secrets, and no others
 	revocationReason rule = "revocation-reason" // a client lists a revoked secret with its reason
+	historyComplete  rule = "history-complete"  // /v1/history and the command agree, and have every write
+	driftReport      rule = "drift-report"      // diff reports the clients that no manifest manages
+	exportedKey      rule = "exported-key"      // every node exports the cluster key
 )
 
 var rules = []rule{
 	savedState, noInternalError, revokedSecret, revokedKey, restoreComplete, restorePreview, registrationToken, restrictionKept,
 	keyImportPolicy, keySetCache, undoUID, tenantBinding, tenantRecords, registeredMark, secretCheck, idempotency, publishedField,
 	staleETag, getRevision, revokedMirrorToken, mirrorBinding, secretIdentity, revocationReason,
+	historyComplete, driftReport, exportedKey,
 }
 
 type violation struct {

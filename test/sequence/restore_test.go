@@ -38,7 +38,8 @@ var restoreSteps = []step{
 		if !ok {
 			return false
 		}
-		r := w.read("restore %s --offline --data-dir %s --cluster-key-file $KEYFILE --name drill", a.file, w.newFile("drill"))
+		keyFile := pick(w, "$KEYFILE", w.exportClusterKey())
+		r := w.read("restore %s --offline --data-dir %s --cluster-key-file %s --name drill", a.file, w.newFile("drill"), keyFile)
 		if !r.ok() {
 			w.violate(savedState, "an archive cannot start a new cluster: %s", r)
 		} else if !mentionsRevocation(r) {
@@ -46,6 +47,17 @@ var restoreSteps = []step{
 		}
 		return r.ok()
 	}},
+}
+
+// exportClusterKey exports the cluster key at the current node, and returns the file. The nodes have no
+// unlock file, so the export must equal the first node's key file.
+func (w *world) exportClusterKey() (file string) {
+	file = w.newFile("clusterkey")
+	if r := w.read("cluster export-key --out %s", file); !r.ok() || w.readFile(file) != w.readFile("$KEYFILE") {
+		w.violate(exportedKey, "%s does not have the cluster key: %s", file, r)
+		return "$KEYFILE"
+	}
+	return file
 }
 
 // mentionsRevocation reports whether output has a word such as "revoked" or "revocation".

@@ -47,6 +47,7 @@ type client struct {
 	UID        string
 	Enabled    bool
 	Registered bool
+	Applied    struct{ Owner string }
 	AuthMethod string `json:"token_endpoint_auth_method"`
 	Secrets    []storedSecret
 

@@ -21,9 +21,10 @@ const selfRegistered = -1
 
 // The exit codes that rules refer to.
 const (
-	exitInternal = 1
-	exitNotFound = 3
-	exitConflict = 5
+	exitInternal  = 1
+	exitNotFound  = 3
+	exitConflict  = 5
+	exitDifferent = 20
 )
 
 // A world runs one sequence. It holds the model, and a transcript of the commands.

@@ -35,6 +35,9 @@
 // or the sequence cannot be replayed. Values that differ between runs, such as key ids, go
 // through w.bind, so that the printed script computes them too.
 //
+// A new row or weight changes the sequences that the fixed seeds draw, so run the
+// sequence-* patches afterward. A check inside an existing step does not change them.
+//
 // # Adding a rule
 //
 // Add its name to rules in model_test.go. Call w.violate from the step that can observe a

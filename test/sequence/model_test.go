@@ -38,7 +38,7 @@ const (
 	revocationReason rule = "revocation-reason" // a client lists a revoked secret with its reason
 	historyComplete  rule = "history-complete"  // /v1/history and the command agree, and have every write
 	driftReport      rule = "drift-report"      // diff reports the clients that no manifest manages
-	exportedKey      rule = "exported-key"      // every node exports the cluster key
+	exportedKey      rule = "exported-key"      // every node exports the current cluster key, also after a rekey
 )
 
 var rules = []rule{

@@ -2,8 +2,13 @@ package sequence
 
 import (
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 )
 
 // An archive is a saved state.
@@ -34,19 +39,48 @@ var restoreSteps = []step{
 	}},
 	{"restore --dry-run", weights{secrets: 1, keys: 1}, (*world).previewRestore},
 	{"restore --offline", weights{secrets: 1, keys: 1}, func(w *world) bool {
-		a, ok := w.pickArchive()
-		if !ok {
-			return false
+		if len(w.archives) == 0 {
+			return w.rekey()
 		}
-		keyFile := pick(w, "$KEYFILE", w.exportClusterKey())
-		r := w.read("restore %s --offline --data-dir %s --cluster-key-file %s --name drill", a.file, w.newFile("drill"), keyFile)
-		if !r.ok() {
-			w.violate(savedState, "an archive cannot start a new cluster: %s", r)
-		} else if !mentionsRevocation(r) {
-			w.violate(restorePreview, "an offline restore does not warn about later revocations: %s", r)
-		}
-		return r.ok()
+		return w.restoreOffline(pickRecent(w, w.archives), pick(w, "$KEYFILE", w.exportClusterKey()))
 	}},
+}
+
+// restoreOffline creates the data directory of a new cluster from an archive.
+func (w *world) restoreOffline(a archive, keyFile string) bool {
+	r := w.read("restore %s --offline --data-dir %s --cluster-key-file %s --name drill", a.file, w.newFile("drill"), keyFile)
+	if !r.ok() {
+		w.violate(savedState, "an archive cannot start a new cluster: %s", r)
+	} else if !mentionsRevocation(r) {
+		w.violate(restorePreview, "an offline restore does not warn about later revocations: %s", r)
+	}
+	return r.ok()
+}
+
+// rekey replaces the cluster key, and checks that the keys exported before and after that decrypt the
+// archives saved at those times. The cluster can no longer restore older archives, so rekey runs only
+// while the sequence has none, and leaves only the new one to later steps.
+func (w *world) rekey() bool {
+	if !w.save() {
+		return false
+	}
+	oldArchive, oldKey := w.archives[0], w.exportClusterKey()
+	w.archives = nil
+	if r := w.write("cluster rekey"); !r.ok() {
+		w.violate(exportedKey, "the rekey fails: %s", r)
+		return false
+	}
+	for _, n := range w.Nodes { // a busy node may delete the old key after the command returns
+		poll.Until(w.t, live.Patience, n.Name+" has only one cluster key", func() bool {
+			ring, err := pki.ParseKeyring([]byte(w.readFile(filepath.Join(n.Dir, "cluster.key"))))
+			return err == nil && len(ring.Keys()) == 1
+		})
+	}
+	newKey := w.exportClusterKey()
+	if w.readFile(newKey) == w.readFile(oldKey) {
+		w.violate(exportedKey, "export-key returns the old key after a rekey")
+	}
+	return w.save() && w.restoreOffline(oldArchive, oldKey) && w.restoreOffline(w.archives[0], newKey)
 }
 
 // exportClusterKey exports the cluster key at the current node, and returns the file. The nodes have no

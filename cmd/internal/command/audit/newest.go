@@ -16,8 +16,8 @@ import (
 const (
 	growth = 4 // factor by which a range that was too short is extended
 
-	// formerRecords is the minimum number of records that are kept of a former member's log if the node
-	// does not report where it ends. Each round then has to read all of it.
+	// formerRecords is the minimum number of records to keep from a former member's log whose length is
+	// unknown. Such a log must be read from the start, so keeping more records avoids reading it again.
 	formerRecords = 4096
 )
 

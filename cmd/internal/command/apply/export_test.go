@@ -39,8 +39,10 @@ func TestExportToADirectoryFetchesOnlyTheLabeledObjects(t *testing.T) {
 		}
 	}
 
-	if export("shop") || export("shop") {
-		t.Error("all objects were fetched, although the directory has only files of the selected ones")
+	for _, contents := range []string{"no files", "only files of the selected objects"} {
+		if export("shop") {
+			t.Errorf("all objects were fetched, although the directory has %s", contents)
+		}
 	}
 	wantFiles("shop.yaml")
 

@@ -103,6 +103,7 @@ func TestSingleObjects(t *testing.T) {
 		node.want(400, "If-None-Match is not supported", "PATCH", client, `{"enabled": false}`, "If-None-Match", "*")
 		node.want(400, "If-None-Match is not supported", "DELETE", client, "", "If-None-Match", current)
 		node.want(409, "exists", "POST", "/v1/tenants", `{"slug": "etags"}`, "If-None-Match", "*")
+		node.want(400, "If-None-Match must be *", "POST", "/v1/tenants", `{"slug": "etags"}`, "If-None-Match", current)
 		node.want(200, "", "PATCH", client, `{}`, "If-Match", "*")
 		node.want(200, "", "DELETE", client, "", "If-Match", current)
 	})

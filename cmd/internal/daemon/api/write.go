@@ -266,6 +266,9 @@ func (r *request) checkIfNoneMatch(req *mutation.Request) error {
 	if values == nil || (creates && strings.Join(values, ",") == "*") {
 		return nil
 	}
+	if creates {
+		return cli.Usagef("If-None-Match must be * when creating an object")
+	}
 	return cli.Usagef("If-None-Match is not supported for this request").WithHint("to change only the version that you read, use If-Match")
 }
 

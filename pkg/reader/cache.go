@@ -265,7 +265,7 @@ func (m *mark) read() (b [appliedSize]byte) {
 	return b
 }
 
-// equals reports whether the file has the given content. Every lookup calls it, so it makes no copy.
+// equals reports whether the file has the given content. It avoids a copy because every lookup calls it.
 func (m *mark) equals(b *[appliedSize]byte) (equal bool) {
 	return m.access(func() { equal = bytes.Equal(m.slots, b[:]) }) && equal
 }

@@ -178,7 +178,7 @@ func (u *undo) noteLater(c *history.Change, later []history.Change) {
 	}
 }
 
-// managedRevert is the revert of fields that a manifest sets.
+// managedRevert describes reverted fields that a manifest manages, so the next apply may overwrite them.
 type managedRevert struct {
 	change *history.Change
 	later  []history.Change // subsequent changes to the object

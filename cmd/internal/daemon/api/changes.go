@@ -202,7 +202,7 @@ func encodeEvent(e changes.Event) ([]byte, error) {
 		return encode()
 	}
 
-	// Whether a change has a cursor depends on the stream's filter. The other fields follow from the change.
+	// The cursor is part of the key, because it is the only field that can differ between streams.
 	type lineKey struct{ cursor string }
 	return history.Memoize(e.Change, lineKey{e.Cursor}, encode)
 }

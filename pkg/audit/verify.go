@@ -38,7 +38,8 @@ type Fault struct {
 //
 // It cannot detect that the newest audit records or the oldest files were deleted, or that an
 // attacker with write access recomputed the whole chain. To detect that, compare the hashes with a
-// copy of the log that is stored elsewhere.
+// copy of the log that is stored elsewhere. Verify ignores the copy.json of a copied log;
+// [Log.VerifyCopy] checks that too.
 func Verify(dir string) (*Report, error) {
 	old, err := listOld(dir)
 	if err != nil {

@@ -12,7 +12,9 @@ import (
 )
 
 // The replicated state does not record when a node was removed, so each member looks for the
-// removal in the audit logs that it has.
+// removal in the audit logs that it has. Until it is found, "cpctl audit" assumes that the node was a
+// member for as long as its last certificate was valid. The progress of a search is kept only in
+// memory, so with a very large log, the warning about missing records can reappear after a restart.
 
 // removedIDPrefix precedes the node ID in the message of member.remove and member.leave events.
 // Events from automatic removals and from earlier versions have only the node's name.

@@ -5,9 +5,19 @@
 //
 // Without flags, it runs a demo: a cpctl node, two tenants, the provider, and a shop that users log
 // in to. The demo uses a temporary directory, listens only on the loopback interface, and stops on
-// Ctrl-C. With only -data-dir and -keys-dir, the demo uses a running mirror instead of its own node.
+// Ctrl-C.
 //
 //	go -C adapter/zitadel run ./example
+//
+// With only -data-dir and -keys-dir, the demo uses a running mirror instead of its own node. One of the
+// mirror's tenants needs signing keys, an issuer on a loopback address, and a public client named shop.
+// The provider listens at that issuer, and the shop at the client's redirect URI:
+//
+//	cpctl tenant update globex --issuer http://127.0.0.1:8080/globex
+//	cpctl scope create orders:read -t globex --display-name "Your orders"
+//	cpctl client create shop -t globex --public --redirect-uri http://127.0.0.1:8081/callback \
+//		--set 'post_logout_redirect_uris=["http://127.0.0.1:8081/"]' --scope openid --scope profile --scope orders:read
+//	go -C adapter/zitadel run ./example -data-dir "$PWD/mirror" -keys-dir "$PWD/keys"
 //
 // With -listen, it runs only the provider; see docs/authorization-server.md.
 //

@@ -10,7 +10,9 @@
 //
 // The leader uses [Known], which combines the record with the revocations listed in the current
 // documents. With it, the leader rejects requests early, removes revoked credentials from an
-// archive before a restore, and provides best-effort protection below level 4.
+// archive before a restore, and provides best-effort protection below level 4. There, a keyset lists
+// its last 32 revoked keys and, at level 3, a client lists its last 10 revoked secrets. Once all
+// members support level 4, those lists are copied to the record before their document is deleted.
 //
 // Deleting a client or a tenant revokes nothing, and neither does a restore that drops a secret.
 //

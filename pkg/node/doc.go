@@ -14,5 +14,17 @@
 //  8. publish.Publisher.Publish updates the published files.
 //  9. write.Writer returns the response, and [Node.WaitPublished] waits for the files.
 //
+// The node guards against three known issues in hashicorp/raft:
+//
+//   - Logs can diverge if a heartbeat changes the term while the node is storing entries
+//     (https://github.com/hashicorp/raft/issues/695). Package transport passes such heartbeats
+//     through Raft's main loop, so that the two cannot overlap.
+//   - A leadership transfer can hang and block all writes
+//     (https://github.com/hashicorp/raft/issues/696). Package leadership transfers only to a voter
+//     that has caught up, and restarts Raft within the process if a transfer hangs.
+//   - A follower can receive the same snapshot forever
+//     (https://github.com/hashicorp/raft/issues/697). Package raftlog keeps the log free of gaps,
+//     and the node restarts Raft after installing a snapshot that conflicts with the log.
+//
 // Start reading at [Open], which assembles the components.
 package node

@@ -18,6 +18,10 @@ import (
 //
 // Records are kept for longer than RequestMemory, because a request's age is measured by the
 // caller's clock, and a new leader's clock may be ahead of the previous leader's.
+//
+// Dropping a record moves [Counters.Horizon] past its timestamp, because a request from before that
+// time could be a retry. If the state's time is in the future, every new request therefore looks
+// too old once MaxRequests more have been recorded, until [Tx.SetBack] resets the time.
 const (
 	RequestMemory = Time(10 * time.Minute / time.Microsecond)
 	MaxRequests   = 500_000

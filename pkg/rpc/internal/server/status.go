@@ -181,7 +181,7 @@ func (s *Server) nodeStatus(m cluster.Member, p *cluster.Progress, lastReports m
 		n.State, n.Reason = "degraded", "lagging"
 	case p.SkewMS != 0 && p.Leads: // degraded, because nothing expires while the leader's clock is wrong
 		n.State, n.Reason = "degraded", "clock_skew"
-	case p.AheadMS != 0 && p.Leads: // the last command's timestamp is in the future; see docs/cluster.md#clocks
+	case p.AheadMS != 0 && p.Leads: // the last command's timestamp is in the future; see docs/reference/cluster.md#clocks
 		n.State, n.Reason = "degraded", "time_ahead"
 	case p.SkewMS != 0: // a wrong clock on a follower is reported but does no harm
 		n.Reason = "clock_skew"

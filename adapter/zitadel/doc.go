@@ -25,7 +25,10 @@
 //	})
 //	http.ListenAndServe(address, provider)
 //
-// The example directory contains a complete program, including a consent page.
+// Package server adds sessions, and the pages for consent, logout and devices. If you write your own
+// pages instead, set the options that it would set: Strict, TypedAccessTokens, LogoutPage and
+// RefreshGracePeriod. Call [Provider.FlushUseReports] after your HTTP server has shut down. The example
+// directory contains a complete program.
 //
 // # Endpoints
 //
@@ -43,6 +46,9 @@
 // A client with a [reader.Workload] has no credentials of its own. It sends its client_id, and a JWT from
 // its platform as client_assertion. The JWT's only audience must be the issuer. It is accepted for at
 // most an hour after its iat, and only once unless the workload is reusable.
+//
+// Concurrent checks of slow secret hashes are limited, and a request that has waited ten seconds for one
+// gets status 503. Generated and remembered secrets do not wait; see [reader.Client.CheckSecret].
 //
 // # Design
 //

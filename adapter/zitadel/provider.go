@@ -30,8 +30,8 @@ type Options struct {
 	// Store holds logins in progress, authorization codes and tokens. It should also be a [Swapper].
 	Store Store
 
-	// KeyDir is the directory to which "cpctl key export --all --out-dir DIR --follow" writes the
-	// signing keys.
+	// KeyDir holds the signing keys. It is the --keys-dir of "cpctl mirror", or the --out-dir of
+	// "cpctl key export --all --follow".
 	KeyDir string
 
 	// Claims returns all claims of a user, by name. A client receives only the claims that its

@@ -1,6 +1,18 @@
 // Package provider is an OAuth 2.0 server built on ory/fosite that reads clients and keys from a
 // node's published files. Copy this file into your project. provider_test.go shows the parts that you
 // supply: the HTTP handlers, the login, and token storage.
+//
+// It serves all tenants, with authorization codes, refresh tokens and JWT access tokens. It enforces the
+// rules in docs/reference/authorization-server.md, with these gaps:
+//
+//   - For ID tokens, add fosite's OpenID Connect factories, and add the claims to [Session]. Then also
+//     apply the client's OpenID Connect fields, such as default_max_age.
+//   - A client with requirements is rejected, unless you list them in [Source.Handles].
+//   - There is no client_credentials grant; see examples/authserver.
+//   - Clients with private_key_jwt are rejected until you fill in JSONWebKeys from the client's JWKS.
+//   - fosite handles neither CORS nor the JWKS endpoint. [reader.Cache.JWKS] returns the key set to serve.
+//   - A redirect URI on localhost must match the registered port. Native apps can choose any port only
+//     on 127.0.0.1 and [::1].
 package provider
 
 import (

@@ -5,6 +5,8 @@
 //   cpctl key export --all --out-dir keys --follow &
 //   node server.mjs /var/lib/cpctl keys
 //   curl -u batch:SECRET -d grant_type=client_credentials http://127.0.0.1:8080/t/acme/token
+//
+// The arguments can also be a mirror's --data-dir and --keys-dir.
 import { constants, createPrivateKey, sign } from 'node:crypto'
 import { createServer } from 'node:http'
 import { unescape } from 'node:querystring'
@@ -54,7 +56,7 @@ function signed(jwk, claims) {
   const encode = part => Buffer.from(JSON.stringify(part)).toString('base64url')
   const text = `${encode({ alg: jwk.alg, kid: jwk.kid, typ: 'at+jwt' })}.${encode(claims)}`
   const key = { key: createPrivateKey({ key: jwk, format: 'jwk' }), dsaEncoding: 'ieee-p1363' } // JWS needs raw ECDSA signatures, not DER
-  if (jwk.alg.startsWith('PS')) {
+  if (jwk.alg.startsWith('PS')) { // JWS needs a salt as long as the digest
     Object.assign(key, { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST })
   }
   const hash = jwk.alg === 'EdDSA' ? null : `sha${jwk.alg.slice(2)}`

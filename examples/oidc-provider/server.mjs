@@ -1,11 +1,19 @@
 // An OpenID provider for one tenant, built on the npm package oidc-provider. It reads clients,
-// scopes and keys from a mirror's files; see docs/authorization-server.md.
+// scopes and keys from a mirror's files; see docs/reference/authorization-server.md. Changes to
+// clients and keys take effect without a restart. It needs Node.js 22 or later. Copy it together with
+// ../node/reader.mjs.
 //
 //   npm ci
 //   PROVIDER_SECRET=$(openssl rand -hex 32) node server.mjs DATA_DIR KEYS_DIR TENANT
 //
-// It uses the library's development login page, which accepts any name and password, and the
-// library's in-memory store. Replace both before you deploy it.
+// Keep PROVIDER_SECRET and never change it, because pairwise subjects are derived from it.
+//
+// The example has these gaps:
+//   - It uses the library's in-memory store, and its development pages, which accept any name and
+//     password and do not mark self-registered clients. Replace both before you deploy it.
+//   - It rejects clients with certificate-bound tokens, frontchannel_logout_uri or identity_providers.
+//   - It lacks the device grant, default_scopes, and the tenant's resources and client_metadata_hosts.
+//   - It issues refresh tokens only for requests with the scope offline_access and prompt=consent.
 import { createServer } from 'node:http'
 import { currentProvider } from './provider.mjs'
 import { seconds, view } from '../node/reader.mjs'

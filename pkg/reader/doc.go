@@ -7,8 +7,24 @@
 // writes files, and only a [Reporter] works in the background. All methods are safe for concurrent use.
 // It also builds on macOS and Windows, where a server can be tested against a copy of the files.
 //
-// The file format is described in docs/files.md, for servers written in other languages. A server
-// can rely on the following:
+// # Authenticating a client
+//
+// Pass the mirror's data directory to [Open], and wrap the result with [NewCache]. For each request:
+//
+//  1. Find the tenant with [Cache.Issuer].
+//  2. Form-decode the client ID and secret of a Basic header (RFC 6749 section 2.3.1).
+//  3. Get the client with [Cache.Usable], and reject it unless you implement its [Client.Requirements].
+//  4. Check its secret with [Client.MatchSecret], and pass the result to [Reporter.Used]. For an
+//     authorization request, check [Client.AllowsRedirect] before you send any error to the redirect URI.
+//  5. Sign tokens with [Cache.SigningKey] and [Client.Lifetimes], and serve [Cache.JWKS].
+//
+// The functions authenticate and authorize in test/readme/reader_test.go are short examples.
+// docs/reference/authorization-server.md lists all the rules that a server must enforce.
+//
+// # Guarantees
+//
+// The file format is described in docs/reference/files.md, for servers written in other languages. A
+// server can rely on the following:
 //
 //   - A document is always complete, and never older than in a previous read.
 //   - A [Reader] lookup reads one document and the marker file, data/.applied, which describes the

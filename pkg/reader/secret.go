@@ -24,6 +24,10 @@ import (
 // checks of that secret fast. A [Cache] discards the Client, and so the digest, when the document
 // changes. A wrong secret is always slow, so servers should limit the number of concurrent checks; see
 // [Client.MatchSecretFast].
+//
+// The digest exists only in memory, and is not accepted after the secret expires. The slow hash does not
+// limit online guessing, because a caller can tell a remembered secret by its fast response. Limit failed
+// requests at your proxy, or replace such secrets with "cpctl client secret rotate".
 func (c *Client) CheckSecret(secret []byte, now time.Time) bool {
 	return c.MatchSecret(secret, now) != nil
 }

@@ -36,17 +36,17 @@ func TestHTTPExamplesRun(t *testing.T) {
 		}
 	}
 
-	t.Run("Go snippet", func(t *testing.T) {
+	t.Run("Go", func(t *testing.T) {
 		if _, err := exec.LookPath("go"); err != nil {
 			t.Skip(err)
 		}
-		testSnippet(t, "go", "main.go", at, pem, "go", "run")
+		testProgram(t, "testdata/go/main.go", at, pem, "go", "run")
 	})
-	t.Run("Python snippet", func(t *testing.T) {
+	t.Run("Python with requests", func(t *testing.T) {
 		if err := exec.Command("python3", "-c", "import requests").Run(); err != nil {
 			t.Skipf("needs Python with requests: %v", err)
 		}
-		testSnippet(t, "python", "main.py", at, pem, "python3")
+		testProgram(t, "testdata/python/main.py", at, pem, "python3")
 	})
 
 	if _, err := exec.LookPath("curl"); err != nil {
@@ -63,20 +63,18 @@ func TestHTTPExamplesRun(t *testing.T) {
 	}
 }
 
-// testSnippet runs a program from docs/http.md. It must accept the node's certificate, and reject that
-// of another server.
-func testSnippet(t *testing.T, language, file, node, pem string, command ...string) {
-	page, err := os.ReadFile("../../docs/http.md")
+// testProgram runs an example that docs/reference/http.md links to. It must accept the node's
+// certificate, and reject that of another server.
+func testProgram(t *testing.T, file, node, pem string, command ...string) {
+	source, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(page), "```"+language+"\n")
-	snippet, _, _ := strings.Cut(rest, "```")
-	path := filepath.Join(t.TempDir(), file)
+	path := filepath.Join(t.TempDir(), filepath.Base(file))
 	run := func(address string) (string, error) {
-		program := strings.NewReplacer("10.0.0.1:7700", address, "reports.pem", pem).Replace(snippet)
+		program := strings.NewReplacer("10.0.0.1:7700", address, "reports.pem", pem).Replace(string(source))
 		if !strings.Contains(program, "https://"+address+"/") {
-			t.Fatalf("the snippet does not use the example address:\n%s", snippet)
+			t.Fatalf("%s does not use the example address", file)
 		}
 		if err := os.WriteFile(path, []byte(program), 0o600); err != nil {
 			t.Fatal(err)

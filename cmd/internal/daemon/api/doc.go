@@ -1,5 +1,6 @@
 // Package api implements a node's HTTP API under /v1, for programs that cannot use the Go client. See
-// docs/http.md. Each route corresponds to a command, and responds with that command's -o json output.
+// docs/reference/http.md. Each route corresponds to a command, and responds with that command's -o json
+// output.
 //
 // The RPC server authenticates the caller, limits resource use and performs the calls, so this
 // package contains only routes and no permission checks. Start reading at [New]. write.go has the

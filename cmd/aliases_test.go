@@ -140,6 +140,50 @@ func TestCommandAliasesAndSuggestions(t *testing.T) {
 	}
 }
 
+func TestSuggestionsForLikelyGuesses(t *testing.T) {
+	for typed, want := range map[string]string{
+		"init":                  "cpctl demo",
+		"start":                 "cpctl node",
+		"status":                "cpctl cluster status",
+		"node add --name n2":    "cpctl node --join",
+		"node start":            "cpctl node",
+		"node list":             "cpctl cluster members",
+		"get nodes":             "cpctl cluster members",
+		"node status":           "cpctl cluster status",
+		"node remove n2":        "cpctl cluster remove",
+		"mirror list":           "cpctl cluster mirrors",
+		"mirror create":         "cpctl token create --role mirror",
+		"key create -t acme":    "cpctl key rotate",
+		"-t acme create key":    "cpctl key rotate",
+		"key delete k1":         "cpctl key revoke",
+		"secret rotate web":     "cpctl client secret rotate",
+		"client secret get web": "cpctl client secret list",
+		"backup list":           "cpctl snapshot list",
+		"backup restore x.tgz":  "cpctl restore",
+		"snapshot create":       "cpctl snapshot save",
+		"clients add web":       "cpctl client create",
+		"tenant set acme":       "cpctl tenant update",
+		"tenant suspend acme":   "cpctl tenant disable",
+		"context create":        "cpctl login",
+		"cert renew":            "cpctl login",
+		"user add ana":          "cpctl explain tenant.login",
+		"provider":              "cpctl-provider --help",
+		"role list":             "cpctl help roles",
+		"help exit":             "cpctl help exit-codes",
+		"help environment":      "cpctl help flags",
+	} {
+		w := clitest.NewWorld()
+		if r := w.Run(strings.Fields(typed)...); r.Code != 2 || !strings.Contains(r.Err, want) || len(w.Dialed) > 0 {
+			t.Errorf("%s: exit %d, dialed %v, want a hint with %q:\n%s", typed, r.Code, w.Dialed, want, r.Err)
+		}
+		for _, args := range cpctlInvocations(want) {
+			if err := parseCommandLine(args, false); err != nil {
+				t.Errorf("%s: %v", want, err)
+			}
+		}
+	}
+}
+
 // A mistyped command never yields a suggestion for a command that requires
 // confirmation.
 func TestSuggestionsExcludeDestructiveCommands(t *testing.T) {

@@ -16,12 +16,11 @@ var shells = []string{"bash", "zsh", "fish", "powershell"}
 func newCompletion(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "completion SHELL", Short: "Generate a shell completion script",
-		Long: `Generate the script that completes commands, flags and names for ` + strings.Join(shells, ", ") + `.
-
-  bash         source <(cpctl completion bash)
-  zsh          cpctl completion zsh > "${fpath[1]}/_cpctl"
-  fish         cpctl completion fish > ~/.config/fish/completions/cpctl.fish
-  powershell   cpctl completion powershell | Out-String | Invoke-Expression`,
+		Long: "Generate the script that completes commands, flags and names for " + strings.Join(shells, ", ") + ".",
+		Example: `  source <(cpctl completion bash)
+  cpctl completion zsh > "${fpath[1]}/_cpctl"
+  cpctl completion fish > ~/.config/fish/completions/cpctl.fish
+  cpctl completion powershell | Out-String | Invoke-Expression`,
 		Args: cli.ExactArgs("SHELL"), ValidArgs: shells,
 		RunE: func(cmd *cobra.Command, args []string) error { return writeCompletion(cmd.Root(), args[0], env) },
 	}

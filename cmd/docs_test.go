@@ -67,6 +67,16 @@ func TestDocsGeneratorWritesBelowItsOutputDirectory(t *testing.T) {
 	}
 }
 
+func TestHelpListsAllExitCodes(t *testing.T) {
+	r := clitest.NewWorld().Run("help", "exit-codes")
+	text := strings.Join(strings.Fields(r.Out), " ")
+	for _, e := range cli.ExitCodes {
+		if !strings.Contains(text, fmt.Sprintf("%d %s", e.Exit, e.Meaning)) {
+			t.Errorf("exit code %d is missing:\n%s%s", e.Exit, r.Out, r.Err)
+		}
+	}
+}
+
 // The man page lists every exit code and environment variable.
 func TestManPageListsAllExitCodesAndVariables(t *testing.T) {
 	text := manual()

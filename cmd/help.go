@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,11 +18,16 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
+// pipeWidth is the width at which the help wraps its prose when it is not written to a terminal.
+const pipeWidth = 80
+
 // helpText returns the output of --help, which has the same sections as cobra's. It wraps lines at
-// width unless width is 0. Global flags are omitted; "cpctl help flags" lists them.
+// width. In a pipe, width is 0: each example and flag then stays on one line, where grep finds it.
+// Global flags are omitted; "cpctl help flags" lists them.
 func helpText(cmd *cobra.Command, width int) string {
+	proseWidth := cmp.Or(width, pipeWidth)
 	var b strings.Builder
-	b.WriteString(output.Paragraphs(cmp.Or(cmd.Long, cmd.Short), width) + "\n\nUsage:\n")
+	b.WriteString(output.Paragraphs(cmp.Or(cmd.Long, cmd.Short), proseWidth) + "\n\nUsage:\n")
 	if cmd.Runnable() {
 		b.WriteString("  " + cmd.UseLine() + "\n")
 	}
@@ -38,11 +43,15 @@ func helpText(cmd *cobra.Command, width int) string {
 			b.WriteString(output.FoldCommand(strings.TrimSuffix(line, "\n"), width) + "\n")
 		}
 	}
-	writeCommands(&b, cmd, width)
+	writeCommands(&b, cmd, proseWidth)
 	if flags := ownFlags(cmd); flags.HasAvailableFlags() {
 		writeFlagGroups(&b, flags, cli.FlagGroups(cmd), width)
 	}
 
+	if !cmd.HasParent() {
+		writeLearnMore(&b, proseWidth)
+		return b.String()
+	}
 	b.WriteString("\n" + output.Paragraphs("For global flags such as -o and --server: cpctl help flags", width) + "\n")
 	if cmd.HasAvailableSubCommands() {
 		fmt.Fprintf(&b, "For command help: %s [command] --help\n", cmd.CommandPath())
@@ -50,22 +59,26 @@ func helpText(cmd *cobra.Command, width int) string {
 	return b.String()
 }
 
+// writeLearnMore ends the top-level help with the help topics and the location of the guide.
+func writeLearnMore(b *strings.Builder, width int) {
+	lines := []output.Pair{{"  cpctl COMMAND --help", "Flags and examples of a command"}}
+	for _, name := range topicNames() {
+		lines = append(lines, output.Pair{"  cpctl help " + store.ShellWord(name), topics[name].short})
+	}
+	b.WriteString("\nLearn more:\n" + output.Columns(lines, len("  cpctl help exit-codes"), width, nil) + `
+  New to cpctl? Start with the guide:
+    /usr/share/doc/cpctl/docs/guide/ (in the package)
+    https://github.com/cpctl/cpctl/tree/main/docs
+`)
+}
+
 // writeCommands lists the subcommands by group.
 func writeCommands(b *strings.Builder, cmd *cobra.Command, width int) {
-	groups := cmd.Groups()
-	others := "Available Commands:"
-	if len(groups) > 0 {
-		others = "Additional Commands:"
-	}
-
-	if width == 0 {
-		width = math.MaxInt
-	}
 	room := 0
 	for _, c := range cmd.Commands() {
 		room = max(room, len("  "+c.Name()))
 	}
-	for _, group := range append(groups[:len(groups):len(groups)], &cobra.Group{Title: others}) {
+	for _, group := range append(slices.Clip(cmd.Groups()), &cobra.Group{Title: "Available Commands"}) {
 		var lines []output.Pair
 		for _, c := range cmd.Commands() {
 			if c.GroupID == group.ID && (c.IsAvailableCommand() || c.Name() == "help") {
@@ -73,7 +86,7 @@ func writeCommands(b *strings.Builder, cmd *cobra.Command, width int) {
 			}
 		}
 		if len(lines) > 0 {
-			b.WriteString("\n" + group.Title + "\n" + output.Columns(lines, room, width, nil))
+			b.WriteString("\n" + group.Title + ":\n" + output.Columns(lines, room, width, nil))
 		}
 	}
 }
@@ -124,7 +137,7 @@ func helpFlags(e *cli.Env) error {
 	width := e.ReadingWidth()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(cli.GlobalFlags).Add(flags)
-	_, err := io.WriteString(e.Out, output.Paragraphs(globalFlagsIntro, width)+"\n\n"+flagsText(flags, width))
+	_, err := io.WriteString(e.Out, output.Paragraphs(globalFlagsIntro, cmp.Or(width, pipeWidth))+"\n\n"+flagsText(flags, width))
 	return err
 }
 
@@ -132,11 +145,32 @@ const globalFlagsIntro = `Every command accepts these flags, before or after its
 environment variable, such as CPCTL_SERVER for --server. A flag takes precedence over the
 variable, and the variable takes precedence over the context.`
 
+// helpExitCodes prints the table of exit codes.
+func helpExitCodes(e *cli.Env) error {
+	e.Skimmable = true
+	width := cmp.Or(e.ReadingWidth(), pipeWidth)
+	_, err := io.WriteString(e.Out, output.Columns(exitCodes(), len("130"), width, nil)+"\n"+output.Paragraphs(exitCodesNote, width)+"\n")
+	return err
+}
+
+// exitCodes returns each exit code with its meaning, for the help, the man page and the list of commands.
+func exitCodes() (rows []output.Pair) {
+	for _, e := range cli.ExitCodes {
+		if e.Meaning != "" {
+			rows = append(rows, output.Pair{strconv.Itoa(e.Exit), e.Meaning})
+		}
+	}
+	return rows
+}
+
+const exitCodesNote = "A command given several names tries all of them and exits with the code of the first failure."
+
 // newHelp replaces cobra's help command, which accepts unknown words.
 func newHelp(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:   "help [COMMAND]...",
-		Short: "Show help for a command, for roles, or for the global flags",
+		Use:     "help [COMMAND]...",
+		Short:   "Show help for a command or topic",
+		Example: "  cpctl help client create\n  cpctl help roles",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			at := cmd.Root()
 			if len(args) == 1 && topics[args[0]].text != nil {
@@ -189,8 +223,9 @@ var topics = map[string]struct {
 	short string
 	text  func(*cli.Env) error
 }{
-	"flags": {"Global flags", helpFlags},
-	"roles": {"Roles and their permissions", members.HelpRoles},
+	"exit-codes": {"Exit codes and their meanings", helpExitCodes},
+	"flags":      {"Global flags, such as -o and --server", helpFlags},
+	"roles":      {"Roles and their permissions", members.HelpRoles},
 }
 
 func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }

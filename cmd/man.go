@@ -102,7 +102,7 @@ func roff(s string) string {
 	return s
 }
 
-// rolesManual returns the table of "cpctl help roles" for the manual.
+// rolesManual returns the text of "cpctl help roles" for the manual.
 func rolesManual() string {
 	var b bytes.Buffer
 	e := &cli.Env{Out: &b}

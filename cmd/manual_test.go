@@ -36,9 +36,13 @@ var (
 // TestManualCommandLinesParse checks every cpctl command line in the manual against the
 // command tree, including the ones that test/readme cannot run.
 func TestManualCommandLinesParse(t *testing.T) {
-	pages, err := filepath.Glob("../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []string
+	for _, dir := range []string{"../docs", "../docs/guide", "../docs/reference"} {
+		found, err := filepath.Glob(dir + "/*.md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, found...)
 	}
 	checked := 0
 	for _, page := range append(pages, "../README.md", "../CONTRIBUTING.md") {
@@ -76,6 +80,32 @@ func TestManualCommandLinesParse(t *testing.T) {
 	}
 }
 
+// Every command that has no subcommands needs an example that runs it, and all examples must parse.
+func TestEveryCommandHasAValidExample(t *testing.T) {
+	root := newRoot(new(cli.Env))
+	root.InitDefaultHelpCmd()
+	for _, path := range append(commandPaths(), []string{"help"}) {
+		command, _, err := root.Find(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		shown := false
+		for _, args := range cpctlInvocations(command.Example) {
+			if err := parseCommandLine(args, true); err != nil {
+				t.Errorf("example of %q: cpctl %s: %v", command.CommandPath(), strings.Join(args, " "), err)
+			}
+			// Only the names are compared, because the example of "snapshot restore" uses "cpctl restore".
+			if called, _, _ := root.Find(args); called.Name() == command.Name() {
+				shown = true
+			}
+		}
+		if !shown && !command.HasSubCommands() && !command.Hidden {
+			t.Errorf("%q has no example", command.CommandPath())
+		}
+	}
+}
+
 // cpctlInvocations returns the arguments of each call to cpctl in a shell script.
 func cpctlInvocations(script string) (invocations [][]string) {
 	var words []string
@@ -83,7 +113,7 @@ func cpctlInvocations(script string) (invocations [][]string) {
 		for _, inner := range substitution.FindAllStringSubmatch(token, -1) {
 			invocations = append(invocations, cpctlInvocations(inner[1])...)
 		}
-		isRedirection := strings.IndexAny(strings.TrimLeft(token, "012"), "<>") == 0 && !strings.HasPrefix(token, "<(")
+		isRedirection := strings.IndexAny(strings.TrimLeft(token, "0123"), "<>") == 0 && !strings.HasPrefix(token, "<(")
 		if isRedirection || strings.HasPrefix(token, "#") {
 			continue
 		}

@@ -13,26 +13,22 @@ func TestHelpShowsWhatEachRoleMayDo(t *testing.T) {
 	if r.Code != 0 || r.Err != "" {
 		t.Fatalf("exit %d, %s", r.Code, r.Err)
 	}
+	// A role has the actions that are listed before the heading of the next role.
+	sections := strings.Split(r.Out, "\n  The ")[1:]
+	roles := []access.Role{access.Reader, access.Verifier, access.Operator, access.Admin}
+	if len(sections) != len(roles) {
+		t.Fatalf("the output has %d roles:\n%s", len(sections), r.Out)
+	}
 	for _, row := range access.Table() {
-		want := row.Words
-		for _, role := range []access.Role{access.Admin, access.Operator, access.Verifier, access.Reader} {
-			if row.Allows(role) {
-				want += " yes"
-			} else {
-				want += " -"
-			}
-		}
+		line := "    " + row.Words + "\n"
 		if row.Bound {
-			want += " in that tenant"
-		} else {
-			want += " -"
+			line = "    " + row.Words + " *\n"
 		}
-		var lines []string
-		for line := range strings.Lines(r.Out) {
-			lines = append(lines, strings.Join(strings.Fields(line), " "))
-		}
-		if all := "\n" + strings.Join(lines, "\n") + "\n"; !strings.Contains(all, "\n"+want+"\n") {
-			t.Errorf("the output lacks %q:\n%s", want, r.Out)
+		for i, role := range roles {
+			listed := strings.Contains(strings.Join(sections[:i+1], ""), line)
+			if listed != row.Allows(role) || !strings.HasPrefix(sections[i], string(role)) {
+				t.Errorf("the output is wrong about whether %s may %s:\n%s", role, row.Words, r.Out)
+			}
 		}
 		if !strings.Contains(manual(), roff(row.Words)) {
 			t.Errorf("the manual lacks %q", row.Words)

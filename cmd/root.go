@@ -19,21 +19,21 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 )
 
+// The help lists commands in the order in which they are added, with the common ones first.
+func init() { cobra.EnableCommandSorting = false }
+
 // newRoot returns the command tree. It does no I/O; the commands use env only when they run.
 func newRoot(env *cli.Env) *cobra.Command {
 	root := cli.Group(&cobra.Command{
 		Use:   "cpctl",
 		Short: "Replicate the configuration of a multi-tenant identity platform",
-		Long: `Replicate the configuration of a multi-tenant identity platform: tenants, OAuth
-clients, scopes and signing keys.
+		Long: `Replicate the tenants, OAuth clients, scopes and signing keys of an identity
+platform to your authorization servers, such as cpctl-provider.
 
-"cpctl node" runs a member of the cluster. The other commands are for operators. They connect
-to the servers of the current context (see "cpctl login"), or to the node on this machine if
-there is no context. "cpctl help roles" lists the permissions of each role.`,
+Commands connect to the cluster that you logged in to, or else to the node on this machine.`,
 		Example: `  cpctl node                 # in one terminal
   cpctl tenant create acme   # in another
-  cpctl client create web -t acme --public --redirect-uri https://app.acme.example/cb
-  cpctl key rotate -t acme
+  cpctl client create web -t acme --public --redirect-uri https://app.example/cb
   cpctl client list -t acme -o json | jq -r '.items[].client_id'`,
 		Version:       versionText(),
 		SilenceUsage:  true, // Env.End prints errors, without the usage text
@@ -65,19 +65,33 @@ there is no context. "cpctl help roles" lists the permissions of each role.`,
 		io.WriteString(cmd.OutOrStdout(), helpText(cmd, env.ReadingWidth()))
 	})
 	env.Flags.Add(root.PersistentFlags())
-	root.AddGroup(
-		&cobra.Group{ID: "objects", Title: "Object Commands:"},
-		&cobra.Group{ID: "cluster", Title: "Cluster Commands:"})
 	for _, c := range commandsFor(env.Args) {
+		if !root.ContainsGroup(c.group) {
+			root.AddGroup(&cobra.Group{ID: c.group, Title: c.group})
+		}
 		built := c.build(env)
 		built.GroupID = c.group
 		writing.EnableWait(env, built)
 		root.AddCommand(built)
 	}
 	root.SetHelpCommand(newHelp(env))
+	if root.ContainsGroup(groupOther) {
+		root.SetHelpCommandGroupID(groupOther)
+	}
 	completeGlobals(env, root)
 	return root
 }
+
+// These are the headings under which the help lists the top-level commands.
+const (
+	groupRun       = "Run a cluster"
+	groupConfigure = "Configure tenants"
+	groupGit       = "Keep tenants in Git"
+	groupAccess    = "Log in and grant access"
+	groupChanges   = "Review and undo changes"
+	groupBackup    = "Back up and recover"
+	groupOther     = "Other commands"
+)
 
 // topCommand is a direct subcommand of cpctl.
 type topCommand struct {
@@ -89,38 +103,38 @@ type topCommand struct {
 // avoids building every command, which would take an eighth of the run time of a short command.
 func commandsFor(args []string) []topCommand {
 	all := []topCommand{
-		{"tenant", "objects", documents.NewTenant},
-		{"client", "objects", documents.NewClient},
-		{"scope", "objects", documents.NewScope},
-		{"key", "objects", keys.NewKey},
-		{"export", "objects", apply.NewExport},
-		{"import", "objects", apply.NewImport},
-		{"diff", "objects", apply.NewDiff},
-		{"apply", "objects", apply.NewApply},
-		{"lint", "objects", apply.NewLint},
-		{"history", "objects", changes.NewHistory},
-		{"undo", "objects", changes.NewUndo},
-		{"watch", "objects", changes.NewWatch},
-		{"node", "cluster", newNode},
-		{"mirror", "cluster", newMirror},
-		{"demo", "cluster", newDemo},
-		{"cluster", "cluster", members.NewCluster},
-		{"token", "cluster", members.NewToken},
-		{"trust", "cluster", members.NewTrust},
-		{"cert", "cluster", members.NewCert},
-		{"login", "cluster", people.NewLogin},
-		{"context", "cluster", people.NewContext},
-		{"logout", "cluster", people.NewLogout},
-		{"whoami", "cluster", people.NewWhoami},
-		{"snapshot", "cluster", archive.NewSnapshot},
-		{"restore", "cluster", archive.NewRestore},
-		{"recover", "cluster", newRecover},
-		{"request", "cluster", changes.NewRequest},
-		{"audit", "cluster", audit.NewAudit},
-		{"bench", "cluster", demo.NewBench},
-		{"explain", "", documents.NewExplain},
-		{"schema", "", documents.NewSchema},
-		{"version", "", newVersion},
+		{"demo", groupRun, newDemo},
+		{"node", groupRun, newNode},
+		{"mirror", groupRun, newMirror},
+		{"cluster", groupRun, members.NewCluster},
+		{"tenant", groupConfigure, documents.NewTenant},
+		{"client", groupConfigure, documents.NewClient},
+		{"scope", groupConfigure, documents.NewScope},
+		{"key", groupConfigure, keys.NewKey},
+		{"explain", groupConfigure, documents.NewExplain},
+		{"export", groupGit, apply.NewExport},
+		{"diff", groupGit, apply.NewDiff},
+		{"apply", groupGit, apply.NewApply},
+		{"lint", groupGit, apply.NewLint},
+		{"import", groupGit, apply.NewImport},
+		{"schema", groupGit, documents.NewSchema},
+		{"login", groupAccess, people.NewLogin},
+		{"whoami", groupAccess, people.NewWhoami},
+		{"context", groupAccess, people.NewContext},
+		{"logout", groupAccess, people.NewLogout},
+		{"token", groupAccess, members.NewToken},
+		{"trust", groupAccess, members.NewTrust},
+		{"cert", groupAccess, members.NewCert},
+		{"history", groupChanges, changes.NewHistory},
+		{"undo", groupChanges, changes.NewUndo},
+		{"audit", groupChanges, audit.NewAudit},
+		{"watch", groupChanges, changes.NewWatch},
+		{"request", groupChanges, changes.NewRequest},
+		{"snapshot", groupBackup, archive.NewSnapshot},
+		{"restore", groupBackup, archive.NewRestore},
+		{"recover", groupBackup, newRecover},
+		{"version", groupOther, newVersion},
+		{"bench", groupOther, demo.NewBench},
 	}
 	if len(args) > 0 {
 		if i := slices.IndexFunc(all, func(c topCommand) bool { return c.name == args[0] }); i >= 0 {
@@ -128,5 +142,6 @@ func commandsFor(args []string) []topCommand {
 		}
 	}
 	return append(all, // these need the whole command tree
-		topCommand{"completion", "", newCompletion}, topCommand{"docs", "", func(*cli.Env) *cobra.Command { return newDocs() }})
+		topCommand{"completion", groupOther, newCompletion},
+		topCommand{"docs", groupOther, func(*cli.Env) *cobra.Command { return newDocs() }})
 }

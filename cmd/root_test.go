@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
+	"github.com/cpctl/cpctl/cmd/internal/clitest"
 )
 
 // When the command line starts with a command name, only that command is built. It
@@ -39,6 +40,20 @@ func TestLazilyBuiltCommandMatchesTheFullTree(t *testing.T) {
 	}
 	if n := len(newRoot(&cli.Env{Args: []string{"tenant"}}).Commands()); n != 1 {
 		t.Errorf("%d commands are built for a tenant, want 1", n)
+	}
+}
+
+func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
+	help := clitest.NewWorld().Run("--help").Out
+	rest := help
+	for _, want := range []string{
+		"\nRun a cluster:\n  demo ", "\n  node ", "\nConfigure tenants:\n  tenant ", "\n  audit ", "\n  bench ", "\n  help ",
+		"\nLearn more:\n", "cpctl help exit-codes", "cpctl help flags", "cpctl help roles", "/usr/share/doc/cpctl/docs/guide/",
+	} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is missing or out of order:\n%s", want, help)
+		}
 	}
 }
 

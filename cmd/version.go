@@ -52,6 +52,7 @@ func newVersion(env *cli.Env) *cobra.Command {
 		Use: "version", Short: "Print the cpctl version", Args: cli.ExactArgs(),
 		Long: "Print the cpctl version. \"level\" is the highest cluster level that this binary\n" +
 			"supports.",
+		Example: "  cpctl version",
 		RunE: func(*cobra.Command, []string) error {
 			b := thisBuild()
 			return env.View(b, "cpctl/"+b.Version, func() error {

@@ -55,7 +55,7 @@ func TestHelpFitsTheTerminalWithoutBreakingWords(t *testing.T) {
 		slices.Sort(all)
 		return all
 	}
-	for _, path := range append(commandPaths(), []string{"help", "flags"}, []string{"help", "roles"}) {
+	for _, path := range append(commandPaths(), []string{"help", "flags"}, []string{"help", "roles"}, []string{"help", "exit-codes"}) {
 		args := append(path, "--help")
 		if len(path) == 2 && path[0] == "help" {
 			args = path
@@ -70,6 +70,17 @@ func TestHelpFitsTheTerminalWithoutBreakingWords(t *testing.T) {
 			}
 			if !slices.Equal(words(narrow), words(wide)) {
 				t.Errorf("%v breaks a word:\n%s", args, narrow)
+			}
+		}
+	}
+}
+
+// In a pipe, only examples and flags may be wider than 80 columns.
+func TestHelpInAPipeFits80Columns(t *testing.T) {
+	for _, args := range []string{"--help", "cluster --help", "help roles", "help exit-codes"} {
+		for line := range strings.Lines(clitest.NewWorld().Run(strings.Fields(args)...).Out) {
+			if len(line) > 80+len("\n") {
+				t.Errorf("%s is too wide: %s", args, line)
 			}
 		}
 	}

@@ -47,7 +47,7 @@ type Store interface {
 type Source struct {
 	Store
 	Files  *reader.Cache
-	KeyDir string // --out-dir of "cpctl key export --all"
+	KeyDir string // --keys-dir of "cpctl mirror"
 	Secret []byte // 32 random bytes, for codes and refresh tokens
 
 	// Handles lists the client fields that your login and logout pages implement, such as

@@ -1,9 +1,9 @@
-// A minimal authorization server in Node.js that reads a node's published files. It serves each
+// A minimal authorization server in Node.js that reads a mirror's published files. It serves each
 // tenant's JWKS and issues access tokens to clients that authenticate with a secret.
 // It demonstrates reader.mjs and is not for production: it has no rate limiting and no TLS.
 //
-//   cpctl key export --all --out-dir keys --follow &
-//   node server.mjs /var/lib/cpctl keys
+//   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --data-dir mirror --keys-dir keys &
+//   node server.mjs mirror keys
 //   curl -u batch:SECRET -d grant_type=client_credentials http://127.0.0.1:8080/t/acme/token
 //
 // The arguments can also be a mirror's --data-dir and --keys-dir.

@@ -6,7 +6,7 @@
 #   docker compose exec n1 /cpctl cluster status
 #
 # The provider and its mirror need a token, so they do not start with the nodes;
-# see docs/mirrors.md#docker-compose.
+# see docs/reference/install.md#docker-compose.
 x-node: &node
   image: ghcr.io/cpctl/cpctl:${CPCTL_VERSION:-latest}
   restart: unless-stopped

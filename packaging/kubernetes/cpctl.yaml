@@ -1,4 +1,4 @@
-# A cluster that starts with one node; three-nodes.yaml adds two more. docs/operations.md has the commands.
+# A cluster that starts with one node; three-nodes.yaml adds two more. docs/guide/4-production.md#kubernetes has the commands.
 apiVersion: v1
 kind: Service
 metadata:
@@ -66,7 +66,7 @@ spec:
       volumes:
         - name: tokens
           secret: {secretName: cpctl-tokens, optional: true, defaultMode: 0400}
-        - name: unlock # see docs/encryption.md
+        - name: unlock # see docs/reference/encryption.md
           secret: {secretName: cpctl-unlock, optional: true, defaultMode: 0400}
   volumeClaimTemplates:
     - metadata: {name: data}

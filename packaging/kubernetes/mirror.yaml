@@ -1,5 +1,5 @@
 # cpctl-provider with a mirror as its sidecar. It needs Kubernetes 1.29 or later. The pod waits for the
-# trust and ConfigMap from docs/mirrors.md#kubernetes.
+# trust and ConfigMap from docs/guide/4-production.md#kubernetes.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -19,7 +19,7 @@ kind: Deployment
 metadata:
   name: cpctl-provider
 spec:
-  replicas: 1 # more replicas need Redis and a shared key; see docs/provider.md#production
+  replicas: 1 # more replicas need Redis and a shared key; see docs/reference/provider.md#production
   selector: {matchLabels: {app: cpctl-provider}}
   template:
     metadata:

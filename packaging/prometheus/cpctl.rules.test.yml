@@ -19,7 +19,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The cluster has no leader and cannot accept writes.
-              description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/recovery.md."
+              description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/reference/recovery.md."
       - {eval_time: 5m, alertname: CpctlNoFailureTolerance, exp_alerts: []}
       - eval_time: 3m
         alertname: CpctlMemberDegraded
@@ -128,7 +128,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: No node has automatic backups enabled.
-              description: "Start a node with --backup-dir; see docs/backup.md. Remove this rule if an external job runs cpctl snapshot save."
+              description: "Start a node with --backup-dir; see docs/reference/backup.md. Remove this rule if an external job runs cpctl snapshot save."
 
   # A cluster whose three-hourly backups have stopped.
   - interval: 5m
@@ -168,7 +168,7 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: A tenant has used 95% of its quota for self-registered clients.
-              description: "At 100%, new clients cannot register. Run cpctl lint to find the tenant, then raise the quota or remove unused clients; see docs/registration.md."
+              description: "At 100%, new clients cannot register. Run cpctl lint to find the tenant, then raise the quota or remove unused clients; see docs/reference/registration.md."
       - {eval_time: 20m, alertname: CpctlRegistrationQuota, exp_alerts: []}
 
   # Two mirrors of n1 keep lagging, and one of n2 lags only briefly.

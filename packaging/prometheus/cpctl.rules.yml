@@ -12,7 +12,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The cluster has no leader and cannot accept writes.
-          description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/recovery.md."
+          description: "Run cpctl cluster status and restart the voters that are down. If a majority is permanently lost, see docs/reference/recovery.md."
       - alert: CpctlChangesRefused
         expr: max by (job) (cpctl_ready) == 0 and max by (job) (cpctl_has_leader) == 1
         for: 1m
@@ -75,7 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A tenant has used {{ humanizePercentage $value }} of its quota for self-registered clients."
-          description: "At 100%, new clients cannot register. Run cpctl lint to find the tenant, then raise the quota or remove unused clients; see docs/registration.md."
+          description: "At 100%, new clients cannot register. Run cpctl lint to find the tenant, then raise the quota or remove unused clients; see docs/reference/registration.md."
       - alert: CpctlAuditLinesLost
         expr: increase(cpctl_audit_lines_lost_total[1h]) > 0
         labels: {severity: warning}
@@ -111,7 +111,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Mirror {{ $labels.instance }} has withdrawn its files, so its servers cannot log anyone in."
-          description: "Its token was revoked or its trust was deleted. Put a new token in its token file, or create the trust again; see docs/mirrors.md."
+          description: "Its token was revoked or its trust was deleted. Put a new token in its token file, or create the trust again; see docs/reference/mirrors.md."
       - alert: CpctlMirrorNotReady
         expr: cpctl_mirror_ready == 0 unless cpctl_mirror_revoked == 1
         for: 2m
@@ -160,7 +160,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No node has automatic backups enabled.
-          description: "Start a node with --backup-dir; see docs/backup.md. Remove this rule if an external job runs cpctl snapshot save."
+          description: "Start a node with --backup-dir; see docs/reference/backup.md. Remove this rule if an external job runs cpctl snapshot save."
       # The remaining alerts need the metrics of the provider (cpctl-provider --http).
       - alert: CpctlProviderDown
         expr: up == 0 and on (job, instance) last_over_time(cpctl_provider_ready[1d])

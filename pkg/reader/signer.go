@@ -15,7 +15,7 @@ type signer struct {
 	key  *SigningKey
 }
 
-// SigningKey returns the private key in the given file, which "cpctl key export" keeps up to date.
+// SigningKey returns the private key in the given file, which "cpctl mirror --keys-dir" keeps up to date.
 // It first checks that the key may currently sign tokens for the tenant. The file is read again
 // when it changes. SigningKey returns [ErrNotReady] if the file does not exist yet, or if it still
 // holds a key that has been revoked or rotated out. The error's text tells the operator what to do.

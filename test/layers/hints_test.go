@@ -36,6 +36,9 @@ var needNoQuotes = map[string][]string{
 	"pkg/pki":                                {"clusterID", "label"},
 	"pkg/snapshot":                           {"supportsFormat"},
 
+	// These are constant parts of the examples in the help.
+	"cmd/internal/command/documents": {"n.kind", "verb.Name()", "n.sample"},
+
 	// This is the slug of a published tenant, which needs no quotes. The package cannot import
 	// pkg/store to quote it.
 	"pkg/reader": {"tenant"},

@@ -118,37 +118,6 @@ func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 	}
 }
 
-// docs/commands.md must agree with the man page, which is generated from the program's
-// table of exit codes.
-func TestExitCodesMatchTheManPage(t *testing.T) {
-	_, section, found := strings.Cut(read(t, "man/cpctl.1"), ".SH EXIT CODES\n")
-	if !found {
-		t.Fatal("the manual has no exit codes")
-	}
-	section, _, _ = strings.Cut(section, ".PP\n")
-	want := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\\fB(\d+)\\fP\n(.*)$`).FindAllStringSubmatch(section, -1) {
-		want[m[1]] = strings.ReplaceAll(m[2], `\-`, "-")
-	}
-	got := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\| (\d+) \| (.*) \|$`).FindAllStringSubmatch(read(t, "docs/commands.md"), -1) {
-		got[m[1]] = m[2]
-	}
-	if len(want) < 10 {
-		t.Fatalf("only %d codes were found in the manual", len(want))
-	}
-	for code, meaning := range want {
-		if got[code] != meaning {
-			t.Errorf("code %s: %q in docs/commands.md, %q in the manual", code, got[code], meaning)
-		}
-	}
-	for code := range got {
-		if want[code] == "" {
-			t.Errorf("code %s is not in the manual", code)
-		}
-	}
-}
-
 // The dependency table in docs/architecture.md lists exactly the direct requirements
 // of go.mod.
 func TestDependencyTableMatchesGoMod(t *testing.T) {

@@ -88,7 +88,7 @@ Open the shop and log in:
 Then disable the shop's client in a second terminal, and try to log in again:
 
   export PATH=%s:$PATH CPCTL_SERVER=%s CPCTL_TENANT=acme
-  cpctl client update shop --enabled=false
+  cpctl client disable shop
 
 Press Ctrl-C to stop the example and remove its files.
 `, shop, n.Dir, n.Server())

@@ -66,7 +66,7 @@ func findShop(files *reader.Reader) (*reader.Tenant, *reader.Client, error) {
 			return tenant, client, err
 		}
 	}
-	return nil, nil, errors.New("no tenant has a public client named shop; see docs/mirrors.md#log-in-through-a-mirror")
+	return nil, nil, errors.New("no tenant has a public client named shop; see the package comment in adapter/zitadel/example/main.go")
 }
 
 // listenAt listens on the host and port of a URL. It accepts only loopback addresses, because the

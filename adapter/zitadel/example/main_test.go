@@ -148,7 +148,7 @@ func TestDemoLogsAUserIn(t *testing.T) {
 		t.Errorf("after a refusal: %+v", p)
 	}
 
-	x.cpctl("client", "update", "shop", "--enabled=false")
+	x.cpctl("client", "disable", "shop")
 	if p := x.login("yes"); p.status != http.StatusForbidden || !strings.Contains(p.text, "Login is not enabled for this application") {
 		t.Errorf("with a disabled client: %+v", p)
 	}
@@ -188,7 +188,7 @@ func TestDemoWorksWithTheKeyboardAlone(t *testing.T) {
 	b.Wait("Hello, " + name)
 	b.Fits("account")
 
-	x.cpctl("client", "update", "shop", "--enabled=false")
+	x.cpctl("client", "disable", "shop")
 	b.Open(x.shop + "/login?at=acme")
 	b.Wait("You cannot log in")
 	b.Fits("refused")

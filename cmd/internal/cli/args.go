@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -44,6 +45,9 @@ func ExactArgs(names ...string) cobra.PositionalArgs {
 // the hint suggests -t.
 func unexpectedArg(cmd *cobra.Command, arg string) error {
 	err := Usagef("unexpected argument %q", arg)
+	if hint := hintForGuess(cmd, arg); hint != "" {
+		return err.WithHint("%s", hint)
+	}
 	parent := cmd.Parent()
 	takesTenant := parent != nil && slices.Contains([]string{"client", "scope", "key"}, parent.Name())
 	if takesTenant && store.CheckSlug(arg) == nil {
@@ -180,6 +184,12 @@ func (e *Env) UnknownCommand(cmd *cobra.Command, word string) error {
 	}
 	words := nounFirst(cmd.Root(), e.Args)
 	if words == nil {
+		if at := argumentsIn(cmd, e.Args); len(at) > 1 && !cmd.HasParent() {
+			next := e.Args[at[1]]
+			if hint := cmp.Or(hintForGuess(cmd, word+" "+next), hintForGuess(cmd, next+" "+word)); hint != "" {
+				return Usagef("unknown command %q for %q", word, cmd.Name()).WithHint("%s", hint)
+			}
+		}
 		return UnknownCommand(cmd, word)
 	}
 
@@ -253,6 +263,9 @@ func UnknownCommand(cmd *cobra.Command, word string) error {
 	}
 
 	err := Usagef("unknown command %q for %q", word, cmd.CommandPath())
+	if hint := hintForGuess(cmd, word); hint != "" {
+		return err.WithHint("%s", hint)
+	}
 	if meant := suggestedFor(cmd, word); meant != "" {
 		return err.WithHint("did you mean %q? see: %s --help", meant, cmd.CommandPath())
 	}
@@ -285,7 +298,7 @@ func suggestedFor(cmd *cobra.Command, word string) string {
 }
 
 // commandsBelow searches the command groups under cmd for subcommands with the given name, and
-// returns their full paths. For example, it finds "cpctl cluster status" for "status".
+// returns their paths, sorted. For example, it finds "cpctl cluster status" for "status".
 func commandsBelow(cmd *cobra.Command, name string) []string {
 	var paths []string
 	for _, group := range cmd.Commands() {
@@ -293,6 +306,7 @@ func commandsBelow(cmd *cobra.Command, name string) []string {
 			paths = append(paths, group.CommandPath()+" "+store.ShellWord(name))
 		}
 	}
+	slices.Sort(paths)
 	return paths
 }
 

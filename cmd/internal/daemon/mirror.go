@@ -58,7 +58,7 @@ state in --data-dir (by default, a node's data directory with "-mirror" appended
 serving that copy while the cluster is unreachable, also after a reboot.
 
 With --keys-dir and a token created with --signing-keys, the mirror also writes the active
-private keys, in the layout of "cpctl key export --all". They are stored nowhere else, so they
+private keys, as files such as acme.jwk and acme.ES256.jwk. They are stored nowhere else, so they
 survive a reboot only if --keys-dir does.
 
 If the token is revoked and the token file holds no replacement, the mirror deletes its keys and
@@ -67,7 +67,7 @@ withdraws its files. It resumes when the file holds a new token.
 The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
 SIGTERM stops it and leaves the files and keys in place.`,
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
-  cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-keys`,
+  cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := env.FillFlags(cmd.Flags(), MirrorFlagNames...); err != nil {
 				return err

@@ -12,7 +12,7 @@ import (
 func NewNode(env *cli.Env, version func() string) *cobra.Command {
 	f := Options{HistoryKeep: DefaultHistoryKeep, HistorySize: DefaultHistorySize}
 	c := &cobra.Command{
-		Use: "node", Short: "Run a member of the cluster", Args: cli.ExactArgs(),
+		Use: "node", SuggestFor: []string{"run", "serve", "server", "start"}, Short: "Run a member of the cluster", Args: cli.ExactArgs(),
 		Long: `Run a member of the cluster.
 
 In an empty data directory, "cpctl node" creates a new cluster, and "cpctl node --join" joins
@@ -29,8 +29,8 @@ With --unlock-file FILE, the cluster key and the node's TLS key are encrypted on
 32 random bytes, raw or in hex or base64, and must be outside the data directory. An existing
 node converts its keys when it starts. To rotate, put a new key before the old one in FILE.
 
-The node logs to stderr, and prints one line to stdout when it is ready for commands. There may
-be no leader yet at that point: use "cpctl cluster health --wait" to wait for one.
+The node logs to stderr, and prints one line to stdout when it is ready for commands. To also
+wait for a leader, use "cpctl cluster health --wait".
 
 Ctrl-C or SIGTERM stops the node gracefully, and a second signal stops it immediately. Closing
 the terminal does not stop it: SIGHUP only reopens the audit log.`,

@@ -1,5 +1,5 @@
 // Cpctl-provider is an OpenID provider for the tenants of a cpctl mirror. It issues tokens to services,
-// and logs people in through the SSO that their company already has. docs/provider.md is its manual.
+// and logs people in through the SSO that their company already has. docs/reference/provider.md is its manual.
 //
 // Package zitadel implements the protocol, and package server the pages and sessions. This program adds
 // the login at an SSO, which it calls an upstream. It has no user database: the claims that the upstream
@@ -74,22 +74,22 @@ func newCommand() *cobra.Command {
 		Short: "Issue tokens for the tenants of a cpctl mirror",
 		Long: `Issue tokens for the tenants of a cpctl mirror.
 
-Services get tokens with a secret, a key or the JWT of their platform. People log
-in through an SSO that is listed in --upstreams, if their tenant's "login" field
-allows them. The request's host and path select the tenant by its issuer.
+Services get tokens with a secret, a key or the JWT of their platform. People
+log in through an SSO that is listed in --upstreams, if their tenant's "login"
+field allows them. The request's host and path select the tenant by its issuer.
 
 One replica needs neither Redis nor a proxy, but a restart logs everybody out.
 Several replicas need --redis and the same --secret-key-file.
 
 The provider logs to stderr, and prints one line to stdout when it is ready. It
-keeps working while the cluster is down, and reloads --upstreams and the TLS files
-when they change. To trust a private CA, set SSL_CERT_FILE.
+keeps working while the cluster is down, and reloads --upstreams and the TLS
+files when they change. To trust a private CA, set SSL_CERT_FILE.
 
 Each flag except --check has a variable, such as CPCTL_PROVIDER_DATA_DIR for
 --data-dir. Lists are separated by commas.
 
-Exit codes: 0 success, 1 failure, 2 invalid flags or files, 10 --check cannot read
-the mirror's files, 20 --check found problems.`,
+Exit codes: 0 success, 1 failure, 2 invalid flags or files, 10 --check cannot
+read the mirror's files, 20 --check found problems.`,
 		Example: `  cpctl-provider --listen 127.0.0.1:8080
   cpctl-provider --listen :443 --tls-cert-file tls.crt --tls-key-file tls.key --upstreams upstreams.yaml
   cpctl-provider --upstreams upstreams.yaml --check`,
@@ -121,6 +121,11 @@ the mirror's files, 20 --check found problems.`,
 		},
 	}
 	c.define(command.Flags())
+	command.SetUsageTemplate(command.UsageTemplate() + `
+Learn more in the guide, and in reference/provider.md next to it:
+  /usr/share/doc/cpctl/docs/guide/ (in the package)
+  https://github.com/cpctl/cpctl/tree/main/docs
+`)
 	return command
 }
 

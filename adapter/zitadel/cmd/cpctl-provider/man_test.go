@@ -39,8 +39,11 @@ the variables for the systemd unit cpctl-provider.service
 \fB/etc/cpctl/provider/\fP
 a directory for certificates, upstreams and secrets, which only root and the provider can read
 .TP
-\fB/usr/share/doc/cpctl/docs/provider.md\fP
-the manual
+\fB/usr/share/doc/cpctl/docs/guide/\fP
+the guide for new users
+.TP
+\fB/usr/share/doc/cpctl/docs/reference/provider.md\fP
+the reference
 
 
 .SH SEE ALSO

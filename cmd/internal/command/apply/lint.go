@@ -49,7 +49,8 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  placeholder         a ${NAME} in a manifest that is checked without --values\n" +
 			"  invalid-manifest    a manifest that a new cluster would reject\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
-			"rules and the \"missing-\" rules apply only to the cluster.\n\n" +
+			"rules and the \"missing-\" rules apply only to the cluster. To check the secrets, quotas and\n" +
+			"scopes of manifests, use \"cpctl diff\".\n\n" +
 			"Use -t SLUG to check a single tenant. With -f, it sets the tenant of manifests that have none.",
 		Example: "  cpctl lint -t acme\n  cpctl lint -f tenants/ --exit-code",
 		Args:    cli.FilesByFlag(env), ValidArgsFunction: cobra.NoFileCompletions,

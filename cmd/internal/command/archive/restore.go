@@ -29,10 +29,10 @@ func NewRestore(env *cli.Env) *cobra.Command {
 			"scopes that a restored client needs are restored too. Objects created since the archive was\n" +
 			"saved are kept, and nothing that was revoked is restored. If a tenant was deleted and then\n" +
 			"recreated, restoring it requires --replace.\n\n" +
-			"Without a selection, the command verifies the archive and then atomically replaces all\n" +
-			"tenants, clients, scopes and keys on all nodes. Members, certificates and the cluster's\n" +
-			"identity are kept. Unless you pass --yes, the command first shows what would be removed and\n" +
-			"asks you to type the name of the context, or of the leader if there is no context.\n\n" +
+			"Without a selection, the command verifies the archive and then atomically replaces all tenants,\n" +
+			"clients, scopes and keys on all nodes. Members, certificates and the cluster's identity are\n" +
+			"kept. Without --yes, it first shows what would be removed and asks for the name of the context,\n" +
+			"or of the leader if there is no context.\n\n" +
 			"Keys, secrets and registration access tokens revoked since the archive was saved stay\n" +
 			"revoked and are listed. --reinstate-revoked overrides this and is recorded in the audit log.\n" +
 			"If the restore removes or replaces a tenant, the certificates and tokens bound to it are\n" +

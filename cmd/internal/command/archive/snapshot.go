@@ -23,16 +23,20 @@ import (
 
 // NewSnapshot returns the command "cpctl snapshot".
 func NewSnapshot(env *cli.Env) *cobra.Command {
+	restore := NewRestore(env)
+	restore.Short = `Same as "cpctl restore"`
+	restore.Long = `This is another name for "cpctl restore", which is the recommended one. For details, see "cpctl restore --help".`
+	restore.Example = "  cpctl restore friday.tgz client/acme/web"
 	return cli.Group(&cobra.Command{
 		Use: "snapshot", Aliases: []string{"snapshots"}, Short: "Save and check archives of the whole state",
 		Long: "Save and check archives of the whole state. An archive is a .tgz file in the same format as\n" +
 			"the cluster's Raft snapshots. inspect and verify work without a server.",
-	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotInspect(env), newSnapshotVerify(env), newSnapshotDiff(env), NewRestore(env))
+	}, newSnapshotSave(env), newSnapshotList(env), newSnapshotVerify(env), newSnapshotInspect(env), newSnapshotDiff(env), restore)
 }
 
 func newSnapshotSave(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
-		Use: "save [FILE]", SuggestFor: []string{"backup"}, Short: "Save an archive of the state",
+		Use: "save [FILE]", SuggestFor: []string{"backup", "backups"}, Short: "Save an archive of the state",
 		Long: "Save an archive of the whole state to FILE (mode 0600), replacing any existing file. FILE\n" +
 			"defaults to cpctl-<index>.tgz; use - for stdout. The file appears only after the archive has\n" +
 			"been verified.\n\n" +
@@ -175,7 +179,8 @@ const originKeyHelp = "\nPass the cluster key with --cluster-key-file. If you pa
 func newSnapshotInspect(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Show the contents of an archive", Args: cli.ExactArgs("FILE"),
-		Long: "Show an archive's contents and origin, and whether it is intact.\n\n" + archived.OriginHelp + originKeyHelp,
+		Long:    "Show an archive's contents and origin, and whether it is intact.\n\n" + archived.OriginHelp + originKeyHelp,
+		Example: "  cpctl snapshot inspect backup.tgz",
 	}
 	origin := archived.NewOrigin(env, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -25,7 +25,8 @@ func newSnapshotList(env *cli.Env) *cobra.Command {
 
 To restore one, run "cpctl restore PATH" on that node's machine, or copy the file. Members that
 do not respond are named on stderr. The command needs no leader.`,
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl snapshot list",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				list, err := c.Archives(ctx, cluster.ArchivesRequest{})

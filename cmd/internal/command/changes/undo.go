@@ -22,17 +22,17 @@ import (
 func NewUndo(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "undo REVISION", SuggestFor: []string{"revert", "rollback"}, Short: "Revert a change",
-		Long: `Revert the change made at a revision, by making a new change that sets each affected field to
-its previous value. Use "cpctl history" to find the revision. The command shows the diff and
-prompts for confirmation unless you pass --yes.
+		Long: `Revert a revision with a new change that restores each affected field's previous value. Use
+"cpctl history" to find the revision. The command shows the diff and prompts for confirmation
+unless you pass --yes.
 
 If an affected field was modified later, the command reports the later revision, exits with 5
 and changes nothing. Later changes to other fields are kept. It also exits with 5 if the object
 or its tenant was replaced by another with the same name.
 
 Revoked secrets and signing keys are never restored, and a deleted client is restored without
-its secrets. A deleted tenant can be restored only from an archive. In that case, undo prints
-the command that restores it from the archive saved before the deletion.`,
+its secrets. A deleted tenant can be restored only from an archive. Undo prints the command
+that uses the one saved before the deletion.`,
 		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
 		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: completeRevisions(env),
 	}

@@ -17,7 +17,9 @@ var authMethods = []string{"none", "client_secret_basic", "client_secret_post", 
 
 var clients = &noun{
 	kind: kinds.Client, plural: "clients", arg: "ID", member: "client_id", optional: true,
-	example: `  # A browser app: no secret, and CORS allows its origin
+	sample: "web -t acme",
+	examples: map[string]string{
+		"create": `  # A browser app: no secret, and CORS allows its origin
   cpctl client create spa -t acme --public --redirect-uri https://app.acme.example/cb --add allowed_cors_origins=https://app.acme.example
 
   # A web app with a backend: its secret is printed once
@@ -25,6 +27,9 @@ var clients = &noun{
 
   # A machine client: no users, and its secret in a file
   cpctl client create batch -t acme --confidential --grant-type client_credentials --secret-out batch.secret`,
+		"list":   "  cpctl client list -t acme\n  cpctl client list -A --sort -updated_at --limit 10",
+		"update": "  cpctl client update web -t acme --add scopes=orders:read",
+	},
 	create: mutation.OpClientCreate, update: mutation.OpClientUpdate, delete: mutation.OpClientDelete,
 	enable: `{"enabled":true}`, disable: `{"enabled":false}`,
 	fields: func(in *input.Fields) {

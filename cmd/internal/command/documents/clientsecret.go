@@ -21,7 +21,7 @@ import (
 // newSecret returns the command "client secret" for the secrets of a confidential
 // client.
 func newSecret(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "secret", Short: "Manage client secrets"},
+	return cli.Group(&cobra.Command{Use: "secret", SuggestFor: []string{"secrets"}, Short: "Manage client secrets"},
 		newSecretRotate(env), newSecretList(env), newSecretRevoke(env), newSecretIdentify(env))
 }
 
@@ -310,7 +310,8 @@ func newSecretRevoke(env *cli.Env) *cobra.Command {
 			"A client's last secret cannot be revoked (exit 8). If you revoke the active secret, the\n" +
 			"remaining secret becomes active and no longer expires. The command warns if a use of the\n" +
 			"secret was reported in the last 24 hours.",
-		Args: cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: completeSecret(env),
+		Example: "  cpctl client secret revoke web s1 -t acme --reason leaked",
+		Args:    cli.ExactArgs("ID", "SECRET-ID"), ValidArgsFunction: completeSecret(env),
 	}
 	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)

@@ -27,8 +27,7 @@ func newCreate(env *cli.Env, n *noun) *cobra.Command {
 		Use: "create " + args, Short: "Create a " + n.kind,
 		Long: "Create a " + n.kind + ". The command fails if the " + n.kind + " already exists, unless you pass\n" +
 			"--if-not-exists. With -f FILE, you can omit the name if the manifest contains it.",
-		Example: n.example,
-		Args:    cli.AtMostArgs(cli.ManyNames),
+		Args: cli.AtMostArgs(cli.ManyNames),
 	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
 	ifNotExists := cmd.Flags().Bool("if-not-exists", false, "do nothing if the object already exists (exit 0)")

@@ -1,6 +1,7 @@
 package documents
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,8 +22,10 @@ type noun struct {
 	kind, plural string
 	arg          string // placeholder for the name in help, such as SLUG
 	member       string // JSON field that holds the name, such as slug
-	example      string // examples in the help for create
 	optional     bool   // create generates a name if none is given
+
+	examples map[string]string // examples in the help, by verb
+	sample   string            // arguments of the example for the other verbs, such as "web -t acme"
 
 	create, update, delete mutation.Op
 
@@ -103,9 +106,13 @@ func describeRef(ref store.Ref) string {
 // nounCommand returns the command group for n: the common subcommands, followed by any additional
 // ones given.
 func nounCommand(env *cli.Env, n *noun, short string, more ...*cobra.Command) *cobra.Command {
-	verbs := []*cobra.Command{newCreate(env, n), newGet(env, n), newList(env, n), newUpdate(env, n), newEdit(env, n), newDelete(env, n)}
+	verbs := []*cobra.Command{newCreate(env, n), newList(env, n), newGet(env, n), newUpdate(env, n), newEdit(env, n)}
 	if n.enable != "" {
-		verbs = append(verbs, newPatch(env, n, "enable", n.enable), newPatch(env, n, "disable", n.disable))
+		verbs = append(verbs, newPatch(env, n, "disable", n.disable), newPatch(env, n, "enable", n.enable))
+	}
+	verbs = append(verbs, newDelete(env, n))
+	for _, verb := range verbs {
+		verb.Example = cmp.Or(n.examples[verb.Name()], "  cpctl "+n.kind+" "+verb.Name()+" "+n.sample)
 	}
 	return cli.Group(&cobra.Command{Use: n.kind, Aliases: []string{n.plural}, Short: short}, append(verbs, more...)...)
 }

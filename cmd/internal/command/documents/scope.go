@@ -13,8 +13,13 @@ import (
 
 var scopes = &noun{
 	kind: kinds.Scope, plural: "scopes", arg: "NAME", member: "name",
-	example: `  cpctl scope create orders:read -t acme --display-name "Read orders" --claim orders_tier`,
-	create:  mutation.OpScopeCreate, update: mutation.OpScopeUpdate, delete: mutation.OpScopeDelete,
+	sample: "orders:read -t acme",
+	examples: map[string]string{
+		"create": `  cpctl scope create orders:read -t acme --display-name "Read orders" --claim orders_tier`,
+		"list":   "  cpctl scope list -t acme",
+		"update": "  cpctl scope update orders:read -t acme --consent required",
+	},
+	create: mutation.OpScopeCreate, update: mutation.OpScopeUpdate, delete: mutation.OpScopeDelete,
 	fields: func(in *input.Fields) {
 		in.Text("display-name", "display_name", "display name")
 		in.Text("description", "description", "human-readable description of what the scope allows")

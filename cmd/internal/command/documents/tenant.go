@@ -13,8 +13,13 @@ import (
 
 var tenants = &noun{
 	kind: kinds.Tenant, plural: "tenants", arg: "SLUG", member: "slug",
-	example: `  cpctl tenant create acme --display-name "Acme Inc."`,
-	create:  mutation.OpTenantCreate, update: mutation.OpTenantUpdate, delete: mutation.OpTenantDelete,
+	sample: "acme",
+	examples: map[string]string{
+		"create": `  cpctl tenant create acme --display-name "Acme Inc."`,
+		"list":   "  cpctl tenant list",
+		"update": "  cpctl tenant update acme --issuer https://id.acme.example\n  cpctl tenant update acme --set token_policy.access_token_ttl=15m",
+	},
+	create: mutation.OpTenantCreate, update: mutation.OpTenantUpdate, delete: mutation.OpTenantDelete,
 	enable: `{"state":"active"}`, disable: `{"state":"suspended"}`,
 	fields: func(in *input.Fields) {
 		in.Text("display-name", "display_name", "display name")

@@ -27,6 +27,9 @@ func newUpdate(env *cli.Env, n *noun) *cobra.Command {
 			"--if-revision. You can omit the name if the manifest contains it.",
 		Args: cli.AtMostArgs(cli.ManyNames), ValidArgsFunction: cli.CompleteNames(env, n.kind, 0),
 	}
+	if n.enable != "" {
+		cmd.Long += "\n\nTo disable or enable a " + n.kind + ", use the \"disable\" and \"enable\" commands."
+	}
 	in, w := input.New(env, cmd, n.fields), writing.NewFlags(cmd, false)
 	explain.CompletePaths(cmd, n.kind)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {

@@ -20,15 +20,14 @@ import (
 func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "export", Short: "Export a private signing key",
-		Long: "Export the active private key for the process that signs tokens. The key is written to a file\n" +
-			"that only you can read (--out) or to an open file descriptor (--fd). It is never written to a\n" +
-			"terminal, stdout or stderr.\n\n" +
+		Long: "Export the active private key to a file that only you can read (--out) or to an open file\n" +
+			"descriptor (--fd), never to a terminal, stdout or stderr. The recommended way to deliver keys\n" +
+			"to an authorization server is \"cpctl mirror --keys-dir DIR\".\n\n" +
 			"The output is a private JWK (RFC 7517): the key's entry in \"cpctl key jwks\", plus the private\n" +
 			"fields. Anyone who has it can sign tokens for the tenant until the key is revoked.\n\n" +
 			"--all writes the active keys of all tenants to a directory, such as acme.jwk for the default\n" +
-			"algorithm and acme.ES256.jwk for an additional one. Files that are up to date are not rewritten.\n" +
-			"The files of revoked keys and deleted tenants are removed. Files that this command did not\n" +
-			"write are never removed.\n\n" +
+			"algorithm and acme.ES256.jwk for an additional one. It skips files that are up to date, and\n" +
+			"removes those of revoked keys and deleted tenants, but only if it wrote them.\n\n" +
 			"Export again after each rotation, or use --follow to keep running and replace a file whenever\n" +
 			"the active key changes. --follow watches the node's published files, or polls every five seconds\n" +
 			"if it cannot read them. It also restores a file that was removed or emptied. Use --exec to\n" +
@@ -38,8 +37,6 @@ func newKeyExport(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"has no leader can only export an active key that it has exported before, and records that in its\n" +
 			"audit log.",
 		Example: "  cpctl key export -t acme --out acme.jwk\n" +
-			"  cpctl key export -t acme --out acme.jwk --follow --exec 'systemctl reload my-signer'\n" +
-			"  cpctl key export --all --out-dir /run/keys --group signers --follow\n" +
 			"  cpctl key export -t acme --fd 3 3>&1 >/dev/null | my-signer --key-file /dev/stdin",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}

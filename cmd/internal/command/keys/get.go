@@ -15,7 +15,8 @@ import (
 func newKeyGet(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "get KID", Short: "Show a signing key, without its private part",
-		Args: cli.ExactArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
+		Example: "  cpctl key get vTVHq0bT -t acme",
+		Args:    cli.ExactArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
 	}
 	read := reading.NewFlags(cmd)
 	from := reading.NewFromFlag(env, cmd)

@@ -27,9 +27,9 @@ func newKeyImport(env *cli.Env, owner *keyOwner) *cobra.Command {
 		Use: "import FILE", Short: "Import a signing key from another server",
 		Long: "Import a signing key from another server, so that the tokens it signed remain verifiable and\n" +
 			"your server can sign with the same key.\n\n" +
-			"FILE can be PEM (PKCS #1, PKCS #8 or SEC 1), a JWK or a JWKS. Use - to read from stdin. The key\n" +
-			"keeps its key ID (kid). If the file has no key ID, set one with --kid. Unusable keys in a JWKS,\n" +
-			"such as encryption keys, are skipped.\n\n" +
+			"FILE can be PEM (PKCS #1, PKCS #8 or SEC 1), a JWK or a JWKS. A PEM file may include the\n" +
+			"certificate chain. Use - for stdin. The key keeps its key ID (kid). If the file has no key ID,\n" +
+			"set one with --kid. Unusable keys in a JWKS, such as encryption keys, are skipped.\n\n" +
 			"By default the key gets the state \"next\", and the next rotation activates it. With --active it\n" +
 			"starts signing immediately. With --verify-until it is only used to verify existing tokens for\n" +
 			"the given time, and the public key is enough.",

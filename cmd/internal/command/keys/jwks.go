@@ -14,8 +14,9 @@ import (
 func newKeyJWKS(env *cli.Env, owner *keyOwner) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "jwks", Short: "Print the public keys as a JWKS (RFC 7517)",
-		Long: "Print the published JSON Web Key Set (JWKS). The output is JSON unless you pass -o yaml.",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Long:    "Print the published JSON Web Key Set (JWKS). The output is JSON unless you pass -o yaml.",
+		Example: "  cpctl key jwks -t acme",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
 	from := reading.NewFromFlag(env, cmd)

@@ -23,8 +23,8 @@ func NewKey(env *cli.Env) *cobra.Command {
 		Long: "Manage the signing keys of a tenant (-t SLUG) or of the platform itself (--global).\n\n" +
 			"A tenant has no keys until its first rotation, which generates an active key and its\nsuccessor (in the state \"next\").",
 	},
-		newKeyRotate(env, owner), newKeyList(env, owner), newKeyGet(env, owner), newKeyJWKS(env, owner),
-		newKeyExport(env, owner), newKeyRevoke(env, owner), newKeyImport(env, owner), newKeyCheck(env, owner))
+		newKeyList(env, owner), newKeyGet(env, owner), newKeyRotate(env, owner), newKeyRevoke(env, owner),
+		newKeyJWKS(env, owner), newKeyCheck(env, owner), newKeyImport(env, owner), newKeyExport(env, owner))
 	cmd.PersistentFlags().BoolVar(&owner.global, "global", false, "use the platform's own keys instead of a tenant's")
 	return cmd
 }

@@ -20,8 +20,10 @@ func newKeyList(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"The active key signs tokens, and the next key replaces it at the next rotation. If a rotation is\n" +
 			"scheduled, SIGNS shows when the next key starts signing. VERIFIES shows the time left until a\n" +
 			"retiring key expires and its tokens can no longer be verified.\n\n" +
-			"--all-tenants also lists the platform's own keys.",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+			"--all-tenants also lists the platform's own keys. For --expiring, a key expires when its tokens\n" +
+			"can no longer be verified; an active key does not expire.",
+		Example: "  cpctl key list -t acme",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	l := &keyListFlags{env: env, owner: owner}
 	l.read = reading.NewFlags(cmd)

@@ -58,7 +58,8 @@ func newKeyRevoke(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"key, the next key replaces it. If you name several keys, the active ones are revoked last, so\n" +
 			"that none of the others becomes active.\n\n" +
 			"KID can be a unique prefix of the key ID.",
-		Args: cli.SeveralArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
+		Example: "  cpctl key revoke vTVHq0bT -t acme --reason leaked",
+		Args:    cli.SeveralArgs("KID"), ValidArgsFunction: completeKeys(env, owner),
 	}
 	reason := cmd.Flags().String("reason", "", "`TEXT` to store as the reason for the revocation")
 	w := writing.NewFlags(cmd, true)

@@ -24,8 +24,8 @@ func newKeyRotate(env *cli.Env, owner *keyOwner) *cobra.Command {
 			"With --emergency the rotation is immediate, and some tokens may fail verification for a while.\n" +
 			"If a key has leaked, revoke it with \"cpctl key revoke\".\n\n" +
 			"The previous key stops signing, but stays in the JWKS for the policy's verification_ttl so\n" +
-			"that its tokens can still be verified. A process that signs with an exported key needs the\n" +
-			"new key: see \"cpctl key export --follow\".",
+			"that its tokens can still be verified. Mirrors with --keys-dir receive the new key; a key\n" +
+			"that you exported yourself must be exported again.",
 		Example: "  cpctl key rotate -t acme\n" +
 			"  cpctl key rotate -t acme --emergency --reason 'the signer was replaced'",
 		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,

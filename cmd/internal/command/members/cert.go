@@ -33,7 +33,8 @@ means that the issuing CA is no longer trusted (cpctl cluster rotate-ca --retire
 holder cannot connect. Expired certificates are removed from the list after a day.
 
 -o wide also shows the issuing CA. --expiring omits revoked and retired certificates.`,
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl cert list --expiring 30d",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
 	arrange := reading.NewListFlags(cmd, certLayout)
@@ -96,9 +97,8 @@ With a NAME, the command revokes all of that person's certificates and unused lo
 SERIAL, it revokes that certificate and all earlier and later renewals of it. Within a second, every
 node disconnects the holder and rejects new connections.
 
-You cannot revoke a voter's certificate with this command, because the voter would still count toward
-the quorum but could no longer connect. Use "cpctl cluster remove", which removes the member and
-revokes its certificate.`,
+To revoke a voter's certificate, use "cpctl cluster remove". Otherwise the voter would count
+toward the quorum but could not connect.`,
 		Example: "  cpctl cert revoke bob\n  cpctl cert revoke operator/bob@acme",
 		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: completeCerts(env),
 	}

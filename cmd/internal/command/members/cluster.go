@@ -13,10 +13,18 @@ import (
 
 // NewCluster returns the command "cpctl cluster".
 func NewCluster(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "cluster", Short: "Inspect and manage the cluster and its members"},
-		newClusterStatus(env), newClusterMembers(env), newClusterMirrors(env), newClusterHealth(env), newClusterCheck(env),
-		newClusterRemove(env), newClusterPromote(env), newClusterLeave(env), newClusterAutoremove(env),
-		newClusterPolicy(env), newClusterTransfer(env), newClusterRekey(env), newClusterExportKey(env), newRotateCA(env))
+	cmd := &cobra.Command{Use: "cluster", Short: "Inspect and manage the cluster and its members"}
+	addGroup := func(title string, verbs ...*cobra.Command) {
+		cmd.AddGroup(&cobra.Group{ID: title, Title: title})
+		for _, verb := range verbs {
+			verb.GroupID = title
+		}
+		cli.Group(cmd, verbs...)
+	}
+	addGroup("Inspect the cluster", newClusterStatus(env), newClusterHealth(env), newClusterMembers(env), newClusterMirrors(env), newClusterCheck(env))
+	addGroup("Change the members", newClusterRemove(env), newClusterLeave(env), newClusterTransfer(env), newClusterPromote(env), newClusterAutoremove(env))
+	addGroup("Secure the cluster", newClusterExportKey(env), newClusterRekey(env), newRotateCA(env), newClusterPolicy(env))
+	return cmd
 }
 
 // recoverHint is shown when no majority of the voters is reachable.

@@ -16,8 +16,7 @@ import (
 func newClusterAutoremove(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "autoremove", Short: "Show or configure automatic removal of lost members",
-		Long: "Show or configure automatic removal of lost members. Without flags, the command shows the\n" +
-			"current settings.\n\n" +
+		Long: "Configure automatic removal of lost members. Without flags, show the current settings.\n\n" +
 			"When enabled, the leader removes members that have been unreachable for the given time, one\n" +
 			"at a time. It is off by default. Enable it if lost machines are replaced by new ones that join\n" +
 			"automatically, because a removed member cannot rejoin with its old data.\n\n" +

@@ -15,7 +15,7 @@ import (
 
 func newClusterCheck(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "check", Short: "Check and repair the files of every member",
+		Use: "check", SuggestFor: []string{"doctor"}, Short: "Check and repair the files of every member",
 		Long: `Check the files of every member. Each member compares its published files (data/) with its
 state, and verifies the checksums of its log, Raft snapshots, marker files and keys. State digests
 are compared between members.

@@ -13,9 +13,9 @@ import (
 func newClusterLeave(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "leave", Short: "Remove the contacted node from the cluster",
-		Long: "Remove the local node, or the node given by --server, from the cluster. The node is removed as\n" +
-			"with \"cluster remove\", and then exits with 0 so that a service manager does not restart it. A\n" +
-			"leader transfers leadership first.\n\n" +
+		Long: "Remove the local node, or the node given by --server, as \"cluster remove\" does. The node then\n" +
+			"exits with 0, so that a service manager does not restart it. A leader transfers leadership\n" +
+			"first.\n\n" +
 			"Starting a node in the same data directory afterward fails, with instructions for rejoining.\n\n" +
 			"Exits with 8 if the remaining members would not have a quorum.",
 		Example: "  cpctl cluster leave --yes\n  cpctl cluster leave --server 10.0.0.3:7700",

@@ -12,7 +12,8 @@ import (
 func newClusterMembers(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "members", SuggestFor: []string{"nodes"}, Short: "List the members of the cluster",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl cluster members",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				return runClusterMembers(ctx, env, c)

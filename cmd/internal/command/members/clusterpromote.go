@@ -18,8 +18,9 @@ func newClusterPromote(env *cli.Env) *cobra.Command {
 		Long: "Promote a member that joined with --non-voter to a voter. Other members are promoted\n" +
 			"automatically once they have been reachable and nearly up to date for two seconds.\n\n" +
 			"Exits with 8 if the member is unreachable, is behind, lacks the cluster key, or cannot write.\n" +
-			"If the member is already a voter, the command changes nothing and exits with 0.",
-		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
+			"Exits with 0 if it is already a voter.",
+		Example: "  cpctl cluster promote n4",
+		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				return runClusterPromote(ctx, env, c, args[0])

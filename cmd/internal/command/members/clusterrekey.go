@@ -31,7 +31,8 @@ func newClusterRekey(env *cli.Env) *cobra.Command {
 			"Keep the old key offline for as long as you may need the old archives, because no other key\n" +
 			"decrypts them. If the old key has leaked, also revoke the signing keys (cpctl key revoke) and\n" +
 			"destroy the old archives.",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl cluster rekey",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return env.WithCluster(cmd.Context(), func(ctx context.Context, c cli.Cluster) error {
 				return runClusterRekey(ctx, env, c)

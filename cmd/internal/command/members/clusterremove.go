@@ -25,7 +25,8 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 			"changed after the command started.\n\n" +
 			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +
 			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.",
-		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
+		Example: "  cpctl cluster remove n3",
+		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}
 	var yes bool
 	args := cluster.RemoveRequest{}

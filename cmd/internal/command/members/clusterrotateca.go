@@ -39,7 +39,8 @@ valid mirror token pins the old CA: give its mirrors a new token, then revoke th
 
 Callers that log in with a trust pin the CA with --ca-fingerprint. Both steps name the trusts
 whose callers need the new fingerprint, and --retire asks for confirmation if there are any.`,
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl cluster rotate-ca\n  cpctl cluster rotate-ca --retire",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	var args cluster.RotateRequest
 	var wait, yes bool

@@ -18,9 +18,8 @@ func newClusterTransfer(env *cli.Env) *cobra.Command {
 command picks the most up-to-date voter that is reachable, is not degraded and has the
 cluster key.
 
-Writes that arrive during the transfer are rejected, and clients retry them. A leader that
-receives SIGTERM transfers leadership in the same way, so you do not need this command before
-stopping a node.
+Writes that arrive during the transfer are rejected, and clients retry them. You do not need
+this command before stopping a node, because SIGTERM also transfers leadership.
 
 Exits with 0 if NAME is already the leader ("unchanged"), and with 3 if NAME is not a member.
 Exits with 8 if the leader changed after the command started, or if NAME cannot become the

@@ -1,7 +1,10 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
@@ -12,55 +15,42 @@ import (
 // personRoles are the roles for people, the most privileged first.
 var personRoles = []access.Role{access.Admin, access.Operator, access.Verifier, access.Reader}
 
-// HelpRoles prints "cpctl help roles", using the permission table in package access.
+// HelpRoles prints "cpctl help roles", using the permission table in package access. Each of the
+// personRoles includes the next one, so an action is listed only under the least privileged role that has it.
 func HelpRoles(e *cli.Env) error {
+	var b strings.Builder
+	b.WriteString(rolesBefore)
+	listed := map[access.Action]bool{}
+	verb := "may"
+	for _, role := range slices.Backward(personRoles) {
+		fmt.Fprintf(&b, "\n  The %s role %s:\n", role, verb)
+		verb = "may also"
+		for _, row := range access.Table() {
+			if !row.Allows(role) || listed[row.Action] {
+				continue
+			}
+			listed[row.Action] = true
+			b.WriteString("    " + row.Words)
+			if row.Bound {
+				b.WriteString(" *")
+			}
+			b.WriteString("\n")
+		}
+	}
+	b.WriteString(rolesAfter)
+
 	e.Skimmable = true
-	width := e.ReadingWidth()
-	if _, err := fmt.Fprint(e.Out, output.Paragraphs(rolesBefore, width)+"\n\n"); err != nil {
-		return err
-	}
-
-	t := output.Table{Titles: []string{"TO"}}
-	for _, role := range personRoles {
-		t.Titles = append(t.Titles, strings.ToUpper(string(role)))
-	}
-
-	t.Titles = append(t.Titles, "BOUND TO A TENANT")
-	for _, r := range access.Table() {
-		row := []string{r.Words}
-		for _, role := range personRoles {
-			row = append(row, yesOrEmpty(r.Allows(role)))
-		}
-		bound := ""
-		if r.Bound {
-			bound = "in that tenant"
-		}
-		t.Rows = append(t.Rows, append(row, bound))
-	}
-
-	if err := e.Table(t); err != nil {
-		return err
-	}
-
-	_, err := fmt.Fprint(e.Out, "\n"+output.Paragraphs(rolesAfter, width)+"\n")
+	_, err := io.WriteString(e.Out, output.Paragraphs(b.String(), cmp.Or(e.ReadingWidth(), 80))+"\n")
 	return err
 }
 
-func yesOrEmpty(is bool) string {
-	if is {
-		return "yes"
-	}
-	return ""
-}
-
-const rolesBefore = `Over the network, your certificate identifies you and contains your role. The table shows
-what each role is allowed to do. Everything else is denied (exit code 7).
-
+const rolesBefore = `Over the network, your certificate identifies you and contains your role. Each role below
+includes the ones above it. Everything else is denied (exit code 7).
 `
 
 const rolesAfter = `
-A login token can bind an operator, verifier or reader to one tenant (cpctl token create -t
-SLUG). A bound user can perform the actions marked in the last column, if their role allows
+A login token can bind an operator, verifier or reader to one tenant with
+"cpctl token create -t SLUG". A bound user can perform the actions marked with * in that tenant, if their role allows
 them, and can read that tenant's audit records. They have no access to other tenants, the
 platform's own keys (--global) or the cluster.
 

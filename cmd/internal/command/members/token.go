@@ -32,8 +32,8 @@ func NewToken(env *cli.Env) *cobra.Command {
 			"token's secret.\n\n" +
 			"A registrar token (--role registrar) is reusable. Programs use it to register clients over\n" +
 			"HTTP (\"cpctl node --public\").\n\n" +
-			"A mirror token is reusable too. Any number of mirrors (\"cpctl mirror\") can use it to receive\n" +
-			"the files of its tenants.",
+			"Any number of mirrors (\"cpctl mirror\") can share a mirror token to receive the files of its\n" +
+			"tenants.",
 	}, newTokenCreate(env), newTokenList(env), newTokenRevoke(env))
 }
 
@@ -269,7 +269,10 @@ func nextStep(ctx context.Context, c cli.Cluster, args cluster.TokenRequest, fil
 func newTokenList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List tokens, including those that expired in the last day",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Long: "List tokens, including those that expired in the last day. In the tenants of a mirror token,\n" +
+			"* stands for all tenants, and +keys for --signing-keys.",
+		Example: "  cpctl token list",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -335,7 +338,8 @@ func newTokenRevoke(env *cli.Env) *cobra.Command {
 		Long: "Revoke a token. A join or login token can be revoked only before it is used.\n\n" +
 			"Revoking a mirror token disconnects its mirrors. Unless their token file holds a new token by\n" +
 			"then, they delete their private keys and withdraw their files.",
-		Args: cli.SeveralArgs("ID"), ValidArgsFunction: completeTokens(env),
+		Example: "  cpctl token revoke 5f3a9c1e",
+		Args:    cli.SeveralArgs("ID"), ValidArgsFunction: completeTokens(env),
 	}
 	var yes bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")

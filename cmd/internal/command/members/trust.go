@@ -38,7 +38,8 @@ func trustName(arg string) (string, error) {
 func newTrustList(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List trusts",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl trust list",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	read := reading.NewFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -91,7 +92,8 @@ func trustClaims(t *mutation.Trust) string {
 func newTrustGet(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "get NAME", Aliases: []string{"show", "describe"}, Short: "Show a trust and the command that logs in with it",
-		Args: cli.ExactArgs("NAME"), ValidArgsFunction: completeTrusts(env),
+		Example: "  cpctl trust get shop-ci",
+		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeTrusts(env),
 	}
 	read := reading.NewFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -152,7 +154,8 @@ func newTrustDelete(env *cli.Env) *cobra.Command {
 		Use: "delete NAME...", Aliases: []string{"revoke"}, Short: "Delete a trust and revoke its certificates",
 		Long: "Delete a trust. This revokes its certificates and closes their connections. Its mirrors delete\n" +
 			"their private keys and withdraw their files.",
-		Args: cli.SeveralArgs("NAME"), ValidArgsFunction: completeTrusts(env),
+		Example: "  cpctl trust delete shop-ci",
+		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: completeTrusts(env),
 	}
 	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
 	writing.AddWait(cmd)

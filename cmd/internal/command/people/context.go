@@ -19,7 +19,7 @@ import (
 
 // NewContext returns the command "cpctl context".
 func NewContext(env *cli.Env) *cobra.Command {
-	return cli.Group(&cobra.Command{Use: "context", Aliases: []string{"contexts"}, Short: "Manage saved cluster logins",
+	return cli.Group(&cobra.Command{Use: "context", SuggestFor: []string{"config"}, Aliases: []string{"contexts"}, Short: "Manage saved cluster logins",
 		Long: "Manage saved cluster logins. A context holds a cluster's server addresses and CA, your\n" +
 			"certificate and private key, and optionally a default tenant. \"cpctl login\" creates one.\n\n" +
 			"Contexts are stored in $XDG_CONFIG_HOME/cpctl/config.yaml (~/.config/cpctl/config.yaml), which\n" +
@@ -48,7 +48,8 @@ func itemOf(f *config.File, c *config.Context) contextItem {
 func newContextList(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List contexts, marking the current one with *",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl context list",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error { return runContextList(env) },
 	}
 }
@@ -95,7 +96,8 @@ func runContextList(e *cli.Env) error {
 func newContextUse(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "use NAME", Aliases: []string{"switch", "select"}, Short: "Switch to another context",
-		Args: cli.ExactArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 1),
+		Example: "  cpctl context use prod",
+		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runContextUse(cmd.Context(), env, args[0]) },
 	}
 }
@@ -123,10 +125,12 @@ func runContextUse(ctx context.Context, e *cli.Env, arg string) error {
 func newContextDelete(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "delete NAME...", Short: "Delete a context and its private key",
-		Long: "Delete a context, including its certificate and private key, from the config file.\n\n" +
+		Long: "Delete a context, including its certificate and private key. The recommended way to log out is\n" +
+			"\"cpctl logout\".\n\n" +
 			"Copies of the certificate stay valid until it expires. To revoke the certificate, use\n" +
 			"\"cpctl cert revoke SERIAL\".",
-		Args: cli.SeveralArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 0),
+		Example: "  cpctl context delete staging",
+		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: CompleteContexts(env, 0),
 	}
 	var yes, ignore bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "skip the confirmation prompt")

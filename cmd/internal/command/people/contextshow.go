@@ -20,7 +20,8 @@ func newContextShow(env *cli.Env) *cobra.Command {
 		Long: "Show the effective settings and where each one comes from: a flag, the environment, the context\n" +
 			"or the default. Passing NAME is the same as --context NAME.\n\n" +
 			"The command does not contact a server or print private keys.",
-		Args: cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
+		Example: "  cpctl context show",
+		Args:    cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 		RunE: func(_ *cobra.Command, args []string) error { return runContextShow(env, args) },
 	}
 }

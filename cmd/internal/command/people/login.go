@@ -307,10 +307,11 @@ func (l *login) contexts() (*config.File, error) {
 func NewLogout(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "logout [NAME]", Short: "Log out of a cluster by deleting its context",
-		Long: "Delete the current context, or the context NAME, like \"cpctl context delete\".\n\n" +
+		Long: "Delete the current context, or the context NAME, including its certificate and private key.\n\n" +
 			"Copies of the certificate stay valid until it expires. The output shows how an admin can\n" +
 			"revoke it.",
-		Args: cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
+		Example: "  cpctl logout",
+		Args:    cli.AtMostArgs(1), ValidArgsFunction: CompleteContexts(env, 1),
 	}
 	yes := cmd.Flags().BoolP("yes", "y", false, "skip the confirmation prompt")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error { return runLogout(cmd.Context(), env, names, *yes) }

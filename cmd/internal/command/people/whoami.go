@@ -25,7 +25,8 @@ func NewWhoami(env *cli.Env) *cobra.Command {
 		Long: "Show your identity and the cluster that commands connect to. The identity is read from your\n" +
 			"certificate, so this works offline. On a node's socket, the role is shown only if the node\n" +
 			"responds. To see all settings, use \"cpctl context show\".",
-		Args: cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
+		Example: "  cpctl whoami",
+		Args:    cli.ExactArgs(), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runWhoami(cmd.Context(), env) },
 	}
 }

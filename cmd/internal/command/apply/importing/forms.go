@@ -12,7 +12,7 @@ import (
 // A server's clients come in several forms. This file converts them to the one that its rules describe.
 
 // ExportHint tells the user what to export instead of an input that cannot be read.
-const ExportHint = `export one of these instead (docs/moving-in.md):
+const ExportHint = `export one of these instead (docs/reference/import.md):
   Keycloak: a realm from kc.sh export
   Hydra: the JSON output of hydra list oauth2-clients
   Auth0: a0deploy export, or the JSON output of auth0 apps list

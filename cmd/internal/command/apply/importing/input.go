@@ -257,7 +257,7 @@ func checkPages(exports []*export, total int) error {
 		}
 	}
 	return store.Errorf(store.CodeInvalid, "the export is incomplete: it has more pages").
-		WithHint("download all pages and pass them to one command (docs/moving-in.md):\n  %s", exports[0].format.ExportCommand)
+		WithHint("download all pages and pass them to one command (docs/reference/import.md):\n  %s", exports[0].format.ExportCommand)
 }
 
 // isLastPage reports whether no page follows, given the number of clients in all files.

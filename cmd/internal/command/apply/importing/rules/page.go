@@ -30,7 +30,7 @@ const generatedNotice = "<!-- Generated from cmd/internal/command/apply/importin
 const indexStart = `# Import reference
 
 These pages show what ` + "`cpctl import`" + ` does with each field of another server. For the procedure, see
-[Migrate from another server](../moving-in.md).
+[Migrate from another server](../reference/import.md).
 
 | Server | Format | Clients are listed under |
 |---|---|---|

@@ -49,7 +49,8 @@ func (k keptDeletion) isOnlyChange(img *store.Image) bool {
 
 // Save writes an archive of the state before a request deletes the tenants with these slugs.
 // It returns the location, or the reason why there is no archive. The deletion proceeds in
-// either case, because it may be the way to free a full disk.
+// either case, because it may be the way to free a full disk. Other writes continue while the archive
+// is written, so it lacks any change that is committed between img and the deletion.
 func (d *Deletions) Save(img *store.Image, requestID string, slugs []string) (saved *cluster.Saved, notSaved string) {
 	if d == nil || len(slugs) == 0 {
 		return nil, ""

@@ -18,5 +18,8 @@
 // special case. An update takes effect only at its commit, which carries the digest of everything
 // that the mirror should then have.
 //
+// A mirror does not know which node certificates are revoked. A stolen node can therefore pose as a
+// member until its CA is retired.
+//
 // The platform's own keyset is treated like a tenant with the slug "global".
 package protocol

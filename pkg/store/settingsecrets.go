@@ -119,7 +119,8 @@ func SealSettings(patch, current []byte, seal func(path []string, text string, s
 }
 
 // eachSetting calls f for every value in the settings of a document or patch, except values inside
-// lists. It does nothing if doc cannot contain an encrypted value.
+// lists. Those cannot be encrypted, because an encrypted value is identified by a path of field names.
+// It does nothing if doc cannot contain an encrypted value.
 func eachSetting(doc []byte, f func(path []string, v *jsontree.Node)) {
 	if !bytes.Contains(doc, []byte(sealedMember)) && !bytes.Contains(doc, []byte(`\u`)) {
 		return // callers look only for encrypted values

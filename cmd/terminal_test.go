@@ -190,7 +190,7 @@ func TestTerminalFeaturesStayOutOfPipes(t *testing.T) {
 
 func TestTerminalStatusExplainsEveryDocumentedReason(t *testing.T) {
 	reasons := []string{"certificate_revoked", "certificate_expired", "authority_replaced", "authority_expired", "authority_not_good_yet"} // the table in the docs abbreviates these
-	reasons = append(reasons, documentedNames(t, "../docs/cluster.md", "| Reason | Problem |")...)
+	reasons = append(reasons, documentedNames(t, "../docs/reference/cluster.md", "| Reason | Problem |")...)
 
 	for _, reason := range reasons {
 		w := terminalWorld("ana")
@@ -269,7 +269,7 @@ func TestCompletionOfRevisions(t *testing.T) {
 
 func TestCompletionOfEveryDocumentedAuditType(t *testing.T) {
 	offered := strings.Fields(clitest.NewWorld().Run("__complete", "audit", "--type", "").Out)
-	for _, name := range documentedNames(t, "../docs/audit.md", "| Type | Event |") {
+	for _, name := range documentedNames(t, "../docs/reference/audit.md", "| Type | Event |") {
 		if !slices.Contains(offered, name) {
 			t.Errorf("%s is missing from eventTypes in cmd/internal/command/audit", name)
 		}

@@ -28,6 +28,7 @@ contents:
   - {src: "${BUILD}/manual/docs/", dst: /usr/share/doc/cpctl/docs/, type: tree, expand: true}
   - {src: packaging/prometheus/cpctl.rules.yml, dst: /usr/share/cpctl/prometheus/cpctl.rules.yml}
   - {src: packaging/prometheus/cpctl.dashboard.json, dst: /usr/share/cpctl/prometheus/cpctl.dashboard.json}
+  - {src: packaging/kubernetes/*.yaml, dst: /usr/share/cpctl/kubernetes/}
   - {src: packaging/systemd/node.env, dst: /etc/cpctl/node.env, type: config|noreplace}
   - {src: packaging/systemd/mirror.env, dst: /etc/cpctl/mirror.env, type: config|noreplace}
   # This file may contain an upstream's client secret. systemd reads it as root.

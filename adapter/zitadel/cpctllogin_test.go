@@ -117,13 +117,13 @@ func TestCpctlLoginWithTheDeviceGrant(t *testing.T) {
 
 	// The test runs the documented command with the scope that the manual adds for this provider, and then
 	// the login command that it prints.
-	page, err := os.ReadFile("../../docs/access.md")
+	page, err := os.ReadFile("../../docs/reference/access.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	documented := regexp.MustCompile(`(?m)^cpctl (trust create staff) --issuer \S+ (.*)$`).FindStringSubmatch(string(page))
 	if documented == nil {
-		t.Fatal("docs/access.md does not create the trust staff")
+		t.Fatal("docs/reference/access.md does not create the trust staff")
 	}
 	create := documented[1] + " --issuer " + x.issuer + " --issuer-ca-file " + ca + " " + documented[2] + " --scope groups --server " + testNode.Server()
 	out, err := person{t, "admin", t.TempDir()}.cpctl(strings.Fields(create)...).CombinedOutput()

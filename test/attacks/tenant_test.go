@@ -31,7 +31,7 @@ import (
 )
 
 const (
-	// statedMemory is the memory in MiB that docs/security.md states for a node under this load.
+	// statedMemory is the memory in MiB that docs/reference/security.md states for a node under this load.
 	statedMemory = 2048
 
 	loadTime = 10 * time.Second

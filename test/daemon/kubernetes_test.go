@@ -66,7 +66,7 @@ func TestKubernetesDeployment(t *testing.T) {
 var namespaces = []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"}
 
 func followKubernetesManual(t *testing.T, k *kubelet) {
-	// 1. Start one node, as docs/operations.md does.
+	// 1. Start one node.
 	set := readManifest(t, "cpctl.yaml", "StatefulSet")
 	names := []string{"cpctl-0", "cpctl-1", "cpctl-2"}
 	k.allocate(names...)
@@ -77,14 +77,14 @@ func followKubernetesManual(t *testing.T, k *kubelet) {
 	}
 
 	// 2. Create the Secret, and apply the patch.
-	page := read(t, "../../docs/operations.md")
+	page := strings.ReplaceAll(read(t, "../../docs/guide/4-production.md"), "\\\n", "")
 	create := findInManual(t, page, `token\(\) \{ kubectl exec cpctl-0 -- (.*) "\$1"; \}`)
 	secret := findInManual(t, page, `kubectl create secret generic (\S+) --from-file=cpctl-1=<\(token cpctl-1\) --from-file=cpctl-2=<\(token cpctl-2\)`)
 	k.objects[secret] = map[string]string{}
 	for _, name := range names[1:] {
 		k.objects[secret][name] = nodes[0].exec(append(strings.Fields(create), name)...)
 	}
-	patch := readManifest(t, findInManual(t, page, `kubectl patch statefulset cpctl --patch-file packaging/kubernetes/(\S+)`), "")
+	patch := readManifest(t, findInManual(t, page, `kubectl patch statefulset cpctl --patch-file kubernetes/(\S+)`), "")
 	env := &set.Spec.Template.Spec.Containers[0].Env
 	*env = append(*env, patch.Spec.Template.Spec.Containers[0].Env...)
 	for _, name := range names[1:patch.Spec.Replicas] {
@@ -94,8 +94,7 @@ func followKubernetesManual(t *testing.T, k *kubelet) {
 	allVote := []string{"/cpctl", "cluster", "health", "--wait", "--can-lose", "1", "--timeout", "2m"}
 	nodes[0].exec(allVote...)
 
-	// 3. Create the tenant and the trust, as docs/mirrors.md does.
-	page = strings.ReplaceAll(read(t, "../../docs/mirrors.md"), "\\\n", "")
+	// 3. Create the tenant and the trust.
 	fromManual := func(command string) string {
 		return nodes[0].exec(strings.Fields(findInManual(t, page, `kubectl exec cpctl-0 -- (/cpctl `+command+` [^>\n]*).*`))...)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/test/poll"
 )
 
-// The configurations in docs/registration.md run in real proxies, in front of three nodes and two
+// The configurations in docs/reference/registration.md run in real proxies, in front of three nodes and two
 // replicas of an authorization server. One node and one replica are down.
 func TestDocumentedProxyConfigsWork(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestDocumentedProxyConfigsWork(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			program := need(t, strings.ToLower(name))
-			page := read(t, "../../docs/registration.md")
+			page := read(t, "../../docs/reference/registration.md")
 			snippet := regexp.MustCompile("(?s)In " + name + ":\n\n```\\w+\n(.*?)```").FindStringSubmatch(page)[1]
 			patterns := regexp.MustCompile("`(\\S+)` with this one:\n\n```text\n(.*)\n").FindStringSubmatch(page)
 			provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -25,14 +25,14 @@ func clusterForMirror(t *testing.T) *live.Cluster {
 	return c
 }
 
-// createKubernetesTrust runs the "trust create" command of docs/mirrors.md, with a local issuer in
+// createKubernetesTrust runs the "trust create" command of docs/guide/4-production.md, with a local issuer in
 // place of the Kubernetes API server.
 func createKubernetesTrust(t *testing.T, c *live.Cluster) *issuer.Issuer {
 	t.Helper()
-	page := strings.ReplaceAll(read(t, "../../docs/mirrors.md"), "\\\n", "")
+	page := strings.ReplaceAll(read(t, "../../docs/guide/4-production.md"), "\\\n", "")
 	line := regexp.MustCompile(`(?m)^kubectl exec cpctl-0 -- /cpctl (trust create .*)$`).FindStringSubmatch(page)
 	if line == nil {
-		t.Fatal("docs/mirrors.md does not create a trust in Kubernetes")
+		t.Fatal("docs/guide/4-production.md does not create a trust in Kubernetes")
 	}
 
 	kubernetes, bearer := issuer.New(t), filepath.Join(c.Dir, "bearer")

@@ -1,4 +1,4 @@
-// Package manifests tests the workflows of docs/reference/manifests.md against real clusters:
+// Package manifests tests the workflows of the pages on manifests against real clusters:
 // exporting, editing, diffing and applying manifests, including during leader
-// failures. It also runs the scripts from that page.
+// failures. It also runs the scripts from those pages.
 package manifests

@@ -11,14 +11,18 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 )
 
-// blocks returns the code blocks in the given language under a heading of docs/ci.md.
+// blocks returns the code blocks in the given language under a heading of the two pages on manifests.
 func blocks(t *testing.T, heading, language string) []string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/ci.md")
-	if err != nil {
-		t.Fatal(err)
+	var pages []byte
+	for _, name := range []string{"guide/3-tenants-in-git.md", "reference/manifests.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pages = append(pages, page...)
 	}
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	_, section, _ := strings.Cut(string(pages), "\n## "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
 	var all []string
@@ -32,7 +36,7 @@ func blocks(t *testing.T, heading, language string) []string {
 		section = "\n" + rest
 	}
 	if len(all) == 0 {
-		t.Fatalf("docs/ci.md has no %s block behind %q", language, heading)
+		t.Fatalf("the manual has no %s block under %q", language, heading)
 	}
 	return all
 }

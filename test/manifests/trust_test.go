@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 )
 
-// createTrusts runs the commands under a heading of docs/ci.md, with a local issuer in place of the
+// createTrusts runs the commands under a heading of the manual, with a local issuer in place of the
 // documented one. It then replaces the checkout's access to the node's socket with the variables of
 // a CI job.
 func (w *checkout) createTrusts(t *testing.T, c *live.Cluster, heading, documented string, local *issuer.Issuer) {

@@ -91,7 +91,7 @@ func checkWorkflow(path string, n *yaml.Node) (problems []string) {
 }
 
 func TestWorkflowsAreValid(t *testing.T) {
-	workflows := map[string]string{"docs/ci.md": block(t, "In GitHub Actions", "yaml")}
+	workflows := map[string]string{"the guide": block(t, "In GitHub Actions", "yaml")}
 	files, err := filepath.Glob("../../.github/workflows/*.yml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("workflows: %v, %v", files, err)

@@ -41,9 +41,6 @@ func TestCodeBlocksAreValid(t *testing.T) {
 
 func checkBlock(b block, testedGo string) error {
 	text := b.text()
-	if b.page == "docs/http.md" && (b.language == "go" || b.language == "python") {
-		return nil // test/api runs these against a node
-	}
 	switch b.language {
 	case "console":
 		return nil // checkConsoleBlocksRan verifies that a test runs these
@@ -67,10 +64,10 @@ func checkBlock(b block, testedGo string) error {
 		return json.Unmarshal([]byte(text), new(any))
 	case "yaml":
 		return checkYAMLSyntax(text)
-	case "mermaid":
-		return nil // diagrams are not checked
+	case "mermaid", "ini":
+		return nil // diagrams and settings of systemd are not checked
 	case "nginx", "caddyfile":
-		if b.page == "docs/registration.md" {
+		if b.page == "docs/reference/registration.md" {
 			return nil // test/daemon runs these in real proxies
 		}
 	}

@@ -20,29 +20,17 @@ import (
 
 const demoCommand = "go run . demo"
 
-// The README shows excerpts of the demo's output, separated by "...".
-func TestDemoOutputMatchesTheReadme(t *testing.T) {
+func TestDemoShowsAChangeReachAllNodesAndTheMirror(t *testing.T) {
 	t.Parallel()
 	w := open(t)
 	demo := exec.Command(filepath.Join(w.home, "bin", "cpctl"), "demo")
 	demo.Env = w.env
-	printed := strings.ReplaceAll(printedByDemo(t, demo), filepath.Join(w.home, "work"), "/tmp")
-	printed = strings.ReplaceAll(printed, filepath.Join(w.home, "bin", "cpctl"), "go run .")
-
-	rest := scrubDemo(printed)
-	for _, part := range strings.Split(blocks(t, "README.md", "")[0].text(), "...\n") {
-		_, after, found := strings.Cut(rest, scrubDemo(part))
-		if !found {
-			t.Fatalf("the demo prints:\n%s\nthe README says:\n%s", printed, part)
+	printed := printedByDemo(t, demo)
+	for _, name := range []string{"n1", "n2", "n3", "mirror"} {
+		if !regexp.MustCompile(`(?m)^  ` + name + ` +\d+ ms +"https://acme.example/new"$`).MatchString(printed) {
+			t.Errorf("the demo does not show the change at %s:\n%s", name, printed)
 		}
-		rest = after
 	}
-}
-
-// scrubDemo removes timings and line breaks. The latter depend on the length of the
-// directory's path.
-func scrubDemo(s string) string {
-	return strings.Join(strings.Fields(regexp.MustCompile(`\b(n\d|mirror) +\d+ ms`).ReplaceAllString(s, "NODE TIME")), " ")
 }
 
 // printedByDemo starts a demo and returns what it prints before it waits for the user.

@@ -35,7 +35,7 @@ var useExampleNode = strings.NewReplacer(
 // exampleFileName matches the comment that names the file in the first line of a YAML block.
 var exampleFileName = regexp.MustCompile(`# (\S+\.yaml)$`)
 
-// TestShellExamples runs the sh and console blocks of each page in order, against a new node.
+// TestShellExamples runs the sh and console blocks of reference pages in order, against a new node.
 // Every command in an sh block must succeed. A YAML block that names a file is written to it.
 func TestShellExamples(t *testing.T) {
 	t.Parallel()
@@ -47,16 +47,17 @@ func TestShellExamples(t *testing.T) {
 		skip []string
 	}{
 		{
-			name: "ci",
+			name: "manifests",
 			setup: logInAsAna("admin") + `
 				mkdir -p tenants/acme/clients
 				echo example-secret-of-the-batch-client >tenants/acme/clients/batch.secret
 				echo example-password >tenants/acme/smtp.password`,
-			verify: "cpctl client verify-secret batch -t acme <tenants/acme/clients/batch.secret; grep -q invoices comment.md",
-			skip:   []string{"tenants.sh", "--values"}, // test/manifests runs these
+			verify: `rm tenants/acme/clients/web.yaml; cpctl apply -f tenants
+				cpctl client verify-secret batch -t acme <tenants/acme/clients/batch.secret`,
+			skip: []string{"tenants.sh", "--values"}, // test/manifests runs these
 		},
 		{
-			name: "moving-in",
+			name: "import",
 			setup: `echo '{"realm": "acme", "clients": [{"clientId": "shop", "publicClient": true, "redirectUris": ["https://shop.example/cb"]}]}' >realm.json
 				cat >old.pem <<END
 -----BEGIN PUBLIC KEY-----
@@ -71,52 +72,21 @@ END
 			skip:   []string{"hydra", "a0deploy", "$UAA"},
 		},
 		{name: "keys", verify: "test -s es256.jwk"},
-		{
-			name: "history",
-			setup: logInAsAna("operator") + `
-				cpctl client update web -t acme --remove redirect_uris=https://old.acme.example/cb`,
-			verify: "cpctl client get web -t acme -o json | grep -F https://old.acme.example/cb",
-			skip:   []string{"cpctl watch"},
-		},
-		{
-			name: "audit",
-			setup: logInAsAna("admin") + `
-				cpctl client create mail -t acme --public --redirect-uri https://mail.acme.example/cb
-				cpctl client delete mail -t acme --yes`,
-		},
-		{
-			name:   "files",
-			setup:  "cpctl key rotate -t acme",
-			verify: "test -s acme.jwk",
-			skip:   []string{"sudo", "--follow"},
-		},
-		{
-			name:   "http",
-			verify: "cpctl client get hello -t acme; cpctl scope get invoices -t acme",
-			skip:   []string{"--no-buffer"},
-		},
-		{
-			name:   "registration",
-			verify: "cpctl client list -t acme -o json | grep -F https://partner.example/cb",
-			skip:   []string{"cpctl node"},
-		},
-		{
-			name: "commands",
-			setup: `echo '{kind: client, client_id: shop, token_endpoint_auth_method: none, redirect_uris: ["https://shop.example/cb"]}' >shop.yaml
-				sed s/shop/blog/g shop.yaml >blog.yaml
-				cpctl snapshot save friday.tgz
-				cp friday.tgz monday.tgz`,
-			verify: "test -s tenants/acme/clients/blog.yaml",
-		},
+		{name: "audit"},
+		{name: "relying-parties", verify: "cpctl client get web -t acme -o json | grep -w groups"},
+		{name: "http", verify: "cpctl client get hello -t acme"},
+		{name: "registration"},
+		{name: "scripts"},
 	}
 	for _, page := range pages {
 		t.Run(page.name, func(t *testing.T) {
 			t.Parallel()
-			all := allBlocks(t, "docs/"+page.name+".md")
+			all := allBlocks(t, "docs/reference/"+page.name+".md")
 			for _, program := range []string{"curl", "jq"} {
 				used := slices.ContainsFunc(all, func(b block) bool { return strings.Contains(b.text(), program+" ") })
 				if _, err := exec.LookPath(program); used && err != nil {
-					skipBlocks(t, all, err)
+					markAsRun(all)
+					t.Skip(err)
 				}
 			}
 
@@ -133,7 +103,7 @@ END
 				case "sh":
 					w.script(b.position(), useExampleNode.Replace(b.text()))
 				case "yaml":
-					w.writeNamedFile(b)
+					w.writeNamedFile(".", b)
 				}
 			}
 			w.script("verification", page.verify)
@@ -147,10 +117,10 @@ func TestWatchExamplePostsToChat(t *testing.T) {
 	if _, err := exec.LookPath("jq"); err != nil {
 		t.Skip(err)
 	}
-	scripts := blocks(t, "docs/history.md", "sh")
+	scripts := blocks(t, "docs/reference/history.md", "sh")
 	i := slices.IndexFunc(scripts, func(b block) bool { return strings.Contains(b.text(), "chat.example") })
 	if i < 0 {
-		t.Fatal("docs/history.md has no chat example")
+		t.Fatal("docs/reference/history.md has no chat example")
 	}
 
 	w := open(t)
@@ -174,12 +144,11 @@ func logInAsAna(role string) string {
 	return "cpctl token create --role " + role + " --name ana --out ana.token; cpctl login $node --token-file ana.token --name prod"
 }
 
-// skipBlocks skips the test, and exempts its blocks from checkConsoleBlocksRan.
-func skipBlocks(t *testing.T, all []block, reason error) {
+// markAsRun exempts blocks from checkConsoleBlocksRan.
+func markAsRun(all []block) {
 	for _, b := range all {
 		ranBlocks.Store(b.position(), true)
 	}
-	t.Skip(reason)
 }
 
 // script runs shell commands and fails the test at the first one that exits with an error.
@@ -197,14 +166,14 @@ func (w *terminal) script(name, script string) {
 	}
 }
 
-// writeNamedFile saves a YAML block under the name in its first line, if it has one.
-func (w *terminal) writeNamedFile(b block) {
+// writeNamedFile saves a YAML block in dir, under the name in its first line, if it has one.
+func (w *terminal) writeNamedFile(dir string, b block) {
 	w.t.Helper()
 	m := exampleFileName.FindStringSubmatch(b.lines[0])
 	if m == nil {
 		return
 	}
-	file := filepath.Join(w.home, "work", m[1])
+	file := filepath.Join(w.home, "work", dir, m[1])
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		w.t.Fatal(err)
 	}

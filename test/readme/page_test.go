@@ -49,8 +49,12 @@ func (b block) position() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
 // manualPages returns the paths of the pages whose examples are tested, relative to root.
 func manualPages() []string {
-	pages, _ := fs.Glob(os.DirFS(root), "docs/*.md") // the pattern is valid
-	return append(pages, "README.md", "CONTRIBUTING.md")
+	pages := []string{"README.md", "CONTRIBUTING.md"}
+	for _, dir := range []string{"docs", "docs/guide", "docs/reference"} {
+		found, _ := fs.Glob(os.DirFS(root), dir+"/*.md") // the pattern is valid
+		pages = append(pages, found...)
+	}
+	return pages
 }
 
 // parseBlocks returns all fenced blocks of a page. Blocks inside lists lose their indentation.
@@ -102,14 +106,14 @@ func blocks(t *testing.T, page, language string) []block {
 	return found
 }
 
-// The README's first commands are the same ones that CI and the tour test run.
+// The README's first commands are the same ones that CI and the other tests run.
 func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 	var given []string
 	for _, b := range blocks(t, "README.md", "sh") {
 		given = append(given, strings.TrimSuffix(b.text(), "\n"))
 	}
 	const buildProvider = "CGO_ENABLED=0 go -C adapter/zitadel build -o ../.. ./cmd/cpctl-provider"
-	want := []string{demoCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider, testCommand, serveCommand}
+	want := []string{demoCommand, testCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider}
 	if !slices.Equal(given, want) {
 		t.Errorf("the README gives %q, want %q", given, want)
 	}

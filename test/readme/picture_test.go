@@ -33,10 +33,10 @@ sed -i s,/cb,/callback, tenants/acme/clients/web.yaml &&
 printf 'kind: scope\ntenant: acme\nname: orders:read\n' >tenants/acme/orders.yaml &&
 echo done`
 
-// The picture in the README shows real output. To regenerate it, run
+// The picture in docs/README.md shows real output. To regenerate it, run
 //
 //	go test ./test/readme -run Picture -update
-func TestReadmePictureShowsCurrentOutput(t *testing.T) {
+func TestManualPictureShowsCurrentOutput(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Skip("script(1) is needed to run commands on a terminal")

@@ -21,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// These helpers follow docs/files.md as an authorization server in another language
+// These helpers follow docs/reference/files.md as an authorization server in another language
 // would, without calling cpctl's code.
 
 // signingKey decrypts a tenant's active private key.
@@ -203,4 +203,28 @@ func TestDocumentedCodeDecryptsASettingsSecret(t *testing.T) {
 	if err != nil || len(got) != 1 || got["smtp.password"] != "hunter2" {
 		t.Errorf("got %v, %v", got, err)
 	}
+}
+
+// TestDocumentedCodeReadsANodesFiles runs the manual's Go code, and follows its description of the file format.
+func TestDocumentedCodeReadsANodesFiles(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	w.serve()
+	w.must(
+		"cpctl tenant create acme --issuer https://id.acme.example",
+		"cpctl key rotate -t acme",
+		"cpctl scope create orders:read -t acme",
+		"cpctl client create web -t acme --public --redirect-uri https://app.acme.example/cb",
+		"cpctl client update web -t acme --add scopes=orders:read",
+		"cpctl client create batch -t acme --grant-type client_credentials --scope orders:read --secret-out batch.secret",
+	)
+	saved, err := os.ReadFile(filepath.Join(w.home, "work", "batch.secret"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, secret := dataDir(w.home), strings.TrimSpace(string(saved))
+	wantSecret(t, filepath.Join(dir, "data", "tenants", "acme", "clients", "batch.json"), secret)
+	wantKeyPair(t, dir, "acme")
+	wantClient(t, dir, "batch", secret)
+	wantLogin(t, dir)
 }

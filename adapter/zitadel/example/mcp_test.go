@@ -49,9 +49,14 @@ func TestOfficialMCPSDKsWorkWithTheProvider(t *testing.T) {
 	}
 	server, otherServer := startServer(), startServer()
 
-	recipes := slices.Concat(
-		providertest.ManualBlocks(t, "provider.md", "Protect an MCP server", "sh"), providertest.ManualBlocks(t, "provider.md", "More MCP settings", "sh"))
-	d.shell(t, strings.ReplaceAll(strings.Join(recipes, ""), "https://mcp.acme.example/mcp", server))
+	var recipes []string
+	for _, step := range providertest.ManualSteps(t, "guide/2-people-and-mcp.md", "Protect an MCP server") {
+		if strings.HasPrefix(step.Command, "cpctl scope ") || strings.HasPrefix(step.Command, "cpctl tenant ") {
+			recipes = append(recipes, step.Command)
+		}
+	}
+	recipes = append(recipes, providertest.ManualBlocks(t, "reference/provider.md", "More MCP settings", "sh")...)
+	d.shell(t, strings.ReplaceAll(strings.Join(recipes, "\n"), "https://mcp.acme.example/mcp", server))
 	d.Must(d.Servers(0), "tenant", "update", "acme", "--add", `resources={"uri": "`+otherServer+`", "introspection_client": "mcp-server"}`, "--wait")
 
 	// logInAndRefresh kills a replica between a client's first tool call and its refreshes. It calls
@@ -218,7 +223,7 @@ func startDeployment(t *testing.T) *deployment {
 	createFile(t, d.certFile, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: d.documents.Certificate().Raw})))
 	createFile(t, d.keyFile, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
 
-	d.address = providertest.ReserveAddress(t)
+	d.address = live.ReserveAddress(t)
 	d.issuer = "https://" + d.address + "/t/acme"
 	d.Must(d.Servers(0), "tenant", "create", "acme", "--issuer", d.issuer, "--set", "key_policy.alg=ES256", "--set", "token_policy.access_token_ttl="+accessTokenTTL)
 	d.Must(d.Servers(0), "key", "rotate", "-t", "acme")
@@ -239,7 +244,7 @@ func startDeployment(t *testing.T) *deployment {
 // startProvider starts two replicas, and nginx with the manual's configuration.
 func (d *deployment) startProvider(t *testing.T) (replicas []*providertest.Process) {
 	t.Helper()
-	snippet := providertest.ManualBlocks(t, "registration.md", "The proxy", "nginx")[0]
+	snippet := providertest.ManualBlocks(t, "reference/registration.md", "The proxy", "nginx")[0]
 	for i, n := range d.Nodes {
 		snippet = strings.ReplaceAll(snippet, fmt.Sprintf("10.0.0.%d:7790", i+1), n.HTTP("public HTTP"))
 	}

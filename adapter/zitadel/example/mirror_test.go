@@ -16,7 +16,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/adapter/zitadel/internal/providertest"
 	"github.com/cpctl/cpctl/adapter/zitadel/node"
 	"github.com/cpctl/cpctl/test/poll"
 )
@@ -31,7 +30,7 @@ func freeAddress(t *testing.T, host string) string {
 	return l.Addr().String()
 }
 
-// TestLoginThroughAMirror follows the first and the last section of the manual's page on mirrors.
+// TestLoginThroughAMirror runs the commands in the package comment.
 func TestLoginThroughAMirror(t *testing.T) {
 	nodeAddress := freeAddress(t, "127.0.0.1")
 	n, err := node.Start("--listen", nodeAddress)
@@ -40,18 +39,19 @@ func TestLoginThroughAMirror(t *testing.T) {
 	}
 	t.Cleanup(func() { n.Remove() })
 	text := strings.NewReplacer(
-		"127.0.0.1:7700", nodeAddress,
 		"127.0.0.1:8080", freeAddress(t, "127.0.0.1"),
 		"127.0.0.1:8081", freeAddress(t, "127.0.0.1"),
 		"$PWD", n.Dir,
-		"$ grep ^ready:", "$ await grep -s ^ready:",
-	).Replace(providertest.ManualSection(t, "mirrors.md", "Start a mirror") + providertest.ManualSection(t, "mirrors.md", "Log in through a mirror"))
+		"//\t", "",
+	).Replace(fileText(t, "main.go"))
 
-	script := `await() { for i in $(seq 1200); do "$@" && return; sleep 0.1; done; false; }`
-	beforeExample, _, _ := strings.Cut(text, "go -C adapter/zitadel")
-	for _, m := range regexp.MustCompile(`(?m)^\$ (.*)$`).FindAllStringSubmatch(beforeExample, -1) {
-		script += "\n" + m[1]
-	}
+	setup := regexp.MustCompile(`(?s)cpctl tenant update .*?\ngo -C`).FindString(text)
+	script := `touch mirror.log
+		cpctl tenant create globex
+		cpctl key rotate -t globex
+		cpctl token create --role mirror --name login -t globex --signing-keys --out mirror.token
+		` + strings.TrimSuffix(setup, "go -C") + `
+		cpctl mirror --server ` + nodeAddress + ` --token-file mirror.token --data-dir mirror --keys-dir keys >mirror.log 2>&1 &`
 	shell := exec.Command("sh", "-ec", script)
 	shell.Dir = n.Dir
 	shell.Env = []string{"PATH=" + n.Dir + ":" + os.Getenv("PATH"), "HOME=" + n.Dir, "CPCTL_SERVER=" + n.Server(), "CPCTL_TIMEOUT=2m"}
@@ -66,11 +66,10 @@ func TestLoginThroughAMirror(t *testing.T) {
 
 	flags := regexp.MustCompile(`run \./example -data-dir "(.+)" -keys-dir "(.+)"`).FindStringSubmatch(text)
 	if flags == nil {
-		t.Fatal("the manual does not start the example")
+		t.Fatal("the comment does not start the example")
 	}
-	poll.Until(t, time.Minute, "the mirror has the shop's client", func() bool {
-		_, err := os.Stat(filepath.Join(flags[1], "data/tenants/globex/clients/shop.json"))
-		return err == nil
+	poll.Until(t, time.Minute, "the mirror is ready", func() bool {
+		return strings.Contains(fileText(t, filepath.Join(n.Dir, "mirror.log")), "ready: mirror")
 	})
 	out, in := io.Pipe()
 	ctx, stop := context.WithCancel(t.Context())
@@ -79,9 +78,6 @@ func TestLoginThroughAMirror(t *testing.T) {
 	x := &example{t: t, tenant: "globex"}
 	lines := bufio.NewScanner(out)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "Press Ctrl-C") {
-		if !strings.Contains(text, lines.Text()+"\n") {
-			t.Errorf("the manual does not show the line %q", lines.Text())
-		}
 		if address := strings.TrimSpace(lines.Text()); strings.HasPrefix(address, "http://") {
 			x.shop = address
 		}

@@ -48,7 +48,7 @@ func TestInvalidFlagsAreExplained(t *testing.T) {
 }
 
 func TestUpstreamsAreReadAsEditorsSaveThem(t *testing.T) {
-	clean := providertest.ManualBlocks(t, "provider.md", "Log people in", "yaml")[0]
+	clean := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Connect your SSO", "yaml")[0]
 	for name, save := range map[string]func(string) string{
 		"clean":    func(s string) string { return s },
 		"Windows":  func(s string) string { return "\ufeff" + strings.ReplaceAll(s, "\n", "\r\n") },

@@ -136,7 +136,7 @@ type replica struct {
 
 func startReplica(t *testing.T, flags ...string) *replica {
 	t.Helper()
-	p := &replica{t: t, monitor: providertest.ReserveAddress(t), logFile: filepath.Join(t.TempDir(), "log"), transport: http.DefaultTransport}
+	p := &replica{t: t, monitor: live.ReserveAddress(t), logFile: filepath.Join(t.TempDir(), "log"), transport: http.DefaultTransport}
 	log, err := os.Create(p.logFile)
 	must(t, err)
 	defer log.Close()

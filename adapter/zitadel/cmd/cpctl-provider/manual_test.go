@@ -10,59 +10,50 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/cpctl/cpctl/adapter/zitadel/internal/providertest"
 	"github.com/cpctl/cpctl/test/live"
 )
 
-// terminal runs the commands of docs/provider.md, with free ports in place of the documented ones.
+// terminal is a shell that runs the commands of the guide, with free ports in place of the documented ones.
 type terminal struct {
+	*providertest.Process
 	t            *testing.T
-	dir          string
 	replacements []string
-	background   *providertest.Process // the last one
 }
 
-func (s *terminal) block(heading, language string, i int) string {
-	return strings.NewReplacer(s.replacements...).Replace(providertest.ManualBlocks(s.t, "provider.md", heading, language)[i])
+func (s *terminal) replace(text string) string {
+	return strings.NewReplacer(s.replacements...).Replace(text)
 }
 
-// follow runs the commands of a section, and returns the output of the last one.
-func (s *terminal) follow(heading string) (output string) {
+// follow runs steps, which must succeed. The file "output" then has the output of the last one.
+func (s *terminal) follow(steps ...providertest.Step) {
 	s.t.Helper()
-	script := strings.Join(providertest.ManualBlocks(s.t, "provider.md", heading, "sh"), "")
-	for line := range strings.Lines(strings.NewReplacer(s.replacements...).Replace(script)) {
-		line, inBackground := strings.CutSuffix(strings.TrimSpace(line), " &")
-		shell := exec.Command("sh", "-c", "exec "+line)
-		shell.Dir = s.dir
-		shell.Env = live.Environ(s.dir, "PATH="+s.dir+"/bin:"+os.Getenv("PATH"), "CPCTL_DATA_DIR="+s.dir+"/node", "CPCTL_TIMEOUT=2m")
-		switch {
-		case line == `export CPCTL_DATA_DIR="$PWD/node"`: // see Env
-		case line == "kill %cpctl-provider && wait %cpctl-provider":
-			s.background.Kill()
-		case inBackground:
-			s.background = providertest.Start(s.t, shell)
-			s.background.Next("ready")
-		default:
-			shell.Stderr = s.t.Output()
-			out, err := shell.Output()
-			if output = string(out); err != nil {
-				s.t.Fatalf("%s: %v\n%s", line, err, out)
-			}
+	for _, step := range steps {
+		if strings.HasSuffix(step.Command, "&") {
+			fmt.Fprintln(s.Input, s.replace(step.Command))
+			s.Next("ready")
+			continue
+		}
+		fmt.Fprintf(s.Input, "{ %s; } </dev/null >output; echo \"status: $?\"\n", s.replace(step.Command))
+		if status := s.Next("status"); status != "0" {
+			s.t.Fatalf("%s: exit status %s", step.Command, status)
 		}
 	}
-	return output
 }
 
-// TestManual follows the first three sections of the manual, with the npm package oidc-provider as the
-// SSO. The official MCP SDKs then log in through Chromium.
+// TestManual follows the first two pages of the guide, with the npm package oidc-provider as the SSO. A
+// person and the official MCP SDKs log in through Chromium. TestGuide in test/readme compares the output
+// of the commands that need no SSO.
 func TestManual(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("curl"); err != nil {
-		t.Skip("curl is not installed")
+	for _, program := range []string{"curl", "jq"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
 	}
 	dir, err := os.MkdirTemp("/tmp", "manual-") // t.TempDir can be too long for a socket path
 	must(t, err)
@@ -71,17 +62,21 @@ func TestManual(t *testing.T) {
 	for _, name := range []string{"cpctl", "cpctl-provider"} { // see TestMain
 		must(t, os.Symlink(live.Self(), dir+"/bin/"+name))
 	}
-	address, raft := providertest.ReserveAddress(t), providertest.ReserveAddress(t)
-	s := &terminal{t: t, dir: dir, replacements: []string{
-		"127.0.0.1:8080", address, "127.0.0.1:7790", providertest.ReserveAddress(t), "127.0.0.1:7700", raft, "cpctl node ", "cpctl node --listen " + raft + " ",
+	address, raft := live.ReserveAddress(t), live.ReserveAddress(t)
+	shell := exec.Command("bash")
+	shell.Dir = dir
+	shell.Env = live.Environ(dir, "PATH="+dir+"/bin:"+os.Getenv("PATH"), "CPCTL_LISTEN="+raft, "CPCTL_TIMEOUT=2m")
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	s := &terminal{Process: providertest.Start(t, shell), t: t, replacements: []string{
+		"127.0.0.1:8080", address, "127.0.0.1:7790", live.ReserveAddress(t), "127.0.0.1:7700", raft,
 	}}
-	issuer := "http://" + address
+	t.Cleanup(func() { syscall.Kill(-shell.Process.Pid, syscall.SIGKILL) }) // this also ends the shell's jobs
+	issuer, work := "http://"+address, dir+"/cpctl-guide"
 
-	response := page{t: t, text: s.follow("Get a token for a service")}
-	anyToken := regexp.MustCompile(`"eyJ[^"]*"`)
-	if got, want := anyToken.ReplaceAllString(response.text, "JWT"), anyToken.ReplaceAllString(s.block("Get a token for a service", "json", 0), "JWT"); got != want {
-		t.Errorf("got %s, but the manual shows %s", got, want)
+	for _, heading := range []string{"Start a node", "Create a tenant", "Start the provider", "Get a token"} {
+		s.follow(providertest.ManualSteps(t, "guide/1-first-token.md", heading)...)
 	}
+	response := page{t: t, text: readFile(t, work+"/token.json")}
 	payload(t, response.field("access_token")).want(http.StatusOK, `"aud":["https://api.acme.example"]`, `"sub":"batch"`)
 
 	t.Run("people", func(t *testing.T) {
@@ -98,12 +93,49 @@ func TestManual(t *testing.T) {
 		server := providertest.Start(t, exec.Command(goSDK, "server", issuer, "")).Next("ready")
 
 		s.replacements = append(s.replacements, "https://sso.acme.example", sso, "https://mcp.acme.example/mcp", server)
-		writeFile(t, dir, "corp.secret", "s3cret/+ %\n")
-		writeFile(t, dir, "upstreams.yaml", s.block("Log people in", "yaml", 0))
-		if got, want := s.follow("Log people in"), s.block("Log people in", "text", 0); got != want {
-			t.Errorf("--check printed:\n%s\nbut the manual shows:\n%s", got, want)
+		const guide = "guide/2-people-and-mcp.md"
+		writeFile(t, work, "corp.secret", "s3cret/+ %\n")
+		writeFile(t, work, "upstreams.yaml", s.replace(providertest.ManualBlocks(t, guide, "Connect your SSO", "yaml")[0]))
+		followAndCompare := func(step providertest.Step) {
+			s.follow(step)
+			if got, want := readFile(t, work+"/output"), s.replace(step.Output); got != want {
+				t.Errorf("%s printed:\n%s\nbut the guide shows:\n%s", step.Command, got, want)
+			}
 		}
-		s.follow("Protect an MCP server")
+		for _, step := range providertest.ManualSteps(t, guide, "Connect your SSO") {
+			if strings.HasSuffix(step.Command, "--check") {
+				followAndCompare(step)
+			} else {
+				s.follow(step)
+			}
+		}
+
+		logInAtSSO := func(b *providertest.Browser, name string) {
+			b.Wait("Sign-in")
+			b.Type(name)
+			b.Tab()
+			b.Enter("any password")
+			b.Wait("Authorize")
+			b.Click("button[type=submit]")
+		}
+		for _, step := range providertest.ManualSteps(t, guide, "Log in") {
+			if strings.HasSuffix(step.Command, "/userinfo") {
+				followAndCompare(step)
+				continue
+			}
+			s.follow(step)
+			if strings.Contains(step.Command, "verification_uri_complete") {
+				b := providertest.NewBrowser(t)
+				b.Open(strings.TrimSpace(readFile(t, work+"/output")))
+				b.Wait("Connect a device")
+				b.Click("button")
+				logInAtSSO(b, "anna")
+				b.Wait("Continue only if")
+				b.Click("button[value=yes]")
+				b.Wait("Your device is connected")
+			}
+		}
+		s.follow(providertest.ManualSteps(t, guide, "Protect an MCP server")...)
 
 		callbacks := make(chan string, 1)
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -122,12 +154,7 @@ func TestManual(t *testing.T) {
 			b := providertest.NewBrowser(t)
 			client := providertest.Start(t, exec.Command(program[0], append(program[1:], server, string(config))...))
 			b.Open(client.Next("open"))
-			b.Wait("Sign-in")
-			b.Type(name)
-			b.Tab()
-			b.Enter("any password")
-			b.Wait("Authorize")
-			b.Click("button[type=submit]")
+			logInAtSSO(b, name)
 			return client, b
 		}
 		logInAndCall := func(t *testing.T, program ...string) {

@@ -218,7 +218,7 @@ func TestProviderFlagsAndHealthChecks(t *testing.T) {
 	t.Run("registration is forwarded", func(t *testing.T) {
 		w.cpctl("tenant", "update", "acme", "--set", "registration=open", "--wait")
 		defer w.cpctl("tenant", "update", "acme", "--set", "registration=null", "--wait")
-		down := providertest.ReserveAddress(t)
+		down := live.ReserveAddress(t)
 		register := func(p *replica) page {
 			u := newUser(t, p)
 			r, _ := http.NewRequest(http.MethodPost, issuer+"/register", strings.NewReader(`{"redirect_uris": ["https://self.test/cb"]}`))
@@ -238,7 +238,7 @@ func TestProviderFlagsAndHealthChecks(t *testing.T) {
 	})
 
 	t.Run("private jwks_uri is not fetched", func(t *testing.T) {
-		address := "https://" + providertest.ReserveAddress(t) + "/keys"
+		address := "https://" + live.ReserveAddress(t) + "/keys"
 		w.cpctl("client", "create", "keyed", "-t", "acme", "--grant-type", "client_credentials", "--set", "token_endpoint_auth_method=private_key_jwt", "--set", "jwks_uri="+address, "--wait")
 		for flag, want := range map[string]string{"--allow-registered-network": "no address that is public", "--allow-jwks-network": "connection refused"} {
 			p := startReplica(t, append(flags, flag, "127.0.0.0/8")...)
@@ -262,7 +262,7 @@ func TestProviderFlagsAndHealthChecks(t *testing.T) {
 		runProvider(t, nil, check...).want(0, "tenant acme: ok", "redirect URI to register at "+w.sso.URL+": "+issuer+"/callback")
 		runProvider(t, nil, "--check", "--data-dir", t.TempDir()).want(exitUnavailable, "cannot read the mirror's files")
 
-		runProvider(t, nil, append(check, "--register-node", providertest.ReserveAddress(t))...).want(exitFindings, "cannot reach a --register-node")
+		runProvider(t, nil, append(check, "--register-node", live.ReserveAddress(t))...).want(exitFindings, "cannot reach a --register-node")
 
 		w.cpctl("tenant", "create", "bare", "--set", `login={"upstream": "corp", "allow": [{"groups": "eng"}]}`)
 		w.cpctl("tenant", "update", "acme", "--set", "registration=open")
@@ -309,7 +309,7 @@ func TestReadyLineWaitsForTheFiles(t *testing.T) {
 	w := newWorld(t, 1)
 	m := w.AddMirror("late", w.mirrorToken)
 	must(t, os.MkdirAll(m.Dir, 0o700))
-	monitor := providertest.ReserveAddress(t)
+	monitor := live.ReserveAddress(t)
 	p := providertest.Start(t, providerCommand("--listen", "127.0.0.1:0", "--data-dir", m.Dir, "--http", monitor))
 	poll.Until(t, live.Patience, "/readyz fails", func() bool {
 		response, err := http.Get("http://" + monitor + "/readyz")

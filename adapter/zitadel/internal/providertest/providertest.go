@@ -56,6 +56,22 @@ func ManualBlocks(t *testing.T, page, heading, language string) (blocks []string
 	return blocks
 }
 
+// Step is a command in a transcript of the manual, and the output that the manual shows for it.
+type Step struct{ Command, Output string }
+
+// ManualSteps returns the commands of the transcripts in a section of a page of the manual.
+func ManualSteps(t *testing.T, page, heading string) (steps []Step) {
+	t.Helper()
+	for line := range strings.Lines(strings.Join(ManualBlocks(t, page, heading, "console"), "")) {
+		if command, ok := strings.CutPrefix(line, "$ "); ok {
+			steps = append(steps, Step{Command: strings.TrimSpace(command)})
+		} else {
+			steps[len(steps)-1].Output += line
+		}
+	}
+	return steps
+}
+
 // InstallNPM copies an npm package to a temporary directory, installs its dependencies, and returns the
 // directory. It skips the test if that is impossible on this machine.
 func InstallNPM(t *testing.T, source string) string {
@@ -68,27 +84,6 @@ func InstallNPM(t *testing.T, source string) string {
 	}
 	live.InstallNPM(t, dir)
 	return dir
-}
-
-// ReserveAddress returns a loopback address on which a server can listen. While it is not running, a
-// bound socket keeps the kernel from giving the port to another test.
-func ReserveAddress(t *testing.T) string {
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { syscall.Close(fd) })
-	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
-		t.Fatal(err)
-	}
-	bound, err := syscall.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fmt.Sprintf("127.0.0.1:%d", bound.(*syscall.SockaddrInet4).Port)
 }
 
 // Process is a program that runs until the test ends.

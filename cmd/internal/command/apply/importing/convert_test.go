@@ -267,9 +267,9 @@ func TestReportListsLostSecuritySettingsFirst(t *testing.T) {
 	}
 }
 
-// docs/moving-in.md must show the same command as the hint.
+// docs/reference/import.md must show the same command as the hint.
 func TestIncompleteExportErrorShowsTheExportCommand(t *testing.T) {
-	docs, err := os.ReadFile("../../../../../docs/moving-in.md")
+	docs, err := os.ReadFile("../../../../../docs/reference/import.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,7 +23,7 @@ const (
 	testCommand  = "go test ./..."
 )
 
-// defaultAddress is the node's address in the README. The test replaces it with the
+// defaultAddress is the node's address in the manual. The test replaces it with the
 // address of its own node.
 const defaultAddress = "127.0.0.1:7700"
 
@@ -45,18 +45,19 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// terminal is the shell in which the README's commands are typed.
+// terminal is the shell in which the manual's commands are typed.
 type terminal struct {
 	t    *testing.T
 	home string
-	node string   // address of the node that the README starts
+	node string   // address of the node that serve started
 	env  []string // environment of the commands
 	in   io.Writer
+	pipe *os.File // the output of the shell and its commands
 	out  *bufio.Scanner
 
-	// ids has pairs of a token ID that a page shows and the ID that the command really printed.
-	// Later commands are typed with the real ID.
-	ids []string
+	// replacements has pairs of a value that a page shows, such as an address or a token ID, and the
+	// real value. Commands are typed with the real one.
+	replacements []string
 }
 
 var tokenID = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
@@ -65,7 +66,7 @@ var tokenID = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
 func (w *terminal) rememberIDs(want, got []string) {
 	shown, printed := tokenID.FindAllString(strings.Join(want, " "), -1), tokenID.FindAllString(strings.Join(got, " "), -1)
 	for i := range min(len(shown), len(printed)) {
-		w.ids = append(w.ids, shown[i], printed[i])
+		w.replacements = append(w.replacements, shown[i], printed[i])
 	}
 }
 
@@ -93,7 +94,7 @@ func open(t *testing.T) *terminal {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sh := exec.Command("sh")
+	sh := exec.Command("bash")
 	sh.Dir = work
 	sh.Env = []string{"HOME=" + home, "PATH=" + bin + ":" + os.Getenv("PATH"), "TMPDIR=" + work,
 		"CPCTL_DATA_DIR=" + dataDir(home), // the default for users other than root
@@ -110,7 +111,7 @@ func open(t *testing.T) *terminal {
 	start(t, sh)
 	pw.Close()
 	t.Cleanup(func() { pr.Close() })
-	return &terminal{t: t, home: home, env: sh.Env, in: in, out: bufio.NewScanner(pr)}
+	return &terminal{t: t, home: home, env: sh.Env, in: in, pipe: pr, out: bufio.NewScanner(pr)}
 }
 
 func dataDir(home string) string { return filepath.Join(home, ".local", "state", "cpctl") }
@@ -166,9 +167,12 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
-		got, err := w.run(strings.NewReplacer(w.ids...).Replace(command))
+		got, err := w.run(strings.NewReplacer(w.replacements...).Replace(command))
 		if err != nil {
 			w.t.Fatal(err)
+		}
+		if strings.HasSuffix(command, "&") && len(want) > 0 && scrub(got) == "" {
+			got = w.awaitLine()
 		}
 		if scrub(got) == scrub(want) {
 			w.rememberIDs(want, got)
@@ -178,6 +182,16 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 			w.t.Fatalf("%s:%d: $ %s\nprinted:\n%s\nthe page says:\n%s", page, line, command, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
 	}
+}
+
+// awaitLine returns the next line that a command in the background prints, or nothing if there is none in time.
+func (w *terminal) awaitLine() []string {
+	w.pipe.SetReadDeadline(time.Now().Add(patience))
+	defer w.pipe.SetReadDeadline(time.Time{})
+	if !w.out.Scan() {
+		return nil
+	}
+	return []string{w.out.Text()}
 }
 
 // block runs and checks all commands of a console block.
@@ -203,7 +217,7 @@ func (w *terminal) block(b block) {
 	}
 }
 
-// serve starts a node as the README describes, and waits for its ready line.
+// serve starts a node with the default data directory, and waits for its ready line.
 func (w *terminal) serve() {
 	t := w.t
 	t.Helper()
@@ -231,62 +245,5 @@ func (w *terminal) serve() {
 		w.node = line[strings.LastIndex(line, " ")+1 : len(line)-1]
 	case <-time.After(patience):
 		t.Fatalf("%s does not answer", serveCommand)
-	}
-}
-
-// The console blocks of docs/backup.md run against a new node.
-func TestBackupPageExamplesWork(t *testing.T) {
-	t.Parallel()
-	w := open(t)
-	w.serve()
-	for _, b := range blocks(t, "docs/backup.md", "console") {
-		w.block(b)
-	}
-}
-
-// The console blocks of the README, docs/tour.md and docs/access.md run in order in
-// one shell.
-func TestReadmeTour(t *testing.T) {
-	t.Parallel()
-	w := open(t)
-	w.serve()
-	for _, page := range []string{"README.md", "docs/tour.md", "docs/access.md"} {
-		for _, b := range blocks(t, page, "console") {
-			w.block(b)
-		}
-	}
-	wantIgnored(t, filepath.Join(w.home, "work"))
-	file := filepath.Join(w.home, "work", "tour", "batch.secret")
-	secret, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	st, err := os.Stat(file)
-	if err != nil || st.Mode().Perm() != 0o600 || !bytes.HasPrefix(secret, []byte("cps_")) {
-		t.Errorf("batch.secret has mode %v and %d bytes, %v", st.Mode(), len(secret), err)
-	}
-	dir := dataDir(w.home)
-	wantSecret(t, filepath.Join(dir, "data", "tenants", "acme", "clients", "batch.json"), strings.TrimSpace(string(secret)))
-	wantKeyPair(t, dir, "acme")
-	wantClient(t, dir, "batch", strings.TrimSpace(string(secret)))
-	wantLogin(t, dir)
-}
-
-// wantIgnored checks that Git ignores the files that the examples leave in a clone,
-// since they include secrets and keys.
-func wantIgnored(t *testing.T, dir string) {
-	t.Helper()
-	left, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, entry := range left {
-		ignored := slices.ContainsFunc(strings.Fields(read(t, ".gitignore")), func(pattern string) bool {
-			match, err := filepath.Match(strings.Trim(pattern, "/"), entry.Name())
-			return match && err == nil
-		})
-		if !ignored {
-			t.Errorf("%s is left in the clone, and Git does not ignore it", entry.Name())
-		}
 	}
 }

@@ -1,0 +1,63 @@
+package daemon
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// guideCommands returns the sh blocks of a section of the guide.
+func guideCommands(t *testing.T, page, heading string) (blocks []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(read(t, "../../docs/guide/"+page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, m := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(section, -1) {
+		blocks = append(blocks, m[1])
+	}
+	if len(blocks) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return blocks
+}
+
+// TestProductionGuideWithSystemd runs the guide's commands unchanged: it installs the package on four
+// machines with real systemd, gets a token, and follows the steps of an upgrade.
+func TestProductionGuideWithSystemd(t *testing.T) {
+	unshare := need(t, "unshare")
+	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
+		need(t, program)
+	}
+	if os.Getuid() != 0 {
+		t.Skip("only root can start other systems")
+	}
+
+	install := guideCommands(t, "4-production.md", "systemd")
+	version := regexp.MustCompile(`cpctl_(\S+)_amd64.deb`).FindStringSubmatch(install[0])[1]
+	dir := filepath.Join(t.TempDir(), "dist")
+	t.Setenv("TARGETS", "linux/amd64")
+	run(t, "../..", "packaging/release", version, dir)
+
+	upgrade := guideCommands(t, "6-back-up-and-upgrade.md", "Upgrade")
+	on := func(host, commands string) string {
+		return "ssh root@" + host + " bash -ex <<'END'\ncd /tmp; sudo() { \"$@\" </dev/null; }\n" + commands + "END\n"
+	}
+	requestToken := install[len(install)-1]
+	script := `install -D cpctl-linux-amd64 bin/cpctl
+		export HOME=$PWD PATH=$PWD/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
+		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
+			-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
+		` + strings.Join(install, "") +
+		on("10.0.0.3", upgrade[0]) + on("10.0.0.2", upgrade[0]) + on("10.0.0.1", upgrade[0]) + on("10.0.0.10", upgrade[1]) + requestToken
+
+	machines, err := filepath.Abs("testdata/machines")
+	if err != nil {
+		t.Fatal(err)
+	}
+	output := run(t, dir, slices.Concat([]string{unshare}, namespaces, []string{"sh", machines, "bash", "-exo", "pipefail", "-c", script})...)
+	if n := strings.Count(output, `{"access_token":"ey`); n != 2 {
+		t.Errorf("got %d tokens, want one before and one after the upgrade:\n%s", n, output)
+	}
+}

@@ -1,0 +1,83 @@
+package readme_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/long"
+)
+
+// openWithProvider returns a terminal that also has cpctl-provider, and uses free ports in place of the
+// documented ones. If it has to skip the test, it exempts the blocks of the given pages.
+func openWithProvider(t *testing.T, pages ...string) *terminal {
+	t.Helper()
+	t.Cleanup(func() {
+		if t.Skipped() {
+			for _, page := range pages {
+				markAsRun(allBlocks(t, page))
+			}
+		}
+	})
+	long.Test(t) // it builds the provider
+	for _, program := range []string{"curl", "jq", "openssl"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+
+	w := open(t)
+	build := exec.Command("go", "build", "-o", filepath.Join(w.home, "bin"), "./cmd/cpctl-provider")
+	build.Dir = filepath.Join(root, "adapter", "zitadel")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	w.node = live.ReserveAddress(t)
+	w.replacements = []string{"127.0.0.1:8080", live.ReserveAddress(t), "127.0.0.1:7790", live.ReserveAddress(t)}
+	w.must("export CPCTL_NAME=laptop CPCTL_LISTEN=" + w.node)
+	return w
+}
+
+func TestReadmeGetsAToken(t *testing.T) {
+	t.Parallel()
+	w := openWithProvider(t, "README.md")
+	for _, b := range blocks(t, "README.md", "console") {
+		w.block(b)
+	}
+}
+
+// TestGuide types the commands of the guide's practice cluster into one terminal, in order, and compares
+// their output with the pages. Package test/daemon follows page 4.
+func TestGuide(t *testing.T) {
+	t.Parallel()
+	pages := slices.DeleteFunc(manualPages(), func(page string) bool { return !strings.HasPrefix(page, "docs/guide/") })
+	w := openWithProvider(t, pages...)
+	const dir = "cpctl-guide"
+
+	// There is no SSO here. TestManual in cpctl-provider runs the blocks that need one.
+	noSSO := strings.NewReplacer("https://sso.acme.example", "http://"+live.ReserveAddress(t))
+	needsSSO := func(b block) bool {
+		return strings.Contains(b.text(), "upstreams.yaml --check") || strings.Contains(b.text(), "/userinfo")
+	}
+	for _, page := range pages {
+		for _, b := range allBlocks(t, page) {
+			switch {
+			case needsSSO(b):
+				markAsRun([]block{b})
+			case b.language == "console":
+				w.block(b)
+			case b.language == "yaml":
+				b.lines = strings.Split(noSSO.Replace(strings.Join(b.lines, "\n")), "\n")
+				w.writeNamedFile(dir, b)
+				w.must("echo secret >corp.secret")
+			}
+		}
+	}
+	if _, err := os.Stat(filepath.Join(w.home, "work", dir)); err == nil {
+		t.Errorf("the guide leaves %s behind", dir)
+	}
+}

@@ -16,7 +16,7 @@ var clientTexts = []text{
 		"Only a native application may use a custom scheme in its redirect URIs. The default is native if every redirect URI uses a loopback host or a custom scheme, and web otherwise.",
 		"OpenID Connect Dynamic Client Registration 1.0 section 2", []string{"app_type", "type"}},
 	{"redirect_uris", "URIs that users may be redirected to after login",
-		"An authorization server requires an exact match with the redirect_uri of a request, except that a loopback URI may use any port. The authorization_code grant type requires at least one.",
+		"An authorization server requires an exact match with the redirect_uri of a request, except that a native client's loopback URI may use any port. The authorization_code grant type requires at least one.",
 		"RFC 7591 section 2, RFC 6749 section 3.1.2, RFC 8252 section 7", []string{"callbacks", "callback", "callback_url", "callback_urls", "redirect_uri", "redirect_urls", "reply_urls"}},
 	{"post_logout_redirect_uris", "URIs that users may be redirected to after logout", "",
 		"OpenID Connect RP-Initiated Logout 1.0 section 3.1", []string{"allowed_logout_urls", "logout_uris", "logout_urls", "logout"}},

@@ -91,7 +91,7 @@ func trustClaims(t *mutation.Trust) string {
 
 func newTrustGet(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "get NAME", Aliases: []string{"show", "describe"}, Short: "Show a trust and the command that logs in with it",
+		Use: "get NAME", Short: "Show a trust and the command that logs in with it",
 		Example: "  cpctl trust get shop-ci",
 		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeTrusts(env),
 	}

@@ -24,7 +24,7 @@ func guideCommands(t *testing.T, page, heading string) (blocks []string) {
 }
 
 // TestProductionGuideWithSystemd runs the guide's commands unchanged: it installs the package on four
-// machines with real systemd, gets a token, and follows the steps of an upgrade.
+// machines with real systemd, gets a token, upgrades, and replaces a node.
 func TestProductionGuideWithSystemd(t *testing.T) {
 	unshare := need(t, "unshare")
 	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
@@ -44,13 +44,20 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	on := func(host, commands string) string {
 		return "ssh root@" + host + " bash -ex <<'END'\ncd /tmp; sudo() { \"$@\" </dev/null; }\n" + commands + "END\n"
 	}
-	requestToken := install[len(install)-1]
+	requestToken := install[slices.IndexFunc(install, func(block string) bool { return strings.HasPrefix(block, "curl ") })]
+	const troubleshooting = "7-troubleshooting.md"
+	check := strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) + " </dev/null || test $? = 20\n" // the SSO is down
+	const loseNode = "ssh root@10.0.0.3 'systemctl kill --signal=KILL cpctl; systemctl stop cpctl; rm -r /var/lib/cpctl /etc/cpctl/*'\n"
 	script := `install -D cpctl-linux-amd64 bin/cpctl
 		export HOME=$PWD PATH=$PWD/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
 			-addext subjectAltName=DNS:id.acme.example -keyout tls.key -out tls.crt
+		mkdir cpctl-guide
+		echo secret >cpctl-guide/corp.secret
+		echo 'corp: {issuer: "http://127.0.0.1:1", client_id: cpctl, client_secret: {file: corp.secret}, tenants: [acme]}' >cpctl-guide/upstreams.yaml
 		` + strings.Join(install, "") +
-		on("10.0.0.3", upgrade[0]) + on("10.0.0.2", upgrade[0]) + on("10.0.0.1", upgrade[0]) + on("10.0.0.10", upgrade[1]) + requestToken
+		on("10.0.0.3", upgrade[0]) + on("10.0.0.2", upgrade[0]) + on("10.0.0.1", upgrade[0]) + on("10.0.0.10", upgrade[1]+check) +
+		loseNode + guideCommands(t, troubleshooting, "Replace a node")[0] + requestToken
 
 	machines, err := filepath.Abs("testdata/machines")
 	if err != nil {
@@ -59,5 +66,8 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	output := run(t, dir, slices.Concat([]string{unshare}, namespaces, []string{"sh", machines, "bash", "-exo", "pipefail", "-c", script})...)
 	if n := strings.Count(output, `{"access_token":"ey`); n != 2 {
 		t.Errorf("got %d tokens, want one before and one after the upgrade:\n%s", n, output)
+	}
+	if !strings.Contains(output, "people log in through upstream corp") {
+		t.Errorf("--check did not report the upstream:\n%s", output)
 	}
 }

@@ -107,7 +107,7 @@ func TestUsageSurvivesStoppingTheMirror(t *testing.T) {
 	if s := w.newestSecret(); s.Use == nil || s.LastReport == nil || s.LastReport.Before(*s.Use) {
 		t.Errorf("after the mirror has stopped, the secret is %+v", s)
 	}
-	if r := w.run("client secret list web -t acme"); !strings.Contains(r.Stderr, "the last report of a use in tenant acme arrived") {
+	if r := w.run("client secret list web -t acme"); !strings.Contains(r.Stderr, "usage for tenant acme was last reported") {
 		t.Errorf("the table lacks the time of the last report:\n%s", r.Stderr)
 	}
 

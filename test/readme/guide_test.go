@@ -24,7 +24,7 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 		}
 	})
 	long.Test(t) // it builds the provider
-	for _, program := range []string{"curl", "jq", "openssl"} {
+	for _, program := range []string{"curl", "jq", "openssl", "script"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip(err)
 		}
@@ -38,6 +38,7 @@ func openWithProvider(t *testing.T, pages ...string) *terminal {
 	}
 	w.node = live.ReserveAddress(t)
 	w.replacements = []string{"127.0.0.1:8080", live.ReserveAddress(t), "127.0.0.1:7790", live.ReserveAddress(t)}
+	w.likeATerminal = true
 	w.must("export CPCTL_NAME=laptop CPCTL_LISTEN=" + w.node)
 	return w
 }

@@ -1,7 +1,8 @@
 // Package readme_test tests the README and the manual. The language of a fenced code block
 // determines how the block is tested:
 //
-//   - console: a test types each command into a shell and compares the output with the page.
+//   - console: a test types each command into a shell and compares the output with the page. The guide
+//     shows the output of a terminal, and the reference that of a pipe.
 //   - sh: the block is checked with "bash -n". TestShellExamples also runs it, if it can run
 //     against a single node.
 //   - go: the code must be part of a test in this package.

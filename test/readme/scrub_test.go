@@ -12,7 +12,8 @@ var scrubs = []struct {
 	with string
 }{
 	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), "UUID"},
-	{regexp.MustCompile(`\d{4}-\d\d-\d\dT[0-9:.]+Z`), "TIME"},
+	{regexp.MustCompile(`\d{4}-\d\d-\d\dT[0-9:.]+Z|\d{4}-\d\d-\d\d [0-9:]+ [A-Z]+`), "TIME"},
+	{regexp.MustCompile(`─+`), "─"},
 	{regexp.MustCompile(`\b127\.0\.0\.1:\d+`), "ADDRESS"},
 	{regexp.MustCompile(`(^|\s)[A-Za-z0-9_-]{43}(\s|$)`), "${1}KID${2}"},
 	{regexp.MustCompile(`^(key/[a-z]+/)[A-Za-z0-9_-]{43} revoked$`), "${1}KID revoked"},
@@ -29,7 +30,7 @@ var scrubs = []struct {
 	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
 	// Reports of use take up to three minutes.
 	{regexp.MustCompile(`^(s\d \w+ HINT AGE (-|in 23h)) .*`), "$1 USE"},
-	{regexp.MustCompile(`^the last report of a use in tenant acme arrived AGE ago$`), ""},
+	{regexp.MustCompile(`^usage for tenant acme was last reported AGE ago$`), ""},
 	{regexp.MustCompile(`\bunix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`\btoken/[0-9a-f]{16}\b`), "token/ID"},
 	{regexp.MustCompile(`^[0-9a-f]{16} mirror `), "ID mirror "},

@@ -55,6 +55,9 @@ type terminal struct {
 	pipe *os.File // the output of the shell and its commands
 	out  *bufio.Scanner
 
+	// likeATerminal makes check run cpctl in a wide pseudo-terminal instead of a pipe.
+	likeATerminal bool
+
 	// replacements has pairs of a value that a page shows, such as an address or a token ID, and the
 	// real value. Commands are typed with the real one.
 	replacements []string
@@ -167,7 +170,12 @@ func (w *terminal) check(page string, line int, command string, want []string) {
 	w.t.Helper()
 	deadline := time.Now().Add(patience)
 	for {
-		got, err := w.run(strings.NewReplacer(w.replacements...).Replace(command))
+		typed := strings.NewReplacer(w.replacements...).Replace(command)
+		if w.likeATerminal && strings.HasPrefix(typed, "cpctl ") && !strings.HasSuffix(typed, "&") {
+			quoted := strings.ReplaceAll(typed, "'", `'\''`)
+			typed = "NO_COLOR=1 script --quiet --return --command 'stty cols 300; " + quoted + "' /dev/null"
+		}
+		got, err := w.run(typed)
 		if err != nil {
 			w.t.Fatal(err)
 		}

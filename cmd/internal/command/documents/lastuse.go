@@ -42,7 +42,7 @@ func formatLastUse(item json.RawMessage, when func(store.Time) string) string {
 func noteLastReport(e *cli.Env, tenant string, arrived store.Time) {
 	isTable := e.Flags.Output == cli.FormatTable || e.Flags.Output == cli.FormatWide
 	if isTable && arrived != 0 {
-		e.Note("the last report of a use in tenant %s arrived %s ago", tenant, output.Span(max(e.CurrentTime().Sub(arrived.Std()), 0)))
+		e.Note("usage for tenant %s was last reported %s ago", tenant, output.Span(max(e.CurrentTime().Sub(arrived.Std()), 0)))
 	}
 }
 

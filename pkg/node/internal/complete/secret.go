@@ -111,8 +111,8 @@ func (r *PendingRequest) rotateSecret(img *store.Image, c *Completion, client *s
 	}
 
 	if client.Applied != nil { // the record does not show whether the manifest has a client_secret
-		c.addNote(fmt.Sprintf("if the manifest of client %q (owner %q) has a client_secret, put the new secret in that file or variable; "+
-			"otherwise, the next apply returns to the old secret, or fails once that is no longer valid", client.ClientID, client.Applied.Owner))
+		c.addNote(fmt.Sprintf("if the manifest of client %q (owner %q) has a client_secret, update its file or variable before the next apply",
+			client.ClientID, client.Applied.Owner))
 	}
 	c.secret = secret.plain
 	return nil

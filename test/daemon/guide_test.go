@@ -24,7 +24,7 @@ func guideCommands(t *testing.T, page, heading string) (blocks []string) {
 }
 
 // TestProductionGuideWithSystemd runs the guide's commands unchanged: it installs the package on four
-// machines with real systemd, gets a token, upgrades, and replaces a node.
+// machines with real systemd, gets a token, upgrades, and replaces two nodes.
 func TestProductionGuideWithSystemd(t *testing.T) {
 	unshare := need(t, "unshare")
 	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
@@ -41,13 +41,15 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	run(t, "../..", "packaging/release", version, dir)
 
 	upgrade := guideCommands(t, "6-back-up-and-upgrade.md", "Upgrade")
-	on := func(host, commands string) string {
-		return "ssh root@" + host + " bash -ex <<'END'\ncd /tmp; sudo() { \"$@\" </dev/null; }\n" + commands + "END\n"
-	}
 	requestToken := install[slices.IndexFunc(install, func(block string) bool { return strings.HasPrefix(block, "curl ") })]
 	const troubleshooting = "7-troubleshooting.md"
-	check := strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) + " </dev/null || test $? = 20\n" // the SSO is down
-	const loseNode = "ssh root@10.0.0.3 'systemctl kill --signal=KILL cpctl; systemctl stop cpctl; rm -r /var/lib/cpctl /etc/cpctl/*'\n"
+	check := "ssh root@10.0.0.10 " + strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) +
+		" || test $? = 20 # the SSO is down\n"
+	replaceNode := "ssh root@10.0.0.3 'systemctl kill --signal=KILL cpctl; systemctl stop cpctl; rm -r /var/lib/cpctl /etc/cpctl/*'\n" +
+		guideCommands(t, troubleshooting, "Replace a node")[0]
+	forNode := func(n, commands string) string {
+		return strings.NewReplacer("10.0.0.3", "10.0.0."+n, "n3", "n"+n).Replace(commands)
+	}
 	script := `install -D cpctl-linux-amd64 bin/cpctl
 		export HOME=$PWD PATH=$PWD/bin:$PATH CURL_CA_BUNDLE=tls.crt no_proxy='*'
 		openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=guide \
@@ -56,8 +58,8 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		echo secret >cpctl-guide/corp.secret
 		echo 'corp: {issuer: "http://127.0.0.1:1", client_id: cpctl, client_secret: {file: corp.secret}, tenants: [acme]}' >cpctl-guide/upstreams.yaml
 		` + strings.Join(install, "") +
-		on("10.0.0.3", upgrade[0]) + on("10.0.0.2", upgrade[0]) + on("10.0.0.1", upgrade[0]) + on("10.0.0.10", upgrade[1]+check) +
-		loseNode + guideCommands(t, troubleshooting, "Replace a node")[0] + requestToken
+		upgrade[0] + forNode("2", upgrade[0]) + forNode("1", upgrade[0]) + upgrade[1] + check +
+		replaceNode + forNode("1", replaceNode) + requestToken
 
 	machines, err := filepath.Abs("testdata/machines")
 	if err != nil {

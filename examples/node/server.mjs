@@ -1,10 +1,12 @@
-// A minimal authorization server in Node.js that reads a node's published files. It serves each
+// A minimal authorization server in Node.js that reads a mirror's published files. It serves each
 // tenant's JWKS and issues access tokens to clients that authenticate with a secret.
 // It demonstrates reader.mjs and is not for production: it has no rate limiting and no TLS.
 //
-//   cpctl key export --all --out-dir keys --follow &
-//   node server.mjs /var/lib/cpctl keys
+//   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --data-dir mirror --keys-dir keys &
+//   node server.mjs mirror keys
 //   curl -u batch:SECRET -d grant_type=client_credentials http://127.0.0.1:8080/t/acme/token
+//
+// The arguments can also be a mirror's --data-dir and --keys-dir.
 import { constants, createPrivateKey, sign } from 'node:crypto'
 import { createServer } from 'node:http'
 import { unescape } from 'node:querystring'
@@ -54,7 +56,7 @@ function signed(jwk, claims) {
   const encode = part => Buffer.from(JSON.stringify(part)).toString('base64url')
   const text = `${encode({ alg: jwk.alg, kid: jwk.kid, typ: 'at+jwt' })}.${encode(claims)}`
   const key = { key: createPrivateKey({ key: jwk, format: 'jwk' }), dsaEncoding: 'ieee-p1363' } // JWS needs raw ECDSA signatures, not DER
-  if (jwk.alg.startsWith('PS')) {
+  if (jwk.alg.startsWith('PS')) { // JWS needs a salt as long as the digest
     Object.assign(key, { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST })
   }
   const hash = jwk.alg === 'EdDSA' ? null : `sha${jwk.alg.slice(2)}`

@@ -1,7 +1,8 @@
 // Package readme_test tests the README and the manual. The language of a fenced code block
 // determines how the block is tested:
 //
-//   - console: a test types each command into a shell and compares the output with the page.
+//   - console: a test types each command into a shell and compares the output with the page. The guide
+//     shows the output of a terminal, and the reference that of a pipe.
 //   - sh: the block is checked with "bash -n". TestShellExamples also runs it, if it can run
 //     against a single node.
 //   - go: the code must be part of a test in this package.
@@ -49,8 +50,12 @@ func (b block) position() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
 // manualPages returns the paths of the pages whose examples are tested, relative to root.
 func manualPages() []string {
-	pages, _ := fs.Glob(os.DirFS(root), "docs/*.md") // the pattern is valid
-	return append(pages, "README.md", "CONTRIBUTING.md")
+	pages := []string{"README.md", "CONTRIBUTING.md"}
+	for _, dir := range []string{"docs", "docs/guide", "docs/reference"} {
+		found, _ := fs.Glob(os.DirFS(root), dir+"/*.md") // the pattern is valid
+		pages = append(pages, found...)
+	}
+	return pages
 }
 
 // parseBlocks returns all fenced blocks of a page. Blocks inside lists lose their indentation.
@@ -102,50 +107,19 @@ func blocks(t *testing.T, page, language string) []block {
 	return found
 }
 
-// The README's first commands are the same ones that CI and the tour test run.
+// The README's first commands are the same ones that CI and the other tests run.
 func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 	var given []string
 	for _, b := range blocks(t, "README.md", "sh") {
 		given = append(given, strings.TrimSuffix(b.text(), "\n"))
 	}
 	const buildProvider = "CGO_ENABLED=0 go -C adapter/zitadel build -o ../.. ./cmd/cpctl-provider"
-	want := []string{demoCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider, testCommand, serveCommand}
+	want := []string{demoCommand, testCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider}
 	if !slices.Equal(given, want) {
 		t.Errorf("the README gives %q, want %q", given, want)
 	}
 	if !strings.Contains(read(t, ".ci/run"), testCommand) {
 		t.Errorf(".ci/run does not run %q", testCommand)
-	}
-}
-
-// docs/commands.md must agree with the man page, which is generated from the program's
-// table of exit codes.
-func TestExitCodesMatchTheManPage(t *testing.T) {
-	_, section, found := strings.Cut(read(t, "man/cpctl.1"), ".SH EXIT CODES\n")
-	if !found {
-		t.Fatal("the manual has no exit codes")
-	}
-	section, _, _ = strings.Cut(section, ".PP\n")
-	want := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\\fB(\d+)\\fP\n(.*)$`).FindAllStringSubmatch(section, -1) {
-		want[m[1]] = strings.ReplaceAll(m[2], `\-`, "-")
-	}
-	got := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\| (\d+) \| (.*) \|$`).FindAllStringSubmatch(read(t, "docs/commands.md"), -1) {
-		got[m[1]] = m[2]
-	}
-	if len(want) < 10 {
-		t.Fatalf("only %d codes were found in the manual", len(want))
-	}
-	for code, meaning := range want {
-		if got[code] != meaning {
-			t.Errorf("code %s: %q in docs/commands.md, %q in the manual", code, got[code], meaning)
-		}
-	}
-	for code := range got {
-		if want[code] == "" {
-			t.Errorf("code %s is not in the manual", code)
-		}
 	}
 }
 

@@ -12,16 +12,25 @@ var scrubs = []struct {
 	with string
 }{
 	{regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`), "UUID"},
-	{regexp.MustCompile(`\d{4}-\d\d-\d\dT[0-9:.]+Z`), "TIME"},
+	{regexp.MustCompile(`\d{4}-\d\d-\d\dT[0-9:.]+Z|\d{4}-\d\d-\d\d [0-9:]+ [A-Z]+`), "TIME"},
+	{regexp.MustCompile(`─+`), "─"},
 	{regexp.MustCompile(`\b127\.0\.0\.1:\d+`), "ADDRESS"},
 	{regexp.MustCompile(`(^|\s)[A-Za-z0-9_-]{43}(\s|$)`), "${1}KID${2}"},
 	{regexp.MustCompile(`^(key/[a-z]+/)[A-Za-z0-9_-]{43} revoked$`), "${1}KID revoked"},
+	{regexp.MustCompile(`^ +[+~] keys\.[A-Za-z0-9_-]{43}: .*`), "KEY CHANGE"}, // sorted by the random key ID
+	{regexp.MustCompile(`"eyJhbGciOiJFUzI1NiIs[^"]+"`), "ES256-JWT"},
+	{regexp.MustCompile(`\.\.\.[\w-]{4} `), "HINT "},
+	{regexp.MustCompile(`\buser_code=[A-Z]{4}-[A-Z]{4}$`), "user_code=CODE"},
+	{regexp.MustCompile(` /\S+/cpctl-guide/`), " GUIDE/"},
 	{regexp.MustCompile(`\b\d+(\.\d+)? ([kM]?B)\b`), "SIZE"},
 	{regexp.MustCompile(`\bindex(\s+)\d+`), "index N"},
 	{regexp.MustCompile(`\bterm(\s+)\d+`), "term N"},
 	{regexp.MustCompile(`\bapplied\s+(\d+) of (\d+)`), "applied N of N"},
 	{regexp.MustCompile(`\s+`), " "},
 	{regexp.MustCompile(`\b\d+(ms|s|m|d|y)\b`), "AGE"},
+	// Reports of use take up to three minutes.
+	{regexp.MustCompile(`^(s\d \w+ HINT AGE (-|in 23h)) .*`), "$1 USE"},
+	{regexp.MustCompile(`^usage for tenant acme was last reported AGE ago$`), ""},
 	{regexp.MustCompile(`\bunix/\d+`), "unix/UID"},
 	{regexp.MustCompile(`\btoken/[0-9a-f]{16}\b`), "token/ID"},
 	{regexp.MustCompile(`^[0-9a-f]{16} mirror `), "ID mirror "},

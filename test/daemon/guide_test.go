@@ -24,7 +24,7 @@ func guideCommands(t *testing.T, page, heading string) (blocks []string) {
 }
 
 // TestProductionGuideWithSystemd runs the guide's commands unchanged: it installs the package on four
-// machines with real systemd, gets a token, upgrades, and replaces two nodes.
+// machines with real systemd, gets a token, saves a backup, upgrades, and replaces two nodes.
 func TestProductionGuideWithSystemd(t *testing.T) {
 	unshare := need(t, "unshare")
 	for _, program := range []string{"systemd-nspawn", "ip", "apt", "openssl", "curl"} {
@@ -41,6 +41,8 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 	run(t, "../..", "packaging/release", version, dir)
 
 	upgrade := guideCommands(t, "6-back-up-and-upgrade.md", "Upgrade")
+	backUp := guideCommands(t, "6-back-up-and-upgrade.md", "Save a backup")[0] +
+		"cpctl snapshot save prod.tgz\ncpctl snapshot verify prod.tgz --cluster-key-file prod.key --require-authentic\n"
 	requestToken := install[slices.IndexFunc(install, func(block string) bool { return strings.HasPrefix(block, "curl ") })]
 	const troubleshooting = "7-troubleshooting.md"
 	check := "ssh root@10.0.0.10 " + strings.TrimSpace(guideCommands(t, troubleshooting, "A token is refused")[0]) +
@@ -57,7 +59,7 @@ func TestProductionGuideWithSystemd(t *testing.T) {
 		mkdir cpctl-guide
 		echo secret >cpctl-guide/corp.secret
 		echo 'corp: {issuer: "http://127.0.0.1:1", client_id: cpctl, client_secret: {file: corp.secret}, tenants: [acme]}' >cpctl-guide/upstreams.yaml
-		` + strings.Join(install, "") +
+		` + strings.Join(install, "") + backUp +
 		upgrade[0] + forNode("2", upgrade[0]) + forNode("1", upgrade[0]) + upgrade[1] + check +
 		replaceNode + forNode("1", replaceNode) + requestToken
 

@@ -23,7 +23,7 @@ var guesses = []struct{ typed, hint string }{
 	{`mirrors? (list|ls|get|status)`, `did you mean "cpctl cluster mirrors"?`},
 	{`mirrors? (add|create|start|run)`, `"cpctl mirror" starts a mirror, with a token from: cpctl token create --role mirror`},
 	{`keys? (add|create|generate|new)`, `"cpctl key rotate" generates keys, including a tenant's first ones`},
-	{`keys? (remove|rm|delete)`, `did you mean "cpctl key revoke"?`},
+	{`keys? (remove|rm|delete)`, `keys cannot be deleted; "cpctl key revoke" revokes one permanently, which invalidates its tokens`},
 	{`(client )?secrets? (add|create|generate|new|reset|rotate)|client rotate-secret`, `did you mean "cpctl client secret rotate"?`},
 	{`secrets? (list|ls|get)|client secrets? (get|show)`, `a secret is shown only once; to list secrets without their values: cpctl client secret list`},
 	{`backups? (list|ls|get)`, `did you mean "cpctl snapshot list"?`},

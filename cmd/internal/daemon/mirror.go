@@ -58,8 +58,8 @@ state in --data-dir (by default, a node's data directory with "-mirror" appended
 serving that copy while the cluster is unreachable, also after a reboot.
 
 With --keys-dir and a token created with --signing-keys, the mirror also writes the active
-private keys, as files such as acme.jwk and acme.ES256.jwk. They are decrypted nowhere else, so they
-survive a reboot only if --keys-dir does.
+private keys, as files such as acme.jwk and acme.ES256.jwk. It keeps no other plaintext copy, so
+they survive a reboot only if --keys-dir does.
 
 If the token is revoked and the token file holds no replacement, the mirror deletes its keys and
 withdraws its files. It resumes when the file holds a new token.

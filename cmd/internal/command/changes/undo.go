@@ -31,8 +31,8 @@ and changes nothing. Later changes to other fields are kept. It also exits with 
 or its tenant was replaced by another with the same name.
 
 Revoked secrets and signing keys are never restored, and a deleted client is restored without
-its secrets. A deleted tenant can be restored only from an archive. Undo prints the command
-that uses the one saved before the deletion.`,
+its secrets. A deleted tenant can be restored only from an archive. In that case, undo prints
+the restore command for the archive that was saved before the deletion.`,
 		Example: "  cpctl undo 4712\n  cpctl undo 4712 --dry-run",
 		Args:    cli.ExactArgs("REVISION"), ValidArgsFunction: completeRevisions(env),
 	}

@@ -97,8 +97,8 @@ With a NAME, the command revokes all of that person's certificates and unused lo
 SERIAL, it revokes that certificate and all earlier and later renewals of it. Within a second, every
 node disconnects the holder and rejects new connections.
 
-To revoke a voter's certificate, use "cpctl cluster remove". Otherwise the voter would count
-toward the quorum but could not connect.`,
+To revoke a voter's certificate, use "cpctl cluster remove". Revoking only the certificate
+would leave a voter that counts toward the quorum but cannot connect.`,
 		Example: "  cpctl cert revoke bob\n  cpctl cert revoke operator/bob@acme",
 		Args:    cli.SeveralArgs("NAME"), ValidArgsFunction: completeCerts(env),
 	}

@@ -18,6 +18,7 @@ func BenchmarkLookup(b *testing.B) {
 	const clients = 100_000
 	w := newWorld(b)
 	w.tenant("acme", 1)
+	w.tenant("other", 1)
 	var ids [clients]string
 	for i := range ids {
 		ids[i] = fmt.Sprint("client-", i)
@@ -86,6 +87,16 @@ func BenchmarkLookup(b *testing.B) {
 			w.publish()
 			b.StartTimer()
 			lookUp(i + clients/2)
+		}
+	})
+	// This should cost about as much as the previous one, however many documents are cached.
+	b.Run("memory_after_a_large_change_in_another_tenant", func(b *testing.B) {
+		for i := 0; b.Loop(); i++ {
+			b.StopTimer()
+			w.manyClients("other", 200, uint64(i+2))
+			w.publish()
+			b.StartTimer()
+			lookUp(i)
 		}
 	})
 	runtime.KeepAlive(memory)

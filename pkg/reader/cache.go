@@ -3,7 +3,6 @@ package reader
 import (
 	"bytes"
 	"errors"
-	"maps"
 	"runtime/debug"
 	"strings"
 	"sync"
@@ -31,7 +30,7 @@ type Cache struct {
 	indexing sync.Mutex // serializes updates of the issuer index; taken before mu
 
 	mu    sync.RWMutex
-	docs  map[Ref]any
+	docs  entries
 	at    appliedRecord     // the marker file's record at the time the cached documents were read
 	since time.Time         // when the cache first saw that record
 	mark  *mark             // memory-mapped marker file; nil if it cannot be used
@@ -55,7 +54,7 @@ const maxUpdate = 5 * time.Second
 
 // NewCache returns an empty cache that reads from files.
 func NewCache(files *Reader) *Cache {
-	return &Cache{files: files, docs: map[Ref]any{}, signers: map[string]*signer{}, verified: map[Ref]verifiedSecrets{}}
+	return &Cache{files: files, docs: entries{}, signers: map[string]*signer{}, verified: map[Ref]verifiedSecrets{}}
 }
 
 // Tenant returns a tenant.
@@ -121,8 +120,8 @@ func (c *Cache) Usable(tenant, id string) (*Client, *Tenant, error) {
 // clientAndTenant returns a client and its tenant, with a single freshness check if both are cached.
 func (c *Cache) clientAndTenant(tenant, id string) (*Client, *Tenant, error) {
 	c.mu.RLock()
-	client, _ := c.docs[Ref{kinds.Client, tenant, id}].(*Client)
-	t, _ := c.docs[Ref{kinds.Tenant, tenant, ""}].(*Tenant)
+	client, _ := c.docs.get(Ref{kinds.Client, tenant, id}).(*Client)
+	t, _ := c.docs.get(Ref{kinds.Tenant, tenant, ""}).(*Tenant)
 	hit := client != nil && t != nil && c.isCurrent(tenant)
 	c.mu.RUnlock()
 	if hit {
@@ -141,7 +140,7 @@ func (c *Cache) clientAndTenant(tenant, id string) (*Client, *Tenant, error) {
 // unless the files changed in the meantime.
 func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	c.mu.RLock()
-	known, ok := c.docs[ref].(T)
+	known, ok := c.docs.get(ref).(T)
 	answered := (ok || c.isAbsent(ref)) && c.isCurrent(ref.Tenant)
 	c.mu.RUnlock()
 	switch {
@@ -172,7 +171,7 @@ func cached[T any](c *Cache, ref Ref, read func() (T, error)) (T, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if at == c.at && c.isCurrent(ref.Tenant) {
-		c.docs[ref] = doc
+		c.docs.set(ref, doc)
 	}
 	return doc, nil
 }
@@ -225,7 +224,7 @@ func (c *Cache) catchUp(ref Ref) (at appliedRecord, entry any, err error) {
 	if c.isUpdating(ref.Tenant) {
 		return c.at, nil, nil
 	}
-	return c.at, c.docs[ref], nil
+	return c.at, c.docs.get(ref), nil
 }
 
 // reopen reads the marker file and updates the cache to its record. The caller must hold c.mu.
@@ -287,26 +286,22 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 
 // evict removes the entries that depend on the changed documents. The caller must hold c.mu.
 func (c *Cache) evict(changed []Ref) {
-	wholeTenants := map[string]bool{}
 	for _, ref := range changed {
 		if ref.Kind == kindAll {
-			wholeTenants[ref.Tenant] = true
+			c.docs.removeTenant(ref.Tenant)
 			ref.Kind = kinds.Tenant
 		}
-		delete(c.docs, ref)
+		c.docs.remove(ref)
 		delete(c.verified, ref)
 		c.addName(ref)
 		switch ref.Kind {
 		case kinds.Keyset:
-			delete(c.docs, Ref{kindJWKS, ref.Tenant, ""})
+			c.docs.remove(Ref{kindJWKS, ref.Tenant, ""})
 		case kinds.Tenant:
 			c.recheckIssuer(ref.Tenant)
-			delete(c.docs, Ref{kindNames, ref.Tenant, "client"}) // the tenant may have been deleted
-			delete(c.docs, Ref{kindNames, ref.Tenant, "scope"})
+			c.docs.remove(Ref{kindNames, ref.Tenant, "client"}) // the tenant may have been deleted
+			c.docs.remove(Ref{kindNames, ref.Tenant, "scope"})
 		}
-	}
-	if len(wholeTenants) > 0 {
-		maps.DeleteFunc(c.docs, func(ref Ref, _ any) bool { return wholeTenants[ref.Tenant] })
 	}
 }
 

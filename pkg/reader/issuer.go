@@ -56,7 +56,7 @@ func (c *Cache) Issuer(host, path string) (slug, rest string, err error) {
 func (c *Cache) currentIssuers() (*issuerIndex, error) {
 	var index *issuerIndex
 	c.mu.RLock()
-	if entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry); ok && len(entry.changed) == 0 && c.isCurrent("") {
+	if entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry); ok && len(entry.changed) == 0 && c.isCurrent("") {
 		index = entry.index
 	}
 	c.mu.RUnlock()
@@ -72,10 +72,10 @@ func (c *Cache) currentIssuers() (*issuerIndex, error) {
 
 	// Create the entry before reading any tenant, so that it collects the changes made meanwhile.
 	c.mu.Lock()
-	entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry)
+	entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry)
 	if !ok {
 		entry = &issuerEntry{}
-		c.docs[Ref{Kind: kindIssuers}] = entry
+		c.docs.set(Ref{Kind: kindIssuers}, entry)
 	}
 	index, changed := entry.index, entry.changed
 	c.mu.Unlock()
@@ -92,10 +92,10 @@ func (c *Cache) currentIssuers() (*issuerIndex, error) {
 
 // recheckIssuer records that a tenant has changed. The caller must hold c.mu.
 func (c *Cache) recheckIssuer(slug string) {
-	if entry, ok := c.docs[Ref{Kind: kindIssuers}].(*issuerEntry); ok {
+	if entry, ok := c.docs.get(Ref{Kind: kindIssuers}).(*issuerEntry); ok {
 		entry.changed = append(entry.changed, slug)
 		if len(entry.changed) > maxChangedTenants {
-			delete(c.docs, Ref{Kind: kindIssuers})
+			c.docs.remove(Ref{Kind: kindIssuers})
 		}
 	}
 }

@@ -30,7 +30,7 @@ func nameSetOf(ref Ref) (key Ref, name string) {
 // isAbsent reports whether a document did not exist at c.at. The caller must hold c.mu.
 func (c *Cache) isAbsent(ref Ref) bool {
 	key, name := nameSetOf(ref)
-	set, ok := c.docs[key].(*nameSet)
+	set, ok := c.docs.get(key).(*nameSet)
 	if !ok || !set.complete {
 		return false
 	}
@@ -41,10 +41,10 @@ func (c *Cache) isAbsent(ref Ref) bool {
 // addName records that a document has changed and may therefore exist. The caller must hold c.mu.
 func (c *Cache) addName(ref Ref) {
 	key, name := nameSetOf(ref)
-	if set, ok := c.docs[key].(*nameSet); ok {
+	if set, ok := c.docs.get(key).(*nameSet); ok {
 		set.names[name] = struct{}{}
 		if set.complete && len(set.names) > set.limit {
-			delete(c.docs, key)
+			c.docs.remove(key)
 		}
 	}
 }
@@ -64,10 +64,10 @@ func (c *Cache) recordMiss(ref Ref, at appliedRecord) {
 
 	key, name := nameSetOf(ref)
 	c.mu.Lock()
-	set, exists := c.docs[key].(*nameSet)
+	set, exists := c.docs.get(key).(*nameSet)
 	if !exists {
 		set = &nameSet{names: map[string]struct{}{}}
-		c.docs[key] = set
+		c.docs.set(key, set)
 	} else if at == c.at && c.isCurrent(ref.Tenant) {
 		delete(set.names, name)
 	}
@@ -93,7 +93,7 @@ func (c *Cache) fillNames(key Ref, set *nameSet) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err != nil {
-		delete(c.docs, key)
+		c.docs.remove(key)
 		return
 	}
 	for name := range set.names {

@@ -71,7 +71,7 @@ func (c *Cache) activeSigner(tenant, file string) *SigningKey {
 	if s == nil || freshness.Since(s.checked) >= pathInterval || !c.isCurrent(tenant) {
 		return nil
 	}
-	keys, _ := c.docs[Ref{kinds.Keyset, tenant, ""}].([]Key)
+	keys, _ := c.docs.get(Ref{kinds.Keyset, tenant, ""}).([]Key)
 	for i := range keys {
 		if &keys[i] == s.active {
 			return s.key

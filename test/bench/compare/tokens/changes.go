@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,6 +57,7 @@ func (b *bench) measureChanges() error {
 
 		var quiet, busy nodes.Load
 		for range *turns {
+			runtime.GC()
 			if err := sendSteadily(send, &quiet); err != nil {
 				return err
 			}
@@ -93,6 +96,9 @@ func waitUntilIdle(p *nodes.Process) error {
 // sendSteadily runs one turn and adds its calls to l. A request does not wait for earlier ones, because a fixed
 // number of callers would send too few requests during a stall for it to show in the p99.
 func sendSteadily(send func() error, l *nodes.Load) error {
+	// This process holds the publisher's large state, so its own garbage collection would count as the server's latency.
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+
 	calls := make([]nodes.Call, latencySeconds*requestRate)
 	errs := make([]error, len(calls))
 	var wg sync.WaitGroup

@@ -42,6 +42,8 @@ type subject struct {
 
 	// credentials returns the credentials of the nth request. Nil means those of fastClient.
 	credentials func(n int64) (id, secret string)
+	// manyAddresses gives each request its own X-Forwarded-For, so that no limit per address applies.
+	manyAddresses bool
 	// status is the expected status of every response. Zero means 200.
 	status int
 	// body replaces requestBody, and every response must contain expect.
@@ -68,7 +70,11 @@ func (s *subject) post(url string) ([]byte, error) {
 	}
 	r.Host = host
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if n := s.sent.Add(1); s.credentials != nil {
+	n := s.sent.Add(1)
+	if s.manyAddresses {
+		r.Header.Set("X-Forwarded-For", fmt.Sprintf("10.%d.%d.%d", byte(n>>16), byte(n>>8), byte(n)))
+	}
+	if s.credentials != nil {
 		r.SetBasicAuth(s.credentials(n))
 	} else {
 		r.SetBasicAuth(fastClient, secret)

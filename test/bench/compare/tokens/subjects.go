@@ -71,13 +71,14 @@ func (b *bench) addSubjects() error {
 		}
 		return provider(s)
 	}
+	behindProxy := b.providerServer(append([]string{"--trusted-proxy", "127.0.0.1"}, b.redisFlags...)...)
 	slow := func(int64) (string, string) { return slowClient, secret }
 	wrong := func(n int64) (string, string) { return slowClient, secret + strconv.FormatInt(n, 10) }
 	unknown := func(n int64) (string, string) { return "unknown-" + strconv.FormatInt(n, 10), secret }
 	return errors.Join(
 		b.add(&subject{name: fmt.Sprintf("cpctl-provider, %d tenants", *tenants), tenant: t}, startCrowded),
 		b.add(&subject{name: "cpctl-provider, argon2id hash", tenant: t, credentials: slow}, provider),
-		b.add(&subject{name: "cpctl-provider, argon2id hash, wrong secret", tenant: t, credentials: wrong, status: http.StatusUnauthorized}, provider),
+		b.add(&subject{name: "cpctl-provider, argon2id hash, wrong secret", tenant: t, credentials: wrong, manyAddresses: true, status: http.StatusUnauthorized}, behindProxy),
 		b.add(&subject{name: "cpctl-provider, unknown client ID", tenant: t, credentials: unknown, status: http.StatusUnauthorized}, provider),
 		b.add(&subject{name: "cpctl-provider, introspection", tenant: t}, b.startIntrospection),
 		b.add(&subject{name: "cpctl-provider, refresh", tenant: t}, b.refreshServer(b.redisFlags...)),

@@ -38,6 +38,7 @@ func TestGoldenLogOfLevel6FeaturesReplays(t *testing.T) {
 		apply(true, withRevocations(store.SessionRevocation{ID: "r2", RevokedAt: w.now}))
 		apply(true, w.createClient("acme", "app", `{"token_endpoint_auth_method": "none", "redirect_uris": ["com.example.app:/cb"],
 			"allowed_cors_origins": ["capacitor://localhost"]}`))
+		apply(true, w.createTenant("local", `{"issuer": "http://id.localhost:8080"}`)...)
 		apply(true, mutation.Mutation{Kind: mutation.TenantDelete, Tenant: "acme"})
 		return entries
 	})

@@ -32,12 +32,13 @@ type Cache struct {
 	mu    sync.RWMutex
 	docs  entries
 	at    appliedRecord     // the marker file's record at the time the cached documents were read
-	since time.Time         // when the cache first saw that record
+	since time.Time         // the earliest time at which that record can have been written
 	mark  *mark             // memory-mapped marker file; nil if it cannot be used
 	seen  [appliedSize]byte // raw bytes of the mapped marker file, saved when the at field was set
 	until time.Time         // when to reopen data/, to detect that it was moved or removed, or exceeds MaxAge
 
-	signers map[string]*signer // by file name
+	// signers has a *signer for each tenant and file name. It is separate from docs, so that a change of keys can evict them all.
+	signers entries
 
 	// verified outlives docs, so that an unchanged client that is read again needs no slow hash.
 	verified map[Ref]verifiedSecrets
@@ -54,7 +55,7 @@ const maxUpdate = 5 * time.Second
 
 // NewCache returns an empty cache that reads from files.
 func NewCache(files *Reader) *Cache {
-	return &Cache{files: files, docs: entries{}, signers: map[string]*signer{}, verified: map[Ref]verifiedSecrets{}}
+	return &Cache{files: files, docs: entries{}, signers: entries{}, verified: map[Ref]verifiedSecrets{}}
 }
 
 // Tenant returns a tenant.
@@ -275,10 +276,11 @@ func (c *Cache) advanceTo(d dir, now appliedRecord) (err error) {
 	changed, ok := c.files.changes(d, c.at, now)
 	if !ok {
 		clear(c.docs)
+		clear(c.signers)
 	}
 	c.evict(changed)
 	if now != c.at {
-		c.since = time.Now()
+		c.since = c.until.Add(-pathInterval) // the previous check; an idle cache may see a record long after it was written
 	}
 	c.at, c.mark, c.seen, c.until = now, m, seen, c.files.nextCheck()
 	return nil
@@ -289,6 +291,7 @@ func (c *Cache) evict(changed []Ref) {
 	for _, ref := range changed {
 		if ref.Kind == kindAll {
 			c.docs.removeTenant(ref.Tenant)
+			c.signers.removeTenant(ref.Tenant)
 			ref.Kind = kinds.Tenant
 		}
 		c.docs.remove(ref)
@@ -297,6 +300,7 @@ func (c *Cache) evict(changed []Ref) {
 		switch ref.Kind {
 		case kinds.Keyset:
 			c.docs.remove(Ref{kindJWKS, ref.Tenant, ""})
+			c.signers.removeTenant(ref.Tenant)
 		case kinds.Tenant:
 			c.recheckIssuer(ref.Tenant)
 			c.docs.remove(Ref{kindNames, ref.Tenant, "client"}) // the tenant may have been deleted

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,22 +123,42 @@ func TestUpdateBypassesTheCacheOnlyForItsTenant(t *testing.T) {
 
 // On a disk that is too full for the marker file, the node removes revoked clients unannounced.
 func TestStuckUpdateBypassesTheCacheForAllTenants(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t)
-		w.acme()
-		w.start("")
-		w.stop()
-		w.mark(map[string]string{"state": `"intent"`, "updating": `"other"`})
-		c, client := cached(w)
-		client("web")
+	for name, busy := range map[string]bool{"busy cache": true, "idle cache": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, hooks := newWorld(t), faultdisk.New(nil)
+				w.disk = hooks
+				w.acme()
+				w.tenant("other", 1)
+				w.start("")
+				defer w.files.Close()
+				c, client := cached(w)
+				client("web")
 
-		w.fatal(os.Remove(w.data("tenants/acme/clients/web.json")))
-		for range 6 {
-			c.Tenant("acme")
-			time.Sleep(time.Second)
-		}
-		if _, err := c.Client("acme", "web"); !errors.Is(err, reader.ErrNotFound) {
-			t.Errorf("a client whose file is gone: %v", err)
-		}
-	})
+				files := w.reader()
+				hooks.Set(func(call, _ string) error {
+					if m, _ := files.Marker(); !m.Settled && slices.Contains([]string{"create", "write", "pwrite"}, call) {
+						return syscall.ENOSPC
+					}
+					return nil
+				})
+				defer hooks.Set(nil)
+				w.client("other", "app", 2)
+				w.files.Publish(w.image())
+				synctest.Wait()
+				w.fatal(w.tx.Clients("acme").Delete("web"))
+				w.files.Publish(w.image())
+
+				for range 6 {
+					if busy {
+						c.Tenant("acme")
+					}
+					time.Sleep(time.Second)
+				}
+				if _, err := c.Client("acme", "web"); !errors.Is(err, reader.ErrNotFound) {
+					t.Errorf("a client whose file is gone: %v", err)
+				}
+			})
+		})
+	}
 }

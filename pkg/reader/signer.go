@@ -34,7 +34,7 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 	if key := c.activeSigner(tenant, file); key != nil {
 		return key, nil
 	}
-	s, err := c.readExportedKey(file)
+	s, err := c.readExportedKey(tenant, file)
 	if err != nil {
 		return nil, c.cannotSign(tenant, err)
 	}
@@ -54,7 +54,7 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 		until, ok := keys[i].SignsUntil(t.KeyPolicy)
 		if ok && keys[i].KID == s.key.KID && (until.IsZero() || time.Now().Before(until)) {
 			if until.IsZero() {
-				c.setSigner(file, &signer{s.file, s.key, &keys[i], time.Now()})
+				c.setSigner(tenant, file, &signer{s.file, s.key, &keys[i], time.Now()})
 			}
 			return s.key, nil
 		}
@@ -67,7 +67,7 @@ func (c *Cache) SigningKey(tenant, file string) (*SigningKey, error) {
 func (c *Cache) activeSigner(tenant, file string) *SigningKey {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	s := c.signers[file]
+	s, _ := c.signers.get(Ref{Tenant: tenant, Name: file}).(*signer)
 	if s == nil || freshness.Since(s.checked) >= pathInterval || !c.isCurrent(tenant) {
 		return nil
 	}
@@ -80,10 +80,10 @@ func (c *Cache) activeSigner(tenant, file string) *SigningKey {
 	return nil
 }
 
-func (c *Cache) setSigner(file string, s *signer) {
+func (c *Cache) setSigner(tenant, file string, s *signer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.signers[file] = s
+	c.signers.set(Ref{Tenant: tenant, Name: file}, s)
 }
 
 // cannotSign adds the remedy to an error about a tenant's key file.
@@ -106,7 +106,7 @@ func (c *Cache) cannotSign(tenant string, cause error) error {
 }
 
 // readExportedKey returns the key in file, using the cached copy if the file is unchanged.
-func (c *Cache) readExportedKey(file string) (*signer, error) {
+func (c *Cache) readExportedKey(tenant, file string) (*signer, error) {
 	now, err := os.Stat(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %w", ErrNotReady, err)
@@ -115,7 +115,7 @@ func (c *Cache) readExportedKey(file string) (*signer, error) {
 		return nil, err
 	}
 	c.mu.RLock()
-	s := c.signers[file]
+	s, _ := c.signers.get(Ref{Tenant: tenant, Name: file}).(*signer)
 	c.mu.RUnlock()
 	if s != nil && os.SameFile(s.file, now) && s.file.ModTime().Equal(now.ModTime()) && s.file.Size() == now.Size() {
 		return s, nil
@@ -130,6 +130,6 @@ func (c *Cache) readExportedKey(file string) (*signer, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	s = &signer{file: now, key: key} // if the file was replaced after Stat, the next check reads it again
-	c.setSigner(file, s)
+	c.setSigner(tenant, file, s)
 	return s, nil
 }

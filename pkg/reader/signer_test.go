@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -55,8 +57,15 @@ func TestSigningKeyChecksTheFileOnlyAfterAChangeOrASecond(t *testing.T) {
 		want("right after a revocation", "acme", "", reader.ErrNotReady)
 		export("second")
 		want("with the new file", "acme", "second", nil)
+		key, err := c.SigningKey("acme", file)
+		w.fatal(err)
+		revoked := weak.Make(key)
 		w.keys("acme", "third", 3)
 		w.publish()
 		want("as the first lookup after a revocation", "acme", "", reader.ErrNotReady)
+		if runtime.GC(); revoked.Value() != nil {
+			t.Error("the cache keeps a private key after its keyset has changed")
+		}
+		runtime.KeepAlive(c)
 	})
 }

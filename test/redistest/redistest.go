@@ -36,6 +36,12 @@ func Start(t testing.TB, settings ...string) *Server {
 	return start(t, "", settings)
 }
 
+// StartSentinel is like [Start] for a single sentinel.
+func StartSentinel(t testing.TB, settings ...string) *Server {
+	t.Helper()
+	return start(t, "--sentinel", settings)
+}
+
 // start starts a server, or a sentinel if mode is "--sentinel".
 func start(t testing.TB, mode string, settings []string) *Server {
 	t.Helper()

@@ -117,6 +117,7 @@ func openSentinel(serverURL string, password func() string) (*Store, error) {
 	timeout := max(defaultTimeout, options.DialTimeout, options.ReadTimeout, options.WriteTimeout, options.PoolTimeout)
 	options.Dialer = redis.NewDialer(&redis.Options{DialTimeout: timeout, TLSConfig: options.TLSConfig})
 	if options.TLSConfig != nil {
+		options.TLSConfig.ServerName = "" // verify each server by its own address, instead of the first sentinel's
 		options.Dialer = checkableTLS(options.Dialer)
 	}
 	// DialTimeout includes the search for the master, which continues after an operation has timed out. go-redis
@@ -184,6 +185,9 @@ func (s *Store) Check(ctx context.Context) error {
 	}
 	if _, err := s.Take(ctx, key); err != nil {
 		return fmt.Errorf("GETDEL: %w", err)
+	}
+	if err := s.Put(ctx, key, value, time.Now().Add(-time.Minute)); err != nil {
+		return fmt.Errorf("DEL: %w", err)
 	}
 	return nil
 }

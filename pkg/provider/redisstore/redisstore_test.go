@@ -1,16 +1,20 @@
 package redisstore
 
 import (
+	"crypto/ed25519"
+	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/redistest"
@@ -119,16 +123,31 @@ func TestLostResponseIsAnErrorAndNotAConflict(t *testing.T) {
 	wantValue(t, s, "key", []byte("new"))
 }
 
-func TestClosedTLSConnectionIsNotUsed(t *testing.T) {
-	server := redistest.Start(t)
-	web := httptest.NewTLSServer(nil) // started only to get a TLS certificate
-	web.Close()
-	proxy, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: web.TLS.Certificates})
+// tlsProxy forwards TLS connections to a server. Its certificate is self-signed, and valid only for its own address.
+type tlsProxy struct {
+	address     string
+	certificate *x509.Certificate
+	accepted    chan net.Conn
+}
+
+func startTLSProxy(t *testing.T, ip string, server *redistest.Server) *tlsProxy {
+	t.Helper()
+	public, private, _ := ed25519.GenerateKey(nil)
+	template := &x509.Certificate{IPAddresses: []net.IP{net.ParseIP(ip)}, NotAfter: inAnHour()}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, public, private)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer proxy.Close()
-	accepted := make(chan net.Conn, 10)
+	certificate, err := x509.ParseCertificate(der)
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy, err := tls.Listen("tcp", ip+":0", &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { proxy.Close() })
+	accepted := make(chan net.Conn, 1000)
 	go func() {
 		for {
 			client, err := proxy.Accept()
@@ -142,14 +161,49 @@ func TestClosedTLSConnectionIsNotUsed(t *testing.T) {
 			}
 		}
 	}()
+	return &tlsProxy{proxy.Addr().String(), certificate, accepted}
+}
 
-	s := open(t, "rediss://"+proxy.Addr().String()+"?skip_verify=true", "")
+func TestSentinelOverTLSVerifiesEachServerByItsOwnAddress(t *testing.T) {
+	master := startTLSProxy(t, "127.0.0.2", redistest.Start(t))
+	monitor := "sentinel monitor main " + strings.Replace(master.address, ":", " ", 1) + " 1"
+	sentinel := startTLSProxy(t, "127.0.0.1", redistest.StartSentinel(t, monitor))
+
+	check := func(trusted ...*tlsProxy) error {
+		s := open(t, "rediss://"+sentinel.address+"?master_name=main", "")
+		roots := x509.NewCertPool()
+		for _, proxy := range trusted {
+			roots.AddCert(proxy.certificate)
+		}
+		s.client.(*redis.Client).Options().TLSConfig.RootCAs = roots
+		return s.Check(t.Context())
+	}
+	if err := check(sentinel, master); err != nil {
+		t.Error(err)
+	}
+	if err := check(sentinel); err == nil {
+		t.Error("a master with an unknown certificate was accepted")
+	}
+}
+
+func TestCheckFindsEachMissingPermission(t *testing.T) {
+	for _, command := range []string{"set", "get", "getdel", "del", "@scripting"} {
+		server := redistest.Start(t, "user default on nopass ~* +@all -"+command)
+		if err := open(t, server.URL, "").Check(t.Context()); err == nil || !strings.Contains(err.Error(), "NOPERM") {
+			t.Errorf("without %s: %v", command, err)
+		}
+	}
+}
+
+func TestClosedTLSConnectionIsNotUsed(t *testing.T) {
+	proxy := startTLSProxy(t, "127.0.0.1", redistest.Start(t))
+	s := open(t, "rediss://"+proxy.address+"?skip_verify=true", "")
 	put(t, s, "key", []byte("old"), inAnHour())
 	wantValue(t, s, "key", []byte("old"))
-	if len(accepted) != 1 {
-		t.Fatalf("two commands used %d connections", len(accepted))
+	if len(proxy.accepted) != 1 {
+		t.Fatalf("two commands used %d connections", len(proxy.accepted))
 	}
-	(<-accepted).Close()
+	(<-proxy.accepted).Close()
 	if swapped, err := s.CompareAndSwap(t.Context(), "key", []byte("old"), []byte("new"), inAnHour()); !swapped || err != nil {
 		t.Errorf("swapped = %v, %v", swapped, err)
 	}

@@ -189,7 +189,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Provider {{ $labels.instance }} cannot write to its --state-dir, so logins and refreshes fail."
-          description: "Check the disk's free space, and the provider's log."
+          description: "Check the disk's free space, and the provider's log. After a failed sync, restart the provider."
       - alert: CpctlProviderSecretKeysDiffer
         expr: cpctl_provider_secret_key_mismatch == 1
         for: 5m

@@ -100,6 +100,7 @@ func TestReadmeGetsATokenAsInItsPicture(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	w.script("stopping", "kill $! && wait") // it runs in another session, so it would outlive the shell under nohup
 
 	screen := strings.NewReplacer(address, shown, filepath.Join(w.home, "work"), "/tmp").Replace(strings.Join(out, "\n"))
 	screen = regexp.MustCompile(`\d\d:\d\d:\d\d`).ReplaceAllString(screen, "09:41:00")

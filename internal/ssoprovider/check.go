@@ -24,6 +24,9 @@ import (
 // staleAge is the age of the files from which --check reports that the mirror is cut off.
 const staleAge = time.Minute
 
+// heartbeatWait is how long --check waits for the first heartbeat of a new mirror.
+const heartbeatWait = 5 * time.Second
+
 // report collects the lines that --check prints about one subject.
 type report struct{ notes, warnings, problems []string }
 
@@ -64,7 +67,7 @@ func (p *Provider) Check(ctx context.Context, out io.Writer) (problems int, err 
 	}
 
 	general := p.checkProvider(ctx, slugs)
-	if _, err := p.files.Age(); err != nil { // LogProblems omits this, because a new mirror's first heartbeat may be on its way
+	if err := p.waitForAge(ctx); err != nil { // LogProblems omits this, so that it need not wait
 		general.problemf("the mirror has not reached the cluster: %v", err)
 	}
 	write("provider", general)
@@ -80,6 +83,19 @@ func (p *Provider) Check(ctx context.Context, out io.Writer) (problems int, err 
 		write("tenant "+slug, r)
 	}
 	return problems, nil
+}
+
+// waitForAge returns an error if the age of the files stays unknown. A mirror reports that it is ready shortly before
+// its first heartbeat, which sets the age.
+func (p *Provider) waitForAge(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, heartbeatWait)
+	defer cancel()
+	for {
+		if _, err := p.files.Age(); err == nil || ctx.Err() != nil {
+			return err
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
 }
 
 // LogProblems logs the problems that can be found without asking an upstream or reading every client.

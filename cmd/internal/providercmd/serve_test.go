@@ -172,6 +172,22 @@ func writeCertificate(t *testing.T, dir, host string) (roots *x509.CertPool, fla
 	}
 }
 
+// A mirror writes data.fresh shortly after it reports that it is ready.
+func TestCheckWaitsForTheFirstHeartbeat(t *testing.T) {
+	t.Parallel()
+	d := deploy(newWorld(t, 1), 1, nil)
+	check, mirror := append(d.flagsOf(0), "--check"), d.mirrors[0]
+	runProvider(t, nil, check...).want(0)
+
+	mirror.Kill()
+	must(t, os.Remove(filepath.Join(mirror.Dir, "data.fresh")))
+	runProvider(t, nil, check...).want(exitFindings, "the mirror has not reached the cluster")
+
+	mirror.Start()
+	mirror.Ready()
+	runProvider(t, nil, check...).want(0)
+}
+
 func TestProviderFlagsAndHealthChecks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)

@@ -37,7 +37,7 @@ type Cache struct {
 	seen  [appliedSize]byte // raw bytes of the mapped marker file, saved when the at field was set
 	until time.Time         // when to reopen data/, to detect that it was moved or removed, or exceeds MaxAge
 
-	// signers has a *signer for each tenant and file name. It is separate from docs, so that a change of keys can evict them all.
+	// signers holds the parsed key files, by tenant and file name. They are evicted when the tenant's keyset changes.
 	signers entries
 
 	// verified outlives docs, so that an unchanged client that is read again needs no slow hash.

@@ -4,5 +4,6 @@
 //
 // The RPC server authenticates the caller, limits resource use and performs the calls, so this
 // package contains only routes and no permission checks. Start reading at [New]. write.go has the
-// routes that change one object, openapi.go describes the routes in OpenAPI, and schemas.go their bodies.
+// routes that change one object. openapi.go builds the OpenAPI document, and schemas.go builds the
+// schemas of requests and responses.
 package api

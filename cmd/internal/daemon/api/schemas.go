@@ -176,8 +176,8 @@ func addDocument(all object, kind string) error {
 // redactedFields are the fields that [store.View] removes.
 var redactedFields = []string{"hash", "mark", "registration_token_hash", "requires", "guarded_upstream"}
 
-// describeFields adds descriptions and allowed values to the schema of a stored document, or of the
-// nested object whose fields have paths with the given prefix.
+// describeFields adds descriptions and allowed values to the schema of a stored document. For a
+// nested object, prefix is the common prefix of its fields' paths.
 func describeFields(schema object, kind, prefix string) {
 	properties := schema["properties"].(object)
 	for _, name := range redactedFields {
@@ -217,8 +217,8 @@ func describeFields(schema object, kind, prefix string) {
 	}
 }
 
-// adaptFields rewrites the properties of a manifest's schema, which is meant for validators, so that code
-// generators derive the right types. result is the schema of the same object in a response.
+// adaptFields rewrites the properties of a manifest's schema so that code generators derive the right
+// types. The original is meant for validators. The parameter result is the schema of the same object in a response.
 func adaptFields(schema, result object) {
 	properties := schema["properties"].(object)
 	resultProperties := result["properties"].(object)

@@ -20,7 +20,8 @@ import (
 // each request short and lets the command show progress.
 const (
 	fewSecrets    = 100 // up to this many secrets are hashed by the apply request itself
-	secretsAtOnce = 50  // batch size
+	secretsAtOnce = 50  // initial batch size
+	shrinkFactor  = 5   // a batch that times out is repeated with the size divided by this
 	hashRounds    = 4   // maximum number of passes over all secrets
 )
 
@@ -51,7 +52,7 @@ func (a *applyFlags) hashSecrets(ctx context.Context, c reading.Source, m *manif
 	return nil
 }
 
-// hashInParts sends each secret to the leader once.
+// hashInParts makes one pass over the secrets.
 func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manifests, changes []plan.Object) error {
 	// 1. Collect the clients, and their tenants, which may not exist yet.
 	wanted, err := m.withSettingSecrets(a.env)
@@ -75,29 +76,46 @@ func (a *applyFlags) hashInParts(ctx context.Context, c reading.Source, m *manif
 
 	// 2. Send the clients in batches.
 	var done atomic.Int64
-	p := a.env.Progress(func() string {
-		return fmt.Sprintf("hashing secrets: %d of %d", min(int(done.Load()), len(clients)), len(clients))
-	})
+	total := len(clients)
+	p := a.env.Progress(func() string { return fmt.Sprintf("hashing secrets: %d of %d", done.Load(), total) })
 	defer p.Stop()
-	args := cluster.ApplyRequest{DryRun: true, HashSecrets: true, MaxDeletes: -1, Options: plan.Options{Owner: a.options.Owner, TakeOver: a.options.TakeOver}}
-	for part := range slices.Chunk(clients, secretsAtOnce) {
-		named := map[string]bool{}
-		for _, w := range part {
-			if t, ok := tenants[w.Tenant]; ok && !named[w.Tenant] {
-				named[w.Tenant] = true
-				part = append(slices.Clip(part), t)
-			}
-		}
-
-		within, cancel := a.withTimeout(ctx)
-		_, err := c.Apply(within, part, args)
-		cancel()
-		if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
+	for size := secretsAtOnce; len(clients) > 0; {
+		batch := clients[:min(size, len(clients))]
+		err := a.hashBatch(ctx, c, batch, tenants)
+		if ctx.Err() != nil {
 			return err
+		}
+		if errors.Is(err, store.ErrUnavailable) {
+			// A leader with little CPU time may need longer than the timeout for a batch. Its response can be
+			// late too, so the error does not distinguish it from a cluster that is down.
+			size /= shrinkFactor
+			if size == 0 || a.env.Flags.TimeoutGiven {
+				return err
+			}
+			continue
 		}
 		// Ignore other errors, which may only mean that this batch lacks a scope that a client refers to.
 		// The apply itself reports real errors.
-		done.Add(secretsAtOnce)
+		clients = clients[len(batch):]
+		done.Add(int64(len(batch)))
 	}
 	return nil
+}
+
+// hashBatch sends clients and the manifests of their tenants to the leader in one request.
+func (a *applyFlags) hashBatch(ctx context.Context, c reading.Source, clients []plan.Wanted, tenants map[string]plan.Wanted) error {
+	wanted := slices.Clone(clients)
+	named := map[string]bool{}
+	for _, w := range clients {
+		if t, ok := tenants[w.Tenant]; ok && !named[w.Tenant] {
+			named[w.Tenant] = true
+			wanted = append(wanted, t)
+		}
+	}
+
+	ctx, cancel := a.withTimeout(ctx)
+	defer cancel()
+	args := cluster.ApplyRequest{DryRun: true, HashSecrets: true, MaxDeletes: -1, Options: plan.Options{Owner: a.options.Owner, TakeOver: a.options.TakeOver}}
+	_, err := c.Apply(ctx, wanted, args)
+	return err
 }

@@ -1,25 +1,29 @@
 package apply
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
+	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/plan"
+	"github.com/cpctl/cpctl/pkg/rpc"
+	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Computing thousands of slow hashes in one request would exceed the request timeout.
-func TestApplyHashesSecretsInBatches(t *testing.T) {
-	const clients = 2*secretsAtOnce + 20
+// manySecrets returns a manifest file with a tenant and clients+1 secrets, and a cluster that lacks all but one of them.
+func manySecrets(t *testing.T, clients int) (w *clitest.World, file string) {
 	dir := t.TempDir()
 	manifests := strings.Builder{}
 	manifests.WriteString("kind: tenant\nslug: acme\n")
-	w := clitest.NewWorld()
+	w = clitest.NewWorld()
 	w.Applied.Created = clients
 	for i := range clients + 1 {
 		secret := filepath.Join(dir, fmt.Sprint(i, ".secret"))
@@ -31,11 +35,16 @@ func TestApplyHashesSecretsInBatches(t *testing.T) {
 			w.Applied.Objects = append(w.Applied.Objects, plan.Object{Action: plan.Create, Name: fmt.Sprint("client/acme/app-", i)})
 		}
 	}
-	file := filepath.Join(dir, "all.yaml")
+	file = filepath.Join(dir, "all.yaml")
 	if err := os.WriteFile(file, []byte(manifests.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return w, file
+}
 
+// Computing thousands of slow hashes in one request would exceed the request timeout.
+func TestApplyHashesSecretsInBatches(t *testing.T) {
+	w, file := manySecrets(t, 2*secretsAtOnce+20)
 	if r := w.Run("apply", "-f", file); r.Code != 0 {
 		t.Fatalf("%+v", r)
 	}
@@ -56,5 +65,52 @@ func TestApplyHashesSecretsInBatches(t *testing.T) {
 	}
 	if r := w.With(clock, "apply", "-f", file); r.Code != 0 || len(w.Applies) != 1+3*3+1 {
 		t.Errorf("%d calls, want three rounds of three between the comparison and the apply: %+v", len(w.Applies), r)
+	}
+}
+
+// slowLeader times out if a request asks it to hash more than limit secrets.
+type slowLeader struct {
+	*clitest.Fake
+	limit    int
+	hashed   map[string]bool // by client
+	timeouts int
+}
+
+func (l *slowLeader) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
+	if args.HashSecrets {
+		clients := slices.DeleteFunc(slices.Clone(wanted), func(w plan.Wanted) bool { return w.Secret == nil })
+		if len(clients) > l.limit {
+			l.timeouts++
+			return nil, store.Errorf(store.CodeUnavailable, "timed out")
+		}
+		for _, w := range clients {
+			l.hashed[w.Name] = true
+		}
+	}
+	return l.Fake.Apply(ctx, wanted, args)
+}
+
+func TestApplyShrinksBatchesForASlowLeader(t *testing.T) {
+	const clients = 2*secretsAtOnce + 7
+	for name, c := range map[string]struct {
+		limit                  int
+		flags                  []string
+		exit, hashed, timeouts int
+	}{
+		"slow":             {limit: 20, hashed: clients, timeouts: 1},
+		"very slow":        {limit: 2, hashed: clients, timeouts: 2},
+		"down":             {limit: 0, exit: 10, timeouts: 3},
+		"explicit timeout": {limit: 20, flags: []string{"--timeout", "30s"}, exit: 10, timeouts: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, file := manySecrets(t, clients)
+			leader := &slowLeader{Fake: w.Fake, limit: c.limit, hashed: map[string]bool{}}
+			dial := func(env *cli.Env) { env.Dial = func(rpc.Options) cli.Cluster { return leader } }
+			r := w.With(dial, append([]string{"apply", "-f", file}, c.flags...)...)
+			if r.Code != c.exit || len(leader.hashed) != c.hashed || leader.timeouts != c.timeouts {
+				t.Errorf("exit %d after %d hashes and %d timeouts, want %d, %d and %d\n%s",
+					r.Code, len(leader.hashed), leader.timeouts, c.exit, c.hashed, c.timeouts, r.Err)
+			}
+		})
 	}
 }

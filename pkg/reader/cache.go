@@ -245,6 +245,7 @@ func (c *Cache) reopen() (err error) {
 	}
 	if err != nil && !errors.Is(err, ErrStale) { // stale entries are usable again once the files are current
 		clear(c.docs)
+		clear(c.signers)
 		c.at, c.mark = appliedRecord{}, nil
 	}
 	return err

@@ -66,6 +66,17 @@ func TestSigningKeyChecksTheFileOnlyAfterAChangeOrASecond(t *testing.T) {
 		if runtime.GC(); revoked.Value() != nil {
 			t.Error("the cache keeps a private key after its keyset has changed")
 		}
+
+		export("third")
+		key, err = c.SigningKey("acme", file)
+		w.fatal(err)
+		unusable := weak.Make(key)
+		w.fatal(os.RemoveAll(filepath.Join(w.dir, "data")))
+		time.Sleep(time.Second)
+		want("without the published files", "acme", "", reader.ErrNotReady)
+		if runtime.GC(); unusable.Value() != nil {
+			t.Error("the cache keeps a private key after the published files were removed")
+		}
 		runtime.KeepAlive(c)
 	})
 }

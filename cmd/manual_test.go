@@ -34,7 +34,7 @@ var (
 )
 
 // TestManualCommandLinesParse checks every cpctl command line in the manual against the
-// command tree, including the ones that test/readme cannot run.
+// command tree, including the ones that test/manual cannot run.
 func TestManualCommandLinesParse(t *testing.T) {
 	var pages []string
 	for _, dir := range []string{"../docs", "../docs/guide", "../docs/reference"} {

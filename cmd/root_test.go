@@ -58,7 +58,7 @@ func TestHelpStartsWithCommonCommandsAndEndsWithTheGuide(t *testing.T) {
 }
 
 func TestEveryClusterCommandHasAnEndToEndTest(t *testing.T) {
-	scripts, _ := filepath.Glob("../test/story/testdata/*.txtar")
+	scripts, _ := filepath.Glob("../test/cli/testdata/*.txtar")
 	var all strings.Builder
 	for _, script := range scripts {
 		text, err := os.ReadFile(script)
@@ -76,7 +76,7 @@ func TestEveryClusterCommandHasAnEndToEndTest(t *testing.T) {
 	for _, cmd := range group.Commands() {
 		inStory := regexp.MustCompile(`(?m)^[^#\n]*cpctl .*cluster ` + cmd.Name() + `\b`).MatchString(all.String())
 		if !inStory && !slices.Contains(testedElsewhere, cmd.Name()) {
-			t.Errorf("no script in test/story/testdata runs %q", cmd.CommandPath())
+			t.Errorf("no script in test/cli/testdata runs %q", cmd.CommandPath())
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 const (

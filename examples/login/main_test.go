@@ -20,7 +20,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/provider/node"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // TestMain lets tests start their own binary as cpctl or as the example.

@@ -25,15 +25,15 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/providertest"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 const (
 	// mcpPrograms is the directory of an MCP server and clients that use the official SDKs.
-	mcpPrograms = "../../test/providertest/testdata/mcp"
+	mcpPrograms = "../../test/support/providertest/testdata/mcp"
 	// mcpCallback is the clients' redirect URI. Nothing connects to it.
 	mcpCallback = "http://127.0.0.1:33418/callback"
 )

@@ -19,7 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/provider/node"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 const appCallback = "https://app.example/cb"

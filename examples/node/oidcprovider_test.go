@@ -22,8 +22,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // installOIDCProvider copies examples/oidc-provider to a temporary directory, installs its

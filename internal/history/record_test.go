@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/faultdisk"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // The history returns each change exactly once, from any starting point. This must

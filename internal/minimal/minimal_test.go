@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/dataset"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/dataset"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // shownDocument creates a document from input and returns it as `get` would print it.

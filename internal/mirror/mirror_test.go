@@ -21,9 +21,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/crash"
-	"github.com/cpctl/cpctl/test/faultdisk"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/crash"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 // serves reports whether readers of the mirror's files see the state at index.

@@ -17,7 +17,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/cpctl/cpctl/test/storetest"
+	"github.com/cpctl/cpctl/test/support/storetest"
 )
 
 func must(t testing.TB, err error) {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/growth"
+	"github.com/cpctl/cpctl/test/support/growth"
 )
 
 // scopeGraph returns a change that creates the scopes s0 to s(n-1) with the given dependencies.

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 func TestOpenTruncatesATornLastLine(t *testing.T) {

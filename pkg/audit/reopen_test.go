@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/test/faultdisk"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 // Logrotate, an operator or a sync tool may move or replace the active file

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // adds names an environment variable that makes the test binary add contexts instead

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 // Whenever the process is killed, at least one complete copy of the directory exists.

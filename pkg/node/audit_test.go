@@ -14,9 +14,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/test/peers"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/peers"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // Automatic actions are logged too, exactly once, by the leader.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
-	"github.com/cpctl/cpctl/test/files"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // found formats the problems that a check reported, one per line.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // By the node's own clock, the certificate from the leader is not valid yet. The node

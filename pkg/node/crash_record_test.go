@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/snapshot"
-	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/support/crash"
 )
 
 // These events are recorded along with the system calls.

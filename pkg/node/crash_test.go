@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/crash"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/crash"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // To try every crash point, with many partial syncs:

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // A deposed leader receives a snapshot that ends within its uncommitted entries. Its raft would

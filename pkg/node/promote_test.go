@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/node/internal/members"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestPromoteMakesANonVoterAVoter(t *testing.T) {

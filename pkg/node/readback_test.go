@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/disk"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // corruptingDisk silently corrupts the data written to it.

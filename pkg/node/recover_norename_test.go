@@ -9,8 +9,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
-	"github.com/cpctl/cpctl/test/faultdisk"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // If raft/ cannot be renamed, the recovery keeps a copy of the log instead. It must

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // probeMembers probes the members listed in a directory, and describes those

@@ -21,7 +21,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // survey calls Survey and closes the result when the test ends.

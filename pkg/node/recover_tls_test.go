@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
-	"github.com/cpctl/cpctl/test/faultdisk"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // A directory with a missing or damaged tls/ can be recovered, because a recovery

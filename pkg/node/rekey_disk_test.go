@@ -19,8 +19,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/founding"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/test/files"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // keyDisk records saves of cluster.key that happen before raft/committed is synced,

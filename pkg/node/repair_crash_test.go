@@ -14,8 +14,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/check"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/crash"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/crash"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // A drifted node is crashed, in every variant, before each disk call of its repair.

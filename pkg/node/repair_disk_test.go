@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/cpctl/cpctl/test/crash"
-	"github.com/cpctl/cpctl/test/faultdisk"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/crash"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // If a disk call fails during a repair, the node either stays drifted or stops. The

@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftlog"
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/snapshot"
-	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/support/crash"
 )
 
 // driftNoted marks the point in a recording at which the node has recorded on

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // damageSnapshots flips a bit in a file of every snapshot that a node keeps.

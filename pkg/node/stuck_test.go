@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/leadership"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // slowDisk blocks log writes from when hangs is set until heal is called.

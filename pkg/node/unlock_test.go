@@ -20,8 +20,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/recovery"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/files"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func unlockKey(t *testing.T, hexByte string) *unlock.Keys {

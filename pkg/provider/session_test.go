@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider"
-	"github.com/cpctl/cpctl/test/storetest"
+	"github.com/cpctl/cpctl/test/support/storetest"
 )
 
 func TestAuthorizeValidatesTheRequest(t *testing.T) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/publish/internal/slots"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/faultdisk"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 func openMarker(t *testing.T, path string) (*CommittedMarker, Committed, bool) {

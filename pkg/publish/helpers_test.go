@@ -18,7 +18,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 const (

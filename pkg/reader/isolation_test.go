@@ -13,7 +13,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/faultdisk"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
 )
 
 // longID returns a client ID whose file name has over 200 bytes.

@@ -13,7 +13,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/quota"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // A caller over the connection limit gets an error that says so.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 func TestHintQuotesTheDataDirectory(t *testing.T) {

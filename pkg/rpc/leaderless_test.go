@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // A node without a leader reports for how long it has had none. For a read, the hint

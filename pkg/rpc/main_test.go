@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 func TestMain(m *testing.M) {

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc/internal/server"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // A rekey takes several calls. Later calls use the rollover ID from the first

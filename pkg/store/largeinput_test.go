@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/growth"
+	"github.com/cpctl/cpctl/test/support/growth"
 )
 
 func TestAddingElementsToAPatchTakesLinearTime(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // Code generators need a type for each field, and make a field with a default required.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/dataset"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/dataset"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // An acknowledged write survives kill -9 and takes effect exactly once. The

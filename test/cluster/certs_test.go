@@ -17,8 +17,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // With a certificate lifetime of 12 seconds, every node renews several times

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // A saturated leader keeps its leadership. For a longer run: go run

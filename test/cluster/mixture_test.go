@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/mixture"
+	"github.com/cpctl/cpctl/test/support/mixture"
 )
 
 var (

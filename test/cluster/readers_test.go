@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // Readers of each node's files see only complete documents and never an older

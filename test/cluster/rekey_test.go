@@ -19,8 +19,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 var rekeyedLine = regexp.MustCompile(`^cluster rekeyed: re-encrypted [0-9]+ secrets with the new key ([0-9a-f]{16}) and retired the old key ([0-9a-f]{16})\n$`)

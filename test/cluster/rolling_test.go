@@ -14,10 +14,10 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
-	"github.com/cpctl/cpctl/test/histories"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/histories"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // Every node is restarted with SIGTERM in turn, twice, under load. Clients

@@ -6,8 +6,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
-	"github.com/cpctl/cpctl/test/dataset"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/dataset"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // writers is the number of concurrent writers in [cluster.create].

@@ -12,7 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // A cluster stays at the feature level of its oldest node. A request that needs a higher level

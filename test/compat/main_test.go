@@ -3,9 +3,9 @@ package compat
 import (
 	"testing"
 
-	"github.com/cpctl/cpctl/test/earlier"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 func TestMain(m *testing.M) {

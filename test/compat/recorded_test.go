@@ -19,7 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/compat/earlier"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // recorded is an unpacked recording of an earlier version. The script named

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // A version before 0.4.0 rejects an encrypted directory as too new, and runs on it again once it

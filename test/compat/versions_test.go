@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/earlier"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/earlier"
 )
 
 // version is a cpctl binary: the current one, or one built from an earlier

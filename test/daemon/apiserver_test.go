@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // TestKubernetesAcceptsTheManifests applies the manifests to a real API server, in a namespace with

@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // keyDir is the output directory of "key export --all".

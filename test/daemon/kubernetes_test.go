@@ -22,11 +22,11 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/issuer"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // imageVariable passes the image to a copy of the test that runs in namespaces of its own.

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // maxStartupLines limits the INFO lines of a first start.

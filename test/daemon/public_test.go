@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // publicFlags enable the public endpoint and trust the test's X-Forwarded-For header.

@@ -18,7 +18,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // To run it for an hour: go test ./test/daemon -run TestTokensVerify -v -timeout 0

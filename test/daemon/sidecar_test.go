@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/reader"
-	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 // clusterForMirror starts a node that has the tenant acme and a signing key.

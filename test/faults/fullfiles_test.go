@@ -9,8 +9,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // mountSeparately mounts a small file system for a node's data directory, and a

@@ -7,8 +7,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/histories"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/histories"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // slugs are the tenants that the writers use. There are few, so that writes

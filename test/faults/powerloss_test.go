@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // A single node loses power during writes. Every acknowledged write survives

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // restore restores the archive that the last check saved, while the writers continue.

@@ -9,7 +9,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // trial is a cluster with writers and file readers, into which a test injects

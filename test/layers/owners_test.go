@@ -40,8 +40,8 @@ var ownersOfTests = []struct {
 	library string
 	places  []string
 }{
-	{"github.com/anishathalye/porcupine", []string{"test/histories"}},
-	{"github.com/rogpeppe/go-internal", []string{"test/story"}},
+	{"github.com/anishathalye/porcupine", []string{"test/support/histories"}},
+	{"github.com/rogpeppe/go-internal", []string{"test/cli"}},
 	{"github.com/santhosh-tekuri/jsonschema", []string{"internal/fields", "test/api"}},
 	{"pgregory.net/rapid", []string{"test/sequence"}},
 }
@@ -137,7 +137,7 @@ func TestForbiddenLibraryImportsAreDetected(t *testing.T) {
 			"pkg/applier/applier.go imports github.com/hashicorp/raft, which only pkg/fsm and pkg/node may"},
 		{"raft is allowed in the state machine", "pkg/fsm/fsm.go", "github.com/hashicorp/raft", ""},
 		{"a library of tests in the product", "pkg/node/lead.go", "github.com/anishathalye/porcupine",
-			"pkg/node/lead.go imports github.com/anishathalye/porcupine, which only test/histories may"},
+			"pkg/node/lead.go imports github.com/anishathalye/porcupine, which only test/support/histories may"},
 		{"a longer name is another library", "pkg/store/uri.go", "net/rpcx", ""},
 	} {
 		t.Run(c.caseName, func(t *testing.T) {

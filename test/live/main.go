@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/mistakes"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // runAsCpctl is the environment variable that makes the test binary act as

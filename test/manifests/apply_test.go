@@ -12,7 +12,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 var seed = flag.Uint64("seed", 0, "moments at which leaders are killed; chosen if 0")

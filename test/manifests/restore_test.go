@@ -13,8 +13,8 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/load"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // One command restores a deleted client from an archive, with its original secret,

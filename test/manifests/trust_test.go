@@ -13,8 +13,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 // createTrusts runs the commands under a heading of the manual, with a local issuer in place of the

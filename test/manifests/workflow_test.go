@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 // inSteps lists the expression contexts that are available in a step.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/store"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/load"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 var (

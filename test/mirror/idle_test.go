@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // cpuTime returns the CPU time that the threads of a process have used.

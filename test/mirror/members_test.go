@@ -9,7 +9,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // memberOf returns the node that a mirror is connected to, and the other nodes.

@@ -20,9 +20,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/publish"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/histories"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/load"
+	"github.com/cpctl/cpctl/test/support/histories"
+	"github.com/cpctl/cpctl/test/support/load"
 )
 
 // trialTenants have slugs that a search can find: every document contains its tenant's slug,

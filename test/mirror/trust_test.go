@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/issuer"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 func TestMirrorLogsInWithTheCurrentOIDCToken(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // try runs a command as it is written, without a default server or timeout.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // simulated lists the injected consensus and replication bugs that the simulation in test/sim

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // patience is the timeout for one build or one test run.

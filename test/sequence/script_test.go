@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // prelude starts a cluster like that of the test.

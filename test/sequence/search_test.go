@@ -13,8 +13,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/mistakes"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 var (

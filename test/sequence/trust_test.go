@@ -7,7 +7,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/rpc"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/issuer"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 // A trust is bound to a tenant, and has issued one certificate.

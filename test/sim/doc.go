@@ -35,7 +35,7 @@
 // # Limits
 //
 // Disk writes take no simulated time, so a node is killed only between writes, and no write
-// is ever lost. Crashes inside a write and power failures are covered by test/crash and
+// is ever lost. Crashes inside a write and power failures are covered by test/support/crash and
 // test/faults. A paused node sends and receives nothing, but its timers keep running.
 // Only the disks of mirrors get full, and rounds with mirrors have no restores, membership
 // changes or clock offsets.

@@ -21,12 +21,12 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/testhook"
 	"github.com/cpctl/cpctl/internal/freshness"
-	"github.com/cpctl/cpctl/test/issuer"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/mistakes"
-	"github.com/cpctl/cpctl/test/mixture"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/issuer"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/mixture"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 var (

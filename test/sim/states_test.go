@@ -8,7 +8,7 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/node"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/mixture"
+	"github.com/cpctl/cpctl/test/support/mixture"
 )
 
 // stateChecker watches the states that the nodes expose. It checks that all nodes have

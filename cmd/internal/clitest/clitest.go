@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // RunFunc runs one command line and returns its exit code.

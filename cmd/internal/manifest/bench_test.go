@@ -10,7 +10,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/dataset"
+	"github.com/cpctl/cpctl/test/support/dataset"
 )
 
 // BenchmarkRead reads 10,000 documents from a directory tree, a YAML stream and a JSON

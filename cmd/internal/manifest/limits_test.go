@@ -10,7 +10,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd/internal/cli"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/growth"
+	"github.com/cpctl/cpctl/test/support/growth"
 )
 
 // numbered repeats a format n times, with the number of the repetition as its argument.

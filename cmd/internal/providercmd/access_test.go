@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 const ledger = "https://ledger.acme.test/mcp"

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // logInAtSSO fills in the pages of testdata/upstream.mjs.

@@ -19,9 +19,9 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 const devSecret = "cpctl-dev-secret-not-for-production"
@@ -234,7 +234,7 @@ func TestDevServesExportedManifests(t *testing.T) {
 	t.Run("people", func(t *testing.T) {
 		long.Test(t) // it builds the MCP programs
 		address, mcp := live.ReserveAddress(t), filepath.Join(dir, "mcp")
-		if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
+		if out, err := exec.Command("go", "-C", providertest.Repository(t)+"/test/support/providertest/testdata/mcp", "build", "-buildvcs=false", "-o", mcp, ".").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		server := providertest.Start(t, exec.Command(mcp, "server", "http://"+address+"/acme", "")).Next("ready")

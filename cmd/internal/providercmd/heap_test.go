@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // The heap may grow by the ballast before it is collected, unless the operator has configured the collector.

@@ -28,10 +28,10 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/pkg/provider/node"
-	"github.com/cpctl/cpctl/test/earlier"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // TestMain lets tests start their own binary as cpctl or as cpctl-provider.

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
-	"github.com/cpctl/cpctl/test/providertest"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
 // terminal is a shell that runs the commands of the guide, with free ports in place of the documented ones.
@@ -47,7 +47,7 @@ func (s *terminal) follow(steps ...providertest.Step) {
 }
 
 // TestManual follows the first two pages of the guide, with the npm package oidc-provider as the SSO. A
-// person and the official MCP SDKs log in through Chromium. TestGuide in test/readme compares the output
+// person and the official MCP SDKs log in through Chromium. TestGuide in test/manual compares the output
 // of the commands that need no SSO.
 func TestManual(t *testing.T) {
 	t.Parallel()
@@ -88,7 +88,7 @@ func TestManual(t *testing.T) {
 		upstream := writeFile(t, packages, "upstream.mjs", readFile(t, "testdata/upstream.mjs"))
 		sso := providertest.Start(t, exec.Command("node", upstream, issuer+"/callback", "s3cret/+ %")).Next("ready")
 
-		programs, goSDK := repository+"/test/providertest/testdata/mcp", filepath.Join(dir, "mcp")
+		programs, goSDK := repository+"/test/support/providertest/testdata/mcp", filepath.Join(dir, "mcp")
 		if out, err := exec.Command("go", "-C", programs, "build", "-buildvcs=false", "-o", goSDK, ".").CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}

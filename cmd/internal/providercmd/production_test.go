@@ -19,7 +19,7 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 func (p *replica) awaitMetric(t *testing.T, line string) {

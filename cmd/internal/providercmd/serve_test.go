@@ -23,8 +23,8 @@ import (
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/providertest"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/providertest"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 func (p *replica) probe(t *testing.T, path string) page {

@@ -18,7 +18,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/ssoprovider"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 var recordFrom = flag.String("record", "", "record what the cpctl-provider in `DIR` stores; DIR is named after its commit")

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/earlier"
 	"github.com/cpctl/cpctl/test/live"
-	"github.com/cpctl/cpctl/test/long"
-	"github.com/cpctl/cpctl/test/redistest"
+	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/long"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 // An upgrade from 0.5.0, one process at a time, logs nobody out and fails no request. Providers that still

@@ -1,7 +1,7 @@
 // Package network opens the listeners and connections of a node.
 //
 // The program always uses the operating system's network. Tests that run nodes in
-// simulated time replace it with one in memory (see test/simnet). The replacement is
+// simulated time replace it with one in memory (see test/support/simnet). The replacement is
 // selected by data directory, so that such tests can run in parallel with each other and
 // with tests that use real sockets, and so that the public API needs no option for it.
 package network

@@ -17,8 +17,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/redistest"
-	"github.com/cpctl/cpctl/test/storetest"
+	"github.com/cpctl/cpctl/test/support/redistest"
+	"github.com/cpctl/cpctl/test/support/storetest"
 )
 
 func open(t *testing.T, serverURL, password string) *Store {

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 // No other test compiles the overlay files.

@@ -15,7 +15,7 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/reading"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/dataset"
+	"github.com/cpctl/cpctl/test/support/dataset"
 )
 
 func TestExportToADirectoryFetchesOnlyTheLabeledObjects(t *testing.T) {

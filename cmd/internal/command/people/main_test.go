@@ -5,7 +5,7 @@ import (
 
 	"github.com/cpctl/cpctl/cmd"
 	"github.com/cpctl/cpctl/cmd/internal/clitest"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 func TestMain(m *testing.M) {

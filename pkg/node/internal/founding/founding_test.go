@@ -11,7 +11,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/home"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/files"
+	"github.com/cpctl/cpctl/test/support/files"
 )
 
 // An existing cluster.key may be the last copy, so Begin uses it and never overwrites

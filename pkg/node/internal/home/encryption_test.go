@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/support/crash"
 )
 
 func must(t *testing.T, err error) {

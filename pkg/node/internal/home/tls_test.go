@@ -14,7 +14,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/support/crash"
 )
 
 // After a crash or power loss at any point, the three files in tls/ are either all old

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/test/peers"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 func TestMuxRoutesByProtocol(t *testing.T) {

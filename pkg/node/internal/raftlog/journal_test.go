@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/crash"
+	"github.com/cpctl/cpctl/test/support/crash"
 )
 
 // copyKilled copies a log's files as a killed process would leave them.

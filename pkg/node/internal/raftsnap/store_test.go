@@ -18,9 +18,9 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/disk"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/faultdisk"
-	"github.com/cpctl/cpctl/test/files"
-	"github.com/cpctl/cpctl/test/long"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+	"github.com/cpctl/cpctl/test/support/files"
+	"github.com/cpctl/cpctl/test/support/long"
 )
 
 func openStore(t *testing.T, fs disk.FS) *Store {

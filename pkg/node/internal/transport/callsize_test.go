@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/test/peers"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/peers"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // slowLink limits all connections of a node to a total of rate bytes per second.

@@ -27,9 +27,9 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/raftsnap"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
-	"github.com/cpctl/cpctl/test/peers"
 	"github.com/cpctl/cpctl/test/poll"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/peers"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // lines is a state machine that stores each command as a line. It ignores duplicates,

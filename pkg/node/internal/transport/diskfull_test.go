@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 // A node with a full disk still accepts heartbeats, but rejects every call that would

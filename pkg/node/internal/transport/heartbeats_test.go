@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 // heartbeatOf returns a heartbeat from leader in the given term.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/cpctl/cpctl/pkg/node/internal/port"
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
-	"github.com/cpctl/cpctl/test/peers"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 // dialCounter counts a node's outgoing connection attempts.

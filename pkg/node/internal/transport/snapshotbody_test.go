@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/test/peers"
-	"github.com/cpctl/cpctl/test/simnet"
+	"github.com/cpctl/cpctl/test/support/peers"
+	"github.com/cpctl/cpctl/test/support/simnet"
 )
 
 // If the leader's machine dies while it sends a snapshot, the connection stays open

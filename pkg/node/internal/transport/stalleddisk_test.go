@@ -9,8 +9,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/cpctl/cpctl/test/peers"
 	"github.com/cpctl/cpctl/test/poll"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 // StandBack suppresses a leader's heartbeats. They resume after the given time if no

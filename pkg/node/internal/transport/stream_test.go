@@ -16,7 +16,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/records"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/peers"
+	"github.com/cpctl/cpctl/test/support/peers"
 )
 
 func TestRaftAddress(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/mutation"
-	"github.com/cpctl/cpctl/test/issuer"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 // simulatedIssuer replaces the network for a keyCache in simulated time.

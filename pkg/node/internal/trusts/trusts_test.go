@@ -17,7 +17,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/node/internal/coretest"
 	"github.com/cpctl/cpctl/pkg/pki"
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/issuer"
+	"github.com/cpctl/cpctl/test/support/issuer"
 )
 
 var root = access.Local("0")

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/cpctl/cpctl/test/growth"
+	"github.com/cpctl/cpctl/test/support/growth"
 )
 
 func TestConvertIsLinearInTheLengthOfLists(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/store"
-	"github.com/cpctl/cpctl/test/growth"
+	"github.com/cpctl/cpctl/test/support/growth"
 )
 
 func TestCheckIsLinearInTheDepthOfSettings(t *testing.T) {

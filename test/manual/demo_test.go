@@ -1,0 +1,136 @@
+package manual_test
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/cpctl/cpctl/test/support/long"
+)
+
+const demoCommand = "go run . demo"
+
+func TestDemoShowsAChangeReachAllNodesAndTheMirror(t *testing.T) {
+	t.Parallel()
+	w := open(t)
+	demo := exec.Command(filepath.Join(w.home, "bin", "cpctl"), "demo")
+	demo.Env = w.env
+	printed := printedByDemo(t, demo)
+	if _, rest, _ := strings.Cut(printed, "\n\n"); strings.Count(rest, "\n") > 24-2 { // the first paragraph depends on TMPDIR
+		t.Errorf("the demo does not fit on a screen of 24 lines:\n%s", printed)
+	}
+	for _, name := range []string{"n1", "n2", "n3", "mirror"} {
+		if !regexp.MustCompile(`(?m)^  ` + name + ` +\d+ ms +"https://acme.example/new"$`).MatchString(printed) {
+			t.Errorf("the demo does not show the change at %s:\n%s", name, printed)
+		}
+	}
+}
+
+// printedByDemo starts a demo and returns what it prints before it waits for the user.
+func printedByDemo(t *testing.T, demo *exec.Cmd) string {
+	t.Helper()
+	out, err := demo.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	demo.Stderr = os.Stderr
+	start(t, demo)
+	late := time.AfterFunc(10*patience, func() { demo.Process.Kill() })
+	defer late.Stop()
+
+	var printed strings.Builder
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		printed.WriteString(lines.Text() + "\n")
+		if strings.HasPrefix(lines.Text(), "Press Ctrl-C to stop") {
+			return printed.String()
+		}
+	}
+	t.Fatalf("the demo ended early:\n%s", printed.String())
+	return ""
+}
+
+// With only Go installed, the commands that the demo suggests work in a second
+// terminal. Killing "go run" leaves no files behind.
+func TestDemoWorksWithGoRun(t *testing.T) {
+	long.Test(t) // it links the program
+	temp, err := os.MkdirTemp("", "demo")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(temp) })
+	demo := exec.Command("sh", "-c", "exec "+demoCommand)
+	demo.Dir = root
+	demo.Env = append(os.Environ(), "TMPDIR="+temp)
+	printed := printedByDemo(t, demo)
+
+	commands := regexp.MustCompile(`(?m)^  (export .*|go run .*|cat .*)$`).FindAllStringSubmatch(printed, -1)
+	if len(commands) != 6 { // the demo ran the first two itself
+		t.Fatalf("%d commands in:\n%s", len(commands), printed)
+	}
+	var typed []string
+	for _, c := range commands[2:] {
+		typed = append(typed, c[1])
+	}
+	// The last command reads the mirror's file, which may lag behind the write.
+	typed[3] = waitUntil(typed[3] + " | grep /mine")
+	terminal := exec.Command("sh", "-ec", strings.Join(typed, "\n"))
+	terminal.Dir = root
+	if out, err := terminal.CombinedOutput(); err != nil || !strings.Contains(string(out), `"https://acme.example/mine"`) {
+		t.Errorf("typed: %q\nprinted: %s%v", typed, out, err)
+	}
+
+	if err := demo.Process.Signal(syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		left, err := filepath.Glob(filepath.Join(temp, "cpctl-demo*"))
+		if err != nil || len(left) == 0 {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("%s is left", left)
+		}
+	}
+}
+
+// Ctrl-C is the normal way to stop the demo, so the exit code is 0, even though "go
+// run" usually treats an interrupt as a failure.
+func TestCtrlCEndsTheDemoWithExit0(t *testing.T) {
+	long.Test(t) // it links the program
+	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	keyboard := os.NewFile(uintptr(fd), "/dev/ptmx")
+	defer keyboard.Close()
+	n, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	if err := errors.Join(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)); err != nil {
+		t.Fatal(err)
+	}
+	tty, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tty.Close()
+
+	demo := exec.Command("sh", "-c", "exec "+demoCommand)
+	demo.Dir, demo.Stdin = root, tty
+	demo.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+	printedByDemo(t, demo)
+	if _, err := keyboard.WriteString("\x03"); err != nil {
+		t.Fatal(err)
+	}
+	if err := demo.Wait(); err != nil {
+		t.Errorf("the demo ended with %v", err)
+	}
+}

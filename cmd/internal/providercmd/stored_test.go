@@ -11,12 +11,15 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/freshness"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
+	"github.com/cpctl/cpctl/internal/statedir"
 	"github.com/cpctl/cpctl/pkg/provider/redisstore"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
@@ -26,8 +29,8 @@ var recordFrom = flag.String("record", "", "record what the cpctl-provider in `D
 // recording is what a released provider left behind. Its keys and secrets are used nowhere else.
 type recording struct {
 	Time    time.Time
-	Files   map[string][]byte // the mirror's files and keys, and the provider's configuration
-	Redis   map[string]string
+	Files   map[string][]byte // the mirror's files and keys, and the provider's configuration and state directory
+	Redis   map[string]string // empty with a state directory
 	Cookies map[string][]*http.Cookie // by browser
 	Values  map[string]string         // tokens, codes and secrets
 }
@@ -38,10 +41,19 @@ func TestRecordStore(t *testing.T) {
 	if *recordFrom == "" {
 		t.Skip("it runs only with -record")
 	}
-	w, redis := newWorld(t, 1), redistest.Start(t)
+	record(t, "store-"+filepath.Base(*recordFrom)+".json", redistest.Start(t))
+	record(t, "store-"+filepath.Base(*recordFrom)+"-state-dir.json", nil)
+}
+
+// record saves a recording in testdata. If redis is nil, the provider uses a state directory.
+func record(t *testing.T, name string, redis *redistest.Server) {
+	w := newWorld(t, 1)
 	w.cpctl("client", "update", "app", "-t", "acme", "--add", "scopes=offline_access", "--add", "audience=batch")
-	p := startProgram(t, filepath.Join(*recordFrom, "cpctl-provider"), append(w.newMirror(),
-		"--redis", redis.URL, "--secret-key-file", writeFile(t, w.Dir, "secret.key", strings.Repeat("a1", 32)))...)
+	stored, flags := "state", []string{"--state-dir", filepath.Join(w.Dir, "state")}
+	if redis != nil {
+		stored, flags = "secret.key", []string{"--redis", redis.URL, "--secret-key-file", writeFile(t, w.Dir, "secret.key", strings.Repeat("a1", 32))}
+	}
+	p := startProgram(t, filepath.Join(*recordFrom, "cpctl-provider"), append(w.newMirror(), flags...)...)
 	r := recording{Files: map[string][]byte{}, Redis: map[string]string{}, Cookies: map[string][]*http.Cookie{}}
 	logIn := func(u *user, subject string) page {
 		login := ssoLogin{idToken: map[string]any{"sub": subject}, userinfo: map[string]any{"sub": subject}}
@@ -77,11 +89,14 @@ func TestRecordStore(t *testing.T) {
 
 	address, _ := url.Parse(issuer)
 	r.Time, r.Cookies["logged in"], r.Cookies["logged out"] = time.Now(), u.Jar.Cookies(address), leaver.Jar.Cookies(address)
-	client := redis.Client(t)
-	for _, key := range client.Keys(t.Context(), "*").Val() {
-		r.Redis[key] = client.Get(t.Context(), key).Val()
+	p.terminate()
+	if redis != nil {
+		client := redis.Client(t)
+		for _, key := range client.Keys(t.Context(), "*").Val() {
+			r.Redis[key] = client.Get(t.Context(), key).Val()
+		}
 	}
-	for _, root := range []string{"mirror1/data", "keys1", "upstreams.yaml", "corp.secret", "secret.key"} {
+	for _, root := range []string{"mirror1/data", "keys1", "upstreams.yaml", "corp.secret", stored} {
 		must(t, fs.WalkDir(os.DirFS(w.Dir), root, func(path string, entry fs.DirEntry, err error) error {
 			if err == nil && entry.Type().IsRegular() {
 				r.Files[path], err = os.ReadFile(filepath.Join(w.Dir, path))
@@ -91,11 +106,10 @@ func TestRecordStore(t *testing.T) {
 	}
 	text, err := json.MarshalIndent(r, "", "\t")
 	must(t, err)
-	writeFile(t, "testdata", "store-"+filepath.Base(*recordFrom)+".json", string(text)+"\n")
+	writeFile(t, "testdata", name, string(text)+"\n")
 }
 
 func TestStoreOfEveryReleaseStillWorks(t *testing.T) {
-	t.Parallel()
 	paths, _ := filepath.Glob("testdata/store-*.json")
 	if len(paths) == 0 {
 		t.Fatal("there are no recordings")
@@ -103,14 +117,21 @@ func TestStoreOfEveryReleaseStillWorks(t *testing.T) {
 	for _, path := range paths {
 		var r recording
 		must(t, json.Unmarshal([]byte(readFile(t, path)), &r))
-		dir, redis := t.TempDir(), redistest.Start(t)
+		dir := t.TempDir()
 		for name, content := range r.Files {
 			must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 			writeFile(t, dir, name, string(content))
 		}
-		client := redis.Client(t)
-		for key, value := range r.Redis {
-			must(t, client.Set(t.Context(), key, value, 0).Err())
+		// Published files are valid only during the boot in which they were written.
+		bootID := regexp.MustCompile(`"boot_id":"([^"]+)"`).FindSubmatch(r.Files["mirror1/data/.applied"])[1]
+		t.Setenv(freshness.BootIDEnv, writeFile(t, dir, "boot_id", string(bootID)))
+		var redis *redistest.Server
+		if len(r.Redis) > 0 {
+			redis = redistest.Start(t)
+			client := redis.Client(t)
+			for key, value := range r.Redis {
+				must(t, client.Set(t.Context(), key, value, 0).Err())
+			}
 		}
 
 		// A code lasts only a minute, so the provider runs shortly after the recording.
@@ -119,16 +140,23 @@ func TestStoreOfEveryReleaseStillWorks(t *testing.T) {
 }
 
 // providerAt calls f with a provider whose clock shows the given time. It runs in this process, with the
-// files of the first mirror of the world in dir.
+// files of the first mirror of the world in dir. If redis is nil, it uses the state directory in dir.
 func providerAt(t *testing.T, now time.Time, dir string, redis *redistest.Server, f func(*testing.T, http.RoundTripper)) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(now))
-		store, err := redisstore.Open(redis.URL+"?read_timeout=1m", "")
-		must(t, err)
-		defer store.Close()
-		p, err := ssoprovider.New(ssoprovider.Config{
-			DataDir: dir + "/mirror1", KeysDir: dir + "/keys1", UpstreamsFile: dir + "/upstreams.yaml", SecretKeyFile: dir + "/secret.key", Redis: store,
-		})
+		config := ssoprovider.Config{DataDir: dir + "/mirror1", KeysDir: dir + "/keys1", UpstreamsFile: dir + "/upstreams.yaml"}
+		if redis == nil {
+			store, err := statedir.Open(dir + "/state")
+			must(t, err)
+			defer store.Close()
+			config.State, config.SecretKeyFile = store, store.KeyFile()
+		} else {
+			store, err := redisstore.Open(redis.URL+"?read_timeout=1m", "")
+			must(t, err)
+			defer store.Close()
+			config.Redis, config.SecretKeyFile = store, dir+"/secret.key"
+		}
+		p, err := ssoprovider.New(config)
 		must(t, err)
 		defer p.Close()
 		f(t, roundTripper(func(request *http.Request) (*http.Response, error) {
@@ -167,7 +195,9 @@ func (r recording) check(t *testing.T, provider http.RoundTripper) {
 	u.authorize("prompt=none&id_token_hint="+r.Values["ID token"]).want(http.StatusFound, "code=") // the session and its consent
 	leaver.authorize("prompt=none").want(http.StatusFound, "error=login_required")
 	u.redeem(r.Values["code"]).want(http.StatusOK)
-	u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", r.Values["device code"]).want(http.StatusOK)
+	if len(r.Redis) > 0 { // a state directory does not keep unfinished logins
+		u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", r.Values["device code"]).want(http.StatusOK)
+	}
 	u.refresh(refresh("refresh token").want(http.StatusOK)).want(http.StatusOK)
 	refresh("revoked refresh token").want(http.StatusBadRequest, "invalid_grant")
 

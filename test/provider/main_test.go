@@ -1,6 +1,6 @@
 //go:build linux
 
-package providercmd
+package provider
 
 import (
 	"crypto/ecdsa"
@@ -27,6 +27,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
 
+	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
 	"github.com/cpctl/cpctl/pkg/provider/node"
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -37,9 +38,7 @@ import (
 // TestMain lets tests start their own binary as cpctl or as cpctl-provider.
 func TestMain(m *testing.M) {
 	node.Main()
-	if filepath.Base(os.Args[0]) == "cpctl-provider" {
-		Main("")
-	}
+	asprovider.Main()
 	live.Main(m)
 	earlier.RemovePrograms()
 }
@@ -64,6 +63,14 @@ func readFile(t testing.TB, path string) string {
 	must(t, err)
 	return string(content)
 }
+
+// These are the documented exit codes of cpctl-provider.
+const (
+	exitFailure     = 1
+	exitUsage       = 2
+	exitUnavailable = 10
+	exitFindings    = 20
+)
 
 const (
 	// issuer is that of the tenant acme. Tests send its requests to a replica of their choice.
@@ -127,7 +134,7 @@ func (w *world) newMirror() (flags []string) {
 
 func providerCommand(flags ...string) *exec.Cmd {
 	cmd := exec.Command(live.Self(), flags...)
-	cmd.Args[0], cmd.Env = "cpctl-provider", []string{}
+	cmd.Args[0], cmd.Env = asprovider.Name, []string{}
 	return cmd
 }
 

@@ -1,6 +1,6 @@
 //go:build linux
 
-package providercmd
+package provider
 
 import (
 	"crypto/rand"

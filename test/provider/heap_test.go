@@ -1,6 +1,6 @@
 //go:build linux
 
-package providercmd
+package provider
 
 import (
 	"regexp"
@@ -14,6 +14,7 @@ import (
 // The heap may grow by the ballast before it is collected, unless the operator has configured the collector.
 func TestBallastYieldsToTheEnvironment(t *testing.T) {
 	t.Parallel()
+	const ballastSize = 16 << 20
 	flags := newWorld(t, 1).newMirror()
 	for variable, want := range map[string]bool{"GOGC=": true, "GOGC=100": false, "GOMEMLIMIT=1GiB": false} {
 		monitor := live.ReserveAddress(t)

@@ -32,6 +32,7 @@ import (
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/providertest"
 )
 
@@ -39,6 +40,9 @@ import (
 func TestMain(m *testing.M) {
 	node.Main()
 	asprovider.Main()
+	if !live.AsCpctl() {
+		long.Waiting(2)
+	}
 	live.Main(m)
 	earlier.RemovePrograms()
 }
@@ -134,7 +138,7 @@ func (w *world) newMirror() (flags []string) {
 
 func providerCommand(flags ...string) *exec.Cmd {
 	cmd := exec.Command(live.Self(), flags...)
-	cmd.Args[0], cmd.Env = asprovider.Name, []string{}
+	cmd.Args[0], cmd.Env = asprovider.Name, []string{"GORACE=atexit_sleep_ms=0"} // otherwise -race adds a second to each exit
 	return cmd
 }
 
@@ -162,8 +166,12 @@ func startProgram(t testing.TB, program string, flags ...string) *replica {
 	cmd := providerCommand(append(flags, "--listen", "127.0.0.1:0", "--http", p.monitor)...)
 	cmd.Path, cmd.Stderr = program, log
 	t.Cleanup(func() {
+		text := readFile(t, p.logFile)
+		if strings.Contains(text, "WARNING: DATA RACE") { // a killed process cannot report it in its exit code
+			t.Error("the provider has a data race")
+		}
 		if t.Failed() {
-			t.Log(readFile(t, p.logFile))
+			t.Log(text)
 		}
 	})
 	p.Process = providertest.Start(t, cmd)

@@ -50,225 +50,257 @@ func (u *user) dropped(address string) {
 
 var wrongAccount = ssoLogin{userinfo: map[string]any{"email": "anna@private.test", "groups": nil}}
 
-func TestPages(t *testing.T) {
-	t.Parallel()
+// These are parts of the page for an expired login to the client app.
+const expired, appSite = "This page has expired", `href="https://app.acme.test/"`
+
+// startPagesWorld starts a replica whose tenant has a name, a support link and the self-registered client agent.
+func startPagesWorld(t *testing.T) (*world, *replica) {
 	w := newWorld(t, 1)
 	w.writeUpstreams("tenants: ['*']")
 	w.cpctl("tenant", "update", "acme", "--display-name", "Acme Inc.", "--set", "quotas.max_registered_clients=1", "--set", "support_uri=mailto:help@acme.test")
 	w.cpctl("apply", "-f", writeFile(t, t.TempDir(), "agent.yaml", `{kind: client, tenant: acme, client_id: agent, registered: true,
  token_endpoint_auth_method: none, scopes: [api], grant_types: [authorization_code, "`+deviceGrant+`"], client_uri: "https://agent.test/",
  redirect_uris: ["`+appCallback+`"], post_logout_redirect_uris: ["https://agent.test/bye"]}`))
-	p, sso := startReplica(t, w.newMirror()...), w.sso
-	const expired, appSite = "This page has expired", `href="https://app.acme.test/"`
-	consentOf := func(u *user, query string) page {
-		return u.get(sso.authenticate(u.authorize(query), ssoLogin{})).want(http.StatusOK, "Allow access?")
-	}
-
-	t.Run("redirect is repeated only for the same browser and an unredeemed code", func(t *testing.T) {
-		u, sameAccount := newUser(t, p), newUser(t, p)
-		sameAccount.logIn(sso, ssoLogin{})
-		consent := consentOf(u, "state=s1")
-		code := u.approve(consent)
-		u.post(consent.address, "answer", "yes").want(http.StatusSeeOther, appCallback, "code="+code, "state=s1")
-		u.get(consent.address).want(http.StatusFound, "code="+code)
-		u.post(consent.address, "answer", "no").want(http.StatusGone).lacks(code)
-		for _, other := range []*user{sameAccount, newUser(t, p)} {
-			other.post(consent.address, "answer", "yes").want(http.StatusGone).lacks(code)
-		}
-		u.redeem(code).want(http.StatusOK)
-		u.get(consent.address).want(http.StatusGone, expired, appSite, "anna@acme.test").lacks(code)
-		u.redeem(code).want(http.StatusBadRequest, "invalid_grant")
-
-		consent = u.authorize("prompt=consent")
-		for range 2 {
-			u.post(consent.address, "answer", "no").want(http.StatusSeeOther, "error=access_denied")
-		}
-		u.post(consent.address, "answer", "yes").want(http.StatusGone)
-	})
-
-	t.Run("concurrent approvals get one code", func(t *testing.T) {
-		u := newUser(t, p)
-		consent, results := consentOf(u, ""), make([]page, 8)
-		var requests sync.WaitGroup
-		for i := range results {
-			requests.Go(func() { results[i] = u.post(consent.address, "answer", "yes") })
-		}
-		requests.Wait()
-		for _, result := range results {
-			result.want(http.StatusSeeOther, "code="+results[0].parameter("code"))
-		}
-		u.redeem(results[0].parameter("code")).want(http.StatusOK)
-	})
-
-	t.Run("whoever started a login does not get its result", func(t *testing.T) {
-		starter, victim := newUser(t, p), newUser(t, p)
-		follow := starter.CheckRedirect
-		starter.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-		login := starter.authorize("").want(http.StatusFound, "/login?id=").address
-		consent := victim.get(sso.authenticate(victim.get(login), ssoLogin{}))
-		starter.get(login).want(http.StatusSeeOther, "/login?id=").lacks(consent.parameter("id"))
-		starter.CheckRedirect = follow
-		starter.get(login).want(http.StatusSeeOther, sso.URL)
-		code := victim.approve(consent)
-		starter.get(login).want(http.StatusGone).lacks(code)
-	})
-
-	t.Run("repeated callback continues the login", func(t *testing.T) {
-		u := newUser(t, p)
-		callback := sso.authenticate(u.authorize(""), ssoLogin{})
-		u.dropped(callback) // the browser never gets the session's cookie
-		callback = sso.authenticate(u.get(callback), ssoLogin{})
-		consent := u.get(callback)
-		u.redeem(u.approve(u.get(callback).want(http.StatusOK, consent.address))).want(http.StatusOK)
-	})
-
-	t.Run("expired login links only to an operator's client", func(t *testing.T) {
-		cookieExpired := func(query string) page {
-			return newUser(t, p).get(sso.authenticate(newUser(t, p).authorize(query), ssoLogin{})).want(http.StatusGone, expired)
-		}
-		cookieExpired("").want(http.StatusGone, appSite, "Acme Inc.", "mailto:help@acme.test")
-		cookieExpired("client_id=agent").lacks(`class="button`)
-		for _, client := range []string{"agent", "unknown", "https://agent.test/"} {
-			newUser(t, p).get(issuer + "/consent?id=gone&client=" + client).want(http.StatusGone).lacks(`class="button`)
-		}
-	})
-
-	t.Run("login restarts once if the browser keeps no session", func(t *testing.T) {
-		u := newUser(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-			r.Header.Set("Cookie", strings.ReplaceAll(r.Header.Get("Cookie"), "session-", "other-"))
-			return p.RoundTrip(r)
-		}))
-		restarted := u.get(sso.authenticate(u.authorize(""), ssoLogin{}))
-		u.get(sso.authenticate(restarted, ssoLogin{})).want(http.StatusForbidden).link("Log in")
-	})
-
-	t.Run("cookies are bounded", func(t *testing.T) {
-		u := newUser(t, p)
-		address, _ := url.Parse(issuer)
-		first := sso.authenticate(u.authorize(""), ssoLogin{})
-		for range 40 {
-			u.authorize("")
-		}
-		u.get(first).want(http.StatusOK, "Allow access?")
-
-		for i := range 50 { // as tabs that start at the same time would get
-			u.Jar.SetCookies(address, []*http.Cookie{{Name: fmt.Sprintf("__Host-sso-%08d", i), Value: strings.Repeat("A", 26), Path: "/"}})
-		}
-		if u.authorize("prompt=login"); len(u.Jar.Cookies(address)) != 30+1 {
-			t.Errorf("the browser has %d cookies", len(u.Jar.Cookies(address)))
-		}
-	})
-
-	t.Run("another account", func(t *testing.T) {
-		refusalOf := func(u *user, redirect page) page {
-			return u.get(sso.authenticate(redirect, wrongAccount)).want(http.StatusForbidden, "anna@private.test", "Acme Inc.", "mailto:help@acme.test")
-		}
-		const other = "Use another account"
-		u := newUser(t, p)
-		chooser := u.get(refusalOf(u, u.authorize("login_hint=anna")).link(other)).want(http.StatusSeeOther, "prompt=select_account").lacks("login_hint")
-		// This SSO ignores select_account, and sends no auth_time.
-		form := u.get(refusalOf(u, chooser).link(other)).want(http.StatusSeeOther, "prompt=login").lacks("max_age")
-		consent := u.get(sso.authenticate(form, ssoLogin{})).want(http.StatusOK, "anna@acme.test")
-
-		// This one rejects it.
-		chooser = u.get(consent.link(other)).want(http.StatusSeeOther, "prompt=select_account")
-		form = u.get(sso.authenticate(chooser, ssoLogin{})+"&error=invalid_request").want(http.StatusSeeOther, "prompt=login")
-		failed := u.get(sso.authenticate(form, ssoLogin{})+"&error=invalid_request").want(http.StatusForbidden, "SSO failed")
-		u.redeem(u.approve(u.get(failed.link("Try again")))).want(http.StatusOK)
-	})
-
-	t.Run("logout", func(t *testing.T) {
-		u, bert := newUser(t, p), ssoLogin{idToken: map[string]any{"sub": "u2"}, userinfo: map[string]any{"sub": "u2"}}
-		u.logIn(sso, bert)
-		question := u.get(issuer+"/end_session?client_id=agent&post_logout_redirect_uri=https://agent.test/bye").want(http.StatusOK, "Log out?").lacks("devices")
-		for range 2 {
-			u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out").lacks("agent.test")
-		}
-		p.wantLog(t, "a user logged out", "client=agent", "subject=corp|u2", "email=anna@acme.test", "session=")
-
-		u.get(sso.authenticate(u.authorize("").want(http.StatusSeeOther, "prompt=select_account"), bert)).want(http.StatusOK)
-		u.authorize("max_age=600").want(http.StatusSeeOther).lacks("prompt=")
-		question = u.get(u.get(issuer + "/end_session?client_id=deleted").link("Log out anyway"))
-		u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out")
-	})
-
-	t.Run("device", func(t *testing.T) {
-		start := func(u *user, client string) (device, form page) {
-			device = u.post(issuer+"/device_authorization", "client_id", client, "scope", "api")
-			return device, u.get(device.field("verification_uri_complete")).want(http.StatusOK, "Acme Inc.")
-		}
-		u := newUser(t, p)
-		device, form := start(u, "app")
-		form.want(http.StatusOK, `value="`+device.field("user_code"))
-		refusal := u.get(sso.authenticate(u.post(form.address, "user_code", device.field("user_code")), wrongAccount))
-		u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", device.field("device_code")).want(http.StatusBadRequest, "access_denied")
-
-		device, form = start(u, "agent")
-		form.want(http.StatusOK, `value=""`)
-		chooser := u.post(refusal.link("Use another account"), "user_code", device.field("user_code")).want(http.StatusSeeOther, "prompt=select_account")
-		consent := u.get(sso.authenticate(chooser, ssoLogin{})).want(http.StatusOK, "address <strong>127.0.0.1")
-		for range 2 {
-			u.post(consent.address, "answer", "yes").want(http.StatusOK, "Your device is connected")
-		}
-	})
-
-	t.Run("link does not skip the code of an unverified device", func(t *testing.T) {
-		starter, other := newUser(t, p), newUser(t, p)
-		other.logIn(sso, ssoLogin{})
-		code := starter.post(issuer+"/device_authorization", "client_id", "agent", "scope", "api").field("user_code")
-		starter.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-		id := starter.post(issuer+"/device", "user_code", code).want(http.StatusSeeOther, "/login?id=").parameter("id")
-		for _, path := range []string{"/login", "/consent"} {
-			other.get(issuer+path+"?id="+id).want(http.StatusOK, "Connect a device").lacks(code)
-		}
-	})
-
-	t.Run("acr and amr", func(t *testing.T) {
-		u := newUser(t, p)
-		idToken := func(code string) page { return payload(t, u.redeem(code).field("id_token")) }
-		const query = "scope=openid+api&acr_values=mfa+key"
-		u.logIn(sso, ssoLogin{})
-		weak := ssoLogin{idToken: map[string]any{"acr": "pwd"}, userinfo: map[string]any{"acr": "mfa", "amr": []string{"otp"}}}
-		consent := u.get(sso.authenticate(u.authorize(query).want(http.StatusSeeOther, "acr_values=mfa+key"), weak))
-		idToken(u.approve(consent)).want(http.StatusOK, `"acr":"pwd"`).lacks("amr")
-		idToken(u.authorize(query+"&prompt=none").parameter("code")).want(http.StatusOK, `"acr":"pwd"`)
-
-		strong := ssoLogin{idToken: map[string]any{"acr": "key", "amr": []string{"pwd", "no otp", "hwk"}}}
-		u.approve(u.get(sso.authenticate(u.authorize(query), strong)))
-		idToken(u.authorize(query).parameter("code")).want(http.StatusOK, `"acr":"key"`, `"amr":["pwd","hwk"]`)
-	})
-
-	t.Run("new login at an SSO with a slow clock", func(t *testing.T) {
-		for _, query := range []string{"prompt=login", "max_age=0"} {
-			u := newUser(t, p)
-			redirect := u.authorize(query).want(http.StatusSeeOther, "prompt=login", "max_age=1&")
-			u.approve(u.get(sso.authenticate(redirect, ssoLogin{idToken: map[string]any{"auth_time": time.Now().Unix() - 50}})))
-		}
-	})
-
-	t.Run("restricted client", func(t *testing.T) {
-		u := newUser(t, p)
-		w.setLogin(`"allow": [{"groups": "eng"}], "restrict": [{"client": "app", "allow": [{"groups": "sre"}]}]`)
-		refusal := u.get(sso.authenticate(u.authorize(""), ssoLogin{})).want(http.StatusForbidden, "may not use app", "anna@acme.test", "mailto:help@acme.test")
-		u.approve(u.get(sso.authenticate(u.get(refusal.link("Use another account")), ssoLogin{userinfo: map[string]any{"groups": []string{"eng", "sre"}}})))
-	})
-
-	t.Run("short session is not renewed at once", func(t *testing.T) {
-		u := newUser(t, p)
-		w.setLogin(`"allow": [{"groups": "eng"}], "max_session": "30m"`)
-		u.logIn(sso, ssoLogin{})
-		u.authorize("").want(http.StatusFound, "code=")
-	})
-
-	t.Run("Chromium", func(t *testing.T) {
-		long.Test(t)
-		testPagesInChromium(t, w, p)
-	})
+	return w, startReplica(t, w.newMirror()...)
 }
 
-// testPagesInChromium uses the tenant globex, whose issuer is a proxy that a real browser can reach.
-func testPagesInChromium(t *testing.T, w *world, p *replica) {
+// consent logs in at the SSO, and returns the consent page.
+func (u *user) consent(sso *fakeSSO, query string) page {
+	u.t.Helper()
+	return u.get(sso.authenticate(u.authorize(query), ssoLogin{})).want(http.StatusOK, "Allow access?")
+}
+
+func TestRedirectIsRepeatedOnlyForTheSameBrowserAndAnUnredeemedCode(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u, sameAccount := newUser(t, p), newUser(t, p)
+	sameAccount.logIn(w.sso, ssoLogin{})
+	consent := u.consent(w.sso, "state=s1")
+	code := u.approve(consent)
+	u.post(consent.address, "answer", "yes").want(http.StatusSeeOther, appCallback, "code="+code, "state=s1")
+	u.get(consent.address).want(http.StatusFound, "code="+code)
+	u.post(consent.address, "answer", "no").want(http.StatusGone).lacks(code)
+	for _, other := range []*user{sameAccount, newUser(t, p)} {
+		other.post(consent.address, "answer", "yes").want(http.StatusGone).lacks(code)
+	}
+	u.redeem(code).want(http.StatusOK)
+	u.get(consent.address).want(http.StatusGone, expired, appSite, "anna@acme.test").lacks(code)
+	u.redeem(code).want(http.StatusBadRequest, "invalid_grant")
+
+	consent = u.authorize("prompt=consent")
+	for range 2 {
+		u.post(consent.address, "answer", "no").want(http.StatusSeeOther, "error=access_denied")
+	}
+	u.post(consent.address, "answer", "yes").want(http.StatusGone)
+}
+
+func TestConsentApprovedConcurrentlyYieldsOneCode(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	consent, results := u.consent(w.sso, ""), make([]page, 8)
+	var requests sync.WaitGroup
+	for i := range results {
+		requests.Go(func() { results[i] = u.post(consent.address, "answer", "yes") })
+	}
+	requests.Wait()
+	for _, result := range results {
+		result.want(http.StatusSeeOther, "code="+results[0].parameter("code"))
+	}
+	u.redeem(results[0].parameter("code")).want(http.StatusOK)
+}
+
+func TestLoginStarterDoesNotGetAnotherBrowsersResult(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	starter, victim := newUser(t, p), newUser(t, p)
+	follow := starter.CheckRedirect
+	starter.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	login := starter.authorize("").want(http.StatusFound, "/login?id=").address
+	consent := victim.get(w.sso.authenticate(victim.get(login), ssoLogin{}))
+	starter.get(login).want(http.StatusSeeOther, "/login?id=").lacks(consent.parameter("id"))
+	starter.CheckRedirect = follow
+	starter.get(login).want(http.StatusSeeOther, w.sso.URL)
+	code := victim.approve(consent)
+	starter.get(login).want(http.StatusGone).lacks(code)
+}
+
+func TestCallbackCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	callback := w.sso.authenticate(u.authorize(""), ssoLogin{})
+	u.dropped(callback) // the browser never gets the session's cookie
+	callback = w.sso.authenticate(u.get(callback), ssoLogin{})
+	consent := u.get(callback)
+	u.redeem(u.approve(u.get(callback).want(http.StatusOK, consent.address))).want(http.StatusOK)
+}
+
+func TestExpiredLoginLinksOnlyToAnOperatorsClient(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	cookieExpired := func(query string) page {
+		return newUser(t, p).get(w.sso.authenticate(newUser(t, p).authorize(query), ssoLogin{})).want(http.StatusGone, expired)
+	}
+	cookieExpired("").want(http.StatusGone, appSite, "Acme Inc.", "mailto:help@acme.test")
+	cookieExpired("client_id=agent").lacks(`class="button`)
+	for _, client := range []string{"agent", "unknown", "https://agent.test/"} {
+		newUser(t, p).get(issuer + "/consent?id=gone&client=" + client).want(http.StatusGone).lacks(`class="button`)
+	}
+}
+
+func TestLoginRestartsOnceIfTheBrowserKeepsNoSession(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+		r.Header.Set("Cookie", strings.ReplaceAll(r.Header.Get("Cookie"), "session-", "other-"))
+		return p.RoundTrip(r)
+	}))
+	restarted := u.get(w.sso.authenticate(u.authorize(""), ssoLogin{}))
+	u.get(w.sso.authenticate(restarted, ssoLogin{})).want(http.StatusForbidden).link("Log in")
+}
+
+func TestCookiesAreBounded(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	address, _ := url.Parse(issuer)
+	first := w.sso.authenticate(u.authorize(""), ssoLogin{})
+	for range 40 {
+		u.authorize("")
+	}
+	u.get(first).want(http.StatusOK, "Allow access?")
+
+	for i := range 50 { // as tabs that start at the same time would get
+		u.Jar.SetCookies(address, []*http.Cookie{{Name: fmt.Sprintf("__Host-sso-%08d", i), Value: strings.Repeat("A", 26), Path: "/"}})
+	}
+	if u.authorize("prompt=login"); len(u.Jar.Cookies(address)) != 30+1 {
+		t.Errorf("the browser has %d cookies", len(u.Jar.Cookies(address)))
+	}
+}
+
+func TestAccountCanBeSwitched(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	refusalOf := func(u *user, redirect page) page {
+		return u.get(w.sso.authenticate(redirect, wrongAccount)).want(http.StatusForbidden, "anna@private.test", "Acme Inc.", "mailto:help@acme.test")
+	}
+	const other = "Use another account"
+	u := newUser(t, p)
+	chooser := u.get(refusalOf(u, u.authorize("login_hint=anna")).link(other)).want(http.StatusSeeOther, "prompt=select_account").lacks("login_hint")
+	// This SSO ignores select_account, and sends no auth_time.
+	form := u.get(refusalOf(u, chooser).link(other)).want(http.StatusSeeOther, "prompt=login").lacks("max_age")
+	consent := u.get(w.sso.authenticate(form, ssoLogin{})).want(http.StatusOK, "anna@acme.test")
+
+	// This one rejects it.
+	chooser = u.get(consent.link(other)).want(http.StatusSeeOther, "prompt=select_account")
+	form = u.get(w.sso.authenticate(chooser, ssoLogin{})+"&error=invalid_request").want(http.StatusSeeOther, "prompt=login")
+	failed := u.get(w.sso.authenticate(form, ssoLogin{})+"&error=invalid_request").want(http.StatusForbidden, "SSO failed")
+	u.redeem(u.approve(u.get(failed.link("Try again")))).want(http.StatusOK)
+}
+
+func TestLogoutEndsTheSession(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u, bert := newUser(t, p), ssoLogin{idToken: map[string]any{"sub": "u2"}, userinfo: map[string]any{"sub": "u2"}}
+	u.logIn(w.sso, bert)
+	question := u.get(issuer+"/end_session?client_id=agent&post_logout_redirect_uri=https://agent.test/bye").want(http.StatusOK, "Log out?").lacks("devices")
+	for range 2 {
+		u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out").lacks("agent.test")
+	}
+	p.wantLog(t, "a user logged out", "client=agent", "subject=corp|u2", "email=anna@acme.test", "session=")
+
+	u.get(w.sso.authenticate(u.authorize("").want(http.StatusSeeOther, "prompt=select_account"), bert)).want(http.StatusOK)
+	u.authorize("max_age=600").want(http.StatusSeeOther).lacks("prompt=")
+	question = u.get(u.get(issuer + "/end_session?client_id=deleted").link("Log out anyway"))
+	u.post(question.address, "answer", "yes").want(http.StatusOK, "You are logged out")
+}
+
+func TestDevicePagesHandleRefusalsAndUnverifiedClients(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	start := func(u *user, client string) (device, form page) {
+		device = u.post(issuer+"/device_authorization", "client_id", client, "scope", "api")
+		return device, u.get(device.field("verification_uri_complete")).want(http.StatusOK, "Acme Inc.")
+	}
+	u := newUser(t, p)
+	device, form := start(u, "app")
+	form.want(http.StatusOK, `value="`+device.field("user_code"))
+	refusal := u.get(w.sso.authenticate(u.post(form.address, "user_code", device.field("user_code")), wrongAccount))
+	u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", device.field("device_code")).want(http.StatusBadRequest, "access_denied")
+
+	device, form = start(u, "agent")
+	form.want(http.StatusOK, `value=""`)
+	chooser := u.post(refusal.link("Use another account"), "user_code", device.field("user_code")).want(http.StatusSeeOther, "prompt=select_account")
+	consent := u.get(w.sso.authenticate(chooser, ssoLogin{})).want(http.StatusOK, "address <strong>127.0.0.1")
+	for range 2 {
+		u.post(consent.address, "answer", "yes").want(http.StatusOK, "Your device is connected")
+	}
+}
+
+func TestDeviceLinkDoesNotSkipTheCodeOfAnUnverifiedClient(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	starter, other := newUser(t, p), newUser(t, p)
+	other.logIn(w.sso, ssoLogin{})
+	code := starter.post(issuer+"/device_authorization", "client_id", "agent", "scope", "api").field("user_code")
+	starter.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	id := starter.post(issuer+"/device", "user_code", code).want(http.StatusSeeOther, "/login?id=").parameter("id")
+	for _, path := range []string{"/login", "/consent"} {
+		other.get(issuer+path+"?id="+id).want(http.StatusOK, "Connect a device").lacks(code)
+	}
+}
+
+func TestACRAndAMRComeFromTheIDToken(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	idToken := func(code string) page { return payload(t, u.redeem(code).field("id_token")) }
+	const query = "scope=openid+api&acr_values=mfa+key"
+	u.logIn(w.sso, ssoLogin{})
+	weak := ssoLogin{idToken: map[string]any{"acr": "pwd"}, userinfo: map[string]any{"acr": "mfa", "amr": []string{"otp"}}}
+	consent := u.get(w.sso.authenticate(u.authorize(query).want(http.StatusSeeOther, "acr_values=mfa+key"), weak))
+	idToken(u.approve(consent)).want(http.StatusOK, `"acr":"pwd"`).lacks("amr")
+	idToken(u.authorize(query+"&prompt=none").parameter("code")).want(http.StatusOK, `"acr":"pwd"`)
+
+	strong := ssoLogin{idToken: map[string]any{"acr": "key", "amr": []string{"pwd", "no otp", "hwk"}}}
+	u.approve(u.get(w.sso.authenticate(u.authorize(query), strong)))
+	idToken(u.authorize(query).parameter("code")).want(http.StatusOK, `"acr":"key"`, `"amr":["pwd","hwk"]`)
+}
+
+func TestReauthenticationToleratesASlowSSOClock(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	for _, query := range []string{"prompt=login", "max_age=0"} {
+		u := newUser(t, p)
+		redirect := u.authorize(query).want(http.StatusSeeOther, "prompt=login", "max_age=1&")
+		u.approve(u.get(w.sso.authenticate(redirect, ssoLogin{idToken: map[string]any{"auth_time": time.Now().Unix() - 50}})))
+	}
+}
+
+func TestRestrictedClientOffersAnotherAccount(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	w.setLogin(`"allow": [{"groups": "eng"}], "restrict": [{"client": "app", "allow": [{"groups": "sre"}]}]`)
+	refusal := u.get(w.sso.authenticate(u.authorize(""), ssoLogin{})).want(http.StatusForbidden, "may not use app", "anna@acme.test", "mailto:help@acme.test")
+	u.approve(u.get(w.sso.authenticate(u.get(refusal.link("Use another account")), ssoLogin{userinfo: map[string]any{"groups": []string{"eng", "sre"}}})))
+}
+
+func TestShortSessionIsNotRenewedAtOnce(t *testing.T) {
+	t.Parallel()
+	w, p := startPagesWorld(t)
+	u := newUser(t, p)
+	w.setLogin(`"allow": [{"groups": "eng"}], "max_session": "30m"`)
+	u.logIn(w.sso, ssoLogin{})
+	u.authorize("").want(http.StatusFound, "code=")
+}
+
+// This test uses the tenant globex, whose issuer is a proxy that a real browser can reach.
+func TestPagesInChromium(t *testing.T) {
 	long.Test(t)
+	t.Parallel()
+	w, p := startPagesWorld(t)
 	b, verifier := providertest.NewBrowser(t), oauth2.GenerateVerifier()
 	replicaURL, _ := url.Parse(p.url)
 	proxy := httputil.NewSingleHostReverseProxy(replicaURL)

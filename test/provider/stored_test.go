@@ -29,8 +29,8 @@ var recordFrom = flag.String("record", "", "record what the cpctl-provider in `D
 // recording is what a released provider left behind. Its keys and secrets are used nowhere else.
 type recording struct {
 	Time    time.Time
-	Files   map[string][]byte // the mirror's files and keys, and the provider's configuration and state directory
-	Redis   map[string]string // empty with a state directory
+	Files   map[string][]byte         // the mirror's files and keys, and the provider's configuration and state directory
+	Redis   map[string]string         // empty with a state directory
 	Cookies map[string][]*http.Cookie // by browser
 	Values  map[string]string         // tokens, codes and secrets
 }

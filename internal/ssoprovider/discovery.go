@@ -16,7 +16,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc"
-	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/internal/jwks"
 )
 
 // This file fetches an upstream's metadata and keys. go-oidc would accept no other discovery URL, and would
@@ -107,19 +108,18 @@ func (m *metadata) acceptedAlgorithms() []string {
 	return []string{oidc.RS256}
 }
 
-// fetchKeys returns the upstream's keys for the accepted algorithms. It skips those that cannot be parsed
-// (RFC 7517 section 5), and fails if none is left.
+// fetchKeys returns the upstream's keys for the accepted algorithms. It fails if there is none.
 func (m *metadata) fetchKeys(ctx context.Context) (*oidc.StaticKeySet, error) {
-	var published struct{ Keys []json.RawMessage }
-	if err := getJSON(ctx, m.JWKSURL, "", &published); err != nil {
+	var document json.RawMessage
+	if err := getJSON(ctx, m.JWKSURL, "", &document); err != nil {
 		return nil, fmt.Errorf("cannot fetch the upstream's keys: %w", err)
 	}
+	published, err := jwks.Parse(document)
+	if err != nil {
+		return nil, permanentf("%s: %w", m.JWKSURL, err)
+	}
 	keys := new(oidc.StaticKeySet)
-	for _, raw := range published.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) != nil {
-			continue
-		}
+	for _, key := range published.Usable() {
 		algorithms := algorithmsOf(key.Key)
 		isAccepted := func(algorithm string) bool { return slices.Contains(m.acceptedAlgorithms(), algorithm) }
 		signs := key.Algorithm == "" || slices.Contains(algorithms, key.Algorithm)

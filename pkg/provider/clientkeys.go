@@ -2,13 +2,12 @@ package provider
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/cpctl/cpctl/internal/jwks"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -47,23 +46,10 @@ func (p *Provider) clientKeys(ctx context.Context, c client, kid string) ([]jose
 	return keys, nil
 }
 
-// parseKeys returns the public signing keys in a JWKS. It ignores keys that it does not understand
-// (RFC 7517 section 5).
+// parseKeys returns the public signing keys in a JWKS.
 func parseKeys(_ string, text []byte) ([]jose.JSONWebKey, error) {
-	var set struct {
-		Keys []json.RawMessage `json:"keys"`
-	}
-	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, fmt.Errorf("invalid key set: %w", err)
-	}
-	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys {
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) == nil && key.IsPublic() && key.Use != "enc" {
-			keys = append(keys, key)
-		}
-	}
-	return keys, nil
+	keys, err := jwks.Parse(text)
+	return keys.Usable(), err
 }
 
 // verifySignature returns the payload of jws if one of the keys signed it. If the header has a kid,

@@ -3,12 +3,18 @@
 package provider
 
 import (
+	"crypto/sha1"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"path/filepath"
 	"testing"
+
+	"github.com/go-jose/go-jose/v4"
 )
 
 const (
@@ -91,6 +97,23 @@ func TestUnusualSSOs(t *testing.T) {
 		})
 		configure(map[string]any{"jwks_uri": keys}, "")
 		runProvider(t, nil, append(flags, "--check")...).want(0)
+		newUser(t, startReplica(t, flags...)).logIn(sso, ssoLogin{})
+	})
+
+	t.Run("padded key with a certificate in FIPS mode", func(t *testing.T) {
+		dir := t.TempDir()
+		writeCertificate(t, dir, "sso.test")
+		block, _ := pem.Decode([]byte(readFile(t, filepath.Join(dir, "tls.crt"))))
+		certificate, err := x509.ParseCertificate(block.Bytes)
+		must(t, err)
+		thumbprint := sha1.Sum(block.Bytes)
+		keys := sso.republish("/keys", "/paddedkeys", func(set map[string]any) {
+			key := set["keys"].([]any)[0].(map[string]any)
+			key["x"], key["y"] = key["x"].(string)+"=", key["y"].(string)+"="
+			set["keys"] = []any{key, jose.JSONWebKey{Key: certificate.PublicKey, Certificates: []*x509.Certificate{certificate}, CertificateThumbprintSHA1: thumbprint[:]}}
+		})
+		configure(map[string]any{"jwks_uri": keys}, "")
+		runProvider(t, []string{"GODEBUG=fips140=only"}, append(flags, "--check")...).want(0)
 		newUser(t, startReplica(t, flags...)).logIn(sso, ssoLogin{})
 	})
 

@@ -234,8 +234,9 @@ func (s *Store) Take(ctx context.Context, key string) ([]byte, error) {
 	return valueOrNil(s.client.GetDel(ctx, keyPrefix+key))
 }
 
-// swapScript runs atomically in the server. GET returns false for a missing key.
-var swapScript = redis.NewScript(`
+// swapScript runs atomically in the server. GET returns false for a missing key. The script is sent
+// with each command, because its SHA-1 hash cannot be computed with GODEBUG=fips140=only.
+const swapScript = `
 local mustExist, old, value, milliseconds = ARGV[1] == "1", ARGV[2], ARGV[3], ARGV[4]
 if redis.call("GET", KEYS[1]) ~= (mustExist and old) then
 	return 0
@@ -245,14 +246,14 @@ if tonumber(milliseconds) > 0 then
 else
 	redis.call("DEL", KEYS[1])
 end
-return 1`)
+return 1`
 
 // CompareAndSwap stores value if the current value equals old. A nil old means that the key must
 // not exist.
 func (s *Store) CompareAndSwap(ctx context.Context, key string, old, value []byte, until time.Time) (swapped bool, err error) {
 	ctx, cancel := s.limit(ctx)
 	defer cancel()
-	return swapScript.Run(ctx, s.client, []string{keyPrefix + key}, old != nil, old, value, lifetime(until).Milliseconds()).Bool()
+	return s.client.Eval(ctx, swapScript, []string{keyPrefix + key}, old != nil, old, value, lifetime(until).Milliseconds()).Bool()
 }
 
 // lifetime converts an expiration time to a duration, so that the server's clock need not match ours.

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/cpctl/cpctl/internal/base/text"
+	"github.com/cpctl/cpctl/internal/jwks"
 	"github.com/cpctl/cpctl/pkg/cluster"
 )
 
@@ -34,7 +35,7 @@ type source struct {
 
 // fetchKeys reads the issuer's discovery document and then the JWKS that it names. It uses only
 // https and follows no redirects.
-func fetchKeys(ctx context.Context, src source) (keySet, error) {
+func fetchKeys(ctx context.Context, src source) (jwks.Set, error) {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 

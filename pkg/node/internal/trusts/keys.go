@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/jwks"
 	"github.com/cpctl/cpctl/pkg/mutation"
 )
 
@@ -32,7 +33,7 @@ var errFetching = errors.New("the issuer has not responded yet")
 // them.
 type keyCache struct {
 	spawn   func(func(context.Context))
-	fetch   func(context.Context, source) (keySet, error)
+	fetch   func(context.Context, source) (jwks.Set, error)
 	log     *slog.Logger
 	waiters chan struct{} // semaphore
 
@@ -42,7 +43,7 @@ type keyCache struct {
 
 // entry is the cache's state for one source.
 type entry struct {
-	keys      keySet
+	keys      jwks.Set
 	fetchedAt time.Time // of keys
 
 	// The remaining fields describe the latest fetch. running is closed and set to nil when it ends.
@@ -61,7 +62,7 @@ func newKeyCache(spawn func(func(context.Context)), log *slog.Logger) *keyCache 
 //
 // The result current is false if the keys did not suffice but could not be fetched again so soon.
 // The error is not nil if they did not suffice and the issuer is unavailable.
-func (c *keyCache) find(ctx context.Context, t *mutation.Trust, suffices func(keySet) bool) (current bool, err error) {
+func (c *keyCache) find(ctx context.Context, t *mutation.Trust, suffices func(jwks.Set) bool) (current bool, err error) {
 	if t.JWKS != "" {
 		keys, err := parseKeys([]byte(t.JWKS))
 		if err == nil {

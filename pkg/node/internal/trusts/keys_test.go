@@ -14,6 +14,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/cpctl/cpctl/internal/jwks"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/test/support/issuer"
 )
@@ -30,11 +33,11 @@ func newSimulatedIssuer(t *testing.T, kid string) *simulatedIssuer {
 	s := &simulatedIssuer{t: t}
 	s.kid.Store(kid)
 	s.cache = newKeyCache(func(run func(context.Context)) { go run(t.Context()) }, slog.New(slog.DiscardHandler))
-	s.cache.fetch = func(ctx context.Context, _ source) (keySet, error) {
+	s.cache.fetch = func(ctx context.Context, _ source) (jwks.Set, error) {
 		s.fetches.Add(1)
 		if kid := s.kid.Load().(string); kid != "" {
 			time.Sleep(100 * time.Millisecond)
-			return keySet{{KeyID: kid}}, nil
+			return jwks.Set{{JSONWebKey: jose.JSONWebKey{KeyID: kid}}}, nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 		defer cancel()
@@ -47,8 +50,8 @@ func newSimulatedIssuer(t *testing.T, kid string) *simulatedIssuer {
 // find returns "found", "unknown" or "retry".
 func (s *simulatedIssuer) find(kid string) string {
 	found := false
-	current, err := s.cache.find(s.t.Context(), &mutation.Trust{Issuer: "https://issuer.example"}, func(keys keySet) bool {
-		found = len(keys.matching(kid, "")) > 0
+	current, err := s.cache.find(s.t.Context(), &mutation.Trust{Issuer: "https://issuer.example"}, func(keys jwks.Set) bool {
+		found = len(matchingKeys(keys, kid, "")) > 0
 		return found
 	})
 	switch {

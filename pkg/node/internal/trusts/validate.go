@@ -158,7 +158,7 @@ func normalizeKeys(t *mutation.Trust) error {
 		if err != nil {
 			return invalid("--jwks-file: %v", err)
 		}
-		b, err := json.Marshal(jose.JSONWebKeySet{Keys: keys.usable()})
+		b, err := json.Marshal(jose.JSONWebKeySet{Keys: keys.Usable()})
 		if err != nil {
 			return invalid("--jwks-file: %v", err)
 		}

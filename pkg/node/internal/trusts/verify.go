@@ -15,6 +15,7 @@ import (
 
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/base/errtext"
+	"github.com/cpctl/cpctl/internal/jwks"
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -126,9 +127,9 @@ func verify(ctx context.Context, cache *keyCache, t *mutation.Trust, jwt string,
 	var token *oidc.IDToken
 	var invalid error
 	found, skipped := false, ""
-	current, err := cache.find(ctx, t, func(keys keySet) bool {
-		candidates := keys.matching(header.Kid, header.Alg)
-		skipped = keys.whySkipped(header.Kid)
+	current, err := cache.find(ctx, t, func(keys jwks.Set) bool {
+		candidates := matchingKeys(keys, header.Kid, header.Alg)
+		skipped = whySkipped(keys, header.Kid)
 		if found = len(candidates) > 0; found {
 			token, invalid = verifySignature(ctx, t.Issuer, jwt, candidates)
 		}

@@ -1,0 +1,70 @@
+package jwks
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/json"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/go-jose/go-jose/v4"
+)
+
+// keySet returns a JWKS with one key, in which changes replace fields.
+func keySet(t testing.TB, key any, changes map[string]any) []byte {
+	var fields map[string]any
+	text, err := jose.JSONWebKey{Key: key, KeyID: "k1"}.MarshalJSON()
+	if err != nil || json.Unmarshal(text, &fields) != nil {
+		t.Fatal(err)
+	}
+	maps.Copy(fields, changes)
+	text, _ = json.Marshal(map[string]any{"keys": []any{fields}})
+	return text
+}
+
+func TestParseSkipsKeysThatCannotVerify(t *testing.T) {
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	plain := keySet(t, key.Public(), nil)
+	for _, c := range []struct {
+		text    []byte
+		skipped string
+	}{
+		{plain, ""},
+		{[]byte(strings.Replace(string(plain), `","y"`, `=","y"`, 1)), ""},
+		{keySet(t, key.Public(), map[string]any{"use": "jwt-svid"}), ""},
+		{keySet(t, key.Public(), map[string]any{"use": "x509-svid"}), "its use is"},
+		{keySet(t, key.Public(), map[string]any{"use": "enc"}), "its use is"},
+		{keySet(t, key.Public(), map[string]any{"kty": "future"}), "it is invalid"},
+		{keySet(t, key, nil), "private"},
+		{keySet(t, []byte("a shared secret"), nil), "symmetric"},
+	} {
+		set, err := Parse(c.text)
+		if err != nil || len(set) != 1 || set[0].KeyID != "k1" {
+			t.Fatalf("%s: got %v, %v", c.text, set, err)
+		}
+		usable := set.Usable()
+		if c.skipped == "" && (len(usable) != 1 || !key.PublicKey.Equal(usable[0].Key)) {
+			t.Errorf("%s: the key is unusable: %v", c.text, set[0].Skipped)
+		}
+		if c.skipped != "" && (len(usable) != 0 || !strings.Contains(set[0].Skipped.Error(), c.skipped)) {
+			t.Errorf("%s: skipped because of %v, want %q", c.text, set[0].Skipped, c.skipped)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	key, _ := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	for _, seed := range [][]byte{keySet(f, key, nil), keySet(f, key.Public(), nil), []byte(`{"keys":[null,1,{"kty":"RSA","n":"+/==","e":""}]}`), []byte(`{}`)} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text []byte) {
+		set, _ := Parse(text)
+		for _, key := range set.Usable() {
+			if !key.IsPublic() {
+				t.Errorf("a usable key has the type %T", key.Key)
+			}
+		}
+	})
+}

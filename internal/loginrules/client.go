@@ -1,6 +1,10 @@
 package loginrules
 
-import "github.com/cpctl/cpctl/pkg/reader"
+import (
+	"slices"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+)
 
 // HandledField is the only one of a client's requirements that cpctl-provider implements.
 const HandledField = "identity_providers"
@@ -13,4 +17,20 @@ func UnsupportedFields(c *reader.Client) (names []string) {
 		}
 	}
 	return names
+}
+
+// SigningAlgorithms returns the values that a tenant's clients may have as id_token_signed_response_alg: the
+// algorithms of its active keys, followed by the configured ones whose keys are not active yet.
+func SigningAlgorithms(t *reader.Tenant, keys []reader.Key) (algorithms []string) {
+	for _, key := range keys {
+		if key.State == "active" {
+			algorithms = append(algorithms, key.Alg)
+		}
+	}
+	for _, alg := range append([]string{t.KeyPolicy.Alg}, t.MoreKeyAlgs...) {
+		if !slices.Contains(algorithms, alg) {
+			algorithms = append(algorithms, alg)
+		}
+	}
+	return algorithms
 }

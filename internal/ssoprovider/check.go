@@ -234,6 +234,7 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 	if err != nil {
 		r.problemf("%v", err)
 	}
+	keys, _ := p.cache.Keys(t.Slug) // checkTenant reports missing keys
 	for _, id := range ids {
 		c, err := p.files.Client(t.Slug, id)
 		if err != nil {
@@ -243,7 +244,7 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		if !c.Enabled || c.Registered {
 			continue
 		}
-		if alg := c.IDTokenSignedResponseAlg; alg != "" && alg != t.KeyPolicy.Alg && !slices.Contains(t.MoreKeyAlgs, alg) {
+		if alg := c.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(loginrules.SigningAlgorithms(t, keys), alg) {
 			r.problemf("client %q needs %s for its ID tokens, which the tenant's more_key_algs lacks", id, alg)
 		}
 		if t.Login != nil && checkClient(c, t.Login.Upstream) != nil {

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -41,21 +41,13 @@ func (p *Provider) keys(w http.ResponseWriter, r *http.Request) {
 	w.Write(set)
 }
 
-// signingAlgorithms returns the algorithms of the tenant's active keys, followed by the configured
-// algorithms whose keys are not active yet.
+// signingAlgorithms returns the algorithms with which the tenant can sign ID tokens.
 func (p *Provider) signingAlgorithms(ctx context.Context, t *reader.Tenant) ([]string, error) {
 	keys, err := p.files.Keys(t.Slug)
 	if err != nil && !errors.Is(err, reader.ErrNotFound) {
 		return nil, unavailable(ctx, err)
 	}
-	var all []string
-	for _, key := range keys {
-		if key.State == "active" {
-			all = append(all, key.Alg)
-		}
-	}
-	all = slices.Concat(all, []string{t.KeyPolicy.Alg}, t.MoreKeyAlgs)
-	return intersect(all, all), nil
+	return loginrules.SigningAlgorithms(t, keys), nil
 }
 
 // keyWait is how long requests wait for a signing key. After a revocation, the mirror deletes the key's

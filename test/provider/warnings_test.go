@@ -44,6 +44,8 @@ func TestWritesWarnAboutWhatIsUnusable(t *testing.T) {
 		{update + " --set backchannel_logout_uri=null --add identity_providers=corp --set subject_type=public", ""},
 		{update + " --set id_token_signed_response_alg=RS256", "--add more_key_algs=RS256"},
 		{update + " --set id_token_signed_response_alg=ES256", ""},
+		{"tenant update acme --set key_policy.alg=RS256", ""}, // the active key still uses ES256
+		{update + " --name App", ""},
 		{manifest("{kind: client, tenant: acme, client_id: app, refresh_token_ttl: 7d, dpop_bound_access_tokens: true}"), "does not support dpop_bound_access_tokens"},
 	} {
 		run(step[0], step[1])

@@ -148,10 +148,15 @@ func (k clientCheck) signingAlgorithms(ctx context.Context, slug string) []strin
 	if answer, err := k.c.Wait(ctx, cluster.WaitRequest{Tenants: []string{slug}}); err != nil || answer.Mirrors.Total() == 0 {
 		return nil
 	}
+	read := func(kind string, into any) bool {
+		answer, err := k.c.Get(ctx, cluster.GetRequest{Kind: kind, Tenant: slug, Name: slug})
+		return err == nil && json.Unmarshal(answer.Document, into) == nil
+	}
 	var t reader.Tenant
-	answer, err := k.c.Get(ctx, cluster.GetRequest{Kind: kinds.Tenant, Tenant: slug, Name: slug})
-	if err == nil && json.Unmarshal(answer.Document, &t) == nil {
-		k.algorithms[slug] = append(t.MoreKeyAlgs, t.KeyPolicy.Alg)
+	var keyset struct{ Keys, More []reader.Key }
+	if read(kinds.Tenant, &t) {
+		read(kinds.Keyset, &keyset) // a new tenant has none
+		k.algorithms[slug] = loginrules.SigningAlgorithms(&t, append(keyset.Keys, keyset.More...))
 	}
 	return k.algorithms[slug]
 }

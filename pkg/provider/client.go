@@ -39,15 +39,15 @@ func (p *Provider) client(ctx context.Context, id string) (client, error) {
 			return client{}, err
 		}
 	case errors.Is(err, reader.ErrDisabled):
-		note(ctx, Event{Client: id})
+		noteClient(ctx, id)
 		return client{}, because(oauth.InvalidClient, "the client is disabled")
 	case errors.Is(err, reader.ErrSuspended):
-		note(ctx, Event{Client: id})
+		noteClient(ctx, id)
 		return client{}, errSuspended
 	case err != nil:
 		return client{}, unavailable(ctx, err)
 	}
-	note(ctx, Event{Client: id})
+	noteClient(ctx, id)
 	if err := p.checkRequirements(ctx, c); err != nil {
 		return client{}, err
 	}

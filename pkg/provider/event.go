@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/netip"
 
+	"github.com/cpctl/cpctl/internal/base/caller"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -46,6 +47,10 @@ type call struct {
 	tenant     *reader.Tenant
 	remoteAddr string
 
+	// client is the first client that a request to a protocol endpoint names. What the request stores
+	// counts against that client's share of a [Memory].
+	client string
+
 	// event collects what is known about the request. Nothing changes it while the application's pages
 	// have the request, because they may use it from several goroutines.
 	event    Event
@@ -64,12 +69,7 @@ func callOf(ctx context.Context) *call {
 func tenantOf(ctx context.Context) *reader.Tenant { return callOf(ctx).tenant }
 
 // network returns the caller's IPv4 address or IPv6 /64 network, to which limits apply.
-func (c *call) network() netip.Prefix {
-	address, _ := netip.ParseAddrPort(c.remoteAddr)
-	ip := address.Addr().Unmap().WithZone("")
-	network, _ := ip.Prefix(min(ip.BitLen(), 64))
-	return network
-}
+func (c *call) network() netip.Prefix { return caller.Network(caller.Parse(c.remoteAddr)) }
 
 // begin returns a copy of r that belongs to a tenant, which is nil if none matched. The endpoint is
 // empty for a request to the application's pages.
@@ -82,15 +82,21 @@ func (p *Provider) begin(r *http.Request, tenant *reader.Tenant, endpoint string
 	return r.WithContext(context.WithValue(r.Context(), callKey{}, c))
 }
 
-// note adds what is known about a request to its event. The first value of each field stays, so that
-// the caller of an introspection is not replaced by the token's client.
+// note adds what is known about a request to its event. The first value of each field stays.
 func note(ctx context.Context, known Event) {
 	if c := callOf(ctx); c.observed {
 		c.event.GrantType = cmp.Or(c.event.GrantType, known.GrantType)
-		c.event.Client = cmp.Or(c.event.Client, known.Client)
 		c.event.Subject = cmp.Or(c.event.Subject, known.Subject)
 		c.event.Email = cmp.Or(c.event.Email, known.Email)
 		c.event.SessionID = cmp.Or(c.event.SessionID, known.SessionID)
+	}
+}
+
+// noteClient records the client of a request to a protocol endpoint. The caller of an introspection is not
+// replaced by the token's client.
+func noteClient(ctx context.Context, id string) {
+	if c := callOf(ctx); c.event.Endpoint != "" {
+		c.client = cmp.Or(c.client, id)
 	}
 }
 
@@ -101,6 +107,7 @@ func (p *Provider) observe(r *http.Request, err error) {
 		return
 	}
 	event := c.event
+	event.Client = c.client
 	if err != nil {
 		event.Error, event.Reason = string(oauth.From(err).Code), reason(err)
 		if event.Error == string(oauth.ServerError) {

@@ -150,7 +150,7 @@ func (p *Provider) FinishLogout(w http.ResponseWriter, r *http.Request, l *Logou
 	r = p.begin(r, p.Tenant(r), "end_session")
 	note(r.Context(), Event{Email: l.Email, SessionID: l.SessionID})
 	if l.Client != nil {
-		note(r.Context(), Event{Client: l.Client.ClientID})
+		noteClient(r.Context(), l.Client.ClientID)
 	}
 	if p.logOut(w, r, subject, cmp.Or(l.target, p.URL(r, "/"))) {
 		p.remove(r.Context(), kindLogout, l.ID) // if this fails, the entry expires

@@ -55,7 +55,11 @@ type owner struct {
 
 func ownerOf(ctx context.Context) owner {
 	c := callOf(ctx)
-	return owner{c.event.Tenant, c.event.Client, c.network()}
+	o := owner{client: c.client, network: c.network()}
+	if c.tenant != nil {
+		o.tenant = c.tenant.Slug
+	}
+	return o
 }
 
 // usage counts bytes in total, and by tenant, client and network.
@@ -103,7 +107,6 @@ func NewMemory() *Memory { return &Memory{unfinished: pool{limit: 16 << 20}} }
 // NewBoundedMemory is like [NewMemory], but limits all entries. Beyond 48 MiB of access tokens, it evicts
 // them like unfinished logins, which makes them inactive. Sessions, refresh tokens and revocations are never
 // evicted. They have 512 MiB, of which one tenant can fill half, and one client at one address a quarter.
-// It knows the client only if [Options.Observe] is set.
 func NewBoundedMemory() *Memory {
 	m := NewMemory()
 	m.tokens.limit, m.others.limit = 48<<20, 512<<20

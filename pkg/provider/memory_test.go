@@ -6,10 +6,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/cpctl/cpctl/pkg/reader"
 )
 
 func callFrom(tenant, client, address string) context.Context {
-	return context.WithValue(context.Background(), callKey{}, &call{event: Event{Tenant: tenant, Client: client}, remoteAddr: address + ":1"})
+	return context.WithValue(context.Background(), callKey{}, &call{tenant: &reader.Tenant{Slug: tenant}, client: client, remoteAddr: address + ":1"})
 }
 
 func TestMemoryStoreKeepsOthersEntriesDuringAFlood(t *testing.T) {

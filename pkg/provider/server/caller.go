@@ -4,39 +4,19 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
-	"slices"
-	"strings"
 	"sync"
 	"time"
+
+	"github.com/cpctl/cpctl/internal/base/caller"
 )
 
-// withCaller returns the request with the address of its caller as RemoteAddr. That is the last address in
-// X-Forwarded-For that is not a trusted proxy, because the caller can forge everything before it.
+// withCaller returns the request with the address of its caller as RemoteAddr.
 func withCaller(r *http.Request, proxies []netip.Prefix) *http.Request {
-	forwarded := r.Header.Values("X-Forwarded-For")
-	if len(proxies) == 0 || len(forwarded) == 0 {
-		return r
+	if len(proxies) > 0 && r.Header["X-Forwarded-For"] != nil {
+		r = r.WithContext(r.Context())
+		r.RemoteAddr = netip.AddrPortFrom(caller.Address(r, proxies), 0).String()
 	}
-	address := parseAddress(r.RemoteAddr)
-	for _, hop := range slices.Backward(strings.Split(strings.Join(forwarded, ","), ",")) {
-		previous := parseAddress(strings.TrimSpace(hop))
-		if !previous.IsValid() || !slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(address) }) {
-			break
-		}
-		address = previous
-	}
-	r = r.WithContext(r.Context())
-	r.RemoteAddr = netip.AddrPortFrom(address, 0).String()
 	return r
-}
-
-// parseAddress parses an IP address with an optional port. It returns the zero value for other text.
-func parseAddress(text string) netip.Addr {
-	address, _ := netip.ParseAddr(text)
-	if withPort, err := netip.ParseAddrPort(text); err == nil {
-		address = withPort.Addr()
-	}
-	return address.Unmap().WithZone("")
 }
 
 var errTooMany = errors.New("too many attempts from this address")
@@ -60,8 +40,7 @@ func (l *limiter) allow(r *http.Request) bool {
 	if l.perMinute <= 0 {
 		return true
 	}
-	address := parseAddress(r.RemoteAddr)
-	network, _ := address.Prefix(min(address.BitLen(), 64))
+	network := caller.Network(caller.Parse(r.RemoteAddr))
 
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/caller"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -106,9 +107,10 @@ func TestCallerAddressSkipsTrustedProxies(t *testing.T) {
 		{"10.0.0.9:1", "203.0.113.1, unknown", "10.0.0.9"},
 		{"[::ffff:10.0.0.9]:1", "198.51.100.1", "198.51.100.1"},
 		{"[::1]:1", "2001:db8::1", "2001:db8::1"},
+		{"[::1]:1", "[2001:db8::1]", "2001:db8::1"},
 	} {
 		r := &http.Request{RemoteAddr: c.peer, Header: http.Header{"X-Forwarded-For": {c.forwarded}}}
-		if got := parseAddress(withCaller(r, proxies).RemoteAddr).String(); got != c.want {
+		if got := caller.Parse(withCaller(r, proxies).RemoteAddr).String(); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

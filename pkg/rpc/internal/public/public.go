@@ -12,12 +12,12 @@ package public
 import (
 	"cmp"
 	"context"
-	"net"
 	"net/http"
 	"net/netip"
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/base/caller"
 	"github.com/cpctl/cpctl/internal/base/limit"
 	"github.com/cpctl/cpctl/pkg/access"
 	"github.com/cpctl/cpctl/pkg/mutation"
@@ -150,8 +150,7 @@ func route(path string) (issuer string, answer endpoint) {
 // because many proxies pass on a header that the caller has set. A cache could then be made to store
 // one tenant's keys under another tenant's URL.
 func (h *Handler) host(w http.ResponseWriter, r *http.Request, img *store.Image) string {
-	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if !h.isTrustedProxy(peer) || img.IsIssuerHost(r.Host) {
+	if !caller.IsProxy(caller.Parse(r.RemoteAddr), h.Proxies) || img.IsIssuerHost(r.Host) {
 		return r.Host
 	}
 	w.Header().Add("Vary", "X-Forwarded-Host")
@@ -195,54 +194,11 @@ func issuerOwner(img *store.Image, address string) string {
 	return slugs[0]
 }
 
-// caller returns the address that a request comes from. Trusted proxies report it in X-Forwarded-For.
+// caller returns the IPv4 address or IPv6 network that a request comes from.
 func (h *Handler) caller(r *http.Request) string {
-	peer, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if !h.isTrustedProxy(peer) {
-		return rateLimitKey(peer)
+	address := caller.Address(r, h.Proxies)
+	if address.Is6() {
+		return caller.Network(address).String()
 	}
-
-	// Each proxy appends its peer's address. Entries before the last untrusted one may be forged.
-	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
-	for i := len(hops) - 1; i >= 0 && h.isTrustedProxy(peer); i-- {
-		hop := strings.TrimSpace(hops[i])
-		if host, _, err := net.SplitHostPort(hop); err == nil { // some load balancers append the caller's port
-			hop = host
-		}
-		hop = strings.Trim(hop, "[]")
-		if _, err := netip.ParseAddr(hop); err != nil {
-			break
-		}
-		peer = hop
-	}
-	return rateLimitKey(peer)
-}
-
-// isTrustedProxy reports whether an IP address belongs to a trusted proxy.
-func (h *Handler) isTrustedProxy(address string) bool {
-	ip, err := netip.ParseAddr(address)
-	if err != nil {
-		return false
-	}
-	for _, proxy := range h.Proxies {
-		if proxy.Contains(ip.Unmap()) {
-			return true
-		}
-	}
-	return false
-}
-
-// rateLimitKey returns the rate limit key for an IP address: the address itself for IPv4, and its /64
-// prefix for IPv6.
-func rateLimitKey(address string) string {
-	ip, err := netip.ParseAddr(address)
-	if err != nil {
-		return address
-	}
-	ip = ip.Unmap().WithZone("")
-	if ip.Is4() {
-		return ip.String()
-	}
-	all, _ := ip.Prefix(64) // never fails for IPv6
-	return all.String()
+	return address.String()
 }

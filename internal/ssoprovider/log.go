@@ -20,7 +20,7 @@ func (p *Provider) logEvent(r *http.Request, e provider.Event) {
 	case e.Error == "temporarily_unavailable":
 		level, message = slog.LevelError, "a request failed"
 	case e.Endpoint == "": // no tenant matched, as with a proxy's health checks
-		if first, _ := p.repeats.First(fmt.Sprintf("%.255s", r.Host), ""); !first && p.config.Identify == nil { // tests need every refusal
+		if first, _ := p.repeats.First(fmt.Sprintf("%.255s", r.Host), ""); !first && !p.config.LogRepeats {
 			return
 		}
 		e.Reason = fmt.Sprintf("no tenant's issuer matches %.255s%.100s", r.Host, r.URL.Path)

@@ -59,6 +59,9 @@ type Config struct {
 	LoginRate                                        int
 	RefreshRetryPeriod                               time.Duration
 
+	// LogRepeats logs every request that matches no tenant, instead of one per host and minute.
+	LogRepeats bool
+
 	// Identify, if set, replaces every upstream. It returns a user's claims, or writes a page and returns nil.
 	Identify func(http.ResponseWriter, *http.Request, *provider.Login) claims.Set
 }
@@ -152,7 +155,7 @@ func New(c Config) (p *Provider, err error) {
 			StatelessMachineTokens: true, StoreID: storeID,
 			RefreshRetryPeriod: c.RefreshRetryPeriod,
 		},
-		Authenticate: p.sso.authenticate, Callback: p.sso.callback,
+		Authenticate: p.sso.authenticate, HandleCallback: p.sso.callback,
 		TrustedProxies: c.TrustedProxies, LoginsPerMinute: c.LoginRate,
 	}
 	if len(c.RegisterNodes) > 0 {

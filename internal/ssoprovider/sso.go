@@ -217,24 +217,20 @@ var (
 	errNoSelectAccount = errors.New("the upstream rejected prompt=select_account")
 )
 
-// callback receives the user back from the upstream. It implements [server.Options.Callback].
-func (s *sso) callback(w http.ResponseWriter, r *http.Request, t *reader.Tenant) (loginID string, session *server.Session, _ error) {
+// callback receives the user back from the upstream. It implements [server.Options.HandleCallback].
+func (s *sso) callback(r *http.Request, t *reader.Tenant) (server.CallbackResult, error) {
 	query := r.URL.Query()
-	_, clientID := parseState(query.Get("state"))
-	r.Form = url.Values{"client": {clientID}} // for the link on an error page
 	a, err := s.takeAttempt(r, t, query.Get("state"))
+	result := server.CallbackResult{LoginID: a.Login}
+	_, result.Client = parseState(query.Get("state"))
 	if err == nil {
-		session, err = s.finishAttempt(r.Context(), t, a, query)
+		result.Session, err = s.finishAttempt(r.Context(), t, a, query)
 	}
-
-	next := url.Values{"id": {a.Login}, "client": {clientID}}
-	if errors.Is(err, errNoSelectAccount) {
-		next.Set("account", "login") // this sends prompt=login, so it cannot happen twice
-	} else if !errors.Is(err, errRepeated) {
-		return a.Login, session, err
+	result.ForceLogin = errors.Is(err, errNoSelectAccount) // this sends prompt=login, so it cannot happen twice
+	if result.Restart = result.ForceLogin || errors.Is(err, errRepeated); result.Restart {
+		return result, nil
 	}
-	http.Redirect(w, r, strings.TrimSuffix(t.Issuer, "/")+"/login?"+next.Encode(), http.StatusSeeOther)
-	return "", nil, nil
+	return result, err
 }
 
 // finishAttempt turns the upstream's response into a session, which is nil if the user canceled.

@@ -78,8 +78,10 @@ func pageError(err error) error {
 
 // Login returns the login that the request's id parameter identifies. It returns [ErrNoLogin] if
 // there is no such login or the client has since been disabled.
-func (p *Provider) Login(r *http.Request) (*Login, error) {
-	id := r.FormValue("id")
+func (p *Provider) Login(r *http.Request) (*Login, error) { return p.LoginByID(r, r.FormValue("id")) }
+
+// LoginByID is like [Provider.Login] for a request that has no id parameter, such as the response of another provider.
+func (p *Provider) LoginByID(r *http.Request, id string) (*Login, error) {
 	g, c, err := p.get(r.Context(), kindLogin, id)
 	if err != nil {
 		return nil, pageError(err)

@@ -20,9 +20,10 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, e provider.Event, 
 // nil if the user is not known.
 func (s *Server) failLogin(w http.ResponseWriter, r *http.Request, e provider.Event, login *provider.Login, session *Session, err error) {
 	page := s.errorPage(w, r, e, err)
+	page.client = linkedClient(login)
 	refused := page.Status == http.StatusForbidden
 	switch {
-	case errors.Is(err, provider.ErrNoLogin): // Callback may have found that the login is another browser's
+	case errors.Is(err, provider.ErrNoLogin): // HandleCallback may have found that the login is another browser's
 	case errors.Is(err, ErrMisconfigured): // another attempt would fail too
 	case refused && session != nil:
 		page.Title = "Access denied"

@@ -83,13 +83,22 @@ func (s *Server) resume(w http.ResponseWriter, r *http.Request, err error) error
 	return nil
 }
 
-// loginQuery returns the query of a login's pages. For the parameter client, see [Server.applicationLink].
-func loginQuery(login *provider.Login) string {
-	query := "?id=" + url.QueryEscape(login.ID)
-	if !login.Client.Registered && login.UserCode == "" {
-		query += "&client=" + url.QueryEscape(login.Client.ClientID)
+// loginQuery returns the query of a login's pages.
+func loginQuery(login *provider.Login) string { return pageQuery(login.ID, linkedClient(login)) }
+
+func pageQuery(loginID, client string) string {
+	if client == "" {
+		return "?id=" + url.QueryEscape(loginID)
 	}
-	return query
+	return "?id=" + url.QueryEscape(loginID) + "&client=" + url.QueryEscape(client)
+}
+
+// linkedClient returns the client to which a login's error pages link, or "". See [Server.applicationLink].
+func linkedClient(login *provider.Login) string {
+	if login.Client.Registered || login.UserCode != "" {
+		return ""
+	}
+	return login.Client.ClientID
 }
 
 // acceptableSession returns the browser's session if it satisfies the request and the user is still allowed.
@@ -109,7 +118,7 @@ func (s *Server) acceptableSession(r *http.Request, login *provider.Login) (*Ses
 	if err != nil {
 		return nil, err
 	}
-	if s.options.Callback != nil && needsRenewal(login, session, until) {
+	if s.usesOtherProvider() && needsRenewal(login, session, until) {
 		return nil, nil
 	}
 	return session, nil
@@ -129,29 +138,6 @@ func needsRenewal(login *provider.Login, session *Session, until time.Time) bool
 	endsSoon := !until.IsZero() && time.Until(until) < min(until.Sub(session.started)/4, maxRenewalTime)
 	lacksACR := len(login.ACRValues) > 0 && !slices.Contains(login.ACRValues, session.ACR)
 	return endsSoon || lacksACR
-}
-
-// callback continues a login for a user who returns from another provider.
-func (s *Server) callback(w http.ResponseWriter, r *http.Request) error {
-	id, session, err := s.options.Callback(w, r, s.provider.Tenant(r))
-	if session == nil && err == nil && w.Header().Get("Location") != "" {
-		return nil
-	}
-	r.Form = url.Values{"id": {id}, "client": r.Form["client"]} // Callback may name the client of an expired login
-	switch login, loginErr := s.provider.Login(r); {
-	case loginErr != nil && err == nil:
-		return s.resume(w, r, loginErr)
-	case loginErr != nil:
-		s.fail(w, r, provider.Event{Endpoint: "login"}, err)
-	case session != nil || err != nil:
-		s.finishAuthentication(w, r, login, session, err)
-	case login.Client.Registered && oauth.LeavesDevice(login.RedirectURI):
-		// The user may not have seen a page, so a redirect would make the issuer an open redirector.
-		s.finishAuthentication(w, r, login, nil, &Refusal{Message: "The login was canceled.", Reason: "the login was canceled"})
-	default:
-		s.provider.Deny(w, r, login)
-	}
-	return nil
 }
 
 // finishAuthentication starts the session that the application returned, or shows its error.
@@ -204,10 +190,14 @@ func (s *Server) signIn(w http.ResponseWriter, r *http.Request, login *provider.
 	if session.ACR != "" || session.AMR != "" || again != "" { // otherwise, Authenticate may have set them in login
 		login.ACR, login.AMR = session.ACR, strings.Fields(session.AMR)
 	}
-	if err := s.provider.SignInAt(r, login, session.Subject, session.AuthTime); err != nil {
-		return s.resume(w, r, err)
+	switch err := s.provider.SignInAt(r, login, session.Subject, session.AuthTime); {
+	case errors.Is(err, provider.ErrNoLogin): // a concurrent request has signed in, and the login page resumes after it
+		s.redirect(w, r, "/login"+loginQuery(login))
+	case err != nil:
+		return err
+	default:
+		s.redirect(w, r, "/consent"+loginQuery(login)+again)
 	}
-	s.redirect(w, r, "/consent"+loginQuery(login)+again)
 	return nil
 }
 

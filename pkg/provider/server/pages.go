@@ -24,8 +24,10 @@ func (s *Server) pages() http.Handler {
 	routes := map[string]func(http.ResponseWriter, *http.Request) error{
 		"": s.home, "/": s.home, "/login": s.login, "/consent": s.consent, "/logout": s.logout, "/device": s.device,
 	}
-	if s.options.Callback != nil {
+	if s.options.HandleCallback != nil {
 		routes["/callback"] = s.callback
+	} else if s.options.Callback != nil {
+		routes["/callback"] = s.deprecatedCallback
 	}
 	sameOrigin := http.NewCrossOriginProtection()
 
@@ -64,6 +66,8 @@ type message struct {
 
 	// Action is the main way forward, and Application leads back to the client. Both are optional.
 	Action, Application link
+
+	client string // the client for Application, if the page's URL does not name it
 }
 
 type link struct{ Text, URL string }
@@ -73,7 +77,7 @@ func (m message) IsError() bool { return m.Status >= http.StatusBadRequest }
 // showMessage fills in the message's tenant and application, and renders it. The default status is 200.
 func (s *Server) showMessage(w http.ResponseWriter, r *http.Request, m message) {
 	if m.Tenant = s.provider.Tenant(r); m.Tenant != nil {
-		m.Application = s.applicationLink(m.Tenant, cmp.Or(r.Form.Get("client"), r.URL.Query().Get("client")))
+		m.Application = s.applicationLink(m.Tenant, cmp.Or(m.client, r.URL.Query().Get("client")))
 	} else if slug, _, err := s.cache.Issuer(r.Host, r.URL.Path); err == nil { // the request has not reached the provider
 		m.Tenant, _ = s.cache.Tenant(slug)
 	}

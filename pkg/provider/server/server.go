@@ -17,6 +17,21 @@
 //	...
 //	http.ListenAndServe(address, s)
 //
+// # The states of a login
+//
+// A login is stored under a random ID, which the URLs of its pages carry. It is in one of these states:
+//
+//  1. Started. The provider has accepted an authorization request or a user code, and sent the browser to
+//     /login. With an acceptable session, the login continues in state 3. Otherwise the server calls
+//     [Options.Authenticate], which returns a session, shows a form, or redirects to another provider.
+//  2. At another provider. The browser returns to /callback, where the [CallbackResult] leads to state 3, back
+//     to state 1, or to a denial.
+//  3. Signed in. The login has a user and a new ID, and the browser is at /consent. The server applies the
+//     restrictions, and asks for approval if that is needed. If the browser has lost its session, it returns to /login.
+//  4. Finished. The client has been sent a code or an error.
+//
+// An ID that has been used leaves a receipt, with which a repeated request resumes at the current state.
+//
 // Start reading at [New], and then at login.go.
 package server
 
@@ -51,13 +66,18 @@ type Options struct {
 	// provider, it returns nil and no error. Forms from other sites never reach it.
 	Authenticate func(w http.ResponseWriter, r *http.Request, login *provider.Login) (*Session, error)
 
-	// Callback, if set, handles ISSUER/callback, to which another provider sends the browser back. It
-	// returns the ID of the login that Authenticate was called for, and the session, which is nil if the
-	// user canceled. It should return the ID even with an error. If another browser started the login,
-	// it must return [provider.ErrNoLogin]. If it has written a redirect, it returns no session and no error.
+	// HandleCallback, if set, handles ISSUER/callback, to which another provider sends the browser back. It
+	// writes no response. With an error, it should still return as much of the result as it knows. If another
+	// browser started the login, it must return [provider.ErrNoLogin].
 	//
-	// With a Callback, the server expects that a new login rarely needs the user's attention. It then also
+	// With HandleCallback, the server expects that a new login rarely needs the user's attention. It then also
 	// calls Authenticate if the session is about to end or has none of the requested ACRValues.
+	HandleCallback func(r *http.Request, tenant *reader.Tenant) (CallbackResult, error)
+
+	// Callback is like HandleCallback, but returns only the LoginID and Session of the result. If it has written
+	// a redirect, it returns no session and no error.
+	//
+	// Deprecated: Use HandleCallback.
 	Callback func(w http.ResponseWriter, r *http.Request, tenant *reader.Tenant) (loginID string, s *Session, err error)
 
 	// Register, if set, handles ISSUER/register and the paths below it. URL.Path is relative to the issuer.
@@ -72,7 +92,7 @@ type Options struct {
 	LoginsPerMinute int
 }
 
-// A Refusal is an error with which Authenticate or Callback ends a login with status 403. If they also return
+// A Refusal is an error with which Authenticate or HandleCallback ends a login with status 403. If they also return
 // the session of the refused user, the page names that account and offers to use another.
 type Refusal struct {
 	Message string // shown to the user
@@ -81,8 +101,8 @@ type Refusal struct {
 
 func (e *Refusal) Error() string { return e.Reason }
 
-// ErrMisconfigured, if an error of Authenticate or Callback wraps it, tells the user to contact an administrator
-// instead of trying again later. Unlike a [Refusal], it is reported as a failure of the server.
+// ErrMisconfigured, if an error of Authenticate or HandleCallback wraps it, tells the user to contact an
+// administrator instead of trying again later. Unlike a [Refusal], it is reported as a failure of the server.
 var ErrMisconfigured = errors.New("the login is misconfigured")
 
 // Server is an OpenID provider for all tenants in the published files.

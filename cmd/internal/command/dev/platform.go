@@ -90,7 +90,7 @@ func (p *platform) start(ctx context.Context, env *cli.Env, m manifests, users u
 		return err
 	}
 	p.provider, err = ssoprovider.New(ssoprovider.Config{
-		DataDir: p.mirrorDir(), KeysDir: p.keysDir(), RegisterNodes: []string{publicAddress}, Identify: users.identify,
+		DataDir: p.mirrorDir(), KeysDir: p.keysDir(), RegisterNodes: []string{publicAddress}, Identify: users.identify, LogRepeats: true,
 		JWKSNetworks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8"), netip.MustParsePrefix("::1/128")},
 	})
 	return err

@@ -3,6 +3,8 @@ package daemon
 import (
 	"bufio"
 	"errors"
+	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -26,24 +30,36 @@ type runningDemo struct {
 	lines *bufio.Scanner
 }
 
-// startDemo starts a demo with the given extra environment variables.
-func startDemo(t *testing.T, home string, variables []string, flags ...string) *runningDemo {
-	t.Helper()
+// newDemo prepares a demo with the given extra environment variables.
+func newDemo(t *testing.T, home string, variables []string, flags ...string) *runningDemo {
 	d := &runningDemo{t: t, home: home, env: append(live.Environ(home), variables...)}
 	d.Cmd = exec.Command(live.Self(), append([]string{"demo"}, flags...)...)
 	d.Args[0] = "cpctl"
 	d.Env = d.env
 	d.Stderr = os.Stderr
+	return d
+}
+
+// start starts the demo, whose stdout can be read from out.
+func (d *runningDemo) start(out io.Reader) {
+	d.t.Helper()
+	d.lines = bufio.NewScanner(out)
+	if err := d.Start(); err != nil {
+		d.t.Fatal(err)
+	}
+	late := time.AfterFunc(live.Patience, func() { d.Process.Kill() })
+	d.t.Cleanup(func() { late.Stop(); d.Process.Kill() })
+}
+
+// startDemo prepares and starts a demo.
+func startDemo(t *testing.T, home string, variables []string, flags ...string) *runningDemo {
+	t.Helper()
+	d := newDemo(t, home, variables, flags...)
 	out, err := d.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.lines = bufio.NewScanner(out)
-	if err := d.Start(); err != nil {
-		t.Fatal(err)
-	}
-	late := time.AfterFunc(live.Patience, func() { d.Process.Kill() })
-	t.Cleanup(func() { late.Stop(); d.Process.Kill() })
+	d.start(out)
 	return d
 }
 
@@ -147,6 +163,97 @@ func TestDemoRunsAndCleansUp(t *testing.T) {
 		t.Errorf("after Ctrl-C: %v", err)
 	}
 	d.gone()
+}
+
+// With --once, the exit code tells whether the whole tour worked. The demo cleans up in any case.
+func TestDemoOnce(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name     string
+		disturb  func(*runningDemo) error // called before the first node starts
+		exitCode int
+	}{
+		{"success", func(*runningDemo) error { return nil }, 0},
+		{"failure", func(d *runningDemo) error { // a file takes the place of the mirror's directory
+			return os.WriteFile(filepath.Join(d.home, "cpctl-demo", "mirror"), nil, 0o600)
+		}, 1},
+		{"interrupt", func(d *runningDemo) error { return d.Process.Signal(syscall.SIGINT) }, 130},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			// A full pipe blocks the demo at its first line, right after it has created its directory.
+			out, in := fullPipe(t)
+			d := newDemo(t, t.TempDir(), nil, "--once")
+			d.Stdout = in
+			d.start(out)
+			in.Close()
+			poll.Until(t, live.Patience, "the demo has created its directory", func() bool {
+				_, err := os.Stat(filepath.Join(d.home, "cpctl-demo"))
+				return err == nil
+			})
+			if err := c.disturb(d); err != nil {
+				t.Fatal(err)
+			}
+
+			last := ""
+			for d.lines.Scan() {
+				last = d.lines.Text()
+			}
+			if err := d.Wait(); d.ProcessState.ExitCode() != c.exitCode {
+				t.Errorf("the demo ended with %v, want exit code %d", err, c.exitCode)
+			}
+			if finished := strings.Contains(last, "401 Unauthorized"); finished != (c.exitCode == 0) {
+				t.Errorf("the last line is %q", last)
+			}
+			d.gone()
+		})
+	}
+}
+
+// fullPipe returns a pipe that is filled with empty lines, so that the next write blocks.
+func fullPipe(t *testing.T) (r, w *os.File) {
+	t.Helper()
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close(); w.Close() })
+	size, err := unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)
+	if err == nil {
+		_, err = w.WriteString(strings.Repeat("\n", size))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r, w
+}
+
+// A demo that waits for the user rarely reads files. A busy machine can only lower the rate.
+func TestIdleDemoPollsSlowly(t *testing.T) {
+	t.Parallel()
+	d := startDemo(t, t.TempDir(), nil)
+	d.readTo("^Press Ctrl-C to stop")
+	readCalls := func() (n int) {
+		counters, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", d.Process.Pid))
+		if err != nil {
+			t.Skip(err) // the kernel has no I/O accounting
+		}
+		_, rest, _ := strings.Cut(string(counters), "syscr:")
+		if _, err := fmt.Sscan(rest, &n); err != nil {
+			t.Fatal(err)
+		}
+		return n
+	}
+
+	const calls, maxPerSecond = 64, 150
+	began := time.Now()
+	before := readCalls()
+	poll.Until(t, live.Patience, "the demo has polled several times", func() bool { return readCalls() >= before+calls })
+	if rate := calls / time.Since(began).Seconds(); rate > maxPerSecond {
+		t.Errorf("%.0f read calls per second, want at most %d", rate, maxPerSecond)
+	}
+	if err := errors.Join(d.Process.Signal(syscall.SIGINT), d.Wait()); err != nil {
+		t.Error(err)
+	}
 }
 
 // The demo's processes and files are removed whenever it is killed. An unrelated

@@ -29,34 +29,36 @@ func NewDemo(env *cli.Env) *cobra.Command {
 		Long: "Run three nodes and a mirror in a temporary directory, with two sample tenants. Change a\n" +
 			"client, and show the change as it reaches the published files of each node and of the mirror.\n" +
 			"Then get a token, revoke the client's secret, and show that the next request is refused.\n" +
-			"Press Ctrl-C to stop the demo and remove the directory.",
-		Example: "  cpctl demo --kill-leader-every 5s",
+			"The nodes keep running until you press Ctrl-C, which also removes the directory.",
+		Example: "  cpctl demo --once\n  cpctl demo --kill-leader-every 5s",
 		Args:    cli.ExactArgs(),
 	}
 	var every cli.Duration
 	cmd.Flags().Var(&every, "kill-leader-every", "kill and restart the leader every `DURATION`")
+	once := cmd.Flags().Bool("once", false, "clean up and exit after the tour, with 0 only if every step worked")
+	cmd.MarkFlagsMutuallyExclusive("once", "kill-leader-every")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		env.Skimmable = true
-		return runDemo(cmd.Context(), env, time.Duration(every))
+		return runDemo(cmd.Context(), env, *once, time.Duration(every))
 	}
 	return cmd
 }
 
-func runDemo(ctx context.Context, env *cli.Env, every time.Duration) error {
+func runDemo(ctx context.Context, env *cli.Env, once bool, every time.Duration) error {
 	runtime.LockOSThread() // Pdeathsig kills the nodes when the thread that started them exits
 	defer runtime.UnlockOSThread()
 
-	d := &demo{env: env, arrivals: make(chan arrival, 100)}
+	d := &demo{env: env}
 	words, byGoRun := gorun.Command()
 	for i, word := range words {
 		words[i] = store.ShellWord(word)
 	}
 	d.typed = strings.Join(words, " ")
-	if byGoRun {
+	if byGoRun && !once {
 		defer gorun.TakeTerminal()()
 	}
-	err := d.show(ctx, every)
-	interrupted := ctx.Err() != nil
+	err := d.show(ctx, once, every)
+	interrupted := ctx.Err() != nil && !once
 	if interrupted {
 		err = nil // Ctrl-C is the normal way to exit
 	}
@@ -74,7 +76,6 @@ type demo struct {
 	env      *cli.Env
 	typed    string // the command that the user types to run cpctl
 	cluster  demoCluster
-	arrivals chan arrival
 	revision uint64 // revision of the last change that was printed
 }
 
@@ -82,12 +83,13 @@ type demo struct {
 type arrival struct {
 	node     string
 	revision uint64
-	took     time.Duration // time from the leader accepting the change to its appearance
+	took     time.Duration // time from the leader accepting the change until the file was written
 	line     string        // first new line in the file
 }
 
-// show starts the cluster, changes a client, revokes a secret, and shows changes until the context ends.
-func (d *demo) show(ctx context.Context, every time.Duration) error {
+// show starts the cluster, changes a client and revokes a secret. Unless once is set, it then shows
+// changes until the context ends.
+func (d *demo) show(ctx context.Context, once bool, every time.Duration) error {
 	if err := d.cluster.makeDir(); err != nil {
 		return err
 	}
@@ -102,14 +104,11 @@ func (d *demo) show(ctx context.Context, every time.Duration) error {
 	if err := d.cluster.start(ctx, "http://"+listener.Addr().String()); err != nil {
 		return err
 	}
-	if err := d.cluster.watch(ctx, d.arrivals); err != nil {
-		return err
-	}
 
 	if err := d.change(ctx); err != nil {
 		return err
 	}
-	if err := d.revokeSecret(ctx, listener); err != nil {
+	if err := d.revokeSecret(ctx, listener); err != nil || once {
 		return err
 	}
 	if err := d.printNextSteps(every > 0); err != nil {
@@ -128,25 +127,15 @@ func (d *demo) change(ctx context.Context) error {
 		return err
 	}
 
-	done, err := d.cluster.begin(ctx, new(bytes.Buffer), args...)
-	if err != nil {
+	d.cluster.poll() // record the files before the change
+	if _, err := d.cluster.run(ctx, append(args, "--wait")...); err != nil {
 		return err
 	}
-	for arrived := 0; arrived < demoProcesses; {
-		select {
-		case err := <-done:
-			if err != nil {
-				return err
-			}
-			done = nil
-		case a := <-d.arrivals:
-			if err := d.arrived(a); err != nil {
-				return err
-			}
-			arrived++
-		}
+	arrivals := d.cluster.poll()
+	if len(arrivals) != demoProcesses {
+		return fmt.Errorf("the change reached only %d of %d nodes and mirrors", len(arrivals), demoProcesses)
 	}
-	return nil
+	return d.printArrivals(arrivals)
 }
 
 // printNextSteps suggests commands for the user to try.
@@ -168,11 +157,16 @@ func (d *demo) printNextSteps(killing bool) error {
 		d.printLines("Press Ctrl-C to stop the nodes and remove their files."))
 }
 
+// pollInterval is the delay between checks of the published files. It does not affect the reported
+// latencies, which come from the files' modification times.
+const pollInterval = 250 * time.Millisecond
+
 // follow prints changes until ctx is done. If the interval every is positive, it also kills the
 // leader at that interval.
 func (d *demo) follow(ctx context.Context, every time.Duration) error {
 	c := rpc.NewClient(rpc.Options{Servers: d.cluster.servers()})
 	defer c.Close()
+	tick := time.Tick(pollInterval)
 	var kill <-chan time.Time // stays nil if there is no interval
 	for {
 		if every > 0 && kill == nil {
@@ -181,8 +175,8 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case a := <-d.arrivals:
-			if err := d.arrived(a); err != nil {
+		case <-tick:
+			if err := d.printArrivals(d.cluster.poll()); err != nil {
 				return err
 			}
 		case <-kill:
@@ -205,15 +199,17 @@ func (d *demo) follow(ctx context.Context, every time.Duration) error {
 	}
 }
 
-// arrived prints that a change has reached a node. An empty line separates different changes.
-func (d *demo) arrived(a arrival) error {
-	if d.revision != 0 && d.revision != a.revision {
-		if err := d.printLines(""); err != nil {
-			return err
+// printArrivals prints a line for each arrival. An empty line separates different changes.
+func (d *demo) printArrivals(arrivals []arrival) (err error) {
+	for _, a := range arrivals {
+		line := fmt.Sprintf("  %-6s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line)))
+		if d.revision != 0 && d.revision != a.revision {
+			line = "\n" + line
 		}
+		d.revision = a.revision
+		err = errors.Join(err, d.printLines(line))
 	}
-	d.revision = a.revision
-	return d.printLines(fmt.Sprintf("  %-6s %6d ms   %s", a.node, a.took.Milliseconds(), d.env.Painter().Color(output.Green, output.Clean(a.line))))
+	return err
 }
 
 // text prints a paragraph in lines that fit the terminal.

@@ -40,6 +40,7 @@ type demoNode struct {
 	name, dir string
 	args      []string // command line
 	process   *exec.Cmd
+	published []byte // content of the client's file at the last poll
 }
 
 // demoEnd reports that a node's process has exited.
@@ -125,34 +126,15 @@ func (d *demoCluster) command(ctx context.Context, args ...string) (*exec.Cmd, e
 
 // run runs a cpctl command and returns its output.
 func (d *demoCluster) run(ctx context.Context, args ...string) (string, error) {
-	var out bytes.Buffer
-	done, err := d.begin(ctx, &out, args...)
-	if err == nil {
-		err = <-done
-	}
-	return out.String(), err
-}
-
-// begin starts a cpctl command that writes to out, and returns a channel that receives its result.
-func (d *demoCluster) begin(ctx context.Context, out *bytes.Buffer, args ...string) (<-chan error, error) {
 	c, err := d.command(ctx, args...)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	c.Stdout, c.Stderr = out, out
-	if err := c.Start(); err != nil {
-		return nil, err
+	out, err := c.CombinedOutput()
+	if err != nil {
+		return "", store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).WithHint("%s", bytes.TrimSpace(out))
 	}
-
-	done := make(chan error, 1)
-	go func() {
-		err := c.Wait()
-		if err != nil {
-			err = store.Errorf(store.CodeInternal, "cpctl %s: %v", strings.Join(args, " "), err).WithHint("%s", bytes.TrimSpace(out.Bytes()))
-		}
-		done <- err
-	}()
-	return done, nil
+	return string(out), nil
 }
 
 // start starts the nodes, creates the tenants, and starts a mirror of acme.
@@ -175,7 +157,7 @@ func (d *demoCluster) start(ctx context.Context, issuer string) error {
 		{"cluster", "health", "--wait"},
 		{"tenant", "create", "acme", "--display-name", "Acme Inc.", "--issuer", issuer, "--set", "key_policy.alg=ES256"},
 		{"tenant", "create", "globex", "--display-name", "Globex"},
-		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb"},
+		{"client", "create", "web", "-t", "acme", "--public", "--redirect-uri", "https://acme.example/cb", "--wait"},
 		{"client", "create", "batch", "-t", "acme", "--grant-type", "client_credentials", "--secret-out", d.secretFile()},
 		{"key", "rotate", "-t", "acme"},
 		{"token", "create", "--role", "mirror", "--name", "demo", "-t", "acme", "--signing-keys", "--out", tokenFile},
@@ -257,53 +239,28 @@ func (n *demoNode) notStarted() error {
 	return store.Errorf(store.CodeInternal, "%s did not start", n.name).WithHint("%s", bytes.TrimSpace(out))
 }
 
-// demoPollInterval is the delay between checks of the published files. Polling faster costs too much CPU.
-const demoPollInterval = 5 * time.Millisecond
+// poll returns an arrival for each process whose client file has changed since the last poll.
+func (d *demoCluster) poll() (arrivals []arrival) {
+	for _, n := range d.processes() {
+		text, err := os.ReadFile(n.clientFile())
+		if err != nil || bytes.Equal(text, n.published) {
+			continue // unchanged, or deleted
+		}
+		info, err := os.Stat(n.clientFile())
+		if err != nil {
+			continue
+		}
+		var client struct {
+			Revision  uint64
+			UpdatedAt time.Time `json:"updated_at"`
+		}
+		json.Unmarshal(text, &client) // published files are valid JSON
 
-// watch waits until every process has published the client's file. It then polls those files in the
-// background and sends each change on arrivals.
-func (d *demoCluster) watch(ctx context.Context, arrivals chan<- arrival) error {
-	tick := time.NewTicker(demoPollInterval)
-	processes := d.processes()
-	seen := make([][]byte, len(processes))
-	for slices.ContainsFunc(seen, func(b []byte) bool { return b == nil }) {
-		for i, n := range processes {
-			seen[i], _ = os.ReadFile(n.clientFile()) // the file may not exist yet
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		took := max(0, info.ModTime().Sub(client.UpdatedAt)) // file times can lag by a clock tick
+		arrivals = append(arrivals, arrival{n.name, client.Revision, took, firstNewLine(n.published, text)})
+		n.published = text
 	}
-
-	go func() {
-		defer tick.Stop()
-		for ctx.Err() == nil {
-			for i, n := range processes {
-				text, err := os.ReadFile(n.clientFile())
-				if err != nil || bytes.Equal(text, seen[i]) {
-					continue // unchanged, or deleted
-				}
-				select {
-				case arrivals <- newArrival(n.name, seen[i], text):
-				case <-ctx.Done():
-				}
-				seen[i] = text
-			}
-			<-tick.C
-		}
-	}()
-	return nil
-}
-
-func newArrival(node string, before, after []byte) arrival {
-	var client struct {
-		Revision  uint64
-		UpdatedAt time.Time `json:"updated_at"`
-	}
-	json.Unmarshal(after, &client) // published files are valid JSON
-	return arrival{node, client.Revision, time.Since(client.UpdatedAt), firstNewLine(before, after)}
+	return arrivals
 }
 
 // killLeader kills the leader, provided that the cluster can survive the loss of a node.

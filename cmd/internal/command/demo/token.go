@@ -31,14 +31,14 @@ func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 		return err
 	}
 
-	requestToken := func(color string) error {
-		result, err := postToken(ctx, "http://"+listener.Addr().String()+"/oauth/token", strings.TrimSpace(string(secret)))
+	requestToken := func(want int, color string) error {
+		result, err := postToken(ctx, "http://"+listener.Addr().String()+"/oauth/token", strings.TrimSpace(string(secret)), want)
 		if err != nil {
 			return err
 		}
 		return d.printLines("  POST /oauth/token   " + d.env.Painter().Color(color, result))
 	}
-	if err := errors.Join(d.printLines(""), d.text("The provider issues tokens from those files, until you revoke the secret:"), requestToken(output.Green)); err != nil {
+	if err := errors.Join(d.printLines(""), d.text("The provider issues tokens from those files, until you revoke the secret:"), requestToken(http.StatusOK, output.Green)); err != nil {
 		return err
 	}
 	args := []string{"client", "secret", "rotate", "batch", "-t", "acme", "--overlap", "0s", "--wait"}
@@ -48,11 +48,12 @@ func (d *demo) revokeSecret(ctx context.Context, listener net.Listener) error {
 	}
 	confirmation := out[max(0, strings.Index(out, "in effect on")):]
 	confirmation, _, _ = strings.Cut(confirmation, "\n")
-	return errors.Join(d.commands(d.typed+" "+strings.Join(args, " ")), d.printLines("  "+confirmation), requestToken(output.Red))
+	return errors.Join(d.commands(d.typed+" "+strings.Join(args, " ")), d.printLines("  "+confirmation), requestToken(http.StatusUnauthorized, output.Red))
 }
 
-// postToken requests a token for the client batch, and describes the response.
-func postToken(ctx context.Context, endpoint, secret string) (string, error) {
+// postToken requests a token for the client batch, and describes the response. It fails unless the
+// response has the status want.
+func postToken(ctx context.Context, endpoint, secret string, want int) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, endpoint, strings.NewReader("grant_type=client_credentials"))
 	if err != nil {
 		return "", err
@@ -64,6 +65,9 @@ func postToken(ctx context.Context, endpoint, secret string) (string, error) {
 		return "", err
 	}
 	defer response.Body.Close()
+	if response.StatusCode != want {
+		return "", fmt.Errorf("the provider responded to a token request with %s instead of %d", response.Status, want)
+	}
 	var body struct {
 		Token string `json:"access_token"`
 		Error string `json:"error"`

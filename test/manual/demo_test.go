@@ -2,6 +2,7 @@ package manual_test
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -18,7 +19,10 @@ import (
 	"github.com/cpctl/cpctl/test/support/long"
 )
 
-const demoCommand = "go run . demo"
+const (
+	demoCommand     = "go run . demo"
+	demoOnceCommand = demoCommand + " --once"
+)
 
 func TestDemoShowsAChangeReachAllNodesAndTheMirror(t *testing.T) {
 	t.Parallel()
@@ -100,6 +104,18 @@ func TestDemoWorksWithGoRun(t *testing.T) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s is left", left)
 		}
+	}
+}
+
+// The README's first command exits by itself.
+func TestDemoOnceWorksWithGoRun(t *testing.T) {
+	long.Test(t) // it links the program
+	ctx, cancel := context.WithTimeout(t.Context(), 10*patience)
+	defer cancel()
+	demo := exec.CommandContext(ctx, "sh", "-c", "exec "+demoOnceCommand)
+	demo.Dir = root
+	if out, err := demo.CombinedOutput(); err != nil || !strings.Contains(string(out), "401 Unauthorized") {
+		t.Errorf("%s: %v\n%s", demoOnceCommand, err, out)
 	}
 }
 

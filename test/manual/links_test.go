@@ -41,7 +41,7 @@ func sourceFiles(t *testing.T) (files []string) {
 		if entry.IsDir() && slices.Contains([]string{".git", "testdata", "dist", "tour", "node_modules"}, entry.Name()) {
 			return fs.SkipDir
 		}
-		if entry.Type().IsRegular() && name != "cpctl" {
+		if entry.Type().IsRegular() && name != "cpctl" && name != "cpctl-provider" {
 			files = append(files, name)
 		}
 		return nil

@@ -114,7 +114,7 @@ func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 		given = append(given, strings.TrimSuffix(b.text(), "\n"))
 	}
 	const buildProvider = "CGO_ENABLED=0 go build ./cmd/cpctl-provider"
-	want := []string{devCommand, demoCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider, testCommand}
+	want := []string{demoOnceCommand + "\n" + testCommand, buildCommand(t, "README.md") + ` && export PATH="$PWD:$PATH"` + "\n" + buildProvider, devCommand}
 	if !slices.Equal(given, want) {
 		t.Errorf("the README gives %q, want %q", given, want)
 	}

@@ -78,12 +78,13 @@ func TestManualPictureShowsCurrentOutput(t *testing.T) {
 	}
 }
 
-// The README's two commands get a token, and its picture shows the output of the first.
+// The README's last two commands get a token, and its picture shows the output of the first.
 func TestReadmeGetsATokenAsInItsPicture(t *testing.T) {
 	t.Parallel()
+	_, request := readmeTranscripts(t)
 	for _, program := range []string{"script", "curl"} {
 		if _, err := exec.LookPath(program); err != nil {
-			markAsRun(allBlocks(t, "README.md"))
+			markAsRun([]block{request})
 			t.Skip(err)
 		}
 	}
@@ -92,9 +93,7 @@ func TestReadmeGetsATokenAsInItsPicture(t *testing.T) {
 	address := live.ReserveAddress(t)
 	w.replacements = []string{shown, address}
 	w.script("starting", "script -qfc 'stty cols 100 -onlcr; exec "+devCommand+" --listen "+address+"' /dev/null >screen &\n"+waitUntil("grep -qs ^ready: screen"))
-	for _, b := range blocks(t, "README.md", "console") {
-		w.block(b)
-	}
+	w.block(request)
 	w.script("waiting for the log", waitUntil("grep -q issued screen"))
 	out, err := w.run("cat screen")
 	if err != nil {

@@ -1,0 +1,58 @@
+package manual_test
+
+import (
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// readmeTranscripts returns the README's console blocks: those that run a cluster, and the token
+// request that follows them.
+func readmeTranscripts(t *testing.T) (cluster []block, request block) {
+	t.Helper()
+	all := blocks(t, "README.md", "console")
+	return all[:len(all)-1], all[len(all)-1]
+}
+
+// The README's cluster commands work as printed, and leave the shell as they found it.
+func TestReadmeRunsACluster(t *testing.T) {
+	t.Parallel()
+	cluster, _ := readmeTranscripts(t)
+	if _, err := exec.LookPath("script"); err != nil {
+		markAsRun(cluster)
+		t.Skip(err)
+	}
+	w := open(t)
+	w.likeATerminal = true
+	w.must("export CPCTL_HEARTBEAT_TIMEOUT=2s")
+	shellState := func() string {
+		out, err := w.run("pwd; ls -A . ~; jobs -r; env | grep ^CPCTL_ | sort")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return strings.Join(out, "\n")
+	}
+
+	before := shellState()
+	for _, b := range cluster {
+		w.block(b)
+	}
+	if after := shellState(); after != before {
+		t.Errorf("before the commands:\n%s\nafter them:\n%s", before, after)
+	}
+}
+
+// docs/architecture.md names every kind of mutation that does not start with "sys.".
+func TestArchitectureNamesEveryMutation(t *testing.T) {
+	kinds := regexp.MustCompile(`Kind = "([a-z.]+)"`).FindAllStringSubmatch(read(t, "pkg/mutation/mutation.go"), -1)
+	if len(kinds) == 0 {
+		t.Fatal("found no kinds in pkg/mutation")
+	}
+	page := read(t, "docs/architecture.md")
+	for _, m := range kinds {
+		if kind := m[1]; !strings.HasPrefix(kind, "sys.") && !strings.Contains(page, "`"+kind+"`") {
+			t.Errorf("docs/architecture.md does not name %s", kind)
+		}
+	}
+}

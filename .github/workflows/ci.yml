@@ -9,7 +9,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [lint, build, modules, fuzz, race, test] # the steps of .ci/run
+        step: [lint, build, modules, race, test] # the steps of .ci/run
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
@@ -20,3 +20,13 @@ jobs:
       - run: bash .ci/run "$STEP"
         env:
           STEP: ${{ matrix.step }}
+  root: # the job test is not root, so it skips these tests
+    runs-on: ubuntu-latest
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: 1.26.x, check-latest: true}
+      - run: sudo apt-get update && sudo apt-get install -y buildah e2fsprogs iproute2 strace
+      - run: sudo env "PATH=$PATH" bash .ci/run root # sudo resets PATH

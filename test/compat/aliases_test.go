@@ -3,6 +3,7 @@ package compat
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/cpctl/cpctl/test/support/earlier"
@@ -19,9 +20,16 @@ func TestUsersOfTheOldProviderModuleStillCompile(t *testing.T) {
 	}
 	const cpctl, aliases = "github.com/cpctl/cpctl", "github.com/cpctl/cpctl/adapter/zitadel"
 
+	// Go caches a module's packages by version, so use the version that other tests build too.
+	requirements, err := os.ReadFile(filepath.Join(root, "adapter", "zitadel", "go.mod"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	current := "@" + string(regexp.MustCompile(cpctl + ` (v\S+)`).FindSubmatch(requirements)[1])
+
 	t.Run("only cpctl is upgraded from 0.5.0", func(t *testing.T) {
 		dir := filepath.Join(earlier.CheckOut(t, "0e2f2dfd"), "adapter", "zitadel")
-		earlier.Run(t, dir, "go", "mod", "edit", "-require", cpctl+"@v0.6.0", "-replace", cpctl+"="+root)
+		earlier.Run(t, dir, "go", "mod", "edit", "-require", cpctl+current, "-replace", cpctl+"="+root)
 		earlier.Run(t, dir, "go", "build", "-mod=mod", "./...")
 	})
 	for _, commit := range []string{"4c198ec5", "0e2f2dfd"} {
@@ -33,7 +41,7 @@ func TestUsersOfTheOldProviderModuleStillCompile(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			earlier.Run(t, dir, "go", "mod", "edit", "-module", "example.com/login", "-require", aliases+"@v0.6.0",
+			earlier.Run(t, dir, "go", "mod", "edit", "-module", "example.com/login", "-require", aliases+current,
 				"-replace", cpctl+"="+root, "-replace", aliases+"="+filepath.Join(root, "adapter", "zitadel"))
 			earlier.Run(t, dir, "go", "build", "-mod=mod", ".")
 		})

@@ -25,7 +25,7 @@ const inSteps = "github needs strategy matrix job runner env vars secrets steps 
 // available there. See
 // https://docs.github.com/en/actions/reference/workflows-and-actions/contexts#context-availability
 var contexts = map[string]string{
-	"name": "", "on": "", "on.push": "", "on.push.*": "", "on.pull_request": "", "on.schedule": "", "on.schedule.cron": "",
+	"name": "", "on": "", "on.push": "", "on.push.*": "", "on.pull_request": "", "on.schedule": "", "on.schedule.cron": "", "on.workflow_dispatch": "",
 	"permissions": "", "permissions.*": "",
 	"env": "", "env.*": "github secrets inputs vars",
 	"jobs": "", "jobs.*": "",
@@ -140,7 +140,7 @@ func TestWorkflowsUseTheLatestGoPatch(t *testing.T) {
 	if minor == nil {
 		t.Fatal("go.mod names no version")
 	}
-	for _, name := range []string{"ci.yml", "release.yml"} {
+	for _, name := range []string{"ci.yml", "release.yml", "scheduled.yml"} {
 		text, err := os.ReadFile("../../.github/workflows/" + name)
 		if want := fmt.Sprintf("with: {go-version: %s.x, check-latest: true}", minor[1]); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s, %v: want setup-go %s", name, err, want)
@@ -163,6 +163,12 @@ func TestWorkflowRunsEveryCIStep(t *testing.T) {
 	workflow, err := os.ReadFile("../../.github/workflows/ci.yml")
 	if want := "step: [" + strings.Join(steps, ", ") + "]"; err != nil || !strings.Contains(string(workflow), want) {
 		t.Errorf("ci.yml, %v: want the matrix %s", err, want)
+	}
+
+	for name, want := range map[string]string{"ci.yml": `- run: sudo env "PATH=$PATH" bash .ci/run root`, "scheduled.yml": "step: [mistakes, fuzz]"} {
+		if text, err := os.ReadFile("../../.github/workflows/" + name); err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("%s, %v: want %s", name, err, want)
+		}
 	}
 }
 

@@ -118,8 +118,8 @@ func TestReadmeCommandsMatchTheTestedOnes(t *testing.T) {
 	if !slices.Equal(given, want) {
 		t.Errorf("the README gives %q, want %q", given, want)
 	}
-	if !strings.Contains(read(t, ".ci/run"), testCommand) {
-		t.Errorf(".ci/run does not run %q", testCommand)
+	if calls, output, err := newCIProject(t).run(); err != nil || !slices.Contains(calls, testCommand) {
+		t.Errorf(".ci/run does not run %q: %v\nIt runs %q, and prints:\n%s", testCommand, err, calls, output)
 	}
 }
 

@@ -18,8 +18,9 @@ var simulated = []string{
 	"replay-past-the-marker", "request-forgotten", "response-dropped", "update-of-an-old-image",
 }
 
-// TestEveryInjectedBugIsCaught injects each bug and runs the test that should catch it. A short
-// run checks only that each patch applies and that its test exists.
+// TestEveryInjectedBugIsCaught injects each bug and runs the test that should catch it. That needs
+// another build of all packages, so unless -run selects this test, it checks only that each patch
+// applies and that its test exists.
 func TestEveryInjectedBugIsCaught(t *testing.T) {
 	needs(t)
 	paths, err := filepath.Glob("testdata/*.patch")
@@ -72,7 +73,7 @@ func TestEveryInjectedBugIsCaught(t *testing.T) {
 		s.overlay = overlay
 		t.Run(m.prefix+m.name(), func(t *testing.T) {
 			t.Parallel()
-			if testing.Short() || !long.Run() {
+			if testing.Short() || !long.Named() {
 				wantTest(t, m)
 				return
 			}

@@ -25,9 +25,11 @@ const Variable = "CPCTL_TEST_LONG"
 
 // Run reports whether this run is a full one.
 var Run = sync.OnceValue(func() bool {
-	named := flag.Lookup("test.run").Value.String()
-	return os.Getenv(Variable) != "" || named != ""
+	return os.Getenv(Variable) != "" || Named()
 })
+
+// Named reports whether -run selects the tests of this run.
+func Named() bool { return flag.Lookup("test.run").Value.String() != "" }
 
 // Test skips the test in a short run.
 func Test(t testing.TB) {

@@ -1,0 +1,23 @@
+name: Scheduled
+on:
+  schedule: [{cron: "17 3 * * *"}]
+  workflow_dispatch:
+permissions: {contents: read}
+jobs:
+  check:
+    name: ${{ matrix.step }}
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [mistakes, fuzz] # the parts of "bash .ci/run scheduled"
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: 1.26.x, check-latest: true}
+      - run: bash .ci/run "$STEP"
+        env:
+          STEP: ${{ matrix.step }}
+          FUZZTIME: 30s

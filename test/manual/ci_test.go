@@ -1,0 +1,179 @@
+package manual_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fakeGo records its arguments instead of compiling. Only "go list" is real, and "go build" writes a program
+// that does nothing. "go test" prints the file test.out, and exits with the status in test.status.
+const fakeGo = `#!/bin/sh
+echo "go $*" >>"$FAKES/calls"
+case " $* " in
+*" list -e "*) exec "$REAL_GO" "$@" ;;
+*" env CC "*) echo false ;;
+*" test "*) cat "$FAKES/test.out"; exit "$(cat "$FAKES/test.status")" ;;
+*" build -o "*)
+	while [ "$1" != -o ]; do shift; done
+	printf '#!/bin/sh\necho "${0##*/} $*" >>"$FAKES/calls"\n' >"$2"
+	chmod +x "$2" ;;
+esac
+`
+
+// ciProject is a directory with a copy of .ci/run, in which go and the package managers are fakes.
+type ciProject struct {
+	t          *testing.T
+	dir, fakes string
+}
+
+func newCIProject(t *testing.T) *ciProject {
+	p := &ciProject{t: t, dir: t.TempDir(), fakes: t.TempDir()}
+	p.write(".ci/run", read(t, ".ci/run"))
+	p.write("go.mod", "module example.com/project\n")
+	for _, module := range []string{"adapter/zitadel", "examples/fosite", "test/bench/compare"} {
+		p.write(module+"/go.mod", "module example.com/"+module+"\n")
+	}
+	p.fake("go", fakeGo)
+	p.fake("test.out", "")
+	p.fake("test.status", "0")
+	for _, name := range []string{"apt-get", "micromamba"} {
+		p.fake(name, "#!/bin/sh\nexit 1\n")
+	}
+	p.fake("git", "#!/bin/sh\n") // reports no differences
+	return p
+}
+
+func (p *ciProject) must(err error) {
+	p.t.Helper()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+}
+
+func (p *ciProject) write(name, content string) {
+	p.t.Helper()
+	path := filepath.Join(p.dir, name)
+	p.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	p.must(os.WriteFile(path, []byte(content), 0o644))
+}
+
+// fake writes a file to the directory at the start of PATH. A child process writes it, because a program cannot
+// start while a concurrent fork of this process still has it open for writing.
+func (p *ciProject) fake(name, content string) {
+	p.t.Helper()
+	p.must(exec.Command("sh", "-c", `printf %s "$1" >"$0" && chmod +x "$0"`, filepath.Join(p.fakes, name), content).Run())
+}
+
+func (p *ciProject) command(name string, args ...string) *exec.Cmd {
+	realGo, err := exec.LookPath("go")
+	p.must(err)
+	c := exec.Command(name, args...)
+	c.Dir = p.dir
+	c.Env = append(c.Environ(), "PATH="+p.fakes+":"+os.Getenv("PATH"), "FAKES="+p.fakes, "REAL_GO="+realGo,
+		"GOFLAGS=", "GIT_CONFIG_GLOBAL="+os.DevNull)
+	return c
+}
+
+func (p *ciProject) git(args ...string) {
+	p.t.Helper()
+	if out, err := p.command("git", append([]string{"-c", "user.name=test", "-c", "user.email=test@example.com"}, args...)...).CombinedOutput(); err != nil {
+		p.t.Fatalf("git %s: %v\n%s", args, err, out)
+	}
+}
+
+// run runs .ci/run, and returns its calls of go and of the programs that it built.
+func (p *ciProject) run(args ...string) (calls []string, output string, err error) {
+	p.t.Helper()
+	p.fake("calls", "")
+	out, err := p.command("bash", append([]string{".ci/run"}, args...)...).CombinedOutput()
+	recorded, readErr := os.ReadFile(filepath.Join(p.fakes, "calls"))
+	p.must(readErr)
+	return strings.Split(strings.TrimSpace(string(recorded)), "\n"), string(out), err
+}
+
+func TestCIRootStepFailsUnlessItsTestsRan(t *testing.T) {
+	t.Parallel()
+	const passed = "--- PASS: TestA (0.00s)\n"
+	p := newCIProject(t)
+	for _, c := range []struct {
+		name, output, status string
+		wantOK               bool
+	}{
+		{"all pass", passed, "0", true},
+		{"skipped test", passed + "--- SKIP: TestB (0.00s)\n", "0", false},
+		{"skipped subtest", passed + "    --- SKIP: TestA/ext4 (0.00s)\n", "0", false},
+		{"renamed test", "testing: warning: no tests to run\nPASS\n", "0", false},
+		{"failed test", passed + "--- FAIL: TestB (0.00s)\n", "1", false},
+	} {
+		p.fake("test.out", c.output)
+		p.fake("test.status", c.status)
+		if _, output, err := p.run("root"); (err == nil) != c.wantOK {
+			t.Errorf("%s: %v, want success: %t\n%s", c.name, err, c.wantOK, output)
+		}
+	}
+}
+
+func TestCIQuickStepChecksOnlyChangedPackages(t *testing.T) {
+	t.Parallel()
+	p := newCIProject(t)
+	p.must(os.Remove(filepath.Join(p.fakes, "git")))
+	for _, dir := range []string{".", "committed", "edited", "edited/below", "golden", "moved", "untouched", "examples/fosite"} {
+		p.write(dir+"/a.go", "package a\n")
+	}
+	p.write("moved/b.go", "package a\n\nconst B = 1\n")
+	p.git("init", "-b", "main")
+	p.git("add", ".")
+	p.git("commit", "-m", "Start")
+	p.git("switch", "-c", "feature")
+
+	// wantChecked takes the arguments of each "go -C", without the verb.
+	wantChecked := func(want ...string) {
+		t.Helper()
+		calls, output, err := p.run("quick")
+		for _, verb := range []string{" vet ", " test "} {
+			var got []string
+			for _, call := range calls {
+				if strings.Contains(call, verb) {
+					got = append(got, strings.Replace(strings.TrimPrefix(call, "go -C "), verb, " ", 1))
+				}
+			}
+			if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+				t.Fatalf("go%sran for %q, want %q: %v\n%s", verb, got, want, err, output)
+			}
+		}
+	}
+	wantChecked()
+	p.write("docs/a page.md", "text\n")
+	wantChecked()
+
+	p.write("committed/a.go", "package b\n")
+	p.git("mv", "moved/b.go", "committed/b.go")
+	p.git("commit", "-am", "Change")
+	p.write("edited/a.go", "package b\n")
+	p.write("golden/testdata/deep/a file.txt", "text\n")
+	p.write("new/a.go", "package a\n")
+	p.write("examples/fosite/a.go", "package b\n")
+	wantChecked(". ./committed ./edited ./golden ./moved ./new", "./examples/fosite .")
+
+	p.git("add", ".")
+	p.git("commit", "-m", "Change more")
+	p.git("branch", "pushed")
+	p.git("branch", "--set-upstream-to", "pushed")
+	wantChecked()
+	p.write("go.sum", "")
+	wantChecked(". . ./committed ./edited ./edited/below ./golden ./moved ./new ./untouched")
+
+	p.fake("test.status", "1")
+	if _, output, err := p.run("quick"); err == nil {
+		t.Errorf("the step passes although a test fails:\n%s", output)
+	}
+	p.fake("test.status", "0")
+	p.write("new/a.go", "package   a\n")
+	if _, output, err := p.run("quick"); err == nil || !strings.Contains(output, "gofmt -w on: ./new/a.go") {
+		t.Errorf("unformatted file: %v\n%s", err, output)
+	}
+}

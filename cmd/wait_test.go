@@ -36,7 +36,7 @@ var withoutWait = slices.Concat(
 	},
 	// These change the membership or the cluster's own keys, and report completion in
 	// their own way.
-	[]string{"cluster remove", "cluster promote", "cluster leave", "cluster transfer", "cluster rekey", "cluster rotate-ca"},
+	[]string{"cluster remove", "cluster promote", "cluster leave", "cluster dismiss", "cluster transfer", "cluster rekey", "cluster rotate-ca"},
 	// These run servers or benchmarks, or work on stopped nodes.
 	[]string{"node", "mirror", "dev", "demo", "bench", "recover plan", "recover run"},
 )

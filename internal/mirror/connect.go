@@ -221,6 +221,7 @@ func (m *Mirror) newRequest() *request {
 	q := &request{cfg: &m.cfg, token: m.token, admission: m.admission, hello: protocol.Hello{
 		Instance:    r.Instance,
 		Runs:        m.runs,
+		UptimeMS:    time.Since(m.started).Milliseconds(),
 		Host:        m.cfg.Host,
 		Version:     m.cfg.Version,
 		ClusterID:   r.ClusterID,

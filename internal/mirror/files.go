@@ -256,6 +256,37 @@ func (f *files) withdraw(why string) {
 	}
 }
 
+// withdrawForGood ends publishing, and returns nil once readers no longer accept the files.
+func (f *files) withdrawForGood(why string) error {
+	f.fresh.Clear()
+	f.withdrawn = true
+	if f.publisher == nil { // no files were found or published
+		return nil
+	}
+	_ = f.publisher.Close() // it does not matter whether the files are up to date
+	if f.checkWithdrawn() == nil {
+		return nil
+	}
+
+	// Unlike a running publisher, a new one writes the marker before Withdraw returns.
+	publisher, err := publish.Open(f.config)
+	if err != nil {
+		return err
+	}
+	publisher.Withdraw(why)
+	_ = publisher.Close() // it reports a withdrawal as an error
+	return f.checkWithdrawn()
+}
+
+func (f *files) checkWithdrawn() error {
+	data := filepath.Join(f.config.Dir, "data")
+	applied, err := publish.ReadApplied(data)
+	if err == nil && applied.State == publish.StateWithdrawn {
+		return nil
+	}
+	return cmp.Or(err, fmt.Errorf("cannot write the marker in %s", data))
+}
+
 func (f *files) close() (err error) {
 	if f.publisher != nil {
 		err = f.publisher.Close()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -23,9 +22,6 @@ const (
 
 	// maxBatch is the number of messages that can share one sync.
 	maxBatch = 256
-
-	// leaveTimeout limits how long a mirror that is stopping waits for its member.
-	leaveTimeout = 2 * time.Second
 )
 
 // received is a result of [protocol.Stream.Next].
@@ -70,7 +66,7 @@ func (m *Mirror) follow(ctx context.Context, stream *protocol.Stream, address st
 	for {
 		select {
 		case <-ctx.Done():
-			m.leave(stream, messages)
+			m.leave(stream, func() error { return (<-messages).err })
 			return s.outcome, ctx.Err()
 
 		case first := <-messages:
@@ -106,24 +102,6 @@ func (m *Mirror) follow(ctx context.Context, stream *protocol.Stream, address st
 		} else if search == nil && !time.Now().Before(searchAt) {
 			search = m.startSearch(streaming, address)
 		}
-	}
-}
-
-// leave sends the pending reports of use and a goodbye. It then waits for the member to close the
-// connection, because closing a socket with unread data could discard what was sent.
-func (m *Mirror) leave(stream *protocol.Stream, messages <-chan received) {
-	defer time.AfterFunc(leaveTimeout, func() { stream.Close() }).Stop()
-	m.forwarding.Wait()
-	uses := m.uses.Take()
-	err := stream.SendUses(uses)
-	if err == nil {
-		err = stream.Leave()
-	}
-	for err == nil {
-		err = (<-messages).err
-	}
-	if !errors.Is(err, io.EOF) {
-		m.reportUses(uses)
 	}
 }
 

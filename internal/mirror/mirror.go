@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"path/filepath"
@@ -41,6 +42,10 @@ type Config struct {
 	FilesGroup int
 	KeysGroup  int
 
+	// WithdrawOnStop makes Run withdraw the files, and delete the keys and the copy, before it returns.
+	// The cluster then stops counting the mirror at once.
+	WithdrawOnStop bool
+
 	// Host and Version describe the mirror to the cluster.
 	Host    string
 	Version string
@@ -62,6 +67,8 @@ type Mirror struct {
 	cfg  Config
 	log  *slog.Logger
 	runs []string // see [protocol.Hello.Runs]
+
+	started time.Time
 
 	// mu serializes the goroutine of Run and the maintenance timer. It is held during disk I/O, but
 	// not while waiting for the network. It guards the fields up to statusMu.
@@ -89,6 +96,7 @@ type Mirror struct {
 	problems  map[string]string // the last error that was logged, by address
 
 	usesForwarded time.Time
+	stop          stopping
 }
 
 // Open locks the mirror's directories and loads its copy of the state. It does not use the network.
@@ -108,7 +116,7 @@ func Open(cfg Config) (_ *Mirror, err error) {
 	}
 
 	// A new mirror cannot do anything without a token. An existing one can still serve its copy.
-	m := &Mirror{cfg: cfg, log: cfg.Log, problems: map[string]string{}}
+	m := &Mirror{cfg: cfg, log: cfg.Log, started: time.Now(), problems: map[string]string{}}
 	if !exists(cfg.DataDir, recordName) {
 		if cfg.Trust != nil {
 			_, err = cfg.Trust.JWT()
@@ -191,17 +199,17 @@ func (m *Mirror) loadCopy() (err error) {
 }
 
 // Run publishes the stored state and then follows the cluster until ctx is done. It returns an error
-// only if the files cannot be published at all. Call it once.
+// only if the files cannot be published at all, or cannot be withdrawn. Call it once.
 func (m *Mirror) Run(ctx context.Context) error {
 	m.resume(ctx)
-	defer m.stopMaintenance()
 	m.loadUses()
 	defer m.saveUses()
-	return m.connectLoop(ctx)
+	err := m.connectLoop(ctx)
+	return errors.Join(err, m.finish(ctx))
 }
 
-// Close releases the mirror's directories. Call it after Run has returned. The files and keys stay
-// in place, and readers see them age.
+// Close releases the mirror's directories. Call it after Run has returned. Unless Run has withdrawn
+// them, the files and keys stay in place, and readers see them age.
 func (m *Mirror) Close() (err error) {
 	if m.files != nil {
 		err = m.files.close()

@@ -31,7 +31,7 @@ spec:
       serviceAccountName: cpctl-provider
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would start with CPCTL_
-      terminationGracePeriodSeconds: 90 # the shutdown delay, and up to 40 seconds for running logins
+      terminationGracePeriodSeconds: 90 # the shutdown delay, up to 40 seconds for running logins, and then the mirror's goodbye
       securityContext:
         runAsNonRoot: true
         fsGroup: 65532 # both containers are in this group
@@ -51,6 +51,7 @@ spec:
             - --files-group=65532
             - --keys-dir=/run/cpctl/keys
             - --keys-group=65532
+            - --withdraw-on-stop # after the provider has drained; --wait-all then does not wait for this pod
             - --http=0.0.0.0:7780
           env:
             - name: CPCTL_CA_FINGERPRINT

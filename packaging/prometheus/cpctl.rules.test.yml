@@ -156,7 +156,7 @@ tests:
           - exp_labels: {severity: info, instance: n1}
             exp_annotations:
               summary: "Mirrors that left n1 and have not reconnected: 2"
-              description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors"
+              description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors. For those that are gone for good, run: cpctl cluster dismiss"
       - {eval_time: 2m, alertname: CpctlMirrorStale, exp_alerts: []}
       - eval_time: 4m
         alertname: CpctlMirrorStale

@@ -96,14 +96,15 @@ groups:
         annotations:
           summary: "Lagging mirrors on {{ $labels.instance }}: {{ $value }}"
           description: "Authorization servers that use these mirrors are reading stale data. To find them, run: cpctl cluster mirrors"
-      # The server of a stopped mirror may still be running, so this alert also fires after a rollout.
+      # The server of a stopped mirror may still be running, so this alert also fires after a rollout,
+      # unless the mirrors have --withdraw-on-stop.
       - alert: CpctlMirrorsDisconnected
         expr: cpctl_mirrors_disconnected > 0
         for: 5m
         labels: {severity: info}
         annotations:
           summary: "Mirrors that left {{ $labels.instance }} and have not reconnected: {{ $value }}"
-          description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors"
+          description: "If they were not stopped on purpose, their servers are reading stale data. To find them, run: cpctl cluster mirrors. For those that are gone for good, run: cpctl cluster dismiss"
       # The next four alerts need the metrics of the mirrors themselves (cpctl mirror --http).
       - alert: CpctlMirrorWithdrawn
         expr: cpctl_mirror_revoked == 1

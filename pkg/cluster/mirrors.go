@@ -10,7 +10,7 @@ const (
 	MirrorDisconnected = "disconnected"
 )
 
-// Mirror describes a mirror that is connected to a member, or was in the last ten minutes.
+// Mirror describes a mirror that is connected to a member, or that a member still waits for.
 type Mirror struct {
 	// Instance, Name and Version are reported by the mirror itself.
 	Instance string `json:"instance"`
@@ -52,11 +52,25 @@ type MirrorList struct {
 	Unknown []Unconfirmed `json:"unknown,omitempty"`
 }
 
+// DismissRequest asks all members to forget the disconnected mirrors with the given names, or all of them.
+type DismissRequest struct {
+	Names []string `json:"names,omitempty"` // TOKEN/NAME or NAME
+	All   bool     `json:"all,omitempty"`
+}
+
+// Dismissed is the response to a [DismissRequest].
+type Dismissed struct {
+	Mirrors []string `json:"mirrors"` // TOKEN/NAME
+
+	// Unknown lists the members that did not take part, and may still list the mirrors.
+	Unknown []Unconfirmed `json:"unknown,omitempty"`
+}
+
 // MirrorSummary counts the mirrors of a cluster or of one member.
 type MirrorSummary struct {
 	Connected    int   `json:"connected"`
 	Lagging      int   `json:"lagging"`      // included in Connected
-	Disconnected int   `json:"disconnected"` // in the last ten minutes, and not connected again
+	Disconnected int   `json:"disconnected"` // and still awaited by --wait-all
 	MaxLagMS     int64 `json:"max_lag_ms"`
 
 	// Unknown names the members that did not respond, whose mirrors are not counted.
@@ -94,6 +108,14 @@ type WaitAnswer struct {
 
 	// AllMirrored is set if a member is unreachable and each of the tenants has a mirror token.
 	AllMirrored bool `json:"all_mirrored,omitempty"`
+
+	// MirrorsRemembered is set unless a member may have forgotten a mirror of the tenants, as versions
+	// before 0.7.0 do after ten minutes and when they restart.
+	MirrorsRemembered bool `json:"mirrors_remembered,omitempty"`
+
+	// Unmirrored names up to 100 of the tenants that have a login, but no mirror that has confirmed
+	// the change.
+	Unmirrored []string `json:"unmirrored,omitempty"`
 }
 
 // Tally counts nodes or mirrors by whether they have confirmed a change.
@@ -115,4 +137,7 @@ type Unconfirmed struct {
 	Name    string `json:"name"`
 	Reason  string `json:"reason"`
 	Pending bool   `json:"pending,omitempty"`
+
+	// Dismissible is set for a disconnected mirror, which a [DismissRequest] can name.
+	Dismissible bool `json:"dismissible,omitempty"`
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Mirrors lists the connected and recently disconnected mirrors of all members, sorted by token name
+// Mirrors lists the connected and the disconnected mirrors of all members, sorted by token name
 // and mirror name.
 func (c *Client) Mirrors(ctx context.Context) (*cluster.MirrorList, error) {
 	all := &cluster.MirrorList{}
@@ -36,6 +36,11 @@ func (c *Client) Mirrors(ctx context.Context) (*cluster.MirrorList, error) {
 		return cmp.Or(cmp.Compare(a.TokenName, b.TokenName), cmp.Compare(a.Name, b.Name))
 	})
 	return all, nil
+}
+
+// DismissMirrors makes the members forget disconnected mirrors, until those connect again.
+func (c *Client) DismissMirrors(ctx context.Context, args cluster.DismissRequest) (*cluster.Dismissed, error) {
+	return callRetrying(ctx, c, server.ClusterDismissMirrors, args)
 }
 
 // Wait reports on which nodes and mirrors a change is in effect. It waits at most args.WaitMS for

@@ -74,7 +74,7 @@ func TestEveryMethodIsAuditedOrReadOnly(t *testing.T) {
 	t.Parallel()
 	reads := strings.Fields(`
 		Cluster.IdentifySecret Cluster.Usage Peer.Usage
-		Cluster.Archives Cluster.AuthenticateArchive Peer.Archives Cluster.Mirrors Cluster.Wait Peer.Mirrors
+		Cluster.Archives Cluster.AuthenticateArchive Peer.Archives Cluster.Mirrors Cluster.Wait Peer.Mirrors Peer.DismissMirrors
 		Cluster.Addresses Cluster.Audit Cluster.AuditCheck Cluster.Certs Cluster.CheckKeys Cluster.CheckSecret Cluster.Get Cluster.Health Cluster.History Cluster.List
 		Cluster.ListTokens Cluster.Ping Cluster.Request Cluster.Roster Cluster.Status
 		Cluster.Trusts Cluster.TestTrust Peer.TestTrust

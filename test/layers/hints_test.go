@@ -25,6 +25,7 @@ var needNoQuotes = map[string][]string{
 	"cmd/internal/cli":              {`strings.Join(words, " ")`},
 	"cmd/internal/command/members":  {`strings.Join(holders, " ")`, "flags"},
 	"cmd/internal/command/recovery": {"dirFlags(o.All)", "unlockFlag(s)", "unlockFlag(o.Best)"},
+	"cmd/internal/writing":          {"dismissible"},
 	"internal/base/secretfile":      {"quoted"},
 	"pkg/config":                    {`strings.Join(foreign, " ")`},
 	"pkg/node/internal/complete":    {"missing.String()", `strings.Join(changes, " ")`},

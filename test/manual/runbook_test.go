@@ -85,8 +85,13 @@ func TestIncidentsPageExamplesWork(t *testing.T) {
 	}{
 		{
 			heading: "A laptop was stolen",
-			stage:   []string{`cpctl tenant create acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`},
-			verify:  []string{"cpctl tenant get acme -o json | grep -F ana@acme.example"},
+			stage: []string{
+				`cpctl tenant create acme --set 'login={"upstream": "corp", "allow": [{"groups": "eng"}]}'`,
+				"cpctl token create --role mirror --name login -t acme --out login.token",
+				"cpctl mirror --server " + defaultAddress + " --token-file login.token --data-dir mirror >mirror.log 2>&1 &",
+				waitUntil("grep -q ^ready: mirror.log"),
+			},
+			verify: []string{"cpctl tenant get acme -o json | grep -F ana@acme.example"},
 		},
 		{
 			heading: "A mirror was stolen",
@@ -95,7 +100,7 @@ func TestIncidentsPageExamplesWork(t *testing.T) {
 				"cpctl key rotate -t acme",
 				"cpctl key list -A --no-headers --columns kid >old.kids",
 				"cpctl token create --role mirror --name login -t acme --signing-keys --out old.token",
-				"cpctl mirror --server " + defaultAddress + " --token-file old.token --data-dir old --keys-dir old-keys >old.log 2>&1 &",
+				"cpctl mirror --server " + defaultAddress + " --name stolen-host --token-file old.token --data-dir old --keys-dir old-keys >old.log 2>&1 &",
 				waitUntil("test -s old-keys/acme.jwk"),
 			},
 			verify: []string{

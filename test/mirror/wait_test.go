@@ -70,7 +70,7 @@ func TestWaitIncludesTheMirrorsOfTheAffectedTenant(t *testing.T) {
 	beta.Stop()
 	w.mirrorIs("b", cluster.MirrorDisconnected)
 	wantOutput(t, w.run("client enable web -t beta --wait"), 0, "1 of 2 mirrors\nunconfirmed: mirror shop/b disconnected at ")
-	wantOutput(t, w.run("cluster status"), 0, `mirrors +2 connected, .*1 recently disconnected`)
+	wantOutput(t, w.run("cluster status"), 0, `mirrors +2 connected, .*1 disconnected`)
 }
 
 func TestWaitWorksOnEveryKindOfWrite(t *testing.T) {

@@ -87,13 +87,8 @@ func (d *deployment) confirm(c change) (messages string) {
 		return ""
 	}
 	messages = string(r.Stdout) + r.Stderr
-	// A member that has restarted does not know the mirrors that it had, so --wait-all does not cover them.
 	if n := len(d.mirrors); !strings.Contains(messages, fmt.Sprintf("%d of %d mirror", n, n)) {
-		if !d.traffic.happened(time.Now().Add(-time.Minute), nodeRestart) {
-			d.t.Errorf("cpctl %s did not wait for all mirrors:\n%s", c.args, messages)
-		}
-		d.traffic.count("mirror unknown after a restart")
-		d.awaitMirrors()
+		d.t.Errorf("cpctl %s did not wait for all mirrors:\n%s", c.args, messages)
 	}
 	if c.apply != nil {
 		d.traffic.locked(func() { c.apply(&d.traffic.state, string(r.Stdout)) })
@@ -169,7 +164,6 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 		"pause a node":   func(startChange func()) { pause(node(), startChange) },
 		"pause a mirror": func(startChange func()) { pause(mirror().Node, startChange) },
 		"kill a node": func(startChange func()) {
-			defer tr.begin(0, nodeRestart)()
 			n := node()
 			startChange()
 			linger(100 * time.Millisecond)

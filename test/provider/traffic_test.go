@@ -30,7 +30,6 @@ const (
 	keyChange         = "keys"           // tokens may no longer verify
 	secretChange      = "secret"         // the service's secret may or may not work
 	restrictionChange = "restriction"    // the old or the new restriction applies
-	nodeRestart       = "node restart"   // --wait-all may not know a mirror
 	mixedVersions     = "mixed versions" // version 0.5.0 may not recognize a login that returns from the SSO
 )
 

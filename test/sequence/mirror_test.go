@@ -29,6 +29,8 @@ var mirrorSteps = []step{
 		t.revoked = t.revoked || ok
 		return ok
 	}},
+	// checkMirrorTokens leaves disconnected mirrors behind. Dismissing them must not affect the tokens.
+	{"mirror dismiss", weights{mirrors: 1}, func(w *world) bool { return w.read("cluster dismiss --all").ok() }},
 }
 
 func (w *world) createMirrorToken() *mirrorToken {

@@ -17,7 +17,8 @@
 // the nodes at every log index that they expose.
 //
 // TestSimulatedMirrors runs rounds with mirrors, and checks their signals. Select it with
-// -run Mirrors, and the rounds without mirrors with -run Faults.
+// -run Mirrors, and the rounds without mirrors with -run Faults. TestSimulatedWaitAll cuts mirrors
+// off for hours, and checks that --wait-all never succeeds while one of them lacks the change.
 //
 // A long run without mirrors fails unless each of these rare paths ran at least once:
 //

@@ -95,12 +95,7 @@ func TestSimulatedFaults(t *testing.T) {
 // Under faults of the cluster and of the mirrors, --wait, the age of the files and readiness
 // agree with what a reader finds, and revocations take effect.
 func TestSimulatedMirrors(t *testing.T) {
-	// The kernel's boot clock is not simulated. With a boot ID from a file, ages use the wall clock.
-	bootID := filepath.Join(t.TempDir(), "boot_id")
-	if err := os.WriteFile(bootID, []byte("simulated"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv(freshness.BootIDEnv, bootID)
+	useWallClock(t)
 	jwts := issuer.New(t) // it only signs, because the trust contains its keys
 
 	start, startCPU := time.Now(), cpuTime()
@@ -121,6 +116,39 @@ func TestSimulatedMirrors(t *testing.T) {
 	}
 	t.Logf("%d rounds, %d faults, %s of simulated time, %s of CPU time; signals checked: %v",
 		total.rounds, total.faults, total.simulated.Round(time.Second), (cpuTime() - startCPU).Round(time.Second/10), checks)
+}
+
+// With partitions, crashes of nodes and hours of waiting, --wait-all succeeds only if every mirror has
+// the change, and it succeeds again once the mirrors have returned or stopped.
+func TestSimulatedWaitAll(t *testing.T) {
+	useWallClock(t)
+	jwts := issuer.New(t)
+	episodes, maxOutage := 1, 10*time.Second
+	if long.Run() || *duration > 0 {
+		episodes, maxOutage = 3, time.Hour
+	}
+	fewHeartbeats := func(s *settings) { s.nodes, s.timeout, s.snapshotInterval = 3, 5*time.Second, time.Minute }
+
+	start, startCPU := time.Now(), cpuTime()
+	total, events := &totals{rarePaths: map[string]int{}}, map[string]int{}
+	for again := true; again; again = !t.Failed() && time.Since(start) < *duration {
+		runRound(t, total, func(m *mixture.Mixture, sim *simulator) {
+			for event, n := range m.RunWaitAll(episodes, maxOutage, jwts, sim.states.history) {
+				events[event] += n
+			}
+		}, fewHeartbeats)
+	}
+	t.Logf("%d rounds, %s of simulated time, %s of CPU time; %v",
+		total.rounds, total.simulated.Round(time.Second), (cpuTime() - startCPU).Round(time.Second/10), events)
+}
+
+// useWallClock makes the ages of files use the wall clock, because the kernel's boot clock is not simulated.
+func useWallClock(t *testing.T) {
+	bootID := filepath.Join(t.TempDir(), "boot_id")
+	if err := os.WriteFile(bootID, []byte("simulated"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv(freshness.BootIDEnv, bootID)
 }
 
 // settings are the parameters of one round.
@@ -169,13 +197,16 @@ func (s settings) String() string {
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
 // runRound calls run with the mixture of a new cluster, and adds the results to total.
-func runRound(t *testing.T, total *totals, run func(*mixture.Mixture, *simulator)) {
+func runRound(t *testing.T, total *totals, run func(*mixture.Mixture, *simulator), overrides ...func(*settings)) {
 	seed := *fixedSeed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
 	s := drawSettings(rng)
+	for _, override := range overrides {
+		override(&s)
+	}
 	command := func(int) string {
 		return fmt.Sprintf("go test ./test/sim -run %s -duration 1m -seed %d", t.Name(), seed)
 	}

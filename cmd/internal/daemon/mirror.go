@@ -24,7 +24,7 @@ import (
 const mirrorMemoryInterval = 10 * time.Second
 
 // MirrorFlagNames lists the flags of "cpctl mirror" that environment variables can set.
-var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "http", "log-level", "log-format"}
+var MirrorFlagNames = []string{"name", "token-file", "trust", "ca-fingerprint", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop", "http", "log-level", "log-format"}
 
 // mirrorOptions holds the flags of "cpctl mirror".
 type mirrorOptions struct {
@@ -65,7 +65,9 @@ If the token is revoked and the token file holds no replacement, the mirror dele
 withdraws its files. It resumes when the file holds a new token.
 
 The mirror logs to stderr, and prints one line to stdout when its files can be read. Ctrl-C or
-SIGTERM stops it and leaves the files and keys in place.`,
+SIGTERM stops it and leaves the files and keys in place, so --wait-all fails for ten minutes
+unless it returns. With --withdraw-on-stop, it withdraws the files, deletes the keys and its copy,
+and no longer counts. Stop its server first. The next start then needs the cluster.`,
 		Example: `  cpctl token create --role mirror --name login -t acme --signing-keys --out login.token
   cpctl mirror --server 10.0.0.1:7700 --token-file login.token --keys-dir /run/cpctl-mirror/keys`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -94,12 +96,13 @@ SIGTERM stops it and leaves the files and keys in place.`,
 	fs.StringVar(&f.filesGroup, "files-group", "", "let `GROUP` (name or ID) read the published files (default: only the mirror's user)")
 	fs.StringVar(&f.config.KeysDir, "keys-dir", "", "write the active private signing keys to `DIR` (default: no keys)")
 	fs.StringVar(&f.keysGroup, "keys-group", "", "let `GROUP` (name or ID) read the signing keys (default: only the mirror's user)")
+	fs.BoolVar(&f.config.WithdrawOnStop, "withdraw-on-stop", false, "withdraw the files and delete the keys when stopping, so that --wait-all does not wait for this mirror")
 	fs.StringVar(&f.http, "http", "", "serve /livez, /readyz and /metrics on `HOST:PORT` (default: off)")
 	fs.StringVar(&f.logLevel, "log-level", "info", "minimum `LEVEL` to log: debug, info, warn or error")
 	fs.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log on stderr: text or json")
 
 	cli.AddFlagGroup(c, "Cluster Flags", "token-file", "trust", "ca-fingerprint", "name")
-	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group")
+	cli.AddFlagGroup(c, "Published File Flags", "files-dir", "files-group", "keys-dir", "keys-group", "withdraw-on-stop")
 	cli.AddFlagGroup(c, "Monitoring and Logging Flags", "http", "log-level", "log-format")
 	return c
 }

@@ -133,6 +133,7 @@ func (w *Wait) finish(ctx context.Context, e *cli.Env, commandErr error) error {
 		err = e.WithCluster(ctx, w.Confirm)
 	}
 	w.printSummary(e)
+	w.printWarnings(e)
 	if commandErr == nil {
 		return err
 	}
@@ -215,13 +216,65 @@ func (w *Wait) pendingError() error {
 		return store.Errorf(store.CodeUnavailable, "the change was applied, but is not yet in the published files of %s", which).
 			WithHint("see: cpctl cluster status")
 	case w.all && mirrors.Absent > 0:
-		return store.Errorf(store.CodeUnavailable, "the change was applied, but %s did not confirm it", output.Plural(mirrors.Pending+mirrors.Absent, "mirror")).
-			WithHint("see: cpctl cluster mirrors")
+		return absentMirrorsError(mirrors)
 	case mirrors.Pending > 0:
 		return store.Errorf(store.CodeUnavailable, "the change was applied, but %s did not confirm it", output.Plural(mirrors.Pending, "connected mirror")).
 			WithHint("see: cpctl cluster mirrors")
 	}
 	return nil
+}
+
+// absentMirrorsError names the first mirrors that fail --wait-all, and says how to dismiss them.
+func absentMirrorsError(mirrors *cluster.Tally) error {
+	var names []string
+	dismissible := ""
+	for _, u := range mirrors.Unconfirmed[:min(len(mirrors.Unconfirmed), maxListed)] {
+		if u.Dismissible {
+			dismissible += " " + store.ShellWord(u.Name)
+		}
+		names = append(names, u.Name)
+	}
+
+	count := mirrors.Pending + mirrors.Absent
+	message := fmt.Sprintf("the change was applied, but %s did not confirm it", output.Plural(count, "mirror"))
+	if len(names) > 0 {
+		message += ": " + listSome(names, count)
+	}
+	hint := "see: cpctl cluster mirrors"
+	switch {
+	case dismissible != "":
+		hint += "\nif a mirror and its server are gone for good, an admin can dismiss it:\n  cpctl cluster dismiss" + dismissible
+	case len(names) < count:
+		hint += "\nan admin can dismiss a mirror that is gone for good: cpctl cluster dismiss --help"
+	}
+	return store.Errorf(store.CodeUnavailable, "%s", message).WithHint("%s", hint)
+}
+
+// listSome joins the first names of a list that has total entries.
+func listSome(names []string, total int) string {
+	names = names[:min(len(names), maxListed)]
+	if total > len(names) {
+		return strings.Join(names, ", ") + " and others"
+	}
+	return strings.Join(names, ", ")
+}
+
+// printWarnings reports the servers that a confirmation may not cover.
+func (w *Wait) printWarnings(e *cli.Env) {
+	if w.answer == nil {
+		return
+	}
+	if slugs := w.answer.Unmirrored; len(slugs) > 0 {
+		noun := "tenant"
+		if len(slugs) > 1 {
+			noun = "tenants"
+		}
+		cli.Warn(e, fmt.Sprintf("warning: no mirror of %s %s has confirmed the change; only providers that read a node's files are known to have it",
+			noun, listSome(slugs, len(slugs))))
+	}
+	if w.all && !w.answer.MirrorsRemembered {
+		cli.Warn(e, "warning: a node runs an earlier version, which forgets disconnected mirrors; those may lack the change")
+	}
 }
 
 // printSummary prints where the change is in effect, and where it is not. With an output format for

@@ -17,7 +17,10 @@
 //
 // Access is decided by the token's record in the image that is being sent (token.go).
 //
-// Locks are taken in the order Feed.mu, then inbox.mu or session.mu. None is held during I/O.
+// The node remembers its mirrors in a file (departed.go).
+//
+// Locks are taken in the order mirrorFile.mu, Feed.mu, then inbox.mu or session.mu. Only the first is
+// held during I/O.
 //
 // Start reading at [Feed.Serve].
 package feed

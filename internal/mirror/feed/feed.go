@@ -79,6 +79,7 @@ type Feed struct {
 	lookups  chan struct{} // semaphore for catching up on behalf of anonymous callers
 	connects limit.Buckets // by token ID
 	shares   shares
+	file     mirrorFile
 
 	mu       sync.Mutex
 	img      *store.Image     // as of the last round; nil while no mirror is connected
@@ -87,6 +88,7 @@ type Feed struct {
 	groups   map[string]*group   // by token ID
 	byTenant map[string][]*group // by slug; groups for all tenants are under allTenants
 	departed departures
+	version  uint64    // counts the changes that must be saved in file
 	aliveAt  time.Time // of the last check for due heartbeats, or the last keepalive
 }
 
@@ -104,6 +106,7 @@ type inbox struct {
 // New returns a feed that follows the node's images. The caller must also call [Feed.Run].
 func New(o Options) *Feed {
 	f := &Feed{Options: o, signing: make(chan struct{}, maxSigning), groups: map[string]*group{}, byTenant: map[string][]*group{}}
+	f.departed = departures{}
 	f.lookups = make(chan struct{}, maxLookups)
 	f.inbox.wake = make(chan struct{}, 1)
 	f.connects.Rate = connectRate

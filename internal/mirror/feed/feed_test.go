@@ -418,8 +418,6 @@ func TestSilentMirrorTimesOut(t *testing.T) {
 		w.connect(w.token("acme"))
 		time.Sleep(protocol.MirrorTimeout + time.Second)
 		w.wantEqual("reason", w.feed.Mirrors()[0].Reason, ReasonTimeout)
-		time.Sleep(DepartedMemory)
-		w.wantEqual("listed mirrors", len(w.feed.Mirrors()), 0)
 	})
 }
 

@@ -6,51 +6,67 @@ import (
 	"maps"
 	"slices"
 	"time"
-)
 
-const (
-	// DepartedMemory is how long a disconnected mirror is still listed.
-	DepartedMemory = 10 * time.Minute
-
-	// maxDeparted limits the number of disconnected mirrors that are listed.
-	maxDeparted = 2 * MaxMirrors
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
 )
 
 // Values of [Mirror.Reason] for a stream that ended without a goodbye.
 const (
-	ReasonClosed  = "closed"  // the connection was closed or reset
-	ReasonTimeout = "timeout" // the mirror did not send or accept data in time
+	ReasonClosed  = "closed"         // the connection was closed or reset
+	ReasonTimeout = "timeout"        // the mirror did not send or accept data in time
+	ReasonRestart = "node restarted" // the mirror was connected when the node stopped
 )
 
-// Mirror describes a mirror that is or was recently connected to this node.
+// Values of [Mirror.Reason] for an entry that stands for any number of mirrors.
+const (
+	ReasonOverflow = "too many to list"
+	ReasonLost     = "the list of mirrors was damaged"
+)
+
+// Mirror describes a mirror that is or was connected to this node. Its JSON is stored in [FileName].
 type Mirror struct {
 	// Instance, Runs, Host and Version are reported by the mirror itself. See [protocol.Hello].
-	Instance string
-	Runs     []string
-	Host     string
-	Version  string
-	Address  string // the remote address of the connection
+	Instance string   `json:"instance"`
+	Runs     []string `json:"runs,omitempty"`
+	Host     string   `json:"host"`
+	Version  string   `json:"version"`
+	Address  string   `json:"address"` // the remote address of the connection
 
-	TokenID     string
-	TokenName   string
-	AllTenants  bool
-	Tenants     []string // must not be modified
-	SigningKeys bool
+	TokenID     string   `json:"token_id"`
+	TokenName   string   `json:"token_name"`
+	AllTenants  bool     `json:"all_tenants,omitempty"`
+	Tenants     []string `json:"-"` // must not be modified
+	SigningKeys bool     `json:"signing_keys,omitempty"`
 
 	// Index and Revision identify the last state that the mirror has confirmed on this connection.
-	// They do not advance with changes to other tenants.
-	Index    uint64
-	Revision uint64
+	// They do not advance with changes to other tenants. Index is not stored, because a recovery
+	// may reuse it.
+	Index    uint64 `json:"-"`
+	Revision uint64 `json:"revision"`
 
 	// PendingSince is when the oldest unconfirmed update was queued, or zero if there is none.
-	PendingSince time.Time
+	PendingSince time.Time `json:"-"`
 
-	ConnectedAt    time.Time
-	DisconnectedAt time.Time // zero while the mirror is connected
-	Reason         string    // why it was disconnected: a [protocol.Reason], ReasonClosed or ReasonTimeout
+	// The mirror's process was running at least from StartedAt to HeardAt.
+	StartedAt time.Time `json:"started_at,omitzero"`
+	HeardAt   time.Time `json:"heard_at,omitzero"`
+
+	ConnectedAt    time.Time `json:"connected_at,omitzero"`
+	DisconnectedAt time.Time `json:"disconnected_at,omitzero"` // zero while the mirror is connected
+	Reason         string    `json:"reason,omitempty"`         // why it was disconnected: a [protocol.Reason], or a constant above
+
+	// Dismissed is set if an operator has dismissed a mirror that had said goodbye.
+	Dismissed bool `json:"dismissed,omitempty"`
 
 	// Confirmed is set by [Feed.Wait] if the mirror has every change up to the given index.
-	Confirmed bool
+	Confirmed bool `json:"-"`
+}
+
+// Retired reports whether the mirror has said goodbye and no longer counts. It is listed only to end
+// the entries that other members have for it.
+func (m *Mirror) Retired() bool {
+	expired := m.Reason == string(protocol.Stopped) && time.Since(m.DisconnectedAt) > StoppedMemory
+	return expired || m.Dismissed || m.Reason == string(protocol.Left)
 }
 
 // covers reports whether the mirror's token names any of the tenants. Empty tenants means any.
@@ -59,7 +75,7 @@ func (m *Mirror) covers(tenants []string) bool {
 		slices.ContainsFunc(tenants, func(slug string) bool { return slices.Contains(m.Tenants, slug) })
 }
 
-// Mirrors returns the connected and the recently disconnected mirrors, sorted by token name and host.
+// Mirrors returns the connected and the disconnected mirrors, sorted by token name and host.
 func (f *Feed) Mirrors() []Mirror {
 	sessions, mirrors := f.list(nil)
 	for _, s := range sessions {
@@ -94,13 +110,16 @@ func (f *Feed) Wait(ctx context.Context, index uint64, tenants []string) []Mirro
 func (f *Feed) list(tenants []string) (sessions []*session, departed []Mirror) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	return f.listLocked(tenants)
+}
+
+func (f *Feed) listLocked(tenants []string) (sessions []*session, departed []Mirror) {
 	for _, g := range f.groups {
 		if scope := (Mirror{AllTenants: g.token.AllTenants, Tenants: g.token.Tenants}); scope.covers(tenants) {
 			sessions = slices.AppendSeq(sessions, maps.Keys(g.sessions))
 		}
 	}
 
-	f.departed.expire()
 	for _, m := range f.departed {
 		if m.covers(tenants) {
 			departed = append(departed, m)
@@ -151,36 +170,4 @@ func (s *session) wait(ctx context.Context, index uint64, reached bool) Mirror {
 		case <-ctx.Done():
 		}
 	}
-}
-
-// departures holds the recently disconnected mirrors by process.
-type departures map[departureKey]Mirror
-
-type departureKey struct{ tokenID, instance, host, run string }
-
-func (d *departures) add(m Mirror) {
-	if *d == nil {
-		*d = departures{}
-	}
-	if len(*d) >= maxDeparted {
-		d.expire()
-	}
-	if len(*d) < maxDeparted {
-		key := departureKey{m.TokenID, m.Instance, m.Host, ""}
-		if len(m.Runs) > 0 {
-			key.run = m.Runs[0]
-		}
-		(*d)[key] = m
-	}
-}
-
-// forget removes a mirror that has connected again, and the processes that it has replaced.
-func (d departures) forget(m *Mirror) {
-	for _, run := range append([]string{""}, m.Runs...) {
-		delete(d, departureKey{m.TokenID, m.Instance, m.Host, run})
-	}
-}
-
-func (d departures) expire() {
-	maps.DeleteFunc(d, func(_ departureKey, m Mirror) bool { return time.Since(m.DisconnectedAt) > DepartedMemory })
 }

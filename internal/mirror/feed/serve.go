@@ -21,6 +21,9 @@ import (
 // goodbyeTimeout is how long a mirror has to read a goodbye before its connection is closed.
 const goodbyeTimeout = 500 * time.Millisecond
 
+// maxUptime limits what a mirror can claim, so that its start time can be stored as JSON.
+const maxUptime = 20 * 365 * 24 * time.Hour
+
 // connectRate limits the streams that one token can open. Each writes a line to the audit log, so a
 // stolen token could otherwise push all other lines out of it within minutes.
 var connectRate = limit.Rate{PerSecond: 10, AtOnce: 4 * MaxMirrors}
@@ -54,7 +57,14 @@ func (f *Feed) Serve(ctx context.Context, conn net.Conn, cert *x509.Certificate)
 	if goodbye != nil {
 		return reject(conn, goodbye)
 	}
-	defer f.leave(s)
+	if err := f.remember(s.report()); err != nil {
+		f.leave(s, false)
+		return reject(conn, goodbyef(protocol.Unavailable, "node %s cannot save its list of mirrors: %v", f.Node.Name(), err))
+	}
+	defer func() {
+		f.leave(s, true)
+		_ = f.save() // before the connection is closed, which confirms a goodbye; the error is logged
+	}()
 	f.Log.Debug("a mirror connected", "token", s.token.ID, "host", hello.Host, "from", conn.RemoteAddr().String())
 
 	s.decoder.OnUses = func(uses []cluster.Use) {
@@ -174,6 +184,8 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 		TokenID: token.ID, TokenName: token.Name, AllTenants: token.AllTenants, Tenants: token.Tenants,
 		SigningKeys: token.SigningKeys && hello.SigningKeys, ConnectedAt: time.Now(),
 	}
+	s.status.StartedAt = s.acceptedAt.Add(-min(max(time.Duration(hello.UptimeMS)*time.Millisecond, 0), maxUptime))
+	s.status.HeardAt, s.lastAck = s.acceptedAt, s.acceptedAt
 	s.signingKeys = s.status.SigningKeys
 
 	tenants := f.tenantsOf(token)
@@ -196,7 +208,8 @@ func (f *Feed) join(s *session, hello *protocol.Hello) *protocol.Goodbye {
 	s.enqueue(first)
 	s.enqueue(beat)
 	f.add(s)
-	f.departed.forget(&s.status)
+	delete(f.departed, s.status.key())
+	f.version++
 	return nil
 }
 
@@ -217,15 +230,18 @@ func (f *Feed) checkPosition(id pki.Identity, hello *protocol.Hello) *protocol.G
 	return nil
 }
 
-// leave unregisters a session whose connection has ended.
-func (f *Feed) leave(s *session) {
+// leave unregisters a session whose connection has ended. served is false if nothing was sent on it.
+func (f *Feed) leave(s *session, served bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.remove(s)
 	f.stopIfIdle()
 
 	status := s.report()
-	f.departed.add(status)
+	if served {
+		f.departed.add(status)
+	}
+	f.version++
 	f.Log.Debug("a mirror disconnected", "token", status.TokenID, "host", status.Host, "reason", status.Reason)
 }
 

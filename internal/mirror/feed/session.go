@@ -65,6 +65,7 @@ type session struct {
 	backlog  int               // cost of queue
 	goodbye  *protocol.Goodbye // to be sent, if the node has ended the session
 	status   Mirror
+	lastAck  time.Time     // when the last ack arrived that was not part of a burst
 	queued   uint64        // index of the last queued update
 	unacked  []queuedAt    // oldest first
 	progress chan struct{} // if not nil, closed when status changes
@@ -131,6 +132,8 @@ func (s *session) fail(err error) {
 		s.endLocked(goodbyef(protocol.Invalid, "%v", err), "")
 	case errors.Is(err, protocol.ErrStopped):
 		s.endLocked(nil, string(protocol.Stopped))
+	case errors.Is(err, protocol.ErrLeft):
+		s.endLocked(nil, string(protocol.Left))
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		s.endLocked(nil, ReasonTimeout)
 	default:
@@ -195,6 +198,12 @@ func (s *session) acknowledge(ack protocol.Ack) {
 	if ack.Index > s.queued {
 		s.endLocked(goodbyef(protocol.Invalid, "the mirror confirmed index %d, which it was not sent", ack.Index), "")
 		return
+	}
+
+	// If this node was paused, acks arrive in a burst long after they were sent. They prove only that
+	// the mirror was running when the ack before them arrived.
+	if now := time.Now(); now.Sub(s.lastAck) >= protocol.HeartbeatInterval {
+		s.status.HeardAt, s.lastAck = s.lastAck, now
 	}
 	if ack.Index <= s.status.Index {
 		return

@@ -29,8 +29,11 @@ const (
 // ErrMalformed is wrapped by the errors for data that violates the protocol.
 var ErrMalformed = errors.New("malformed mirror stream")
 
-// ErrStopped is returned by [Decoder.Ack] for a mirror's goodbye.
-var ErrStopped = errors.New("the mirror has stopped")
+// [Decoder.Ack] returns one of these errors for a mirror's goodbye.
+var (
+	ErrStopped = errors.New("the mirror has stopped")
+	ErrLeft    = errors.New("the mirror has withdrawn its files and stopped")
+)
 
 func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
@@ -128,6 +131,10 @@ func (d *Decoder) Ack() (Ack, error) {
 		return Ack{}, err
 	}
 	if frameType == frameGoodbye {
+		var goodbye Goodbye
+		if json.Unmarshal(payload, &goodbye) == nil && goodbye.Reason == Left {
+			return Ack{}, ErrLeft
+		}
 		return Ack{}, ErrStopped
 	}
 	if frameType != frameAck {

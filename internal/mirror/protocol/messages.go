@@ -38,6 +38,9 @@ type Hello struct {
 	// Host, but neither lists the other's process. Version 0.4.0 sends no Runs.
 	Runs []string `json:"runs,omitempty"`
 
+	// UptimeMS is the age of the process. Versions before 0.7.0 do not send it.
+	UptimeMS int64 `json:"uptime_ms,omitempty"`
+
 	// ClusterID, Generation and Index identify the mirror's state. They are zero if it has none. A
 	// node with an older state responds with [Behind].
 	ClusterID  string `json:"cluster_id"`
@@ -162,8 +165,14 @@ const (
 	Invalid      Reason = "invalid"       // the mirror violated the protocol
 )
 
-// Stopped is the only reason for which a mirror sends a goodbye: it is shutting down.
-const Stopped Reason = "stopped"
+// A mirror sends a goodbye only when it shuts down. Nodes before 0.7.0 take any reason for Stopped.
+const (
+	Stopped Reason = "stopped" // its files stay in place, and a server may still use them
+	Left    Reason = "left"    // it has withdrawn its files, and serves nothing until it connects again
+)
+
+// EndsProcess reports whether a stream that ended for a reason was the last one of a mirror's process.
+func EndsProcess(reason string) bool { return Reason(reason) == Stopped || Reason(reason) == Left }
 
 // Goodbye is the error with which an authenticated member rejects a mirror or ends its stream.
 type Goodbye struct {

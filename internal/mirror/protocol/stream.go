@@ -192,11 +192,11 @@ func (s *Stream) write(frames []byte) error {
 
 // Leave tells the node that the mirror is stopping. The node closes the connection when it has read
 // everything that was sent before.
-func (s *Stream) Leave() error {
+func (s *Stream) Leave(reason Reason) error {
 	if !s.Welcome.ReadsGoodbye {
 		return s.conn.CloseWrite()
 	}
-	return s.write(AppendGoodbye(nil, &Goodbye{Reason: Stopped}))
+	return s.write(AppendGoodbye(nil, &Goodbye{Reason: reason}))
 }
 
 // Close closes the connection, which interrupts Next and Ack.

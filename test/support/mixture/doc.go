@@ -25,6 +25,8 @@
 // After a fault has damaged the files, the mirror has a few seconds to notice. At the end of a
 // part, revocations must take effect even on a disk that is still full.
 //
+// [Mixture.RunWaitAll] uses the same mirrors to check --wait-all while they are cut off for hours.
+//
 // # Use
 //
 // test/cluster runs the mixture against real processes, and test/sim runs it in simulated

@@ -55,6 +55,7 @@ type machine struct {
 	host      string // the name that the cluster sees, which clones share
 	dir       string
 	usesTrust bool
+	withdraws bool // when it stops
 	reader    *reader.Reader
 	cache     *reader.Cache
 
@@ -84,6 +85,8 @@ type mirrorProcess struct {
 	disk *mirrorDisk
 	stop context.CancelFunc
 	done chan struct{}
+
+	killed atomic.Bool
 }
 
 // mirrorDisk is a disk that can be full.
@@ -117,19 +120,8 @@ func (d *mirrorDisk) Mkdir(dir int, name string, mode uint32) error {
 // freshness.BootIDEnv). states returns the states so far, one for each revision.
 func (m *Mixture) RunMirrors(faults int, jwts *issuer.Issuer, states func() []State) (checks map[string]int) {
 	m.t.Helper()
-	f := &fleet{m: m, net: simnet.Of(m.t), issuer: jwts, states: states, busy: make(chan struct{}, 1), checks: map[string]int{}}
-	m.fleet = f
-	for _, n := range m.Status().Nodes {
-		f.servers = append(f.servers, n.Address)
-	}
-	f.operator = newOperator(f)
-	f.operator.setUp()
-
-	defer func() {
-		for _, mc := range f.machines {
-			f.stop(mc, true)
-		}
-	}()
+	f := m.newFleet(jwts, states)
+	defer f.killAll()
 	f.start(f.addMachine("m1", "m1", false))
 	f.start(f.addMachine("m2", "m2", true))
 	f.await("the mirrors have started", f.checkCurrent)
@@ -137,6 +129,24 @@ func (m *Mixture) RunMirrors(faults int, jwts *issuer.Issuer, states func() []St
 		f.runPart(m.drawFrom(mirrorMixture, 5))
 	}
 	return maps.Clone(f.checks)
+}
+
+// newFleet creates the tenants, the token and the trust, but no mirrors.
+func (m *Mixture) newFleet(jwts *issuer.Issuer, states func() []State) *fleet {
+	f := &fleet{m: m, net: simnet.Of(m.t), issuer: jwts, states: states, busy: make(chan struct{}, 1), checks: map[string]int{}}
+	m.fleet = f
+	for _, n := range m.Status().Nodes {
+		f.servers = append(f.servers, n.Address)
+	}
+	f.operator = newOperator(f)
+	f.operator.setUp()
+	return f
+}
+
+func (f *fleet) killAll() {
+	for _, mc := range f.machines {
+		f.stop(mc, true)
+	}
 }
 
 // runPart injects the planned faults while the operator makes changes, and then repairs everything
@@ -264,6 +274,8 @@ func (f *fleet) start(mc *machine) {
 		Log:     slog.New(slog.NewTextHandler(log, nil)),
 		Dial:    network.For(p.id).DialContext,
 		Disk:    p.disk,
+
+		WithdrawOnStop: mc.withdraws,
 	}
 	if mc.usesTrust {
 		cfg.Trust = &mirror.Trust{Name: trustName, Fingerprints: [][32]byte{f.operator.token.Load().CA}, JWT: func() (string, error) {
@@ -284,7 +296,7 @@ func (f *fleet) start(mc *machine) {
 	go func() {
 		defer close(p.done)
 		defer log.Close()
-		if err := p.Run(ctx); err != nil {
+		if err := p.Run(ctx); err != nil && !p.killed.Load() { // without a disk, it cannot withdraw
 			f.m.t.Errorf("mirror %s has exited: %v", mc.name, err)
 		}
 		_ = p.Close() // it fails if the disk does
@@ -303,6 +315,7 @@ func (f *fleet) stop(mc *machine, kill bool) {
 	}
 
 	if kill {
+		p.killed.Store(true)
 		p.disk.KillAfter(0)
 		p.disk.noOverwrites.Store(true)
 		f.net.Kill(p.id)

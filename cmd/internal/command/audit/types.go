@@ -17,7 +17,7 @@ var eventTypes = strings.Fields(`
 	session.revoke session.expire
 	token.create token.revoke trust.create trust.delete login cert.renew cert.revoke
 	member.enrol member.admit member.promote member.remove member.leave member.move
-	leadership.transfer autoremove.set policy.set mirror.connect
+	leadership.transfer autoremove.set policy.set mirror.connect mirror.dismiss
 	rekey clusterkey.export clusterkey.give authority.rotate authority.switch authority.retire
 	check.repair state.drift state.repair state.give sys.level sys.time
 	connect secret.check read call

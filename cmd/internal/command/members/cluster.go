@@ -22,7 +22,8 @@ func NewCluster(env *cli.Env) *cobra.Command {
 		cli.Group(cmd, verbs...)
 	}
 	addGroup("Inspect the cluster", newClusterStatus(env), newClusterHealth(env), newClusterMembers(env), newClusterMirrors(env), newClusterCheck(env))
-	addGroup("Change the members", newClusterRemove(env), newClusterLeave(env), newClusterTransfer(env), newClusterPromote(env), newClusterAutoremove(env))
+	addGroup("Change the members", newClusterRemove(env), newClusterLeave(env), newClusterTransfer(env), newClusterPromote(env), newClusterAutoremove(env),
+		newClusterDismiss(env))
 	addGroup("Secure the cluster", newClusterExportKey(env), newClusterRekey(env), newRotateCA(env), newClusterPolicy(env))
 	return cmd
 }

@@ -16,8 +16,8 @@ import (
 func newClusterMirrors(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use: "mirrors", Short: "List the mirrors and their lag",
-		Long: "List the mirrors that are connected to any member, and those that disconnected in the last ten\n" +
-			"minutes. This works even without a leader.\n\n" +
+		Long: "List the mirrors that are connected to any member, and the disconnected ones that --wait-all\n" +
+			"still waits for. This works even without a leader.\n\n" +
 			"LAG is the age of the oldest update that a mirror has not confirmed. A mirror is lagging if\n" +
 			"that is five seconds or more. REVISION is the last revision that it confirmed; changes to other\n" +
 			"tenants do not advance it. SINCE is the time since it connected or disconnected.\n\n" +
@@ -93,7 +93,7 @@ func mirrorsText(s *cluster.MirrorSummary) string {
 		text += ", max lag " + contactText(s.MaxLagMS)
 	}
 	if s.Disconnected > 0 {
-		text += fmt.Sprintf(", %d recently disconnected", s.Disconnected)
+		text += fmt.Sprintf(", %d disconnected", s.Disconnected)
 	}
 	if len(s.Unknown) > 0 {
 		text += "; unknown on " + strings.Join(s.Unknown, ", ")

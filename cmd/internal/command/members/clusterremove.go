@@ -24,7 +24,9 @@ func newClusterRemove(env *cli.Env) *cobra.Command {
 			"Exits with 8 if the remaining reachable members would not form a majority, or if the membership\n" +
 			"changed after the command started.\n\n" +
 			"If the member is reachable, the other members first copy its audit log, which may take up to\n" +
-			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.",
+			"half of --timeout. If the copy fails, the command prints a warning and removes the member anyway.\n\n" +
+			"The cluster forgets the mirrors that were last connected to the member, so --wait-all does not\n" +
+			"wait for them until they connect to another one.",
 		Example: "  cpctl cluster remove n3",
 		Args:    cli.ExactArgs("NAME"), ValidArgsFunction: completeMembers(env),
 	}

@@ -143,7 +143,7 @@ func (g families) mirrors(s *cluster.MirrorSummary) {
 	}
 	g.gauge("mirrors_connected", "Number of mirrors that are connected to this node.")(float64(s.Connected))
 	g.gauge("mirrors_lagging", "Number of this node's mirrors that have left an update unconfirmed for five seconds or more.")(float64(s.Lagging))
-	g.gauge("mirrors_disconnected", "Number of mirrors that left this node in the last ten minutes and are not connected to any member.")(float64(s.Disconnected))
+	g.gauge("mirrors_disconnected", "Number of mirrors that left this node, are not connected to any member, and are still awaited by --wait-all.")(float64(s.Disconnected))
 	g.gauge("mirrors_max_lag_seconds", "Age of the oldest update that a mirror of this node has not confirmed.")((time.Duration(s.MaxLagMS) * time.Millisecond).Seconds())
 }
 

@@ -78,6 +78,9 @@ var (
 	ClusterWait    = reads("Cluster.Wait", mayInTenant(access.Read), (*Server).wait)
 	peerMirrors    = reads("Peer.Mirrors", anyNode, (*Server).reportHere)
 
+	ClusterDismissMirrors = changes("Cluster.DismissMirrors", mayNow(access.Members), (*Server).dismissMirrors, dismissEvent, dismissOutcome)
+	peerDismissMirrors    = reads("Peer.DismissMirrors", anyNode, (*Server).dismissHere) // logged by the Cluster.DismissMirrors call
+
 	// The last reported use of clients.
 	ClusterUsage = reads("Cluster.Usage", mayInTenant(access.Read), (*Server).usage).reserves(wire.PageBytes)
 	peerUsage    = reads("Peer.Usage", anyNode, (*Server).usageHere)

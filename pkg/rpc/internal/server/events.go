@@ -122,6 +122,22 @@ func describeMirrorScope(m *cluster.MirrorScope) string {
 	return " of " + tenants
 }
 
+func dismissEvent(a *cluster.DismissRequest) audit.Event {
+	e := audit.Event{Type: "mirror.dismiss", Target: "cluster", Message: listMirrorNames(a.Names)}
+	if a.All {
+		e.Message = "all disconnected mirrors"
+	}
+	return e
+}
+
+func listMirrorNames(names []string) string {
+	text := strings.Join(names[:min(len(names), maxAuditedMirrors)], ", ")
+	if more := len(names) - maxAuditedMirrors; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
 func revokeTokenEvent(a *cluster.TokenRef) audit.Event {
 	return audit.Event{Type: "token.revoke", Target: "token/" + a.ID}
 }

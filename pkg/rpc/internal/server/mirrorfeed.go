@@ -35,6 +35,7 @@ func (s *Server) serveMirrors() {
 		return
 	}
 	s.running.Go(func() { s.mirrors.Run(s.ctx) })
+	s.running.Go(s.pruneMirrors)
 	s.accept(s.node.Listener(protocol.ALPN), maxMirrorConnections, s.serveMirror)
 }
 

@@ -37,6 +37,9 @@ type reportRequest struct {
 	// Wait, if set, selects the mirrors and the change that they are asked to confirm.
 	Wait     *cluster.WaitRequest `json:"wait,omitempty"`
 	Continue string               `json:"continue,omitempty"`
+
+	// Retired includes the retired mirrors, which versions before 0.7.0 would count.
+	Retired bool `json:"retired,omitempty"`
 }
 
 // memberReport is the response to a reportRequest.
@@ -44,6 +47,11 @@ type memberReport struct {
 	Unpublished string         `json:"unpublished,omitempty"` // why the member's own files lack the change
 	Mirrors     []mirrorReport `json:"mirrors,omitempty"`
 	Continue    string         `json:"continue,omitempty"`
+
+	// Durable means that the member remembers its mirrors, and Now is the time on its clock. Versions
+	// before 0.7.0 set neither.
+	Durable bool       `json:"durable,omitempty"`
+	Now     store.Time `json:"now,omitempty"`
 }
 
 // mirrorReport is a mirror as one member sees it.
@@ -54,6 +62,15 @@ type mirrorReport struct {
 
 	// Dropped means that the member disconnected the mirror during the wait for being unresponsive.
 	Dropped bool `json:"dropped,omitempty"`
+
+	Retired bool `json:"retired,omitempty"` // see [feed.Mirror.Retired]
+	Acked   bool `json:"acked,omitempty"`   // it has confirmed a state on this connection
+	Durable bool `json:"durable,omitempty"` // see memberReport
+
+	// The process was running at least from StartedAt to HeardAt. fetchReport converts both to this
+	// node's clock.
+	StartedAt store.Time `json:"started_at,omitempty"`
+	HeardAt   store.Time `json:"heard_at,omitempty"`
 
 	// excluded is the tenant for which markIncomplete has voided the mirror's confirmation.
 	excluded string
@@ -72,10 +89,25 @@ func (m *mirrorReport) key() string {
 
 func (m *mirrorReport) connected() bool { return m.State != cluster.MirrorDisconnected }
 
+// final reports whether the mirror's process has said goodbye, so that all its connections have ended.
+func (m *mirrorReport) final() bool { return protocol.EndsProcess(m.Reason) && len(m.Runs) > 0 }
+
+// restarts reports whether m is a later process in the data directory of another one of its family.
+// If both have run at the same time, m is a clone instead.
+func (m *mirrorReport) restarts(earlier *mirrorReport) bool {
+	if len(m.Runs) == 0 || len(earlier.Runs) == 0 || !slices.Contains(m.Runs[1:], earlier.Runs[0]) {
+		return false
+	}
+	// The conversion of a time is off by as much as the report was delayed.
+	return m.StartedAt == 0 || earlier.HeardAt <= m.StartedAt.Add(store.Duration(reportTimeout))
+}
+
 // supersedes reports whether m describes the mirror better than another of its connections. A mirror
 // has several if it has moved to another member, or is looking for one.
 func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 	switch {
+	case m.final() != other.final():
+		return m.final()
 	case m.Confirmed != other.Confirmed:
 		return m.Confirmed
 	case m.connected() != other.connected():
@@ -88,8 +120,8 @@ func (m *mirrorReport) supersedes(other *mirrorReport) bool {
 // mergeMirrors returns one report per mirror, sorted by key. A mirror that was restarted counts once,
 // but each of its clones counts separately.
 func mergeMirrors(reports []mirrorReport) []mirrorReport {
-	restarted := map[string]bool{} // by key
-	ambiguous := map[string]bool{} // by family; version 0.4.0 of a mirror or member reports no runs
+	later := map[string][]*mirrorReport{} // by the key of an earlier process
+	ambiguous := map[string]bool{}        // by family; version 0.4.0 of a mirror or member reports no runs
 	for i := range reports {
 		m := &reports[i]
 		if len(m.Runs) == 0 {
@@ -97,17 +129,19 @@ func mergeMirrors(reports []mirrorReport) []mirrorReport {
 			continue
 		}
 		for _, run := range m.Runs[1:] {
-			restarted[m.family()+" "+run] = true
+			key := m.family() + " " + run
+			later[key] = append(later[key], m)
 		}
 	}
 
 	best := map[string]*mirrorReport{}
 	for i := range reports {
 		m := &reports[i]
+		restarted := slices.ContainsFunc(later[m.key()], func(next *mirrorReport) bool { return next.restarts(m) })
 		switch {
 		case ambiguous[m.family()]:
 			m.Runs = nil
-		case restarted[m.key()] && !m.connected() && !m.Dropped: // if it still runs, it was cloned instead
+		case restarted && !m.connected() && !m.Dropped: // if it still runs, it was cloned instead
 			continue
 		}
 		if other := best[m.key()]; other == nil || m.supersedes(other) {
@@ -152,17 +186,43 @@ func (s *Server) reportHere(ctx context.Context, _ Caller, req reportRequest) (*
 		mirrors = s.mirrors.Mirrors()
 	}
 
+	merged := mergeMirrors(s.reportsOf(mirrors, began))
+	if !req.Retired {
+		merged = withoutRetired(merged)
+	}
+	report.Mirrors, report.Continue = pageOfMirrors(merged, req.Continue)
+	report.Durable, report.Now = s.mirrors == nil || s.mirrors.Durable(), store.TimeOf(time.Now())
+	return report, nil
+}
+
+func withoutRetired(merged []mirrorReport) []mirrorReport {
+	return slices.DeleteFunc(merged, func(m mirrorReport) bool { return m.Retired })
+}
+
+// reportsOf describes this node's mirrors for a wait that began at the given time.
+func (s *Server) reportsOf(mirrors []feed.Mirror, began time.Time) (reports []mirrorReport) {
 	for _, m := range mirrors {
 		unresponsive := m.Reason == feed.ReasonTimeout || m.Reason == string(protocol.Slow)
-		report.Mirrors = append(report.Mirrors, mirrorReport{
+		reports = append(reports, mirrorReport{
 			Mirror:    describeMirror(&m, s.node.Name()),
 			Runs:      m.Runs,
 			Confirmed: m.Confirmed,
 			Dropped:   unresponsive && m.DisconnectedAt.After(began),
+			Retired:   m.Retired(),
+			Acked:     m.Index > 0,
+			Durable:   s.mirrors.Durable(),
+			StartedAt: timeOrNone(m.StartedAt),
+			HeardAt:   timeOrNone(m.HeardAt),
 		})
 	}
-	report.Mirrors, report.Continue = pageOfMirrors(mergeMirrors(report.Mirrors), req.Continue)
-	return report, nil
+	return reports
+}
+
+func timeOrNone(t time.Time) store.Time {
+	if t.IsZero() {
+		return 0
+	}
+	return store.TimeOf(t)
 }
 
 func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
@@ -170,7 +230,7 @@ func describeMirror(m *feed.Mirror, node string) cluster.Mirror {
 		Instance: m.Instance, Name: m.Host, Version: m.Version,
 		Node: node, Address: m.Address, TokenID: m.TokenID, TokenName: m.TokenName,
 		MirrorScope: cluster.MirrorScope{AllTenants: m.AllTenants, Tenants: append([]string{}, m.Tenants...), SigningKeys: m.SigningKeys},
-		State:       cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: store.TimeOf(m.ConnectedAt),
+		State:       cluster.MirrorCurrent, Revision: m.Revision, ConnectedAt: timeOrNone(m.ConnectedAt),
 	}
 	switch {
 	case !m.DisconnectedAt.IsZero():
@@ -191,10 +251,18 @@ type survey struct {
 	mirrors     []mirrorReport
 	unpublished []cluster.Unconfirmed // members whose files lack the change
 	unreachable []cluster.Unconfirmed
+	forgetful   bool // a member that has responded does not remember its mirrors
 }
 
-// surveyMembers requests the reports of all members concurrently. wait may be nil.
+// surveyMembers returns the mirrors that count, each of them once. wait may be nil.
 func (s *Server) surveyMembers(ctx context.Context, wait *cluster.WaitRequest, timeout time.Duration) *survey {
+	all := s.collectReports(ctx, wait, timeout)
+	all.mirrors = withoutRetired(mergeMirrors(all.mirrors))
+	return all
+}
+
+// collectReports requests the reports of all members concurrently, and does not merge them.
+func (s *Server) collectReports(ctx context.Context, wait *cluster.WaitRequest, timeout time.Duration) *survey {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	members := s.node.Members()
@@ -211,8 +279,16 @@ func (s *Server) surveyMembers(ctx context.Context, wait *cluster.WaitRequest, t
 			all.unpublished = append(all.unpublished, cluster.Unconfirmed{Name: name, Reason: reason, Pending: true})
 		}
 		all.mirrors = append(all.mirrors, reports[i].Mirrors...)
+		all.forgetful = all.forgetful || !reports[i].Durable
 	}
-	all.mirrors = mergeMirrors(all.mirrors)
+
+	// This node may have learned of a member only now, and mirrors may have moved to it.
+	for _, m := range s.node.Members() {
+		if wait != nil && !slices.ContainsFunc(members, func(asked cluster.Member) bool { return asked.ID == m.ID }) {
+			all.members++
+			all.unpublished = append(all.unpublished, cluster.Unconfirmed{Name: cmp.Or(m.Name, m.ID), Reason: "has just joined", Pending: true})
+		}
+	}
 	return all
 }
 
@@ -250,13 +326,17 @@ func (all *survey) markIncomplete(img *store.Image, tenants []string) {
 // fetchReport returns all pages of a member's report.
 func (s *Server) fetchReport(ctx context.Context, m cluster.Member, wait *cluster.WaitRequest) (*memberReport, error) {
 	began := time.Now()
-	report, err := askMember(ctx, s, m, peerMirrors, reportRequest{Wait: wait})
+	report, err := askMember(ctx, s, m, peerMirrors, reportRequest{Wait: wait, Retired: true})
 	if wire.IsUnknownMethod(err, peerMirrors.Name) {
 		return s.pollEarlierVersion(ctx, m, wait)
 	}
 
+	var clockOffset store.Time
+	if err == nil {
+		clockOffset = store.TimeOf(time.Now()) - report.Now
+	}
 	for err == nil && report.Continue != "" {
-		req := reportRequest{Continue: report.Continue}
+		req := reportRequest{Continue: report.Continue, Retired: true}
 		if wait != nil { // the first page has already waited
 			again := *wait
 			again.WaitMS, again.ElapsedMS = 0, wait.ElapsedMS+time.Since(began).Milliseconds()
@@ -267,7 +347,16 @@ func (s *Server) fetchReport(ctx context.Context, m cluster.Member, wait *cluste
 			report.Mirrors, report.Continue = append(report.Mirrors, page.Mirrors...), page.Continue
 		}
 	}
-	return report, err
+	if err != nil {
+		return nil, err
+	}
+
+	for i := range report.Mirrors {
+		if m := &report.Mirrors[i]; m.StartedAt != 0 && report.Now != 0 {
+			m.StartedAt, m.HeardAt = m.StartedAt+clockOffset, m.HeardAt+clockOffset
+		}
+	}
+	return report, nil
 }
 
 // listMirrors lists the mirrors of all members. It needs no leader.

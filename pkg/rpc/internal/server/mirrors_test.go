@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cpctl/cpctl/pkg/cluster"
 	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
@@ -65,6 +66,57 @@ func TestMirrorClonesAreCountedSeparately(t *testing.T) {
 		if got := len(mergeMirrors(tt.reports)); got != tt.want {
 			t.Errorf("%s: %d mirrors, want %d", name, got, tt.want)
 		}
+	}
+}
+
+func TestMirrorIsForgottenOnlyIfALaterEntryTakesOver(t *testing.T) {
+	const second = store.Time(time.Second / time.Microsecond)
+	entry := func(node, reason string, runs ...string) mirrorReport {
+		m := reportOf("web", node, cluster.MirrorCurrent)
+		m.Runs, m.Reason, m.Acked, m.Durable, m.Retired = runs, reason, true, true, reason == "left"
+		m.StartedAt, m.HeardAt = second, 100*second
+		if len(runs) > 1 {
+			m.StartedAt, m.HeardAt = 101*second, 200*second
+		}
+		if reason != "" {
+			m.State = cluster.MirrorDisconnected
+		}
+		return m
+	}
+	with := func(m mirrorReport, change func(*mirrorReport)) mirrorReport {
+		change(&m)
+		return m
+	}
+	gone, moved, restarted, left := entry("n1", "timeout", "a"), entry("n2", "", "a"), entry("n2", "", "b", "a"), entry("n2", "left", "a")
+
+	for name, tt := range map[string]struct {
+		old, other mirrorReport
+		obsolete   bool
+		counted    int // after merging both
+	}{
+		"moved":                       {gone, moved, true, 1},
+		"moved, and gone again":       {gone, entry("n2", "closed", "a"), false, 1},
+		"moved, but confirms nothing": {gone, with(moved, func(m *mirrorReport) { m.Acked = false }), false, 1},
+		"moved to an earlier version": {gone, with(moved, func(m *mirrorReport) { m.Durable = false }), false, 1},
+		"half open with an old token": {gone, with(moved, func(m *mirrorReport) { m.TokenID, m.HeardAt = "old", 90*second }), false, 1},
+		"restarted":                   {gone, restarted, true, 1},
+		"cloned while it was running": {gone, with(restarted, func(m *mirrorReport) { m.StartedAt = 50 * second }), false, 2},
+		"a clone has left":            {gone, with(entry("n2", "left", "b", "a"), func(m *mirrorReport) { m.StartedAt = 50 * second }), false, 1},
+		"left at another member":      {gone, left, true, 0},
+		"stopped at another member":   {gone, entry("n2", "stopped", "a"), true, 1},
+		"a goodbye that is needed":    {left, gone, false, 0},
+		"a goodbye while half open":   {left, entry("n1", "", "a"), false, 0},
+		"a goodbye that has arrived":  {left, left, true, 0},
+	} {
+		if got := tt.old.obsolete([]mirrorReport{tt.old, tt.other}, true); got != tt.obsolete {
+			t.Errorf("%s: obsolete = %t", name, got)
+		}
+		if got := len(withoutRetired(mergeMirrors([]mirrorReport{tt.old, tt.other}))); got != tt.counted {
+			t.Errorf("%s: %d mirrors count, want %d", name, got, tt.counted)
+		}
+	}
+	if left.obsolete([]mirrorReport{left}, false) {
+		t.Error("a goodbye is forgotten while a member is unreachable")
 	}
 }
 

@@ -89,6 +89,13 @@ func promoteOutcome(e *audit.Event, v *cluster.PromoteAnswer) {
 	e.Result = resultOf(false, false, v.Changed)
 }
 
+func dismissOutcome(e *audit.Event, v *cluster.Dismissed) {
+	e.Result = resultOf(false, false, len(v.Mirrors) > 0)
+	if len(v.Mirrors) > 0 {
+		e.Message = listMirrorNames(v.Mirrors)
+	}
+}
+
 func policyOutcome(e *audit.Event, v *cluster.PolicyAnswer) {
 	e.Index = v.Index
 	e.Result = resultOf(false, v.DryRun, v.Changed)

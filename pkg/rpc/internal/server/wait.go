@@ -63,6 +63,9 @@ func (s *Server) wait(ctx context.Context, by Caller, req cluster.WaitRequest) (
 		Nodes:   all.tallyNodes(ctx.Err() != nil),
 		Mirrors: tallyMirrors(all.mirrors, img, by.Tenant),
 	}
+	selectsMirrors := req.AllTenants || len(req.Tenants) > 0
+	answer.MirrorsRemembered = !all.forgetful || !selectsMirrors || !everHadMirrors(img)
+	answer.Unmirrored = unmirroredLogins(img, &req, all.mirrors)
 	if len(all.unreachable) > 0 {
 		answer.MirrorsUnknown, answer.AllMirrored = mirroredTenants(img, &req)
 	}
@@ -140,7 +143,7 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 	var pending, absent, stopped []cluster.Unconfirmed
 	for i := range mirrors {
 		m := &mirrors[i]
-		if bound != "" && !tokenCovers(img, m.TokenID, bound) { // it serves an earlier tenant with the same slug
+		if bound != "" && m.Reason != feed.ReasonLost && !tokenCovers(img, m.TokenID, bound) { // it serves an earlier tenant with the same slug
 			continue
 		}
 		if m.Confirmed {
@@ -148,13 +151,14 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 			continue
 		}
 
-		entry := cluster.Unconfirmed{Name: m.TokenName + "/" + m.Name, Reason: "has not confirmed the change", Pending: m.connected() || m.Dropped}
+		entry := cluster.Unconfirmed{Name: mirrorName(m.TokenName, m.Name), Reason: "has not confirmed the change", Pending: m.connected() || m.Dropped}
 		if m.excluded != "" {
 			entry.Reason = fmt.Sprintf("does not receive tenant %s: its token or trust is for an earlier tenant with that slug", m.excluded)
 			entry.Pending = false // waiting does not help
 		} else if !m.connected() {
 			entry.Reason = fmt.Sprintf("disconnected at %s (%s)", m.DisconnectedAt, m.Reason)
 		}
+		entry.Dismissible = !m.connected()
 		list, count := &absent, &tally.Absent
 		if entry.Pending {
 			list, count = &pending, &tally.Pending
@@ -170,6 +174,49 @@ func tallyMirrors(mirrors []mirrorReport, img *store.Image, bound string) (tally
 	named := slices.Concat(pending, absent, stopped)
 	tally.Unconfirmed = named[:min(len(named), maxUnconfirmed)]
 	return tally
+}
+
+// unmirroredLogins implements [cluster.WaitAnswer.Unmirrored]. The providers of such a tenant may
+// follow another cluster, for example after an offline restore.
+func unmirroredLogins(img *store.Image, req *cluster.WaitRequest, mirrors []mirrorReport) (slugs []string) {
+	tokens, mirrored := map[string]bool{}, map[string]bool{}
+	for i := range mirrors {
+		m := &mirrors[i]
+		if !m.Confirmed || tokens[m.TokenID] {
+			continue
+		}
+		if m.AllTenants {
+			return nil
+		}
+		tokens[m.TokenID] = true
+		for _, slug := range m.Tenants {
+			mirrored[slug] = mirrored[slug] || !slices.Contains(m.Deleted, slug)
+		}
+	}
+
+	for _, slug := range selectedTenants(img, req) {
+		doc := img.Get(store.TenantPath(slug))
+		if doc == nil || mirrored[slug] {
+			continue
+		}
+		if tenant, err := store.Stored[store.Tenant](doc); err == nil && tenant.Login != nil {
+			if slugs = append(slugs, slug); len(slugs) == maxUnconfirmed {
+				break
+			}
+		}
+	}
+	return slugs
+}
+
+// selectedTenants returns the slugs of the tenants whose mirrors a request waits for.
+func selectedTenants(img *store.Image, req *cluster.WaitRequest) (slugs []string) {
+	if !req.AllTenants {
+		return req.Tenants
+	}
+	for doc := range img.Trial().Tenants().List() {
+		slugs = append(slugs, doc.Head.(*store.Tenant).Slug)
+	}
+	return slugs
 }
 
 func tokenCovers(img *store.Image, id, tenant string) bool {
@@ -188,15 +235,8 @@ func mirroredTenants(img *store.Image, req *cluster.WaitRequest) (some, all bool
 		}
 	}
 
-	tenants := req.Tenants
-	if req.AllTenants {
-		some, tenants = len(tokens) > 0, nil
-		for doc := range img.Trial().Tenants().List() {
-			tenants = append(tenants, doc.Head.(*store.Tenant).Slug)
-		}
-	}
-	all = true
-	for _, tenant := range tenants {
+	some, all = req.AllTenants && len(tokens) > 0, true
+	for _, tenant := range selectedTenants(img, req) {
 		// The mirrors of a tenant that was just deleted serve it until they receive the deletion.
 		deleted := img.TenantUID(tenant) == ""
 		mirrored := slices.ContainsFunc(tokens, func(token mutation.MirrorRecord) bool {

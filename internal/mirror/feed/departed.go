@@ -1,0 +1,244 @@
+package feed
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/disk"
+)
+
+// A mirror keeps serving after it has lost its connection, so a node must remember it, even across
+// a crash. The node saves a mirror in a file before it sends the first update, and keeps it there
+// until [Feed.Forget] or [Feed.Dismiss] is called.
+
+const (
+	// FileName is the file in a node's data directory that lists its mirrors.
+	FileName = "mirrors.json"
+
+	// StoppedMemory is how long a mirror counts after a clean stop that has left its files in place.
+	StoppedMemory = 10 * time.Minute
+
+	// maxDeparted limits the number of disconnected mirrors that are listed individually.
+	maxDeparted = 2 * MaxMirrors
+)
+
+// departures holds the disconnected mirrors by process.
+type departures map[departureKey]Mirror
+
+type departureKey struct{ tokenID, instance, host, run string }
+
+func (m *Mirror) key() departureKey {
+	key := departureKey{m.TokenID, m.Instance, m.Host, ""}
+	if len(m.Runs) > 0 {
+		key.run = m.Runs[0]
+	}
+	return key
+}
+
+// directoryKey is the same for all processes of a mirror.
+func (m *Mirror) directoryKey() departureKey { return departureKey{m.TokenID, m.Instance, m.Host, ""} }
+
+// add lists a mirror. If the list is full, one entry stands for all further mirrors of the token.
+func (d departures) add(m Mirror) {
+	existing, listed := d[m.key()]
+	if listed && protocol.EndsProcess(existing.Reason) { // m is an earlier connection, which has only now timed out
+		return
+	}
+	if !listed && len(d) >= maxDeparted {
+		// Without its goodbye, a mirror can only count as unconfirmed for longer.
+		maps.DeleteFunc(d, func(_ departureKey, m Mirror) bool { return m.Retired() })
+	}
+	if !listed && len(d) >= maxDeparted {
+		if m.Retired() {
+			return
+		}
+		m = Mirror{Host: "overflow-" + m.TokenID, TokenID: m.TokenID, TokenName: m.TokenName, AllTenants: m.AllTenants, Tenants: m.Tenants,
+			DisconnectedAt: m.DisconnectedAt, Reason: ReasonOverflow}
+	}
+	d[m.key()] = m
+}
+
+// Departed returns the disconnected mirrors, and a number that changes whenever a mirror connects,
+// disconnects or is removed.
+func (f *Feed) Departed() (mirrors []Mirror, version uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.departed)), f.version
+}
+
+// Forget removes mirrors that [Feed.Departed] has returned, unless they have connected again since.
+func (f *Feed) Forget(mirrors []Mirror) error {
+	f.mu.Lock()
+	for _, m := range mirrors {
+		if current, listed := f.departed[m.key()]; listed && current.DisconnectedAt.Equal(m.DisconnectedAt) {
+			delete(f.departed, m.key())
+			f.version++
+		}
+	}
+	f.mu.Unlock()
+	return f.save()
+}
+
+// Dismiss stops counting the disconnected mirrors that match, until they connect again.
+func (f *Feed) Dismiss(match func(tokenName, host string) bool) error {
+	f.mu.Lock()
+	for key, m := range f.departed {
+		if !match(m.TokenName, m.Host) {
+			continue
+		}
+		if protocol.EndsProcess(m.Reason) { // other members may still need its goodbye
+			m.Dismissed = true
+			f.departed[key] = m
+		} else {
+			delete(f.departed, key)
+		}
+		f.version++
+	}
+	f.mu.Unlock()
+	return f.save()
+}
+
+// mirrorFile is the state of the file. Its mutex is taken before Feed.mu, and is held during I/O.
+type mirrorFile struct {
+	mu      sync.Mutex
+	fs      disk.FS
+	path    string // empty if the mirrors are kept only in memory
+	closed  bool
+	version uint64 // Feed.version at the last attempt to save
+	err     error  // of that attempt
+
+	// listed holds the directory keys of the mirrors that would count if the node restarted now.
+	listed map[departureKey]bool
+}
+
+// fileFormat is the version of [fileContent].
+const fileFormat = 1
+
+type fileContent struct {
+	Format  int                 `json:"format"`
+	Tenants map[string][]string `json:"tenants"` // by token ID, because a token can name many
+	Mirrors []Mirror            `json:"mirrors"`
+}
+
+// Keep loads the mirrors from a file, and keeps the file up to date until stop is called. It must be
+// called before the first mirror is served.
+func (f *Feed) Keep(fsys disk.FS, path string) (stop func()) {
+	var content fileContent
+	b, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(b, &content)
+	}
+	if err == nil && content.Format != fileFormat {
+		err = errors.New("unknown format")
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		f.Log.Error("cannot read the list of mirrors; --wait-all fails until the lost list is dismissed", "path", path, "error", err)
+		content.Mirrors = []Mirror{{TokenName: "unknown", Host: "lost-on-" + f.Node.Name(), AllTenants: true, DisconnectedAt: time.Now(), Reason: ReasonLost}}
+	}
+
+	f.file.mu.Lock()
+	defer f.file.mu.Unlock()
+	f.file.fs, f.file.path, f.file.listed = fsys, path, countedIn(content.Mirrors)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, m := range content.Mirrors {
+		m.Tenants = content.Tenants[m.TokenID]
+		if m.DisconnectedAt.IsZero() {
+			m.DisconnectedAt, m.Reason = time.Now(), ReasonRestart
+		}
+		f.departed.add(m)
+	}
+
+	return func() {
+		f.mu.Lock()
+		if len(f.groups) > 0 {
+			f.version++ // HeardAt has advanced
+		}
+		f.mu.Unlock()
+		_ = f.save() // the error is logged, and the previous file lists every mirror that was served
+		f.file.mu.Lock()
+		defer f.file.mu.Unlock()
+		f.file.closed = true
+	}
+}
+
+// countedIn returns the directory keys of the mirrors that count until they are dismissed.
+func countedIn(mirrors []Mirror) map[departureKey]bool {
+	keys := map[departureKey]bool{}
+	for i := range mirrors {
+		if m := &mirrors[i]; !protocol.EndsProcess(m.Reason) {
+			keys[m.directoryKey()] = true
+		}
+	}
+	return keys
+}
+
+// Durable reports whether the feed remembers its mirrors across a restart.
+func (f *Feed) Durable() bool { return f.file.path != "" }
+
+// remember returns nil once the file lists a mirror that has joined. If the disk is full, an entry
+// for an earlier connection is enough, so that the mirror still receives revocations.
+func (f *Feed) remember(m Mirror) error {
+	err := f.save()
+	f.file.mu.Lock()
+	defer f.file.mu.Unlock()
+	if f.file.listed[m.directoryKey()] {
+		return nil
+	}
+	return err
+}
+
+// save writes the changes made so far to the file. Concurrent callers share one write.
+func (f *Feed) save() error {
+	f.mu.Lock()
+	wanted := f.version
+	f.mu.Unlock()
+
+	file := &f.file
+	file.mu.Lock()
+	defer file.mu.Unlock()
+	switch {
+	case file.path == "":
+		return nil
+	case file.version >= wanted:
+		return file.err
+	case file.closed:
+		return errors.New("the node is stopping")
+	}
+
+	f.mu.Lock()
+	file.version = f.version
+	sessions, mirrors := f.listLocked(nil)
+	f.mu.Unlock()
+	for _, s := range sessions {
+		mirrors = append(mirrors, s.report())
+	}
+	content := fileContent{Format: fileFormat, Tenants: map[string][]string{}, Mirrors: mirrors}
+	for i := range mirrors {
+		content.Tenants[mirrors[i].TokenID] = mirrors[i].Tenants
+	}
+	b, err := json.Marshal(content)
+	if err == nil {
+		err = disk.Save(file.fs, file.path, append(b, '\n'))
+	}
+
+	if err == nil {
+		file.listed = countedIn(mirrors)
+	} else {
+		if file.err == nil {
+			f.Log.Error("cannot save the list of mirrors; rejecting new mirrors until it can be saved", "error", err)
+		}
+		f.mu.Lock()
+		f.version++ // makes the next caller try again
+		f.mu.Unlock()
+	}
+	file.err = err
+	return err
+}

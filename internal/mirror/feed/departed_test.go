@@ -1,0 +1,139 @@
+package feed
+
+import (
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/protocol"
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/test/support/faultdisk"
+)
+
+// afterCrash returns the mirrors that a node would list if it started now.
+func (w *world) afterCrash(path string) []Mirror {
+	f := &Feed{Options: Options{Node: fakeNode{w}, Log: slog.New(slog.DiscardHandler)}, departed: departures{}}
+	f.Keep(disk.Real{}, path)
+	return f.Mirrors()
+}
+
+func TestMirrorIsSavedBeforeItIsWelcomed(t *testing.T) {
+	run(t, func(w *world) {
+		path := filepath.Join(w.TempDir(), FileName)
+		w.feed.Keep(disk.Real{}, path)
+		w.must(w.newMirror(w.token("acme")).dial())
+		mirrors := w.afterCrash(path)
+		w.wantEqual("mirrors", len(mirrors), 1)
+		w.wantEqual("tenants and reason", []any{mirrors[0].Tenants, mirrors[0].Reason}, []any{[]string{"acme"}, ReasonRestart})
+	})
+}
+
+func TestNodeWithAFullDiskServesOnlyMirrorsThatItHasSaved(t *testing.T) {
+	run(t, func(w *world) {
+		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
+		w.feed.Keep(d, path)
+		token := w.token("acme")
+		known, unknown := w.connect(token), w.newMirror(token)
+		d.Set(func(string, string) error { return syscall.ENOSPC })
+		known.conn.Close()
+		synctest.Wait()
+
+		known.hello.Runs = []string{"restarted"}
+		w.must(known.dial())
+		w.wantGoodbye(unknown.dial(), protocol.Unavailable)
+		for _, m := range w.feed.Mirrors() {
+			w.wantEqual("listed instance", m.Instance, known.hello.Instance)
+		}
+
+		d.Set(func(string, string) error { return nil })
+		w.must(unknown.dial())
+		w.wantEqual("saved processes", len(w.afterCrash(path)), 3)
+	})
+}
+
+func TestMirrorsThatConnectTogetherShareWrites(t *testing.T) {
+	run(t, func(w *world) {
+		const count = 2000
+		path, d := filepath.Join(w.TempDir(), FileName), new(faultdisk.Disk)
+		w.feed.Keep(d, path)
+		token, writes := w.token("acme"), 0
+		d.Set(func(call, _ string) error {
+			if call == "create" {
+				// The first write lasts until every mirror has joined.
+				for writes++; writes == 1 && len(w.feed.Mirrors()) < count; {
+				}
+			}
+			return nil
+		})
+		errs := make(chan error)
+		for range count {
+			m := w.newMirror(token)
+			go func() { errs <- m.dial() }()
+		}
+		for range count {
+			w.must(<-errs)
+		}
+		w.wantEqual("saved mirrors", len(w.afterCrash(path)), count)
+		w.wantEqual("at most two writes", writes <= 2, true)
+	})
+}
+
+func TestOnlyAGoodbyeRetiresAMirror(t *testing.T) {
+	run(t, func(w *world) {
+		token := w.token("acme")
+		for _, reason := range []protocol.Reason{protocol.Left, protocol.Stopped, "none"} {
+			m := w.newMirror(token)
+			m.hello.Host = string(reason)
+			w.must(m.dial())
+			if reason != "none" {
+				m.conn.Write(protocol.AppendGoodbye(nil, &protocol.Goodbye{Reason: reason}))
+			}
+			m.conn.Close()
+		}
+		counted := func(after time.Duration) (hosts []string) {
+			time.Sleep(after)
+			for _, m := range w.feed.Mirrors() {
+				if !m.Retired() {
+					hosts = append(hosts, m.Host)
+				}
+			}
+			return hosts
+		}
+		w.wantEqual("before ten minutes", counted(9*time.Minute), "[none stopped]")
+		w.wantEqual("after ten minutes", counted(2*time.Minute), "[none]")
+		w.wantEqual("after a month", counted(30*24*time.Hour), "[none]")
+	})
+}
+
+func TestForgetKeepsAMirrorThatHasReconnected(t *testing.T) {
+	run(t, func(w *world) {
+		m := w.connect(w.token("acme"))
+		m.conn.Close()
+		time.Sleep(time.Second)
+		departed, _ := w.feed.Departed()
+		w.must(m.dial())
+		m.conn.Close()
+		synctest.Wait()
+		w.must(w.feed.Forget(departed))
+		w.wantEqual("mirrors", len(w.feed.Mirrors()), 1)
+	})
+}
+
+func TestOverflowOfDepartedMirrorsCountsForTheirTenants(t *testing.T) {
+	d := departures{}
+	d.add(Mirror{Instance: "retired", Reason: string(protocol.Left)})
+	for i := range maxDeparted + 50 {
+		d.add(Mirror{Instance: fmt.Sprint(i), TokenID: "t1", Tenants: []string{"acme"}, DisconnectedAt: time.Now(), Reason: ReasonClosed})
+	}
+	overflow := d[departureKey{tokenID: "t1", host: "overflow-t1"}]
+	if len(d) != maxDeparted+1 || overflow.Reason != ReasonOverflow || overflow.Retired() {
+		t.Errorf("%d entries, and the overflow is %+v", len(d), overflow)
+	}
+	if !overflow.covers([]string{"acme"}) || overflow.covers([]string{"globex"}) {
+		t.Errorf("the overflow is for the tenants %q", overflow.Tenants)
+	}
+}

@@ -1,0 +1,183 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/cpctl/cpctl/internal/mirror/feed"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/disk"
+	"github.com/cpctl/cpctl/pkg/rpc/internal/wire"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// A member lists a disconnected mirror until an operator dismisses it, or until a member has a later
+// entry for it. So every mirror is always listed by at least one member, without any Raft write, and
+// --wait-all needs a response from each. A goodbye stays until the entries that it ends are gone.
+
+const (
+	// The delay between checks for obsolete entries doubles while this node's mirrors do not change.
+	minPruneDelay = 2 * time.Second
+	maxPruneDelay = time.Minute
+
+	// maxAuditedMirrors limits the names in the audit record of a dismissal.
+	maxAuditedMirrors = 20
+)
+
+// KeepMirrors makes the server remember its mirrors in a file, until stop is called. It must be
+// called before Serve.
+func (s *Server) KeepMirrors(path string) (stop func()) {
+	if s.mirrors == nil {
+		return func() {}
+	}
+	return s.mirrors.Keep(disk.Real{}, path)
+}
+
+// pruneMirrors removes obsolete entries for disconnected mirrors until the server is closed.
+func (s *Server) pruneMirrors() {
+	var checked uint64
+	var due time.Time
+	for delay := minPruneDelay; sleep(s.ctx, minPruneDelay); {
+		// The entries must be older than the reports that they are compared with. Otherwise two members
+		// could each leave a mirror to the other.
+		departed, version := s.mirrors.Departed()
+		if version != checked {
+			delay = minPruneDelay
+		} else if time.Now().Before(due) {
+			continue
+		}
+		if len(departed) == 0 {
+			continue
+		}
+		checked, due, delay = version, time.Now().Add(delay), min(2*delay, maxPruneDelay)
+
+		all := s.collectReports(s.ctx, nil, reportTimeout)
+		families := map[string][]mirrorReport{}
+		for _, m := range slices.Concat(all.mirrors, s.reportsOf(s.mirrors.Mirrors(), time.Now())) { // a report omits superseded entries
+			families[m.family()] = append(families[m.family()], m)
+		}
+		var obsolete []feed.Mirror
+		for i, m := range s.reportsOf(departed, time.Now()) {
+			if m.obsolete(families[m.family()], len(all.unreachable) == 0) {
+				obsolete = append(obsolete, departed[i])
+			}
+		}
+		_ = s.mirrors.Forget(obsolete) // the feed logs the error, and tries again with the next call
+	}
+}
+
+// obsolete reports whether a member can forget the disconnected mirror m, given the later reports
+// about its family. complete means that all members have responded.
+func (m *mirrorReport) obsolete(family []mirrorReport, complete bool) bool {
+	needed := false // m is a goodbye that ends another entry
+	for i := range family {
+		other := &family[i]
+		if other.takesOver(m) {
+			return true
+		}
+		needed = needed || (m.final() && m.takesOver(other))
+	}
+	return m.Retired && complete && !needed
+}
+
+// takesOver reports whether m makes an earlier entry of the same family unnecessary.
+func (m *mirrorReport) takesOver(earlier *mirrorReport) bool {
+	sameProcess, sameToken := m.key() == earlier.key(), m.TokenID == earlier.TokenID
+	restarted := m.restarts(earlier)
+	switch {
+	case m.final():
+		return restarted || (sameProcess && !earlier.final())
+	case !m.Durable:
+		return false
+	case restarted && sameToken && m.Node == earlier.Node:
+		return true
+	case !m.Acked:
+		// A concurrent wait may have asked m's member before m connected, and the other member after it
+		// forgot the mirror. That is safe only if the mirror has the state that m's member had by then.
+		return false
+	case sameProcess:
+		// A member may not have noticed yet that the connection with a previous token has ended.
+		return m.connected() && !earlier.final() && (sameToken || m.HeardAt > earlier.HeardAt)
+	}
+	return restarted || (len(earlier.Runs) == 0 && m.connected()) // the latter was upgraded from 0.4.0
+}
+
+// mirrorName returns the name under which --wait lists a mirror.
+func mirrorName(tokenName, host string) string { return tokenName + "/" + host }
+
+// spellings returns the names by which a dismissal can refer to a mirror.
+func spellings(tokenName, host string) []string {
+	name := mirrorName(tokenName, host)
+	return []string{name, "mirror/" + name, host}
+}
+
+// dismissMirrors makes all members forget disconnected mirrors. It needs no leader.
+func (s *Server) dismissMirrors(ctx context.Context, _ Caller, req cluster.DismissRequest) (*cluster.Dismissed, error) {
+	if req.All == (len(req.Names) > 0) {
+		return nil, store.Errorf(store.CodeInvalid, "name the mirrors to dismiss, or dismiss all")
+	}
+	all := s.surveyMembers(ctx, nil, reportTimeout)
+	connected, disconnected := map[string]bool{}, map[string][]string{} // by spelling
+	var names []string
+	for _, m := range all.mirrors {
+		name := mirrorName(m.TokenName, m.Name)
+		for _, spelling := range spellings(m.TokenName, m.Name) {
+			if m.connected() {
+				connected[spelling] = true
+			} else {
+				disconnected[spelling] = append(disconnected[spelling], name)
+			}
+		}
+		if req.All && !m.connected() {
+			names = append(names, name)
+		}
+	}
+	for _, name := range req.Names {
+		switch {
+		case len(disconnected[name]) > 0:
+			names = append(names, disconnected[name]...)
+		case connected[name]:
+			return nil, store.Errorf(store.CodeRefused, "mirror %q is connected, so it cannot be dismissed", name).
+				WithHint("nothing was dismissed; stop the mirror and its server first")
+		case len(all.unreachable) == 0:
+			return nil, store.Errorf(store.CodeNotFound, "no member lists a mirror named %q", name).
+				WithHint("nothing was dismissed; see: cpctl cluster mirrors")
+		}
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+
+	// Members get the names even for All, so that the result lists everything that they dismiss.
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	members := s.node.Members()
+	_, errs := askEach(members, func(m cluster.Member) (*struct{}, error) {
+		return askMember(ctx, s, m, peerDismissMirrors, cluster.DismissRequest{Names: names})
+	})
+	result := &cluster.Dismissed{Mirrors: append([]string{}, names...), Unknown: all.unreachable}
+	for i, err := range errs {
+		member := cluster.Unconfirmed{Name: cmp.Or(members[i].Name, members[i].ID)}
+		if err == nil || slices.ContainsFunc(result.Unknown, func(u cluster.Unconfirmed) bool { return u.Name == member.Name }) {
+			continue
+		}
+		member.Reason = silenceReason(err)
+		if wire.IsUnknownMethod(err, peerDismissMirrors.Name) {
+			member.Reason = "it runs an earlier version, which forgets a mirror after ten minutes"
+		}
+		result.Unknown = append(result.Unknown, member)
+	}
+	return result, nil
+}
+
+func (s *Server) dismissHere(_ context.Context, _ Caller, req cluster.DismissRequest) (*struct{}, error) {
+	if s.mirrors == nil {
+		return &struct{}{}, nil
+	}
+	names := slices.Sorted(slices.Values(req.Names))
+	return &struct{}{}, s.mirrors.Dismiss(func(tokenName, host string) bool {
+		_, found := slices.BinarySearch(names, mirrorName(tokenName, host))
+		return found
+	})
+}

@@ -1,0 +1,183 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/internal/mirror"
+	"github.com/cpctl/cpctl/pkg/cluster"
+	"github.com/cpctl/cpctl/pkg/pki"
+	"github.com/cpctl/cpctl/test/live"
+)
+
+// unconfirmed makes a change for which --wait-all must fail, and returns the result once all nodes
+// have confirmed it.
+func (w world) unconfirmed(pattern string) (r *live.Result) {
+	w.t.Helper()
+	until(w.t, "--wait-all prints "+pattern, func() bool {
+		if r = w.try("client disable web -t acme --wait-all --timeout 2s -s", w.Servers(0)); r.Exit == 0 {
+			w.t.Fatalf("--wait-all succeeds:\n%s", r.Stdout)
+		}
+		return regexp.MustCompile(pattern).Match(r.Stdout) && strings.Contains(r.Stderr, "did not confirm it")
+	})
+	return r
+}
+
+func TestVanishedMirrorCountsAfterACrashUntilItIsDismissed(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	wantOutput(t, w.try("cluster dismiss login/m -s", n.Server()), 8, "^$")
+	n.Kill()
+	m.Kill()
+	n.Start()
+
+	r := w.unconfirmed(`0 of 1 mirror\nunconfirmed: mirror login/m disconnected at .* \(node restarted\)`)
+	hint := regexp.MustCompile(`(?m)^ +cpctl (cluster dismiss login/m)$`).FindStringSubmatch(r.Stderr)
+	if hint == nil || !strings.Contains(r.Stderr, "did not confirm it: login/m") {
+		t.Fatalf("the error lacks the mirror or the command:\n%s", r.Stderr)
+	}
+	wantOutput(t, w.run("client disable web -t beta --wait-all"), 0, "1 of 1 node\n$")
+	wantOutput(t, w.try("cluster dismiss login/m typo -s", n.Server()), 3, "^$")
+	wantOutput(t, w.run(hint[1]), 0, "^mirror/login/m dismissed\n$")
+	wantOutput(t, w.run("audit --type mirror.dismiss -o json"), 0, `"result": *"ok"[^}]*"message": *"login/m"`)
+
+	n.Kill()
+	n.Start()
+	wantOutput(t, w.run("client enable web -t acme --wait-all"), 0, "1 of 1 node\n$")
+
+	// It counts again after it has returned, even if its token is revoked: it may never learn of that.
+	m.Start()
+	w.mirrorIs("m", cluster.MirrorCurrent)
+	m.Kill()
+	w.revoke(m.TokenFile)
+	w.unconfirmed("0 of 1 mirror")
+	wantOutput(t, w.run("cluster dismiss --all"), 0, "^mirror/login/m dismissed\n$")
+}
+
+func TestDismissFailsWhileAMemberIsDown(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 3))
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	own, others := memberOf(w, m)
+	m.Kill()
+	own.Kill()
+	wantOutput(t, w.try("cluster dismiss m -s", others[0].Server()), 10, "^$")
+
+	own.Start()
+	w.unconfirmed("3 of 3 nodes and 0 of 1 mirror")
+	wantOutput(t, w.try("cluster dismiss m -s", others[0].Server()), 0, "^mirror/login/m dismissed\n$")
+	wantOutput(t, w.run("client enable web -t acme --wait-all"), 0, "3 of 3 nodes\n$")
+}
+
+// The first member is down from before the mirror moves until after the second one has restarted.
+func TestGoodbyeReachesAMemberThatWasDown(t *testing.T) {
+	t.Parallel()
+	w := populate(t, live.Found(t, 3))
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"), "--withdraw-on-stop")
+	first, others := memberOf(w, m)
+	first.Kill()
+	until(t, "the mirror has moved", func() bool { return m.Member() != first.Name })
+	m.Stop()
+	for _, n := range others {
+		n.Kill()
+	}
+	for _, n := range w.Nodes {
+		n.Start()
+	}
+
+	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "3 of 3 nodes\n$")
+	for _, n := range w.Nodes {
+		until(t, n.Name+" has forgotten the mirror", func() bool {
+			b, _ := os.ReadFile(filepath.Join(n.Dir, "mirrors.json")) // a node that never had a mirror has no file
+			return !strings.Contains(string(b), `"host"`)
+		})
+	}
+}
+
+func TestWithdrawOnStopLeavesNothingToServe(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	m := w.StartMirror("m", w.MirrorToken("login", "-t", "acme", "--signing-keys"), "--withdraw-on-stop", "--keys-dir", w.keysDir())
+	m.Stop()
+	if !withdrawn(m) || exists(w.keysDir(), "acme.jwk") {
+		t.Fatal("the files or keys are still usable")
+	}
+	wantOutput(t, w.run("client disable web -t acme --wait-all"), 0, "1 of 1 node\n$")
+
+	n.Pause()
+	m.Start()
+	m.Logs("waiting for the first state")
+	if !withdrawn(m) {
+		t.Error("the mirror serves files before a member knows of it")
+	}
+	n.Resume()
+	serves(t, m, "acme", "web")
+	wantOutput(t, w.run("client enable web -t acme --wait-all"), 0, "1 of 1 mirror\n$")
+}
+
+func TestMirrorWithoutAMemberConnectsForItsGoodbye(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	killed := w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	killed.Kill()
+	w.unconfirmed("0 of 1 mirror")
+
+	m, err := mirror.Open(mirror.Config{
+		Servers: []string{w.Address(n)}, DataDir: killed.Dir, Host: "m", WithdrawOnStop: true,
+		Token: func() (pki.Token, error) { return pki.ParseToken(bytes.TrimSpace(read(t, killed.TokenFile))) },
+	})
+	check(t, err)
+	stopped, stop := context.WithCancel(t.Context())
+	stop()
+	check(t, errors.Join(m.Run(stopped), m.Close()))
+	if !withdrawn(killed) {
+		t.Error("the files are still usable")
+	}
+	wantOutput(t, w.run("client enable web -t acme --wait-all"), 0, "1 of 1 node\n$")
+}
+
+func TestDamagedListOfMirrorsFailsWaitAll(t *testing.T) {
+	t.Parallel()
+	w, n := newWorld(t)
+	n.Stop()
+	check(t, os.WriteFile(filepath.Join(n.Dir, "mirrors.json"), []byte(`{"format": 1, "mirr`), 0o600))
+	n.Start()
+	w.unconfirmed("unconfirmed: mirror unknown/lost-on-n1 ")
+	w.run("cluster dismiss unknown/lost-on-n1")
+	w.run("client enable web -t acme --wait-all")
+}
+
+func TestWaitWarnsIfNoMirrorOfALoginHasConfirmed(t *testing.T) {
+	t.Parallel()
+	w, _ := newWorld(t)
+	const revoke, warning = "session revoke -t acme --all --yes --wait-all", "no mirror of tenant acme has confirmed"
+	w.run(`tenant update acme --set login={"upstream":"corp","allow":[{"groups":"eng"}]}`)
+	if r := w.run("client disable web -t beta --wait-all"); strings.Contains(r.Stderr, "warning") {
+		t.Errorf("a tenant without a login causes a warning:\n%s", r.Stderr)
+	}
+	w.StartMirror("other", w.MirrorToken("shop", "-t", "beta"))
+	archive := filepath.Join(w.Dir, "archive.tgz")
+	w.run("snapshot save", archive)
+	w.run("client enable web -t beta")
+	for _, command := range []string{"restore --yes --wait-all " + archive, revoke} {
+		if r := w.run(command); !strings.Contains(r.Stderr, warning) {
+			t.Errorf("%s does not warn:\n%s", command, r.Stderr)
+		}
+	}
+	w.StartMirror("m", w.MirrorToken("login", "-t", "acme"))
+	if r := w.run(revoke); strings.Contains(r.Stderr, "warning") {
+		t.Errorf("a confirmed change causes a warning:\n%s", r.Stderr)
+	}
+
+	r := w.try("restore --offline", archive, "--data-dir", filepath.Join(w.Dir, "new"), "--cluster-key-file", filepath.Join(w.Nodes[0].Dir, "cluster.key"))
+	if r.Exit != 0 || !regexp.MustCompile(`(?s)^[^\n]*mirrors.*revoke them again.*session revoke .*--wait-all`).MatchString(r.Stderr) {
+		t.Errorf("an offline restore does not mention the mirrors first: exit %d\n%s", r.Exit, r.Stderr)
+	}
+}

@@ -160,7 +160,11 @@ func (p *Provider) restrict(_ context.Context, session provider.Session, user ma
 	case readErr != nil:
 		return provider.Access{}, readErr
 	case d.Refusal == nil:
-		return provider.Access{Scopes: d.Scopes, Audience: d.Audience}, nil
+		granted := provider.Access{Scopes: d.Scopes, Audience: d.Audience}
+		for _, dropped := range d.Dropped {
+			granted.Removed = append(granted.Removed, fmt.Sprintf("%s: %.*s", dropped.Target, maxReason, dropped.Reason))
+		}
+		return granted, nil
 	case d.Refusal.Kind == loginrules.KindClient:
 		return provider.Access{}, &provider.Restriction{Reason: d.Refusal.Reason}
 	default:

@@ -47,7 +47,8 @@ func (p *Provider) logEvent(r *http.Request, e provider.Event) {
 	var attributes []slog.Attr
 	for _, field := range [][2]string{
 		{"tenant", e.Tenant}, {"endpoint", e.Endpoint}, {"grant_type", e.GrantType}, {"client", e.Client}, {"subject", e.Subject},
-		{"email", e.Email}, {"session", e.SessionID}, {"address", address}, {"error", e.Error}, {"reason", fmt.Sprintf("%.*s", maxReason, e.Reason)},
+		{"email", e.Email}, {"session", e.SessionID}, {"scopes", e.Scopes}, {"audience", e.Audience}, {"removed", e.Removed},
+		{"address", address}, {"error", e.Error}, {"reason", fmt.Sprintf("%.*s", maxReason, e.Reason)},
 	} {
 		if field[1] != "" {
 			attributes = append(attributes, slog.String(field[0], field[1]))

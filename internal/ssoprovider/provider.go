@@ -150,7 +150,7 @@ func New(c Config) (p *Provider, err error) {
 	options := server.Options{
 		Provider: provider.Options{
 			SecretKey: key, Store: p.sso.store, KeyDir: c.KeysDir, SessionClaims: p.sso.claims, Restrict: p.restrict, Observe: p.observe,
-			Handles: []string{loginrules.HandledField}, UserClaimsInAccessTokens: true,
+			Handles: []string{loginrules.HandledField, "login"}, UserClaimsInAccessTokens: true,
 			AllowedNetworks: c.RegisteredNetworks, RestrictKeyURLs: true, KeyNetworks: c.JWKSNetworks,
 			StatelessMachineTokens: true, StoreID: storeID,
 			RefreshRetryPeriod: c.RefreshRetryPeriod,

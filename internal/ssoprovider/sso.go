@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -20,6 +21,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider"
 	"github.com/cpctl/cpctl/pkg/provider/server"
 	"github.com/cpctl/cpctl/pkg/reader"
@@ -50,6 +52,19 @@ type attempt struct {
 	Verifier      string `json:"verifier"`
 	NeedsAuthTime bool   `json:"needs_auth_time,omitempty"`
 	SelectAccount bool   `json:"select_account,omitempty"`
+
+	// Revocations has a [shortID] for each of the tenant's session revocations when the browser left.
+	Revocations []uint32 `json:"revocations,omitempty"`
+}
+
+// shortID abbreviates the random ID of a revocation, because anyone can start attempts.
+func shortID(id string) uint32 { return crc32.ChecksumIEEE([]byte(id)) }
+
+// missedRevocation reports whether a user's sessions were revoked during the attempt. The upstream may
+// have responded before that, from a session that has been ended there too.
+func (a attempt) missedRevocation(login *reader.Login, user loginrules.User) bool {
+	isNew := func(id string) bool { return !slices.Contains(a.Revocations, shortID(id)) }
+	return slices.ContainsFunc(loginrules.MatchingRevocations(login, user), isNew)
 }
 
 // attemptKey includes the value of the browser's cookie, so that no other browser can finish the attempt.
@@ -168,6 +183,9 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 	}
 
 	a := attempt{Login: login.ID, Upstream: u.name, Issuer: u.Issuer, Nonce: rand.Text(), Verifier: oauth2.GenerateVerifier()}
+	for _, revocation := range t.Login.Revocations {
+		a.Revocations = append(a.Revocations, shortID(revocation.ID))
+	}
 	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Verifier), oauth2.SetAuthURLParam("nonce", a.Nonce)}
 	forwarded := forwardedParameters(login)
 	for name, value := range forwarded {
@@ -215,6 +233,7 @@ func forwardedParameters(login *provider.Login) map[string]string {
 var (
 	errRepeated        = errors.New("the browser has already sent a response with this state")
 	errNoSelectAccount = errors.New("the upstream rejected prompt=select_account")
+	errRevoked         = errors.New("the user's sessions were revoked during the login")
 )
 
 // callback receives the user back from the upstream. It implements [server.Options.HandleCallback].
@@ -227,7 +246,7 @@ func (s *sso) callback(r *http.Request, t *reader.Tenant) (server.CallbackResult
 		result.Session, err = s.finishAttempt(r.Context(), t, a, query)
 	}
 	result.ForceLogin = errors.Is(err, errNoSelectAccount) // this sends prompt=login, so it cannot happen twice
-	if result.Restart = result.ForceLogin || errors.Is(err, errRepeated); result.Restart {
+	if result.Restart = result.ForceLogin || errors.Is(err, errRepeated) || errors.Is(err, errRevoked); result.Restart {
 		return result, nil
 	}
 	return result, err
@@ -278,6 +297,10 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 		return nil, err
 	}
 	session := newSession(u, user, maxSession(t))
+	if a.missedRevocation(t.Login, loginrules.User{Claims: user}) {
+		slog.Info("sending a user to the upstream again", "tenant", t.Slug, "subject", session.Subject, "reason", errRevoked)
+		return nil, errRevoked
+	}
 	if a.NeedsAuthTime && session.AuthTime.IsZero() {
 		return nil, &server.Refusal{
 			Message: "This application needs to know when you logged in, but your SSO does not say. Please contact the application's administrator.",

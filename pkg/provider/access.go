@@ -54,7 +54,7 @@ func (t *tokenClaims) statelessGrant() *grant {
 	}
 	return &grant{
 		Client: claims.ClientID, UID: claims.ClientUID, Subject: claims.Subject, Scopes: strings.Fields(claims.Scope),
-		Resources: claims.Audience, Until: time.Unix(claims.Expiry, 0),
+		Resources: claims.Audience, SecretRef: claims.SecretRef, Until: time.Unix(claims.Expiry, 0),
 	}
 }
 

@@ -61,7 +61,7 @@ func (p *Provider) authenticate(w http.ResponseWriter, r *http.Request, form url
 	if !p.options.DisableUseReports && !c.isDocument() {
 		p.uses.Used(c.Client, secret)
 	}
-	c.method = presented.method
+	c.method, c.secret = presented.method, secret
 	return c, nil
 }
 

@@ -30,6 +30,7 @@ type account struct {
 
 	// noRefresh is set if [Options.Restrict] denies the user offline_access.
 	noRefresh bool
+	removed   []string // see [Access.Removed]
 }
 
 func (c client) session(g *grant) Session {
@@ -40,6 +41,9 @@ func (c client) session(g *grant) Session {
 // use of a user's grant goes through it. If the user or the session is gone, the error is an invalid_grant
 // that wraps [ErrNoUser].
 func (p *Provider) account(ctx context.Context, c client, g *grant) (u account, err error) {
+	if c.tenant.Login != nil && !slices.Contains(p.options.Handles, "login") {
+		p.warned.once(ctx, c, "login", "the tenant's login rules, restrictions and session revocations have no effect unless the application enforces them; see Options.Handles")
+	}
 	if p.options.SessionClaims != nil {
 		u.claims, u.until, err = p.options.SessionClaims(ctx, c.session(g))
 	} else {

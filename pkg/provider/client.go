@@ -19,8 +19,9 @@ type client struct {
 	*reader.Client
 	tenant *reader.Tenant
 
-	// method is how the request presented its credentials. Only authenticate sets it.
+	// Only authenticate sets these: how the request presented its credentials, and the secret that matched, if any.
 	method oauth.AuthMethod
+	secret *reader.Secret
 }
 
 var errSuspended = because(oauth.InvalidClient, "the tenant is suspended")
@@ -97,6 +98,7 @@ var applicationFeatures = map[string]map[string]any{
 	"backchannel_logout_uri":  {"backchannel_logout_supported": true, "backchannel_logout_session_supported": true},
 	"frontchannel_logout_uri": {"frontchannel_logout_supported": true, "frontchannel_logout_session_supported": true},
 	"identity_providers":      nil,
+	"login":                   nil,
 }
 
 // dependentFields maps fields that only refine another field to that field. Handling one covers both.

@@ -34,6 +34,10 @@ type Event struct {
 	// Email is the user's email claim, and SessionID the ID of the user's session, if they are known.
 	Email, SessionID string
 
+	// Scopes and Audience are what a finished login was granted, as space-separated lists. Removed explains
+	// what [Options.Restrict] left out. The last two reflect restrictions only after [Provider.Restrict].
+	Scopes, Audience, Removed string
+
 	// Error is the OAuth error code, or empty on success. Every internal failure is temporarily_unavailable.
 	Error string
 
@@ -89,14 +93,17 @@ func note(ctx context.Context, known Event) {
 		c.event.Subject = cmp.Or(c.event.Subject, known.Subject)
 		c.event.Email = cmp.Or(c.event.Email, known.Email)
 		c.event.SessionID = cmp.Or(c.event.SessionID, known.SessionID)
+		c.event.Scopes = cmp.Or(c.event.Scopes, known.Scopes)
+		c.event.Audience = cmp.Or(c.event.Audience, known.Audience)
+		c.event.Removed = cmp.Or(c.event.Removed, known.Removed)
 	}
 }
 
 // noteClient records the client of a request to a protocol endpoint. The caller of an introspection is not
 // replaced by the token's client.
 func noteClient(ctx context.Context, id string) {
-	if c := callOf(ctx); c.event.Endpoint != "" {
-		c.client = cmp.Or(c.client, id)
+	if c := callOf(ctx); c.event.Endpoint != "" && c.client == "" {
+		c.client = id
 	}
 }
 

@@ -19,7 +19,7 @@ func TestObserveHookGetsOneEventPerRequestOutcome(t *testing.T) {
 	logged := captureLog(t)
 
 	code := x.authorize("spa").get("code")
-	x.wantEvent(event{Endpoint: "authorize", Client: "spa", Subject: "anna"})
+	x.wantEvent(event{Endpoint: "authorize", Client: "spa", Subject: "anna", Scopes: "openid profile offline_access", Audience: "spa"})
 	tokens := x.redeem("spa", code)
 	x.wantEvent(event{Endpoint: "token", GrantType: "authorization_code", Client: "spa", Subject: "anna"})
 	x.machineToken("shop")

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -19,6 +20,9 @@ type grant struct {
 	Subject   string   `json:"subject,omitempty"`
 	Scopes    []string `json:"scopes"`
 	Resources []string `json:"resources,omitempty"` // empty for the client's whole audience
+
+	// SecretRef identifies the secret with which a service obtained its token.
+	SecretRef string `json:"secret_ref,omitempty"`
 
 	// Requested is the scope parameter of the login, which can have more than Scopes.
 	Requested string `json:"requested,omitempty"`
@@ -198,6 +202,9 @@ func (p *Provider) validate(ctx context.Context, c client, g *grant) error {
 		return because(oauth.InvalidGrant, "the code or token belongs to another client")
 	}
 	note(ctx, Event{Subject: g.Subject, SessionID: g.SessionID})
+	if loginrules.SecretRevoked(c.Client, g.SecretRef) {
+		return because(oauth.InvalidGrant, "the secret that obtained the token has been revoked")
+	}
 	g.Scopes = c.allowed(g.Scopes)
 	if len(g.Resources) > 0 {
 		// An empty list would widen the grant to the client's whole audience.

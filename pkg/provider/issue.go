@@ -39,6 +39,7 @@ type accessClaims struct {
 
 	// ClientUID marks a machine token that is not stored. See Options.StatelessMachineTokens.
 	ClientUID string `json:"client_uid,omitempty"`
+	SecretRef string `json:"secret_ref,omitempty"` // of such a token's grant
 }
 
 // issueAccessToken creates an access token for g, and stores it unless it is stateless. The account is
@@ -66,14 +67,11 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 		response.AccessToken, err = p.sealTokenID(id)
 	} else {
 		claims := accessClaims{
-			Issuer: c.tenant.Issuer, Subject: g.Subject, Audience: c.audience(&g), ClientID: c.ClientID, ID: id,
+			Issuer: c.tenant.Issuer, Subject: g.Subject, Audience: c.tokenAudience(&g), ClientID: c.ClientID, ID: id,
 			Expiry: until.Unix(), IssuedAt: now.Unix(), NotBefore: now.Unix(), Scope: scope,
 		}
-		if len(claims.Audience) == 0 {
-			claims.Audience = []string{c.ClientID}
-		}
 		if stateless {
-			claims.ClientUID = c.UID
+			claims.ClientUID, claims.SecretRef = c.UID, g.SecretRef
 		}
 		typ := typeJWT
 		if p.options.TypedAccessTokens || len(g.Resources) > 0 {
@@ -89,8 +87,16 @@ func (p *Provider) issueAccessToken(ctx context.Context, c client, g grant, u ac
 	}
 	return response, p.put(ctx, kindAccess, id, &grant{
 		Client: g.Client, UID: g.UID, Subject: g.Subject, Scopes: g.Scopes, Resources: g.Resources, Family: g.Family,
-		SessionID: g.SessionID, Until: until,
+		SessionID: g.SessionID, SecretRef: g.SecretRef, Until: until,
 	})
+}
+
+// tokenAudience returns the aud claim of an access token, which is the client itself if it has no audience.
+func (c client) tokenAudience(g *grant) []string {
+	if audience := c.audience(g); len(audience) > 0 {
+		return audience
+	}
+	return []string{c.ClientID}
 }
 
 // signAccessToken signs a token that has both sets of claims. It may modify userClaims.

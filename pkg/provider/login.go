@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
@@ -58,7 +59,7 @@ type Login struct {
 	SessionID string
 
 	grant *grant
-	email string // for the event; set by Restrict
+	event Event // what Restrict has found out
 }
 
 // ErrNoLogin means that a login has expired or finished. The user must start again from the
@@ -180,7 +181,7 @@ func (p *Provider) Deny(w http.ResponseWriter, r *http.Request, l *Login) {
 func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, declined bool, decide func(*grant) error) {
 	r = p.begin(r, p.Tenant(r), "authorize")
 	ctx := r.Context()
-	note(ctx, Event{Subject: l.Subject, Email: l.email, SessionID: l.SessionID})
+	note(ctx, Event{Subject: l.Subject, Email: l.event.Email, SessionID: l.SessionID})
 	g, c, err := p.get(ctx, kindLogin, l.ID)
 	if err != nil {
 		p.repeatOrRefuse(w, r, l, declined, err)
@@ -189,6 +190,10 @@ func (p *Provider) finish(w http.ResponseWriter, r *http.Request, l *Login, decl
 	denial := decide(g)
 	l.copyUser(g)
 	g.Scopes = c.allowed(l.Scopes)
+	if denial == nil {
+		note(ctx, l.event)
+		note(ctx, Event{Scopes: strings.Join(g.Scopes, " "), Audience: strings.Join(c.tokenAudience(g), " ")})
+	}
 	rc := receipt{Nonce: rand.Text(), Finished: g.Request, Declined: denial != nil}
 	if denial == nil || errors.Is(denial, oauth.AccessDenied) { // only the user's decision is repeated
 		rc.SessionID = l.SessionID

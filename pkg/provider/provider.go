@@ -98,6 +98,9 @@ type Options struct {
 	// backchannel_logout_uri, frontchannel_logout_uri and identity_providers. Each includes the fields
 	// that refine it, such as sector_identifier_uri. For pairwise subjects, the application sets
 	// Login.Subject to the pairwise value, and gets that value back in Claims and Logout.
+	//
+	// The value "login" means that the application enforces a tenant's [reader.Login], which the provider
+	// itself does not. Without it, the provider logs a warning when it serves a user of such a tenant.
 	Handles []string
 
 	// TypedAccessTokens sets the typ header of all JWT access tokens to at+jwt (RFC 9068). Without it,

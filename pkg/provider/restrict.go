@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
@@ -21,6 +22,9 @@ type Access struct {
 	// Named is set if Audience comes from the resource parameters of a login that is in progress. The user
 	// must then get all of it, or be refused.
 	Named bool
+
+	// Removed, in a result, has the reason for each scope and service that was left out. See [Event.Removed].
+	Removed []string
 }
 
 // A Restriction is an error with which [Options.Restrict] refuses a user. It revokes nothing.
@@ -55,7 +59,7 @@ func (p *Provider) restrict(ctx context.Context, c client, g *grant, u *account)
 	}
 
 	g.Scopes = intersect(g.Scopes, granted.Scopes)
-	u.noRefresh = !slices.Contains(granted.Scopes, oauth.ScopeOfflineAccess)
+	u.noRefresh, u.removed = !slices.Contains(granted.Scopes, oauth.ScopeOfflineAccess), granted.Removed
 	if !slices.Equal(audience, requested.Audience) {
 		g.Resources = audience
 	}
@@ -74,13 +78,15 @@ func (p *Provider) Restrict(r *http.Request, l *Login) error {
 	g := *l.grant
 	l.copyUser(&g)
 	g.Scopes = l.Scopes
-	u, err := p.account(r.Context(), client{Client: l.Client, tenant: l.Tenant}, &g)
+	c := client{Client: l.Client, tenant: l.Tenant}
+	u, err := p.account(r.Context(), c, &g)
 	if errors.Is(err, oauth.InvalidGrant) {
 		return oauth.From(err).Reason
 	}
 	if err != nil {
 		return pageError(err)
 	}
-	l.Scopes, l.email = g.Scopes, u.email()
+	l.Scopes = g.Scopes
+	l.event = Event{Email: u.email(), Audience: strings.Join(c.tokenAudience(&g), " "), Removed: strings.Join(u.removed, "; ")}
 	return nil
 }

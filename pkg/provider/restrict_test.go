@@ -3,6 +3,7 @@ package provider_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/cpctl/cpctl/pkg/provider"
@@ -39,4 +40,14 @@ func TestRestrictedOfflineAccessCoversPlainOAuth(t *testing.T) {
 	x.want(x.refresh("spa", before), 400, "invalid_grant")
 	x.forbid("profile")
 	x.ok(x.refresh("spa", before))
+}
+
+func TestIgnoredLoginIsLogged(t *testing.T) {
+	x := newFixture(t, object{"login": object{"upstream": "corp", "allow": []object{{"groups": "eng"}}}}, map[string]object{"spa": nil})
+	for _, handles := range [][]string{nil, {"login"}} {
+		logged := captureLog(t)
+		x.start(provider.Options{Handles: handles})
+		x.refresh("spa", x.tokens("spa"))
+		x.equal("the number of warnings", strings.Count(logged.String(), "login rules"), 1-len(handles))
+	}
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -83,6 +84,9 @@ func (p *Provider) exchangeCredentials(ctx context.Context, c client, form url.V
 		return nil, err
 	}
 	g.Subject = c.ClientID
+	if c.secret != nil {
+		g.SecretRef = loginrules.SecretRef(c.secret)
+	}
 	note(ctx, Event{Subject: g.Subject})
 	return p.issueAccessToken(ctx, c, *g, account{})
 }

@@ -40,6 +40,7 @@ type Client struct {
 	RefreshTokenIdleTTL     Duration                   `json:"refresh_token_idle_ttl"` // see [Client.RefreshIdleLifetime]
 	IdentityProviders       []string                   `json:"identity_providers"`
 	Secrets                 []Secret                   `json:"secrets"`
+	EndedSecrets            []EndedSecret              `json:"ended_secrets"` // the most recent ones, newest first
 	Labels                  map[string]string          `json:"labels"`
 	Settings                map[string]json.RawMessage `json:"settings"`
 
@@ -114,11 +115,19 @@ type Secret struct {
 	ID        string    `json:"id"`
 	State     string    `json:"state"` // "active" or "retiring"
 	Hash      string    `json:"hash"`
+	CreatedAt time.Time `json:"created_at"`
 	ExpiresAt time.Time `json:"expires_at"` // zero if it does not expire
 
 	// remembered holds a digest of the secret that last matched a slow hash. It is nil for a fast hash,
 	// and for a Secret that was not read from the files.
 	remembered *atomic.Pointer[secretDigest]
+}
+
+// EndedSecret is a secret that has expired or been revoked.
+type EndedSecret struct {
+	ID      string    `json:"id"`
+	EndedAt time.Time `json:"ended_at"`
+	EndedBy string    `json:"ended_by"` // who revoked it; empty if it expired
 }
 
 // Client returns a client.

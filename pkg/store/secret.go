@@ -49,6 +49,7 @@ func (c *Client) AddSecret(secret Secret, now Time, overlap Duration) error {
 	kept := []Secret{secret}
 	for _, old := range c.Secrets {
 		if old.Hash == secret.Hash {
+			kept[0].CreatedAt = old.CreatedAt // by which the secret's tokens refer to it
 			continue
 		}
 		if old.State == SecretActive {

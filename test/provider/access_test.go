@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/poll"
 	"github.com/cpctl/cpctl/test/support/long"
 	"github.com/cpctl/cpctl/test/support/redistest"
 )
@@ -199,6 +201,84 @@ func TestRestrictionsAndRevocationsHoldAtEveryReplica(t *testing.T) {
 			wantAccess(t, h.use(t, replicas[1], w), "", 0, true)
 		}
 	})
+}
+
+func TestLoginAtTheSSODuringARevocationGoesThereAgain(t *testing.T) {
+	t.Parallel()
+	w, p := startSSOWorld(t)
+	revoke := func(name string) {
+		w.cpctl("session", "revoke", "-t", "acme", "--claim", "email="+name+"@acme.test", "--yes", "--wait")
+	}
+	revoke("ben")
+	ana, ben := newUser(t, p), newUser(t, p)
+	anaReturns, benReturns := w.sso.authenticate(ana.authorize(""), person("ana")), w.sso.authenticate(ben.authorize(""), person("ben"))
+	revoke("ana")
+
+	ben.get(benReturns).want(http.StatusOK, "Allow access?")
+	again := ana.get(anaReturns).want(http.StatusSeeOther, w.sso.URL)
+	ana.authorize("prompt=none").want(http.StatusFound, "error=login_required")
+	ana.refresh(ana.redeem(ana.approve(ana.get(w.sso.authenticate(again, person("ana")))))).want(http.StatusOK)
+}
+
+func TestLogHasWhatALoginWasGranted(t *testing.T) {
+	t.Parallel()
+	w := newAccessWorld(t)
+	p := startReplica(t, w.newMirror()...)
+	newUser(t, p).logIn(w.sso, person("ben"))
+	p.wantLog(t, "a user logged in to a client", "corp|ben", "scopes=api", `audience="batch `+ledger+`"`)
+
+	w.restrict(`{"resource": "`+ledger+`", "allow": [{"groups": "finance"}]}`, `{"scope": "admin", "allow": []}`)
+	logInFully(t, p, w.sso, person("ana"))
+	removed := []string{ledger + ": no rule of login.restrict for resource", "admin: login.restrict for scope admin allows nobody", "root: scope root depends on admin"}
+	for _, scopes := range []string{`scopes="openid offline_access api"`, "scopes=api"} { // the browser and the device
+		p.wantLog(t, append(removed, "a user logged in to a client", "corp|ana", scopes, "audience=batch ")...)
+	}
+}
+
+func TestRevokedSecretEndsItsTokens(t *testing.T) {
+	t.Parallel()
+	for _, format := range []string{"jwt", "opaque"} {
+		w := newWorld(t, 1)
+		w.cpctl("client", "update", "batch", "-t", "acme", "--set", "access_token_format="+format)
+		u, secret := newUser(t, startReplica(t, w.newMirror()...)), w.batchSecret
+		newToken := func() string { return u.machineToken(secret).want(http.StatusOK).field("access_token") }
+		rotate := func(flags ...string) {
+			args := append([]string{"client", "secret", "rotate", "batch", "-t", "acme", "--secret-out", "-", "--wait"}, flags...)
+			secret = strings.TrimSpace(string(w.Must(w.Servers(0), args...).Stdout))
+		}
+		want := func(active bool, tokens ...string) {
+			t.Helper()
+			for _, token := range tokens {
+				u.asBatch(secret, "/oauth/introspect", "token", token).want(http.StatusOK, fmt.Sprint(`"active":`, active))
+			}
+		}
+
+		// The first secret expires, and the next rotation removes it from the client.
+		expired := newToken()
+		rotate("--overlap", "1s")
+		poll.Until(t, live.Patience, "the first secret expires", func() bool { return u.machineToken(w.batchSecret).status != http.StatusOK })
+		revoked := newToken()
+		rotate()
+		replaced := newToken()
+		want(true, expired, revoked, replaced)
+		w.cpctl("client", "secret", "revoke", "batch", "s2", "-t", "acme", "--yes", "--wait")
+		want(false, revoked)
+		want(true, expired, replaced)
+
+		// Importing the current secret again only renames it.
+		w.cpctl("client", "secret", "rotate", "batch", "-t", "acme", "--secret-file", writeFile(t, w.Dir, "same.secret", secret), "--wait")
+		want(true, replaced)
+
+		// After a restore, another secret gets the ID of one that was lost.
+		archive := filepath.Join(w.Dir, "before.tgz")
+		w.cpctl("snapshot", "save", archive)
+		rotate()
+		lost := newToken()
+		w.cpctl("restore", archive, "--yes")
+		rotate("--overlap", "0s")
+		want(false, lost, replaced, revoked)
+		want(true, newToken())
+	}
 }
 
 // The restrictions of each round are added one by one.

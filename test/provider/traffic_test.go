@@ -288,7 +288,7 @@ func (tr *traffic) personRound(p *employee) {
 	if p.user == nil || p.visitor {
 		p.user, p.started, p.issued, p.code, p.mayBeLost, revoked = newUser(tr.t, tr), start, start, "", false, false
 		response := p.authorize(personScopes)
-		if strings.HasPrefix(response.address, tr.sso.URL) {
+		for trips := 0; trips < 3 && strings.HasPrefix(response.address, tr.sso.URL); trips++ { // a revocation causes another one
 			response = p.get(tr.sso.authenticate(response, p.login()))
 		}
 		response, code := p.consent(response)

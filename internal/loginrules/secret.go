@@ -1,0 +1,41 @@
+package loginrules
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// SecretRef returns the value with which a service's token refers to the secret that obtained it. It includes
+// the time of creation, because a restore can give a secret another ID, or lead to the reuse of one.
+func SecretRef(s *reader.Secret) string {
+	return s.ID + "." + strconv.FormatInt(s.CreatedAt.UnixMicro(), 36)
+}
+
+// SecretRevoked reports whether the tokens with a [SecretRef] have ended. They outlive a secret that expired
+// after a rotation, but not one that was revoked or that the client has no record of. An empty ref is not
+// revoked: the client used no secret, or an earlier version issued the token.
+func SecretRevoked(c *reader.Client, ref string) bool {
+	if ref == "" {
+		return false
+	}
+	id, suffix, _ := strings.Cut(ref, ".")
+	created, _ := strconv.ParseInt(suffix, 36, 64)
+	for _, s := range c.Secrets {
+		if s.CreatedAt.UnixMicro() == created {
+			return false
+		}
+	}
+	expired := false
+	for _, ended := range c.EndedSecrets {
+		if ended.ID != id || ended.EndedAt.UnixMicro() < created {
+			continue
+		}
+		if ended.EndedBy != "" {
+			return true
+		}
+		expired = true
+	}
+	return !expired
+}

@@ -1,6 +1,7 @@
 package ssoprovider
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -9,6 +10,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,7 +25,7 @@ import (
 	"github.com/cpctl/cpctl/pkg/reader"
 )
 
-// account is what an upstream said about a user at the start of a session.
+// account is what an upstream has said about the user of a session.
 type account struct {
 	Upstream string      `json:"upstream"`
 	Issuer   string      `json:"issuer"`
@@ -32,14 +35,76 @@ type account struct {
 
 	// Revocations has the IDs of the session revocations that matched the user before the session started.
 	Revocations []string `json:"revocations,omitempty"`
+
+	// Grant is the encrypted [upstreamGrant]. It and the remaining fields are only for rechecks.
+	Grant []byte `json:"grant,omitempty"`
+
+	// Former has the previous value of each claim that has changed. Revocations match these too, so that
+	// a replica that has not yet received one cannot undo it with a recheck.
+	Former exactClaims `json:"former,omitzero"`
+
+	Checked   time.Time `json:"checked,omitzero"`   // when the last recheck succeeded
+	Tried     time.Time `json:"tried,omitzero"`     // when the last recheck succeeded or failed
+	Failed    time.Time `json:"failed,omitzero"`    // when the first recheck since Checked failed
+	Tokenless time.Time `json:"tokenless,omitzero"` // when the session was found to have no usable Grant
+}
+
+func (a *account) recordFailure() { a.Tried, a.Failed = time.Now(), cmp.Or(a.Failed, time.Now()) }
+
+func (a *account) replaceClaims(user claims.Set) {
+	former := claims.Set{}
+	maps.Copy(former, a.Former.Set)
+	for name, value := range a.Claims.Set {
+		if !reflect.DeepEqual(value, user[name]) {
+			former[name] = value
+		}
+	}
+	a.Claims.Set, a.Former.Set = user, former
+}
+
+// revokedBy returns a revocation that ends the session, or nil.
+func (a *account) revokedBy(login *reader.Login) *reader.SessionRevocation {
+	revocation := loginrules.RevokedBy(login, loginrules.User{Claims: a.Claims.Set}, a.Revocations)
+	if revocation != nil || len(login.Revocations) == 0 || len(a.Former.Set) == 0 {
+		return revocation
+	}
+	former := maps.Clone(a.Claims.Set)
+	maps.Copy(former, a.Former.Set)
+	return loginrules.RevokedBy(login, loginrules.User{Claims: former}, a.Revocations)
 }
 
 func accountKey(t *reader.Tenant, sessionID string) string {
 	return fmt.Sprintf("account:%x", sha256.Sum256([]byte(t.UID+" "+sessionID)))
 }
 
+// readAccount returns an account and its stored form. The error is errRefused if there is none.
+func (s *sso) readAccount(ctx context.Context, key string) (a account, stored []byte, err error) {
+	if stored, err = s.store.Get(ctx, key); err == nil && json.Unmarshal(stored, &a) != nil {
+		err = fmt.Errorf("%w: the session has ended at the upstream, or is older than login.max_session", errRefused)
+	}
+	return a, stored, err
+}
+
+// updateAccount changes an account atomically. It may call change several times.
+func (s *sso) updateAccount(ctx context.Context, key string, change func(*account)) (account, error) {
+	for {
+		a, stored, err := s.readAccount(ctx, key)
+		if err != nil {
+			return a, err
+		}
+		change(&a)
+		encoded, err := json.Marshal(a)
+		if err != nil || bytes.Equal(encoded, stored) {
+			return a, err
+		}
+		if swapped, err := s.store.CompareAndSwap(ctx, key, stored, encoded, a.Expires); swapped || err != nil {
+			return a, err
+		}
+	}
+}
+
 // admit saves the claims for a new session, but only those of an allowed user, so that others cannot fill the store.
-func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session *server.Session, user claims.Set) error {
+func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session *server.Session, user claims.Set, grant upstreamGrant) error {
 	person := loginrules.User{Claims: user, TrustEmail: u.TrustEmail}
 	if err := checkRules(t.Login, person); err != nil {
 		return fmt.Errorf("user %s (%s): %w", session.Subject, session.Name, err)
@@ -51,7 +116,11 @@ func (s *sso) admit(ctx context.Context, t *reader.Tenant, u *upstream, session 
 		Upstream: u.name, Issuer: u.Issuer, Claims: exactClaims{user}, Started: time.Now(), Expires: session.Expires,
 		Revocations: loginrules.MatchingRevocations(t.Login, person),
 	}
-	return s.put(ctx, accountKey(t, session.ID), saved, saved.Expires)
+	key := accountKey(t, session.ID)
+	if u.recheck > 0 && grant.RefreshToken != "" {
+		saved.Grant = grant.seal(s.aead, key)
+	}
+	return s.put(ctx, key, saved, saved.Expires)
 }
 
 func newSession(u *upstream, user claims.Set, lifetime time.Duration) *server.Session {
@@ -76,21 +145,20 @@ type refused struct{}
 func (refused) Error() string { return "not allowed" }
 func (refused) Unwrap() error { return provider.ErrNoUser }
 
-// claims returns the claims that were saved for a session, if the tenant's current settings still allow
-// it. It implements [provider.Options.SessionClaims].
+// claims returns a session's claims, after any recheck that is due, if the tenant's current settings still
+// allow it. It implements [provider.Options.SessionClaims].
 func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[string]any, until time.Time, _ error) {
 	t := session.Tenant
 	if t.Login == nil {
 		return nil, until, fmt.Errorf("%w: %w", errRefused, errNoLoginField)
 	}
-	stored, err := s.store.Get(ctx, accountKey(t, session.ID))
+	key := accountKey(t, session.ID)
+	a, _, err := s.readAccount(ctx, key)
 	if err != nil {
 		return nil, until, err
 	}
-	var a account
-	found := json.Unmarshal(stored, &a) == nil
 	lifetime := min(maxSession(t), a.Expires.Sub(a.Started)) // max_session may have been lowered since the login
-	if until = a.Started.Add(lifetime); !found || !time.Now().Before(until) {
+	if until = a.Started.Add(lifetime); !time.Now().Before(until) {
 		return nil, until, fmt.Errorf("%w: the session is older than login.max_session", errRefused)
 	}
 	u, err := s.upstreamOf(t)
@@ -103,8 +171,25 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 	if err := checkClient(session.Client, u.name); err != nil {
 		return nil, until, fmt.Errorf("%w: %w", errRefused, err)
 	}
+
+	// A revoked session is never rechecked, so its claims keep matching the revocation.
+	revocation := a.revokedBy(t.Login)
+	if revocation == nil && u.recheck > 0 {
+		tried := a.Tried
+		if a, err = s.keepCurrent(ctx, session, u, key, a); err != nil {
+			return nil, until, err
+		}
+		if !a.Tried.Equal(tried) {
+			revocation = a.revokedBy(t.Login)
+		}
+		if end := a.Tokenless.Add(tokenlessTime); !a.Tokenless.IsZero() && end.Before(until) {
+			if until = end; !time.Now().Before(until) {
+				return nil, until, fmt.Errorf("%w: the session has no refresh token for a recheck, and its 12 hours are over", errRefused)
+			}
+		}
+	}
 	user := loginrules.User{Claims: a.Claims.Set, TrustEmail: u.TrustEmail}
-	if revocation := loginrules.RevokedBy(t.Login, user, a.Revocations); revocation != nil {
+	if revocation != nil {
 		slog.InfoContext(ctx, "refused a revoked session", "tenant", t.Slug, "client", session.Client.ClientID, "subject", session.Subject,
 			"email", user.Claims.Text("email"), "session", session.ID, "revocation", revocation.ID)
 		return nil, until, fmt.Errorf("%w: the session has been revoked", errRefused)

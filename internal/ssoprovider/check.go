@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -165,6 +166,10 @@ func (p *Provider) checkUpstream(ctx context.Context, u *upstream, slugs []strin
 		r.problemf("%v", err)
 	}
 
+	if reason := u.whyNoRefreshToken(m); u.recheck > 0 && reason != "" {
+		r.warnf("recheck may not work, so sessions would end after 12 hours: %s", reason)
+	}
+
 	// Most token endpoints authenticate the client before they reject a code that they never issued.
 	_, err = u.exchange(ctx, config, rand.Text(), oauth2.GenerateVerifier())
 	e, responded := errors.AsType[*tokenError](err)
@@ -172,6 +177,22 @@ func (p *Provider) checkUpstream(ctx context.Context, u *upstream, slugs []strin
 		r.problemf("cannot confirm client_id and client_secret: %v", err)
 	}
 	return r
+}
+
+const googleIssuer = "https://accounts.google.com"
+
+// whyNoRefreshToken returns a reason to expect that logins bring no lasting refresh token, or "".
+func (u *upstream) whyNoRefreshToken(m *metadata) string {
+	const offline = "offline_access"
+	switch {
+	case m.GrantTypes != nil && !slices.Contains(claims.Texts(m.GrantTypes), "refresh_token"):
+		return "the upstream's grant_types_supported do not include refresh_token"
+	case u.Issuer == googleIssuer && (u.Parameters["access_type"] != "offline" || !strings.Contains(u.Parameters["prompt"], "consent")):
+		return "Google needs authorization_parameters: {access_type: offline, prompt: consent}"
+	case slices.Contains(claims.Texts(m.Scopes), offline) && !slices.Contains(u.Scopes, offline):
+		return "add offline_access to scopes"
+	}
+	return ""
 }
 
 // checkTenant returns a nil tenant if nothing more can be checked.
@@ -210,7 +231,10 @@ func (p *Provider) checkTenant(slug string) (t *reader.Tenant, r report) {
 		r.problemf("people cannot log in, because its login requires %q: upgrade cpctl-provider", loginrules.Unsupported(t.Login))
 	default:
 		r.notef("people log in through upstream %s", u.name)
-		if u.Issuer == "https://accounts.google.com" && slices.ContainsFunc(t.Login.Allow, allowsAnyGoogleAccount) {
+		if u.recheck == 0 && maxSession(t) > 24*time.Hour {
+			r.warnf("someone who is removed at the SSO keeps access for the whole login.max_session: give the upstream \"recheck: 5m\"")
+		}
+		if u.Issuer == googleIssuer && slices.ContainsFunc(t.Login.Allow, allowsAnyGoogleAccount) {
 			r.problemf("anyone can create a Google account, so each rule of login.allow needs the claim hd, email or sub")
 		}
 	}

@@ -43,6 +43,10 @@ type metadata struct {
 	oidc.ProviderConfig
 	SendsIssuer bool `json:"authorization_response_iss_parameter_supported"`
 
+	// GrantTypes and Scopes are only for --check, so a value of the wrong type must not fail the discovery.
+	GrantTypes any `json:"grant_types_supported"`
+	Scopes     any `json:"scopes_supported"`
+
 	skipsUserinfo bool
 	keys          atomic.Pointer[oidc.StaticKeySet] // nil until the first login
 }

@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -122,109 +120,89 @@ func (u *upstream) exchange(ctx context.Context, config *oauth2.Config, code, ve
 	return tokens, err
 }
 
-// requestTokens sends one token request. Its error omits the response's body, which could contain tokens.
+// requestTokens sends one token request.
 func requestTokens(ctx context.Context, config *oauth2.Config, secretInForm bool, code, verifier string) (*oauth2.Token, error) {
-	config.Endpoint.AuthStyle = oauth2.AuthStyleInHeader
-	if secretInForm {
-		config.Endpoint.AuthStyle = oauth2.AuthStyleInParams
-	}
+	config.Endpoint.AuthStyle = authStyle(secretInForm)
 	tokens, err := config.Exchange(oidc.ClientContext(ctx, upstreamClient), code, oauth2.VerifierOption(verifier))
-	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
-		status := e.Response.StatusCode
-		return nil, withStatus(&tokenError{status, e.ErrorCode, redact(e.ErrorDescription, code, config.ClientSecret)}, status)
-	}
-	return tokens, err
+	return tokens, withoutBody(err, code, config.ClientSecret)
 }
 
-// userClaims verifies the ID token in tokens, and returns its claims together with those from the
-// userinfo endpoint, where some upstreams put the email address and the groups.
-func (m *metadata) userClaims(ctx context.Context, clientID, nonce string, tokens *oauth2.Token) (claims.Set, error) {
+func authStyle(secretInForm bool) oauth2.AuthStyle {
+	if secretInForm {
+		return oauth2.AuthStyleInParams
+	}
+	return oauth2.AuthStyleInHeader
+}
+
+// withoutBody converts the error of a token request. It omits the response's body, which could contain tokens.
+func withoutBody(err error, credentials ...string) error {
+	if e, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		status := e.Response.StatusCode
+		return withStatus(&tokenError{status, e.ErrorCode, redact(e.ErrorDescription, credentials...)}, status)
+	}
+	return err
+}
+
+// userClaims returns the claims of a login's ID token, and those from the userinfo endpoint, where some
+// upstreams put the email address and the groups.
+func (m *metadata) userClaims(ctx context.Context, clientID, nonce string, tokens *oauth2.Token) (sources, error) {
 	raw, _ := tokens.Extra("id_token").(string)
+	user, id, err := m.idTokenClaims(ctx, clientID, raw)
+	if err != nil {
+		return sources{}, err
+	}
+	if id.Nonce != nonce {
+		return sources{}, permanentf("the ID token has the wrong nonce")
+	}
+	info, err := m.userinfoClaims(ctx, tokens)
+	if err != nil { // without these claims, a deny rule might not match
+		return sources{}, err
+	}
+	if info != nil && info.Text("sub") != id.Subject {
+		return sources{}, permanentf("the userinfo response is about another user")
+	}
+	return sources{exactClaims{user}, exactClaims{info}}, nil
+}
+
+// idTokenClaims verifies an ID token, except for its nonce.
+func (m *metadata) idTokenClaims(ctx context.Context, clientID, raw string) (claims.Set, *oidc.IDToken, error) {
 	id, err := m.verify(ctx, clientID, raw)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	var user exactClaims
 	if err := id.Claims(&user); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	party := user.Text("azp")
 	isOnlyAudience := party == "" && len(id.Audience) == 1
 	switch {
-	case id.Nonce != nonce:
-		return nil, permanentf("the ID token has the wrong nonce")
 	case id.Subject == "" || user.Set["sub"] != id.Subject:
-		return nil, permanentf("the ID token has no subject")
+		return nil, nil, permanentf("the ID token has no subject")
 	case party != clientID && !isOnlyAudience:
-		return nil, permanentf("the ID token was issued to another client")
+		return nil, nil, permanentf("the ID token was issued to another client")
 	case m.skipsUserinfo:
 		user.Set[loginrules.ClaimPartial] = true
-		fallthrough
-	case m.UserInfoURL == "":
-		return mergeClaims(user.Set, nil), nil
 	}
+	return user.Set, id, nil
+}
 
-	// go-oidc would reject a response in which email_verified is null.
+// userinfoClaims returns nil if the upstream's userinfo endpoint is not used. It does not use go-oidc, which
+// would reject a response in which email_verified is null.
+func (m *metadata) userinfoClaims(ctx context.Context, tokens *oauth2.Token) (claims.Set, error) {
+	if m.skipsUserinfo || m.UserInfoURL == "" {
+		return nil, nil
+	}
 	var info exactClaims
-	if err := getJSON(ctx, m.UserInfoURL, tokens.AccessToken, &info); err != nil { // without these claims, a deny rule might not match
+	err := getJSON(ctx, m.UserInfoURL, tokens.AccessToken, &info)
+	if err == nil && info.Text("sub") == "" {
+		err = permanentf("the response has no sub")
+	}
+	if err != nil {
 		return nil, fmt.Errorf(`the userinfo request failed: %w; if it never works, give the upstream "userinfo: false"`, err)
 	}
-	if info.Text("sub") != id.Subject {
-		return nil, permanentf("the userinfo response is about another user")
-	}
-	return mergeClaims(user.Set, info.Set), nil
+	return info.Set, nil
 }
-
-// mergeClaims combines the claims of the ID token and the userinfo endpoint. Two lists are joined, and
-// otherwise the ID token takes precedence. What it overrides is kept for the deny rules.
-func mergeClaims(idToken, info claims.Set) claims.Set {
-	// email_verified applies only to the address that it came with.
-	if idToken.Text("email") == "" {
-		delete(idToken, "email")
-		delete(idToken, "email_verified")
-	} else if idToken.Text("email") != info.Text("email") {
-		delete(info, "email_verified")
-	}
-	for _, name := range []string{"auth_time", "acr", "amr"} { // only the ID token describes this login
-		delete(info, name)
-	}
-
-	// Instead of email_verified, Entra ID can report that the owner of the address's domain is verified.
-	ownerVerified := slices.Contains([]string{"true", "1"}, strings.ToLower(idToken.Text("xms_edov")))
-	if ownerVerified && idToken["email"] != nil && idToken["email_verified"] == nil && info["email_verified"] == nil {
-		idToken["email_verified"] = true
-	}
-
-	overridden := map[string]any{}
-	for name, value := range info {
-		list, isList := idToken[name].([]any)
-		if idToken[name] == nil {
-			idToken[name] = value
-		} else if more, ok := value.([]any); ok && isList {
-			isKnown := func(item any) bool {
-				return slices.ContainsFunc(list, func(known any) bool { return reflect.DeepEqual(known, item) })
-			}
-			idToken[name] = slices.Concat(list, slices.DeleteFunc(more, isKnown))
-		} else if value != nil && !reflect.DeepEqual(idToken[name], value) {
-			overridden[name] = value
-		}
-	}
-	if len(overridden) > 0 {
-		idToken[loginrules.ClaimOverridden] = overridden
-	}
-	maps.DeleteFunc(idToken, func(_ string, value any) bool { return value == nil })
-	return idToken
-}
-
-// exactClaims decodes claims without rounding large numbers.
-type exactClaims struct{ claims.Set }
-
-func (c *exactClaims) UnmarshalJSON(payload []byte) (err error) {
-	c.Set, err = claims.Parse(payload)
-	return err
-}
-
-func (c exactClaims) MarshalJSON() ([]byte, error) { return json.Marshal(c.Set) }
 
 // redact removes credentials from an upstream's error message.
 func redact(message string, credentials ...string) string {

@@ -4,7 +4,8 @@
 // Package provider implements the protocol, and package server the pages and sessions. This package adds
 // the login at an SSO, which it calls an upstream. It has no user database: the claims that the upstream
 // sends at a login are saved with the session, and are checked against the tenant's current rules
-// whenever a token is issued or introspected.
+// whenever a token is issued or introspected. If the upstream has the field recheck, they are renewed
+// before they get too old for a new token.
 //
 // Upstreams are configured on this machine and not in the cluster, because whoever can change an
 // upstream's issuer can impersonate every user.
@@ -12,11 +13,13 @@
 // The package opens no listener, handles no signals and leaves the default logger as it is, so that it can
 // share a process with a node.
 //
-// Start reading at [New]. sso.go has the login, and account.go what is saved about the user.
+// Start reading at [New]. sso.go has the login, account.go what is saved about the user, and recheck.go its renewal.
 package ssoprovider
 
 import (
 	"context"
+	"crypto/aes"
+	"crypto/cipher"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/tls"
@@ -126,7 +129,10 @@ func New(c Config) (p *Provider, err error) {
 		}
 	}
 
-	p.sso = &sso{upstreams: func() map[string]*upstream { return nil }, identify: c.Identify}
+	p.sso = &sso{upstreams: func() map[string]*upstream { return nil }, identify: c.Identify, metrics: p.metrics}
+	grantKey := sha256.Sum256(append([]byte("upstream grant "), key[:]...))
+	block, _ := aes.NewCipher(grantKey[:]) // neither call fails with a key of this size
+	p.sso.aead, _ = cipher.NewGCMWithRandomNonce(block)
 	var storeID string
 	switch {
 	case c.Redis != nil: // without an ID, because machine tokens must not depend on Redis
@@ -207,8 +213,9 @@ func (p *Provider) WaitForFiles(ctx context.Context) error {
 	return nil
 }
 
-// Close sends the pending use reports to the mirror. Call it after the last request.
+// Close waits for running rechecks, and sends the pending use reports to the mirror. Call it after the last request.
 func (p *Provider) Close() {
+	p.sso.rechecks.Wait()
 	if err := p.server.FlushUseReports(); err != nil {
 		slog.Warn("cannot report the last uses of clients to the mirror", "error", err)
 	}

@@ -3,6 +3,7 @@ package ssoprovider
 import (
 	"cmp"
 	"context"
+	"crypto/cipher"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -16,8 +17,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/VictoriaMetrics/metrics"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
@@ -38,9 +41,18 @@ const (
 
 // sso logs users in through their tenant's upstream.
 type sso struct {
-	store     provider.Store
+	store     swappingStore
 	upstreams func() map[string]*upstream
 	identify  func(http.ResponseWriter, *http.Request, *provider.Login) claims.Set // see [Config.Identify]
+
+	aead     cipher.AEAD // encrypts an [upstreamGrant]
+	metrics  *metrics.Set
+	rechecks sync.WaitGroup
+}
+
+type swappingStore interface {
+	provider.Store
+	provider.Swapper
 }
 
 // attempt is a login that is waiting for the upstream.
@@ -175,7 +187,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 			return nil, nil
 		}
 		session := newSession(u, user, maxSession(t))
-		return session, s.admit(r.Context(), t, u, session, user)
+		return session, s.admit(r.Context(), t, u, session, user, upstreamGrant{})
 	}
 	config, _, err := u.client(callbackURL(t))
 	if err != nil {
@@ -188,7 +200,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 	}
 	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Verifier), oauth2.SetAuthURLParam("nonce", a.Nonce)}
 	forwarded := forwardedParameters(login)
-	for name, value := range forwarded {
+	for name, value := range u.authorizationParameters(forwarded) {
 		options = append(options, oauth2.SetAuthURLParam(name, value))
 	}
 	a.NeedsAuthTime, a.SelectAccount = forwarded["max_age"] != "", forwarded["prompt"] == "select_account"
@@ -284,7 +296,7 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 		return nil, upstreamFailed(fmt.Errorf("the upstream responded with %s: %s", code, query.Get("error_description")))
 	}
 
-	// 2. Find out who the user is. The upstream's tokens are not kept.
+	// 2. Find out who the user is.
 	tokens, err := u.exchange(ctx, config, query.Get("code"), a.Verifier)
 	if e, ok := errors.AsType[*tokenError](err); ok && e.code == "invalid_grant" {
 		err = upstreamFailed(err) // anyone can send an invalid code, so this is not a failure of the server
@@ -292,10 +304,11 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 	if err != nil {
 		return nil, err
 	}
-	user, err := m.userClaims(ctx, u.ClientID, a.Nonce, tokens)
+	answers, err := m.userClaims(ctx, u.ClientID, a.Nonce, tokens)
 	if err != nil {
 		return nil, err
 	}
+	user := mergeClaims(answers.IDToken.Set, answers.Userinfo.Set)
 	session := newSession(u, user, maxSession(t))
 	if a.missedRevocation(t.Login, loginrules.User{Claims: user}) {
 		slog.Info("sending a user to the upstream again", "tenant", t.Slug, "subject", session.Subject, "reason", errRevoked)
@@ -308,7 +321,7 @@ func (s *sso) finishAttempt(ctx context.Context, t *reader.Tenant, a attempt, qu
 		}
 	}
 
-	return session, s.admit(ctx, t, u, session, user)
+	return session, s.admit(ctx, t, u, session, user, upstreamGrant{tokens.RefreshToken, u.secretInForm.Load(), answers})
 }
 
 func upstreamFailed(reason error) error {

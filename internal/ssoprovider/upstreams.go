@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -38,7 +39,15 @@ type upstream struct {
 	// TrustEmail means that users cannot choose their address, so that it needs no email_verified.
 	TrustEmail bool `yaml:"trust_email"`
 
+	// Recheck is the age, such as "5m", from which a session's claims are renewed before a token is issued.
+	Recheck string `yaml:"recheck"`
+
+	// Parameters are added to each authorization request.
+	Parameters map[string]string `yaml:"authorization_parameters"`
+
 	name         string
+	recheck      time.Duration // zero for never
+	backoff      backoff
 	discovery    discovery
 	secretInForm atomic.Bool // see exchange
 }
@@ -80,8 +89,9 @@ var upstreamName = lazy.Regexp(`^[a-z0-9._-]{1,64}$`)
 // yamlWording replaces the Go types in the YAML library's errors.
 var yamlWording = strings.NewReplacer(
 	"yaml: unmarshal errors:\n  ", "", "yaml: ", "",
-	"not found in type ssoprovider.upstream", "is unknown; the fields are issuer, client_id, client_secret, scopes, tenants, trust_email, discovery_url and userinfo",
+	"not found in type ssoprovider.upstream", "is unknown; the fields are issuer, client_id, client_secret, scopes, tenants, trust_email, discovery_url, userinfo, recheck and authorization_parameters",
 	"cannot unmarshal !!", "got a ", " into []string", ", want a list such as [a, b]", " into bool", ", want true or false", " into string", ", want text",
+	" into map[string]string", ", want names and values such as {access_type: offline}",
 	" into map[string]*ssoprovider.upstream", `, want "NAME:" followed by the upstream's fields`, " into ssoprovider.upstream", `, want "NAME:" followed by the upstream's fields`,
 )
 
@@ -136,10 +146,39 @@ func (u *upstream) validate() error {
 	case slices.ContainsFunc(u.Tenants, hasSeparator), slices.ContainsFunc(u.Scopes, hasSeparator):
 		return errors.New("each item of tenants and scopes must be one name, as in [a, b]")
 	}
+	if u.Recheck != "" {
+		if u.recheck, _ = time.ParseDuration(u.Recheck); u.recheck < time.Second {
+			return fmt.Errorf("recheck is %q, but must be a duration of at least 1s, such as 90s, 5m or 24h", u.Recheck)
+		}
+	}
+	for name, value := range u.Parameters {
+		isSilent := name == "prompt" && slices.Contains(strings.Fields(value), "none")
+		if isSilent || slices.Contains(protocolParameters, strings.ToLower(name)) {
+			return fmt.Errorf("authorization_parameters must not set %s, because the login depends on it", name)
+		}
+	}
 	if _, err := u.ClientSecret.read(); err != nil {
 		return fmt.Errorf("client_secret: %w", err)
 	}
 	return nil
+}
+
+// protocolParameters are those that an upstream's authorization_parameters cannot have.
+var protocolParameters = []string{
+	"client_id", "client_secret", "redirect_uri", "response_type", "response_mode", "scope", "state", "nonce",
+	"code_challenge", "code_challenge_method", "max_age", "request", "request_uri",
+}
+
+// authorizationParameters adds the upstream's parameters to those of a login, which take precedence. The
+// values of prompt are combined.
+func (u *upstream) authorizationParameters(login map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, u.Parameters)
+	maps.Copy(all, login)
+	if prompts := strings.Fields(u.Parameters["prompt"] + " " + login["prompt"]); len(prompts) > 0 {
+		all["prompt"] = strings.Join(slices.Compact(slices.Sorted(slices.Values(prompts))), " ")
+	}
+	return all
 }
 
 // isSecureURL reports whether requests to a URL are encrypted or stay on this machine.

@@ -217,6 +217,15 @@ groups:
         annotations:
           summary: "All logins through the upstream {{ $labels.upstream }} are refused."
           description: "The SSO may reject the provider's requests, or omit a claim that login.allow needs. The provider's log has the reason."
+      - alert: CpctlProviderRechecksFail
+        expr: >-
+          sum by (job, upstream) (increase(cpctl_provider_rechecks_total{result=~"failed|skipped"}[15m])) >= 3
+          > sum by (job, upstream) (increase(cpctl_provider_rechecks_total[15m])) / 2
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "Most rechecks at the upstream {{ $labels.upstream }} fail, so people who were removed there keep their access."
+          description: "Each session stops getting tokens an hour after its first failure. Run cpctl-provider --check, and read its log."
       - alert: CpctlProviderRefreshesFail
         expr: >-
           sum by (job) (increase(cpctl_provider_requests_total{grant_type="refresh_token",result="temporarily_unavailable"}[15m])) >= 3

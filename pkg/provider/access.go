@@ -103,7 +103,7 @@ func (p *Provider) userinfo(w http.ResponseWriter, r *http.Request) {
 		p.allowOrigin(w, r, t.owner)
 	}
 	if err == nil && !t.isMachine() {
-		u, err = p.account(ctx, t.owner, t.grant)
+		u, err = p.account(ctx, t.owner, t.grant, false)
 	}
 	if err == nil && (t.isMachine() || !slices.Contains(t.Scopes, oauth.ScopeOpenID)) {
 		p.challenge(w, r, http.StatusForbidden, errNoOpenID)
@@ -190,7 +190,7 @@ func (p *Provider) inspect(ctx context.Context, caller client, token string) (ma
 	var u account
 	needsAccount := p.options.SessionClaims != nil || p.options.UserClaimsInAccessTokens || p.options.Restrict != nil
 	if needsAccount && !t.isMachine() {
-		if u, err = p.account(ctx, t.owner, t.grant); err != nil {
+		if u, err = p.account(ctx, t.owner, t.grant, false); err != nil {
 			return nil, err
 		}
 	}

@@ -1,6 +1,7 @@
 package provider
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,10 @@ type Session struct {
 
 	// ID is the SessionID of the [Login]. It is empty for an access token that version 0.4.0 issued.
 	ID string
+
+	// Issuing is set if the claims are needed for new tokens or a login, and not for userinfo or introspection.
+	// An application that renews its claims from another provider should do so then. See [ErrUnconfirmed].
+	Issuing bool
 }
 
 // account is what the application currently knows about the user of a grant.
@@ -40,14 +45,29 @@ func (c client) session(g *grant) Session {
 // account asks the application about the user of g, and removes from g what the user may not have. Every
 // use of a user's grant goes through it. If the user or the session is gone, the error is an invalid_grant
 // that wraps [ErrNoUser].
-func (p *Provider) account(ctx context.Context, c client, g *grant) (u account, err error) {
+func (p *Provider) account(ctx context.Context, c client, g *grant, issuing bool) (u account, err error) {
 	if c.tenant.Login != nil && !slices.Contains(p.options.Handles, "login") {
 		p.warned.once(ctx, c, "login", "the tenant's login rules, restrictions and session revocations have no effect unless the application enforces them; see Options.Handles")
 	}
 	if p.options.SessionClaims != nil {
-		u.claims, u.until, err = p.options.SessionClaims(ctx, c.session(g))
+		session := c.session(g)
+		session.Issuing = issuing
+		u.claims, u.until, err = p.options.SessionClaims(ctx, session)
 	} else {
 		u.claims, err = p.options.Claims(ctx, c.tenant.Slug, g.Subject)
+	}
+	if err == nil && issuing && p.options.SessionClaims != nil {
+		// The application may have waited for another provider, and a revocation during that time must apply.
+		current, err := p.client(ctx, c.ClientID)
+		if err != nil {
+			return account{}, err
+		}
+		if !bytes.Equal(current.tenant.Raw, c.tenant.Raw) || !bytes.Equal(current.Raw, c.Raw) {
+			if err := p.validate(ctx, current, g); err != nil {
+				return account{}, err
+			}
+			return p.account(ctx, current, g, false)
+		}
 	}
 	// Some clients take an expires_in of 0 to mean that a token never expires.
 	if err == nil && !u.until.IsZero() && time.Until(u.until) < time.Second {

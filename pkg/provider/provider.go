@@ -158,6 +158,11 @@ type Options struct {
 // that wraps ErrNoUser becomes the Reason of the [Event].
 var ErrNoUser = errors.New("the user no longer exists")
 
+// ErrUnconfirmed is returned by [Options.SessionClaims] if a session's claims are too old for new tokens and
+// cannot be renewed. As after other errors, the client gets status 503 and can retry. Package server lets a
+// browser log in again instead.
+var ErrUnconfirmed = errors.New("the session cannot be confirmed")
+
 // Provider is an OpenID provider for all tenants of a node. It identifies the tenant by the
 // request's host and path, so a reverse proxy must preserve the Host header.
 type Provider struct {

@@ -79,7 +79,7 @@ func (p *Provider) Restrict(r *http.Request, l *Login) error {
 	l.copyUser(&g)
 	g.Scopes = l.Scopes
 	c := client{Client: l.Client, tenant: l.Tenant}
-	u, err := p.account(r.Context(), c, &g)
+	u, err := p.account(r.Context(), c, &g, false)
 	if errors.Is(err, oauth.InvalidGrant) {
 		return oauth.From(err).Reason
 	}

@@ -202,7 +202,7 @@ func (p *Provider) derive(input string) string {
 // issueFirstTokens creates the tokens for a grant that a user has just approved.
 func (p *Provider) issueFirstTokens(ctx context.Context, c client, g grant, familyID string, form url.Values) (*tokenResponse, error) {
 	g.Family = hash(familyID)
-	u, err := p.account(ctx, c, &g)
+	u, err := p.account(ctx, c, &g, true)
 	if err != nil {
 		return nil, err
 	}
@@ -262,7 +262,7 @@ func (p *Provider) exchangeRefreshToken(ctx context.Context, c client, form url.
 		return nil, err
 	}
 	narrowed := *g // the stored grant keeps what a restriction removes, in case that is lifted
-	u, err := p.account(ctx, c, &narrowed)
+	u, err := p.account(ctx, c, &narrowed, true)
 	if errors.Is(err, ErrNoUser) {
 		return nil, cmp.Or(p.revokeFamily(ctx, c, familyID), err)
 	}

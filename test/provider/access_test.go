@@ -156,13 +156,14 @@ func TestRestrictionsAndRevocationsHoldAtEveryReplica(t *testing.T) {
 		w.restrict(`{"resource": "` + ledger + `", "allow": []}`)
 		u := newUser(t, replicas[0])
 		tokens := u.logIn(w.sso, person("ana"))
-		u.authorize("resource=batch&resource=HTTPS://ledger.acme.test/mcp/").want(http.StatusForbidden, "may not use "+ledger, "ana@acme.test")
+		viaSSO := func(redirect page) page { return u.get(w.sso.authenticate(redirect, person("ana"))) } // a refusal asks it first
+		viaSSO(u.authorize("resource=batch&resource=HTTPS://ledger.acme.test/mcp/")).want(http.StatusForbidden, "may not use "+ledger, "ana@acme.test")
 		u.post(issuer+"/oauth/token", "grant_type", "refresh_token", "client_id", "app", "refresh_token", tokens.field("refresh_token"), "resource", ledger).
 			want(http.StatusBadRequest, "invalid_target")
 		payload(t, u.machineToken(w.batchSecret).field("access_token")).want(http.StatusOK, `"scope":"api"`)
 
 		w.restrict(`{"resource": "`+ledger+`", "allow": []}`, `{"resource": "batch", "allow": []}`)
-		u.authorize("").want(http.StatusForbidden, "may not use batch")
+		viaSSO(u.authorize("")).want(http.StatusForbidden, "may not use batch")
 		u.refresh(tokens).want(http.StatusBadRequest, "invalid_grant")
 
 		w.restrict(`{"scope": "api", "allow": []}`)
@@ -172,7 +173,7 @@ func TestRestrictionsAndRevocationsHoldAtEveryReplica(t *testing.T) {
 		w.restrict(`{"client": "app", "allow": []}`)
 		u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", approved.deviceCode).want(http.StatusBadRequest, "access_denied")
 		device := u.post(issuer+"/device_authorization", "client_id", "app")
-		u.post(issuer+"/device", "user_code", device.field("user_code")).want(http.StatusForbidden, "may not use app")
+		viaSSO(u.post(issuer+"/device", "user_code", device.field("user_code"))).want(http.StatusForbidden, "may not use app")
 		u.post(issuer+"/oauth/token", "grant_type", deviceGrant, "client_id", "app", "device_code", device.field("device_code")).want(http.StatusBadRequest, "access_denied")
 		replicas[0].wantLog(t, "client=app", "subject=corp|ana", "login.restrict for client app allows nobody")
 		w.restrict()
@@ -218,6 +219,18 @@ func TestLoginAtTheSSODuringARevocationGoesThereAgain(t *testing.T) {
 	again := ana.get(anaReturns).want(http.StatusSeeOther, w.sso.URL)
 	ana.authorize("prompt=none").want(http.StatusFound, "error=login_required")
 	ana.refresh(ana.redeem(ana.approve(ana.get(w.sso.authenticate(again, person("ana")))))).want(http.StatusOK)
+}
+
+func TestRefusalAsksTheSSOOnce(t *testing.T) {
+	t.Parallel()
+	w, p := startSSOWorld(t)
+	u := newUser(t, p)
+	u.logIn(w.sso, person("ana"))
+	w.restrict(`{"client": "app", "allow": [{"groups": "sre"}]}`)
+	u.authorize("prompt=none").want(http.StatusFound, "error=login_required")
+	u.get(w.sso.authenticate(u.authorize(""), person("ana"))).want(http.StatusForbidden, "may not use app")
+	u.logIn(w.sso, person("ana", "sre"))
+	u.authorize("").want(http.StatusFound, "code=")
 }
 
 func TestLogHasWhatALoginWasGranted(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -123,11 +124,14 @@ func TestProvidersUnderFaults(t *testing.T) {
 	t.Run("two with Sentinel", func(t *testing.T) {
 		t.Parallel()
 		redis, w := redistest.StartGroup(t, ""), newWorld(t, 3)
+		w.writeRecheck("1s")
 		deploy(w, 2, nil, w.redisFlags(redis.URL+"&")...).runFaults(rand.New(rand.NewPCG(seed, 1)), redis)
 	})
 	t.Run("one with a state directory", func(t *testing.T) {
 		t.Parallel()
-		deploy(newWorld(t, 3), 1, nil, "--state-dir", t.TempDir()).runFaults(rand.New(rand.NewPCG(seed, 2)), nil)
+		w := newWorld(t, 3)
+		w.writeRecheck("1s")
+		deploy(w, 1, nil, "--state-dir", t.TempDir()).runFaults(rand.New(rand.NewPCG(seed, 2)), nil)
 	})
 }
 
@@ -198,6 +202,44 @@ func (d *deployment) runFaults(random *rand.Rand, redis *redistest.Group) {
 				p.terminate()
 				d.startProvider(i)
 			}
+		},
+		"let the SSO hang": func(startChange func()) {
+			end := time.Now().Add(time.Second + time.Duration(random.Int64N(int64(7*time.Second)))) // requests wait for five seconds
+			d.sso.change(func(*ssoLogin) { time.Sleep(time.Until(end)) })
+			startChange()
+			time.Sleep(time.Until(end))
+		},
+		"let the SSO fail": func(startChange func()) {
+			d.sso.change(func(l *ssoLogin) { l.status = http.StatusInternalServerError })
+			defer d.sso.change(nil)
+			startChange()
+			time.Sleep(time.Second) // until every session is overdue
+			tr.awaitRounds()
+		},
+		"disable a person at the SSO": func(startChange func()) {
+			const email = "dan@acme.test"
+			answer := func(change func(*ssoLogin)) {
+				d.sso.change(func(l *ssoLogin) {
+					if l.idToken["sub"] == email {
+						change(l)
+					}
+				})
+			}
+			defer d.sso.change(nil)
+			p := d.providers[random.IntN(len(d.providers))]
+			dan := holdings{user: newUser(t, p)}
+			dan.tokens = dan.logIn(d.sso, (&employee{email: email, staff: true}).login())
+
+			// A provider that is still backing off after a hang keeps no promise.
+			var answered atomic.Bool
+			answer(func(*ssoLogin) { answered.Store(true) })
+			poll.Until(t, live.Patience, "the provider rechecks", func() bool { dan.refreshHeld().want(http.StatusOK); return answered.Load() })
+
+			answer(disabled)
+			startChange()
+			time.Sleep(time.Second) // the value of recheck
+			dan.refreshHeld().want(http.StatusBadRequest, "invalid_grant")
+			dan.post(issuer+"/userinfo", "access_token", dan.tokens.field("access_token")).want(http.StatusUnauthorized)
 		},
 		"revoke the keys": func(startChange func()) {
 			defer tr.begin(2*time.Second, outage)() // until then, requests wait for the new key

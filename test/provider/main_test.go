@@ -3,9 +3,6 @@
 package provider
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -13,18 +10,14 @@ import (
 	"maps"
 	"net/http"
 	"net/http/cookiejar"
-	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
-	"github.com/go-jose/go-jose/v4/jwt"
 	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/cmd/cpctl-provider/testdata/asprovider"
@@ -126,6 +119,12 @@ func (w *world) setLogin(fields string) {
 func (w *world) writeUpstreams(fields string) {
 	w.upstreams = writeFile(w.t, w.Dir, "upstreams.yaml",
 		fmt.Sprintf("corp: {issuer: %q, client_id: cpctl, client_secret: {file: corp.secret}, scopes: [email, groups], %s}\n", w.sso.URL, fields))
+}
+
+// writeRecheck gives the upstream the field recheck, and the scope for a refresh token.
+func (w *world) writeRecheck(interval string) {
+	w.writeUpstreams("tenants: [acme], recheck: " + interval)
+	writeFile(w.t, w.Dir, "upstreams.yaml", strings.Replace(readFile(w.t, w.upstreams), "groups]", "groups, offline_access]", 1))
 }
 
 // newMirror starts a mirror, and returns the flags of a provider that reads its files.
@@ -349,85 +348,4 @@ func payload(t testing.TB, token string) page {
 	text, err := base64.RawURLEncoding.DecodeString(parts[1])
 	must(t, err)
 	return page{t: t, status: http.StatusOK, text: string(text)}
-}
-
-// fakeSSO is an upstream whose responses a test can distort. TestManual uses a real one.
-type fakeSSO struct {
-	*httptest.Server
-	logins sync.Map // by code, which is also the access token
-}
-
-// ssoLogin is what the SSO says about a login. The claims extend or replace those of a user in the group
-// eng, and nil removes one.
-type ssoLogin struct {
-	idToken, userinfo map[string]any
-
-	request url.Values
-}
-
-func newFakeSSO(t testing.TB) *fakeSSO {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	must(t, err)
-	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.ES256, Key: key}, nil)
-	must(t, err)
-	mux := http.NewServeMux()
-	s := &fakeSSO{Server: httptest.NewServer(mux)}
-	t.Cleanup(s.Close)
-	handle := func(path string, respond func(r *http.Request) (status int, body any)) {
-		mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
-			status, body := respond(r)
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(status)
-			json.NewEncoder(w).Encode(body)
-		})
-	}
-	with := func(claims, changes map[string]any) map[string]any {
-		maps.Copy(claims, changes)
-		maps.DeleteFunc(claims, func(_ string, value any) bool { return value == nil })
-		return claims
-	}
-
-	handle("/.well-known/openid-configuration", func(*http.Request) (int, any) {
-		return http.StatusOK, map[string]any{
-			"issuer": s.URL, "authorization_endpoint": s.URL + "/auth", "token_endpoint": s.URL + "/token", "userinfo_endpoint": s.URL + "/me",
-			"jwks_uri": s.URL + "/keys", "id_token_signing_alg_values_supported": []string{"ES256"}, "authorization_response_iss_parameter_supported": true,
-		}
-	})
-	handle("/keys", func(*http.Request) (int, any) {
-		return http.StatusOK, jose.JSONWebKeySet{Keys: []jose.JSONWebKey{{Key: key.Public()}}}
-	})
-	handle("/token", func(r *http.Request) (int, any) {
-		if r.PostFormValue("client_secret") != ssoSecret { // only client_secret_post, which a client has to find out
-			return http.StatusUnauthorized, map[string]string{"error": "invalid_client", "error_description": "wrong secret " + r.PostFormValue("client_secret")}
-		}
-		code := r.PostFormValue("code")
-		stored, _ := s.logins.Load(code)
-		l, ok := stored.(ssoLogin)
-		if !ok || l.request.Get("code_challenge") != oauth2.S256ChallengeFromVerifier(r.PostFormValue("code_verifier")) {
-			return http.StatusBadRequest, map[string]string{"error": "invalid_grant", "error_description": "unknown code " + code}
-		}
-		idToken, _ := jwt.Signed(signer).Claims(with(map[string]any{
-			"iss": s.URL, "aud": "cpctl", "sub": "u1", "exp": time.Now().Add(time.Minute).Unix(), "nonce": l.request.Get("nonce"),
-		}, l.idToken)).Serialize()
-		return http.StatusOK, map[string]string{"access_token": code, "token_type": "Bearer", "id_token": idToken}
-	})
-	handle("/me", func(r *http.Request) (int, any) {
-		stored, _ := s.logins.Load(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
-		claims := with(map[string]any{"sub": "u1", "email": "anna@acme.test", "email_verified": true, "groups": []string{"eng"}}, stored.(ssoLogin).userinfo)
-		if claims["error"] != nil {
-			return http.StatusInternalServerError, claims
-		}
-		return http.StatusOK, claims
-	})
-	return s
-}
-
-// authenticate takes the provider's redirect to the SSO, and returns the URL to which the SSO sends the browser back.
-func (s *fakeSSO) authenticate(redirect page, l ssoLogin) (callback string) {
-	redirect.t.Helper()
-	address, _ := url.Parse(redirect.want(http.StatusSeeOther, s.URL+"/auth?").address)
-	l.request = address.Query()
-	code := "sso-code-" + rand.Text()
-	s.logins.Store(code, l)
-	return l.request.Get("redirect_uri") + "?" + url.Values{"code": {code}, "state": {l.request.Get("state")}, "iss": {s.URL}}.Encode()
 }

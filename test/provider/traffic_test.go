@@ -266,7 +266,7 @@ func (tr *traffic) personRound(p *employee) {
 			want.refusal = restricted
 		}
 		// This comes second, because a change may begin between the two.
-		want.mayRefuse = mayRefuse || p.mayBeLost || mayBeRestricted() || tr.happened(p.started, p.email)
+		want.mayRefuse = mayRefuse || p.mayBeLost || tr.lostSSOToken(p) || mayBeRestricted() || tr.happened(p.started, p.email)
 		want.mayFail = tr.happened(start, outage, failover)
 		tr.check(request, response, granted, want)
 		refused = refused || (!granted && response.status < 500)
@@ -340,6 +340,12 @@ func (tr *traffic) personRound(p *employee) {
 	if revoked || (refused && !temporary) {
 		p.user = nil
 	}
+}
+
+// lostSSOToken reports whether a session's rotated refresh token of the SSO was lost with a provider or in a failover.
+func (tr *traffic) lostSSOToken(p *employee) bool {
+	reused, ok := tr.sso.reused.Load(p.email)
+	return ok && reused.(time.Time).After(p.started) && tr.happened(p.started, outage, failover)
 }
 
 const personScopes = "scope=openid+api+offline_access"

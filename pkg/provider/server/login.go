@@ -112,16 +112,27 @@ func (s *Server) acceptableSession(r *http.Request, login *provider.Login) (*Ses
 		return nil, nil
 	}
 	_, until, err := s.checkUser(r.Context(), login, session)
-	if errors.Is(err, provider.ErrNoUser) {
+	if errors.Is(err, provider.ErrNoUser) || errors.Is(err, provider.ErrUnconfirmed) {
 		return nil, nil // a new login may bring other claims, or another user
 	}
 	if err != nil {
 		return nil, err
 	}
-	if s.usesOtherProvider() && needsRenewal(login, session, until) {
+	if s.usesOtherProvider() && (needsRenewal(login, session, until) || s.wouldRefuse(r, *login, session)) {
 		return nil, nil
 	}
 	return session, nil
+}
+
+// wouldRefuse reports whether a restriction refuses an interactive login with the session's claims. The user may
+// have joined a group since then, which a new login at the other provider shows.
+func (s *Server) wouldRefuse(r *http.Request, login provider.Login, session *Session) bool {
+	if slices.Contains(login.Prompt, "none") {
+		return false
+	}
+	login.Subject, login.SessionID = session.Subject, session.ID
+	_, restricted := errors.AsType[*provider.Restriction](s.provider.Restrict(r, &login))
+	return restricted
 }
 
 // maxRenewalTime caps the period in which a login renews a session, which is otherwise its last quarter. Tokens
@@ -173,7 +184,7 @@ func (s *Server) checkUser(ctx context.Context, login *provider.Login, session *
 	case session.Subject == "":
 		err = errors.New("the application returned a session without a subject")
 	case o.SessionClaims != nil:
-		claims, until, err = o.SessionClaims(ctx, provider.Session{Tenant: login.Tenant, Client: login.Client, Subject: session.Subject, ID: session.ID})
+		claims, until, err = o.SessionClaims(ctx, provider.Session{Tenant: login.Tenant, Client: login.Client, Subject: session.Subject, ID: session.ID, Issuing: true})
 	default:
 		claims, err = o.Claims(ctx, login.Tenant.Slug, session.Subject)
 	}

@@ -71,7 +71,8 @@ type Options struct {
 	// browser started the login, it must return [provider.ErrNoLogin].
 	//
 	// With HandleCallback, the server expects that a new login rarely needs the user's attention. It then also
-	// calls Authenticate if the session is about to end or has none of the requested ACRValues.
+	// calls Authenticate if the session is about to end, has none of the requested ACRValues, or has claims
+	// that a restriction refuses.
 	HandleCallback func(r *http.Request, tenant *reader.Tenant) (CallbackResult, error)
 
 	// Callback is like HandleCallback, but returns only the LoginID and Session of the result. If it has written

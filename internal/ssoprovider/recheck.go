@@ -1,0 +1,276 @@
+package ssoprovider
+
+import (
+	"cmp"
+	"context"
+	"crypto/cipher"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/cpctl/cpctl/pkg/provider"
+	"github.com/cpctl/cpctl/pkg/reader"
+)
+
+// A recheck renews a session's claims with the upstream's refresh token, when a request needs them for a
+// new token. That refresh token may work only once, which determines the design:
+//
+//   - The session's account has its only copy, and a lock in the store lets one caller at a time use it.
+//   - A recheck outlives the request that started it, so that a slow upstream's new token is still saved.
+//   - The account is only ever changed with a compare-and-swap, which cannot bring back a session that has ended.
+
+const (
+	// graceTime is how long a session gets tokens after its first failed recheck.
+	graceTime = time.Hour
+	// tokenlessTime is how long a session lasts that cannot be rechecked.
+	tokenlessTime = 12 * time.Hour
+	// retryDelay is the pause after a session's failed recheck, and between the rechecks at an upstream that hangs.
+	retryDelay = 10 * time.Second
+
+	// maxRecheckWait is how long a request waits for a recheck, and pollInterval is the delay between
+	// its checks for the result of another caller's.
+	maxRecheckWait = 5 * time.Second
+	pollInterval   = 25 * time.Millisecond
+
+	// lockTime frees the lock of a replica that has died. It covers the discovery, refreshTime and saveTime.
+	lockTime    = 50 * time.Second
+	refreshTime = 20 * time.Second
+	saveTime    = 10 * time.Second
+)
+
+// upstreamGrant is what a recheck needs. An account stores it encrypted.
+type upstreamGrant struct {
+	RefreshToken string  `json:"refresh_token"`
+	SecretInForm bool    `json:"secret_in_form,omitempty"` // see [upstream.exchange]
+	Sources      sources `json:"sources"`
+}
+
+// seal encrypts g for the account with the given store key.
+func (g upstreamGrant) seal(aead cipher.AEAD, key string) []byte {
+	encoded, _ := json.Marshal(g) // its claims were decoded from JSON
+	return aead.Seal(nil, nil, encoded, []byte(key))
+}
+
+// openGrant fails if the account has no grant, or the secret key has changed.
+func openGrant(aead cipher.AEAD, key string, a account) (g upstreamGrant, ok bool) {
+	encoded, err := aead.Open(nil, nil, a.Grant, []byte(key))
+	return g, err == nil && json.Unmarshal(encoded, &g) == nil
+}
+
+// olderThan also reports a time that is far in the future, so that a replica's wrong clock postpones nothing.
+func olderThan(t time.Time, age time.Duration) bool { return time.Since(t).Abs() >= age }
+
+// recheck is one session's recheck.
+type recheck struct {
+	*sso
+	upstream *upstream
+	tenant   *reader.Tenant
+	key      string    // of the account
+	tried    time.Time // the account's Tried when the recheck was found to be due
+	log      *slog.Logger
+}
+
+// keepCurrent returns a session's account after any recheck that is due. If the session is about to get
+// a token, and its rechecks have failed for too long, the error is [provider.ErrUnconfirmed].
+func (s *sso) keepCurrent(ctx context.Context, session provider.Session, u *upstream, key string, a account) (_ account, err error) {
+	overdue := session.Issuing && olderThan(cmp.Or(a.Checked, a.Started), u.recheck)
+	if a.Grant != nil && !overdue {
+		return a, nil
+	}
+	r := recheck{s, u, session.Tenant, key, a.Tried, slog.With("tenant", session.Tenant.Slug, "subject", session.Subject, "session", session.ID)}
+	if _, ok := openGrant(s.aead, key, a); !ok {
+		return r.limitTokenless(ctx, a)
+	}
+	if olderThan(a.Tried, min(u.recheck, retryDelay)) {
+		a, err = r.await(ctx)
+	}
+	if err == nil && !a.Failed.IsZero() && time.Since(a.Failed) >= graceTime {
+		err = fmt.Errorf("%w: its rechecks at upstream %q have failed since %s", provider.ErrUnconfirmed, u.name, a.Failed.UTC().Format(time.RFC3339))
+	}
+	return a, err
+}
+
+func (r recheck) count(result string) {
+	r.metrics.GetOrCreateCounter(fmt.Sprintf("cpctl_provider_rechecks_total{upstream=%q,result=%q}", r.upstream.name, result)).Inc()
+}
+
+// limitTokenless starts the tokenlessTime of a session that has no usable refresh token.
+func (r recheck) limitTokenless(ctx context.Context, a account) (account, error) {
+	if !a.Tokenless.IsZero() {
+		return a, nil
+	}
+	reason := "the upstream sent no refresh token, or the login was before recheck was set"
+	if a.Grant != nil {
+		reason = "its refresh token was encrypted with another secret key"
+	}
+	r.log.Warn("a session cannot be rechecked, so it ends within 12 hours", "reason", reason)
+	r.count("no_token")
+	return r.updateAccount(ctx, r.key, func(a *account) { a.Tokenless = cmp.Or(a.Tokenless, time.Now()) })
+}
+
+// await returns the account once some caller's recheck has a result. Without one, it records a failure.
+func (r recheck) await(ctx context.Context) (account, error) {
+	if r.upstream.backoff.admit() {
+		done := make(chan error, 1)
+		r.rechecks.Go(func() { done <- r.runOnce(context.WithoutCancel(ctx)) })
+		select {
+		case err := <-done:
+			if err != nil {
+				return account{}, err
+			}
+		case <-time.After(maxRecheckWait):
+		case <-ctx.Done():
+			return account{}, ctx.Err()
+		}
+	} else {
+		r.count("skipped")
+	}
+	return r.updateAccount(ctx, r.key, func(a *account) {
+		if a.Tried.Equal(r.tried) {
+			a.recordFailure()
+		}
+	})
+}
+
+// runOnce runs the recheck, unless another caller does. Its errors are those of the store.
+func (r recheck) runOnce(ctx context.Context) error {
+	lock, holder := "recheck:"+r.key, []byte(rand.Text())
+	for start := time.Now(); time.Since(start) < maxRecheckWait; time.Sleep(pollInterval) {
+		locked, err := r.store.CompareAndSwap(ctx, lock, nil, holder, time.Now().Add(lockTime))
+		if locked || err != nil { // the write may have succeeded despite the error
+			defer r.store.CompareAndSwap(ctx, lock, holder, holder, time.Now().Add(-time.Minute))
+		}
+		if err != nil {
+			return err
+		}
+		a, _, err := r.readAccount(ctx, r.key)
+		if err != nil || !a.Tried.Equal(r.tried) {
+			return err
+		}
+		if locked {
+			return r.run(ctx, a)
+		}
+	}
+	return nil
+}
+
+// run asks the upstream, and saves the result. The caller holds the lock.
+func (r recheck) run(ctx context.Context, a account) error {
+	grant, _ := openGrant(r.aead, r.key, a)
+	stop := r.upstream.backoff.watch()
+	fresh, failure := r.ask(ctx, &grant)
+	stop()
+
+	if errors.Is(failure, errSessionEnded) {
+		r.log.Info("the upstream ended a session", "email", a.Claims.Text("email"), "reason", fmt.Sprintf("%.*s", maxReason, failure))
+		r.count("ended")
+		_, err := r.store.Take(ctx, r.key)
+		return err
+	}
+	user := a.Claims.Set
+	if fresh.IDToken.Set != nil || fresh.Userinfo.Set != nil {
+		var unconfirmed string
+		user, unconfirmed = grant.Sources.update(fresh, user, r.tenant.Login)
+		if unconfirmed == "" {
+			failure = nil
+		} else {
+			failure = fmt.Errorf("a rule names the claim %q, which was not renewed: %w", unconfirmed, failure)
+		}
+	}
+	if failure != nil {
+		r.log.Warn("a recheck failed", "upstream", r.upstream.name, "error", fmt.Sprintf("%.*s", maxReason, failure))
+		r.count("failed")
+	} else {
+		r.count("ok")
+	}
+	return r.save(ctx, grant, func(a *account) {
+		a.replaceClaims(user)
+		if failure != nil {
+			a.recordFailure()
+		} else {
+			a.Checked, a.Tried, a.Failed, a.Tokenless = time.Now(), time.Now(), time.Time{}, time.Time{}
+		}
+	})
+}
+
+// ask returns the claims of the sources that answered, and an error if one did not.
+func (r recheck) ask(ctx context.Context, grant *upstreamGrant) (sources, error) {
+	config, m, err := r.upstream.client("")
+	if err != nil {
+		return sources{}, err
+	}
+	previous := grant.RefreshToken
+	tokens, err := grant.refresh(ctx, config)
+	if err != nil {
+		return sources{}, err
+	}
+	if grant.RefreshToken != previous {
+		if err := r.save(ctx, *grant, func(*account) {}); err != nil {
+			return sources{}, err
+		}
+	}
+	return m.renewedClaims(ctx, config.ClientID, tokens, grant.Sources)
+}
+
+// save stores a grant together with other changes. It outlasts a brief failure of the store, because
+// the upstream may no longer accept the previous refresh token.
+func (r recheck) save(ctx context.Context, grant upstreamGrant, change func(*account)) error {
+	sealed := grant.seal(r.aead, r.key)
+	for start := time.Now(); ; time.Sleep(10 * pollInterval) {
+		_, err := r.updateAccount(ctx, r.key, func(a *account) {
+			a.Grant = sealed
+			change(a)
+		})
+		if err == nil || errors.Is(err, errRefused) || time.Since(start) > saveTime {
+			return err
+		}
+	}
+}
+
+// backoff keeps an upstream that hangs from delaying more than one request per retryDelay. A quick error
+// does not count, because it may concern one user.
+type backoff struct {
+	mu    sync.Mutex
+	next  time.Time // of the next recheck; zero while the upstream responds
+	probe time.Time // when the last recheck was admitted during the backoff
+}
+
+// probeTime is how long other requests wait for a recheck that may show that the upstream has recovered.
+const probeTime = time.Second
+
+// admit reports whether a recheck may start.
+func (b *backoff) admit() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for time.Now().Before(b.next) {
+		if time.Since(b.probe) > probeTime {
+			return false
+		}
+		b.mu.Unlock()
+		time.Sleep(pollInterval)
+		b.mu.Lock()
+	}
+	if !b.next.IsZero() {
+		b.next, b.probe = time.Now().Add(retryDelay), time.Now()
+	}
+	return true
+}
+
+// watch starts to back off unless stop is called within maxRecheckWait.
+func (b *backoff) watch() (stop func()) {
+	set := func(next time.Time) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.next = next
+	}
+	timer := time.AfterFunc(maxRecheckWait, func() { set(time.Now().Add(retryDelay)) })
+	return func() {
+		if timer.Stop() {
+			set(time.Time{})
+		}
+	}
+}

@@ -1,0 +1,74 @@
+package ssoprovider
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/coreos/go-oidc/v3/oidc"
+	"golang.org/x/oauth2"
+)
+
+// This file has the requests of a recheck (OpenID Connect Core section 12).
+
+// errSessionEnded means that the user must log in at the upstream again. It does not tell whether the
+// user was disabled, or only the refresh token has expired.
+var errSessionEnded = errors.New("the upstream no longer confirms the session")
+
+// refresh uses the refresh token, and replaces it if the response has another. It repeats the request only
+// if the upstream has rejected the client, because the token may have been spent after any other error.
+func (g *upstreamGrant) refresh(ctx context.Context, config *oauth2.Config) (*oauth2.Token, error) {
+	client := *upstreamClient
+	client.Timeout = 0
+	ctx, cancel := context.WithTimeout(oidc.ClientContext(ctx, &client), refreshTime)
+	defer cancel()
+	request := func(secretInForm bool) (*oauth2.Token, error) {
+		config.Endpoint.AuthStyle = authStyle(secretInForm || config.ClientSecret == "")
+		tokens, err := config.TokenSource(ctx, &oauth2.Token{RefreshToken: g.RefreshToken}).Token()
+		if err != nil {
+			return nil, withoutBody(err, g.RefreshToken, config.ClientSecret)
+		}
+		g.RefreshToken, g.SecretInForm = cmp.Or(tokens.RefreshToken, g.RefreshToken), secretInForm
+		return tokens, nil
+	}
+
+	tokens, err := request(g.SecretInForm)
+	if e, ok := errors.AsType[*tokenError](err); ok && e.code != "invalid_grant" && e.rejectsClient() && config.ClientSecret != "" {
+		tokens, err = request(!g.SecretInForm)
+	}
+	if e, ok := errors.AsType[*tokenError](err); ok && e.code == "invalid_grant" {
+		err = fmt.Errorf("%w: %w", errSessionEnded, err)
+	}
+	return tokens, err
+}
+
+// renewedClaims returns the claims of the sources that answer after a refresh, and an error if one does not.
+// The ID token needs no nonce, and may be missing.
+func (m *metadata) renewedClaims(ctx context.Context, clientID string, tokens *oauth2.Token, previous sources) (fresh sources, _ error) {
+	idErr := errors.New("the upstream's response has no new ID token")
+	if raw, _ := tokens.Extra("id_token").(string); raw != "" {
+		switch user, id, err := m.idTokenClaims(ctx, clientID, raw); {
+		case err != nil:
+			idErr = err
+		case user.Text("iat") == previous.IDToken.Text("iat") && !id.IssuedAt.IsZero() && time.Since(id.IssuedAt) > time.Minute:
+			// The upstream has repeated an old ID token.
+		default:
+			fresh.IDToken.Set, idErr = user, nil
+		}
+	}
+	var infoErr error
+	fresh.Userinfo.Set, infoErr = m.userinfoClaims(ctx, tokens)
+
+	subject := cmp.Or(previous.IDToken.Text("sub"), previous.Userinfo.Text("sub"))
+	for _, answer := range []exactClaims{fresh.IDToken, fresh.Userinfo} {
+		if answer.Set != nil && answer.Text("sub") != subject {
+			return sources{}, fmt.Errorf("%w: its response is about another user", errSessionEnded)
+		}
+	}
+	if idErr == nil && infoErr == nil && fresh.Userinfo.Set == nil {
+		infoErr = errors.New("the upstream's userinfo endpoint is not used")
+	}
+	return fresh, errors.Join(idErr, infoErr)
+}

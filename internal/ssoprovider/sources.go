@@ -123,10 +123,7 @@ func mergeClaims(idToken, info claims.Set) claims.Set {
 		if idToken[name] == nil {
 			idToken[name] = value
 		} else if more, ok := value.([]any); ok && isList {
-			isKnown := func(item any) bool {
-				return slices.ContainsFunc(list, func(known any) bool { return reflect.DeepEqual(known, item) })
-			}
-			idToken[name] = slices.Concat(list, slices.DeleteFunc(slices.Clone(more), isKnown))
+			idToken[name] = joinLists(list, more)
 		} else if value != nil && !reflect.DeepEqual(idToken[name], value) {
 			overridden[name] = value
 		}
@@ -136,6 +133,19 @@ func mergeClaims(idToken, info claims.Set) claims.Set {
 	}
 	maps.DeleteFunc(idToken, func(_ string, value any) bool { return value == nil })
 	return idToken
+}
+
+// joinLists returns list and the items of more that it lacks. A user can have thousands of groups.
+func joinLists(list, more []any) []any {
+	encode := func(item any) string {
+		text, _ := json.Marshal(item) // it was decoded from JSON
+		return string(text)
+	}
+	known := make(map[string]bool, len(list))
+	for _, item := range list {
+		known[encode(item)] = true
+	}
+	return slices.Concat(list, slices.DeleteFunc(slices.Clone(more), func(item any) bool { return known[encode(item)] }))
 }
 
 // exactClaims decodes claims without rounding large numbers.

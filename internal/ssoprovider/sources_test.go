@@ -2,11 +2,25 @@ package ssoprovider
 
 import (
 	"encoding/json"
+	"strconv"
 	"testing"
 
 	"github.com/cpctl/cpctl/internal/base/claims"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
+
+// Comparing every pair of groups would take longer than the tests may run.
+func TestMergeClaimsJoinsLongLists(t *testing.T) {
+	groups := []any{"1", json.Number("1"), map[string]any{"id": "1"}}
+	for i := range 400_000 {
+		groups = append(groups, "group"+strconv.Itoa(i))
+	}
+	last := len(groups) - 1
+	merged := mergeClaims(claims.Set{"groups": groups[1:last]}, claims.Set{"groups": groups})["groups"].([]any)
+	if len(merged) != len(groups) || merged[last-1] != "1" || merged[last] != groups[last] {
+		t.Errorf("got %d groups that end with %v, want %d", len(merged), merged[len(merged)-2:], len(groups))
+	}
+}
 
 func TestRecheckReplacesClaimsBySource(t *testing.T) {
 	parse := func(idToken, userinfo string) sources {

@@ -69,7 +69,7 @@ var tenantTexts = []text{
 		"An empty list or string removes an optional field. Registration accepts only the features that the resulting metadata offers. See docs/reference/registration.md.", "RFC 8414 section 2", []string{"discovery"}},
 
 	{"login", "who may log in through the company's SSO", "Only cpctl-provider enforces it. Without it, that program issues tokens only to machines. To remove it, set it to null.", "", []string{"sso"}},
-	{"login.upstream", "name of the SSO in cpctl-provider's file of upstreams", "It is required, and is part of each user's subject.", "", nil},
+	{"login.upstream", "name of the SSO in cpctl-provider's file of upstreams", "It is required, and is part of each user's subject unless subject_prefix is set.", "", nil},
 	{"login.allow", "rules of which a user must match at least one",
 		`A rule maps up to 16 claim names to strings, such as {"groups": "eng"}, and matches if all its claims do. A claim that is a list matches if it contains the string. At least one rule is required.`, "", nil},
 	{"login.deny", "rules that keep a user from logging in", "They have the same form as the rules in allow, and take precedence over them.", "", nil},
@@ -80,6 +80,8 @@ var tenantTexts = []text{
 	{"login.restrict.scope", "name of the restricted scope", "Other users get tokens without it, and without the scopes that depend on it.", "", nil},
 	{"login.restrict.resource", "the restricted resource or audience", "Other users cannot request it, and it is left out of their tokens' aud claim.", "", nil},
 	{"login.restrict.allow", "rules of which a user must match at least one", "They match as those of login.allow do. The field is required, and an empty list allows nobody.", "", nil},
+	{"login.subject_prefix", "text before the SSO's user ID in the subject of tokens",
+		`By default, it is the upstream's name and "|". Set it to "" to keep the subjects that applications got from the SSO itself. A change ends all sessions, and applications then see new users.`, "", nil},
 	{"login.requires", "features that a server must implement to let people log in", "It appears only in the published file.", "", nil},
 	{"login.guarded_upstream", "the upstream of a login that has requires", "It replaces upstream in the published file, so that cpctl-provider 0.5.0 refuses people instead of ignoring those features.", "", nil},
 
@@ -90,6 +92,9 @@ var tenantTexts = []text{
 
 	{"logo_uri", "URL of the tenant's logo", "cpctl-provider shows it on its pages.", "", []string{"logo", "logo_url"}},
 	{"support_uri", "where users can get help", "The error pages of cpctl-provider link to it.", "", []string{"support_url", "support_email"}},
+
+	{"gated", "whether access tokens have the claim that cpctl gate needs",
+		"The claim has keyed hashes of a person's claims, with which a gate applies rules that were written after the token. It adds about 7 bytes for each value.", "", nil},
 
 	{"protected", "whether the tenant is protected from deletion", "The tenant cannot be deleted while this is true.", "", []string{"deletion_protection"}},
 

@@ -94,7 +94,7 @@ const (
 const (
 	// Level is the highest cluster level that this build supports. Levels up to 6 are released,
 	// and a released level never changes, so a new field, value or kind belongs to level 7.
-	Level uint32 = 6
+	Level uint32 = 7
 
 	// FoundingLevel is the cluster level at which a new cluster starts. When a request needs a higher
 	// level and every member supports that level, the leader raises it with sys.level.

@@ -58,6 +58,17 @@ func NewCache(files *Reader) *Cache {
 	return &Cache{files: files, docs: entries{}, signers: entries{}, verified: map[Ref]verifiedSecrets{}}
 }
 
+// Marker is the cached version of [Reader.Marker].
+func (c *Cache) Marker() (_ Marker, err error) {
+	c.mu.RLock()
+	at, current := c.at, c.isCurrent("")
+	c.mu.RUnlock()
+	if !current {
+		at, _, err = c.catchUp(Ref{})
+	}
+	return at.toMarker(), err
+}
+
 // Tenant returns a tenant.
 func (c *Cache) Tenant(slug string) (*Tenant, error) {
 	return cached(c, Ref{kinds.Tenant, slug, ""}, func() (*Tenant, error) { return c.files.Tenant(slug) })

@@ -56,6 +56,9 @@ type Tenant struct {
 	// Login says who may log in. It is nil if the tenant has no such field. cpctl-provider enforces it;
 	// a server with its own users may ignore it.
 	Login *Login `json:"login"`
+
+	// Gated is set if the tenant's access tokens should have the claim that package gate needs.
+	Gated bool `json:"gated"`
 }
 
 // Login selects the users of a company's SSO who may log in to a tenant.
@@ -78,6 +81,9 @@ type Login struct {
 	// Restrict narrows what Allow and Deny grant.
 	Restrict []Restriction `json:"restrict"`
 
+	// SubjectPrefix replaces Upstream and "|" in the subjects of users, unless it is nil. See [Login.Subject].
+	SubjectPrefix *string `json:"subject_prefix"`
+
 	// Revocations holds the tenant's session_revocations.
 	Revocations []SessionRevocation `json:"-"`
 
@@ -91,7 +97,16 @@ type Login struct {
 const (
 	FeatureRestrict           = "restrict"
 	FeatureSessionRevocations = "session_revocations"
+	FeatureSubjectPrefix      = "subject_prefix"
 )
+
+// Subject returns the subject in the tokens of the user who has the given ID at the upstream.
+func (l *Login) Subject(id string) string {
+	if l.SubjectPrefix != nil {
+		return *l.SubjectPrefix + id
+	}
+	return l.Upstream + "|" + id
+}
 
 // Restriction limits a client, a scope or a resource to the users who match a rule in Allow. Exactly one
 // of the three is set. An empty Allow means nobody.

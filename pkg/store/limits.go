@@ -75,6 +75,7 @@ var (
 	formMetadataHost     = &Form{Name: "metadata_host", Words: `a lowercase host name without a scheme or port, or "*"`, Pattern: `^(\*|[a-z0-9_]([a-z0-9_.-]*[a-z0-9_])?)$`}
 	formMetadataName     = &Form{Name: "metadata_name", Words: `1 to 128 letters, digits, "_" or "-", starting with a letter`, Pattern: metadataNameSyntax}
 	formUpstream         = &Form{Name: "upstream", Words: `1 to 64 lowercase letters, digits, ".", "_" or "-"`, Pattern: upstreamSyntax}
+	formSubjectPrefix    = &Form{Name: "subject_prefix", Words: "at most 64 ASCII characters without spaces", Pattern: subjectPrefixSyntax}
 	formSupport          = &Form{Name: "support_uri", Words: "an https URL, or mailto: and an email address",
 		Pattern: `^((https://` + uriHost + `|http://` + uriLocal + `)([/?#].*)?|mailto:.*@.*)?$`}
 
@@ -170,6 +171,8 @@ func tenantLimits() map[string]Limits {
 		"login.allow":       {Items: maxLoginRules, Length: maxClaimText, Keys: formTrimmed},
 		"login.deny":        {Items: maxLoginRules, Length: maxClaimText, Keys: formTrimmed},
 		"login.max_session": positive,
+
+		"login.subject_prefix": {Form: formSubjectPrefix},
 
 		"login.restrict":          {Items: maxRestrictions},
 		"login.restrict.client":   {Length: maxURI},

@@ -27,9 +27,12 @@ type Login struct {
 	// Restrict narrows what Allow and Deny grant.
 	Restrict []Restriction `json:"restrict,omitempty" level:"6"`
 
-	// In a stored tenant with restrictions or session revocations, Requires names those features and
-	// GuardedUpstream replaces Upstream, so that providers without the features refuse people. The server
-	// sets both fields, and [View] reverts that.
+	// SubjectPrefix precedes the upstream's ID of a user in tokens. If it is nil, that is Upstream and "|".
+	SubjectPrefix *string `json:"subject_prefix,omitempty" level:"7"`
+
+	// In a stored tenant with restrictions, session revocations or a subject prefix, Requires names those
+	// features and GuardedUpstream replaces Upstream, so that providers without the features refuse people.
+	// The server sets both fields, and [View] reverts that.
 	Requires        []string `json:"requires,omitempty" level:"6"`
 	GuardedUpstream string   `json:"guarded_upstream,omitempty" level:"6"`
 }
@@ -56,7 +59,12 @@ const (
 // upstreamSyntax excludes "|", which separates the upstream from the user in a token's subject.
 const upstreamSyntax = `^[a-z0-9._-]{1,64}$`
 
-var upstreamPattern = lazy.Regexp(upstreamSyntax)
+const subjectPrefixSyntax = `^[!-~]{0,64}$`
+
+var (
+	upstreamPattern      = lazy.Regexp(upstreamSyntax)
+	subjectPrefixPattern = lazy.Regexp(subjectPrefixSyntax)
+)
 
 // check validates a tenant's login. l is nil if the tenant has none.
 func (l *Login) check(errs *fieldErrors) {
@@ -68,6 +76,9 @@ func (l *Login) check(errs *fieldErrors) {
 		errs.add("login.upstream", "is required; use a name from cpctl-provider's file of upstreams")
 	} else if !upstreamPattern().MatchString(upstream) {
 		errs.add("login.upstream", "must be %s", formUpstream.Words)
+	}
+	if l.SubjectPrefix != nil && !subjectPrefixPattern().MatchString(*l.SubjectPrefix) {
+		errs.add("login.subject_prefix", "must be %s", formSubjectPrefix.Words)
 	}
 	if len(l.Allow) == 0 {
 		errs.add("login.allow", `needs at least one rule, such as {"groups": "eng"}; to turn off logins, set login=null`)

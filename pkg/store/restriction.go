@@ -89,7 +89,7 @@ func (t *Tenant) SetSessionRevocations(revocations []SessionRevocation) (fits bo
 // guardLogin converts the tenant's login to the form in which it is stored and published.
 //
 // cpctl-provider 0.5.0 ignores fields that it does not know, but refuses people if it cannot find their
-// upstream. If the tenant has restrictions or revocations, guardLogin therefore moves the upstream to
+// upstream. If the tenant uses any later feature, guardLogin therefore moves the upstream to
 // another field, and lists those features in Requires, which later providers check. This happens before the
 // document is stored, rather than when it is published, so that it also works with a 0.5.0 mirror.
 func (t *Tenant) guardLogin() {
@@ -103,6 +103,9 @@ func (t *Tenant) guardLogin() {
 	}
 	if len(t.SessionRevocations) > 0 {
 		l.Requires = append(l.Requires, "session_revocations")
+	}
+	if l.SubjectPrefix != nil {
+		l.Requires = append(l.Requires, "subject_prefix")
 	}
 	if l.Requires != nil {
 		l.Upstream, l.GuardedUpstream = "", l.Upstream

@@ -60,6 +60,9 @@ type Tenant struct {
 	LogoURI    string `json:"logo_uri,omitempty" level:"6"`
 	SupportURI string `json:"support_uri,omitempty" level:"6"`
 
+	// Gated makes cpctl-provider add the claim that gates need to the tenant's access tokens.
+	Gated bool `json:"gated,omitempty" level:"7"`
+
 	Applied *Applied `json:"applied,omitempty"`
 	Meta
 }

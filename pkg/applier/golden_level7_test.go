@@ -1,0 +1,28 @@
+package applier
+
+import (
+	"testing"
+
+	"github.com/cpctl/cpctl/pkg/mutation"
+)
+
+// This golden log sets, changes and removes the fields that level 7 added.
+func TestGoldenLogOfLevel7FeaturesReplays(t *testing.T) {
+	wantGolden(t, "level7-features", func() (entries [][]byte) {
+		w := newWorld(t)
+		apply := func(accepted bool, ms ...mutation.Mutation) {
+			c := w.command(ms...)
+			entries = append(entries, mutation.EncodeEntry([][]byte{mutation.AppendCommand(nil, c)}))
+			if refusal := w.apply(c).Refusal; (refusal == nil) != accepted {
+				t.Fatalf("%s: got %v", ms[0].Kind, refusal)
+			}
+		}
+
+		apply(true, w.system(mutation.SysFound, mutation.Found{ClusterID: cluster, Generation: 1, Level: 1}))
+		apply(true, w.system(mutation.SysLevel, mutation.Raise{Level: 7}))
+		apply(true, w.createTenant("acme", `{"gated": true, "login": {"upstream": "corp", "allow": [{"groups": "eng"}], "subject_prefix": ""}}`)...)
+		apply(true, w.updateTenant("acme", `{"login": {"subject_prefix": "user:"}}`))
+		apply(true, w.updateTenant("acme", `{"gated": false, "login": {"subject_prefix": null}}`))
+		return entries
+	})
+}

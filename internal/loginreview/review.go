@@ -21,9 +21,6 @@ import (
 // Everyone describes who may use a target without a restriction.
 const Everyone = "everyone who may log in"
 
-// OldProviderWarning ends the warning for a tenant's first restriction or session revocation.
-const OldProviderWarning = "cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs"
-
 // Name returns the target of a restriction, such as "scope mcp:admin".
 func Name(r store.Restriction) string {
 	kind, name := loginrules.Target(reader.Restriction(r))
@@ -146,6 +143,14 @@ func Warnings(current, next *store.Doc, restore bool) ([]string, error) {
 		after.Tenant, after.ClientID, store.ShellWord(after.ClientID), store.ShellWord(after.Tenant))}, nil
 }
 
+// UpgradeWarnings returns the warning for a tenant's first restriction or session revocation.
+func UpgradeWarnings(current, next *store.Doc) []string {
+	if t, ok := next.Head.(*store.Tenant); ok && len(loginOf(tenantIn(current)).Requires) == 0 && len(loginOf(t).Requires) > 0 {
+		return []string{"tenant/" + t.Slug + ": cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs"}
+	}
+	return nil
+}
+
 func tenantWarnings(before, after *store.Tenant, restore bool) (warnings []string) {
 	add := func(format string, args ...any) {
 		warnings = append(warnings, "tenant/"+after.Slug+": "+fmt.Sprintf(format, args...))
@@ -158,9 +163,6 @@ func tenantWarnings(before, after *store.Tenant, restore bool) (warnings []strin
 	}
 
 	old, login := loginOf(before), after.Login
-	if len(old.Requires) == 0 && len(login.Requires) > 0 {
-		add(OldProviderWarning)
-	}
 	for _, rule := range without(login.Deny, old.Deny) {
 		if IsPattern(rule) {
 			add("the rule %s of login.deny matches only that exact text, because rules have no wildcards", Rules(rule))

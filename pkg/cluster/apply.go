@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+
 	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -34,6 +36,9 @@ type ApplyRequest struct {
 	// Undo is the revision to revert, or 0. If it is set, the manifests are merge patches and have no
 	// owner. Versions without undo support reject the request because the owner is missing.
 	Undo uint64 `json:"undo,omitempty"`
+
+	// OmitUpgradeWarnings is for a caller that knows that no earlier provider reads the published files.
+	OmitUpgradeWarnings bool `json:"omit_upgrade_warnings,omitempty"`
 
 	plan.Options
 
@@ -102,7 +107,7 @@ func AppliedBy(p *plan.Plan) *Applied {
 
 		Fingerprint: p.Fingerprint(),
 	}
-	a.SetWarnings(p.Warnings)
+	a.SetWarnings(slices.Concat(p.Warnings, p.UpgradeWarnings))
 	return a
 }
 

@@ -26,7 +26,7 @@ func (p *planner) planManifest(path string, w *Wanted) error {
 		return nil
 	}
 
-	if p.Owner == "" {
+	if p.undo {
 		return p.planPatch(ref, path, doc, w)
 	}
 

@@ -29,6 +29,7 @@ func (p *planner) reviewLogins() error {
 			return err
 		}
 		p.plan.Warnings = append(p.plan.Warnings, warnings...)
+		p.plan.UpgradeWarnings = append(p.plan.UpgradeWarnings, loginreview.UpgradeWarnings(p.img.Get(o.path), next)...)
 
 		tenant, isTenant := next.Head.(*store.Tenant)
 		if !isTenant || tenant.Login == nil {
@@ -41,9 +42,8 @@ func (p *planner) reviewLogins() error {
 		if err != nil {
 			return err
 		}
-		isUndo := p.Owner == ""
 		for _, f := range missing {
-			if w.Archived != nil || isUndo || o.Action == Create {
+			if w.Archived != nil || p.undo || o.Action == Create {
 				p.plan.Warnings = append(p.plan.Warnings, o.Name+": "+f.Path+": "+f.Message)
 			} else {
 				p.addError(w.Ref(), f.Path, "%s", f.Message)

@@ -147,6 +147,9 @@ type Plan struct {
 
 	// Warnings describes consequences of the plan that its objects do not show.
 	Warnings []string
+
+	// UpgradeWarnings apply only if an earlier version of cpctl-provider reads the published files.
+	UpgradeWarnings []string
 }
 
 // Named returns the planned objects, excluding system scopes that are created implicitly with a new
@@ -188,6 +191,7 @@ func (p *Plan) Documents() []mutation.StageDoc {
 // planner holds the state for computing one plan.
 type planner struct {
 	Options
+	undo        bool // the manifests are merge patches that revert a revision; they have no owner
 	img         *store.Image
 	source      Source
 	revoked     *revocation.Known
@@ -208,9 +212,9 @@ const (
 // that error, it returns a plan for the valid manifests, so that the caller can validate those as
 // well.
 func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, error) {
-	p := &planner{Options: o, img: img, source: source, plan: &Plan{}, wanted: make(map[string]*Wanted, len(wanted))}
+	p := &planner{Options: o, undo: o.Owner == "", img: img, source: source, plan: &Plan{}, wanted: make(map[string]*Wanted, len(wanted))}
 	p.revoked = revocation.In(img, source.Meta().UpdatedAt)
-	if o.Owner != "" {
+	if !p.undo {
 		if err := store.CheckOwner(o.Owner); err != nil {
 			return nil, err
 		}

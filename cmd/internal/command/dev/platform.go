@@ -27,7 +27,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/output"
 	"github.com/cpctl/cpctl/cmd/internal/scratch"
 	"github.com/cpctl/cpctl/internal/base/kinds"
-	"github.com/cpctl/cpctl/internal/loginreview"
 	"github.com/cpctl/cpctl/internal/member"
 	"github.com/cpctl/cpctl/internal/mirror"
 	"github.com/cpctl/cpctl/internal/ssoprovider"
@@ -118,14 +117,12 @@ func (p *platform) startNode(ctx context.Context) (address, publicAddress string
 // createTenants applies the manifests, and generates the tenants' keys. It uses the default owner of
 // "cpctl apply", so that the user can apply changes later.
 func createTenants(ctx context.Context, env *cli.Env, client *rpc.Client, m manifests) error {
-	applied, err := client.Apply(ctx, m.wanted, cluster.ApplyRequest{Options: plan.Options{Owner: "default"}})
+	applied, err := client.Apply(ctx, m.wanted, cluster.ApplyRequest{Options: plan.Options{Owner: "default"}, OmitUpgradeWarnings: true})
 	if err != nil {
 		return manifest.LocateObjects(err, m.documents)
 	}
 	for _, warning := range applied.Warnings {
-		if !strings.HasSuffix(warning, loginreview.OldProviderWarning) { // no earlier provider reads these files
-			env.Note("warning: %s", warning)
-		}
+		env.Note("warning: %s", warning)
 	}
 	for _, w := range m.wanted {
 		if w.Kind == kinds.Tenant {

@@ -67,6 +67,7 @@ func (c *Completion) reviewLogin(img *store.Image) error {
 	}
 
 	warnings, err := loginreview.Warnings(img.Get(next.Path), next, false)
+	warnings = append(loginreview.UpgradeWarnings(img.Get(next.Path), next), warnings...)
 	if more := len(warnings) - maxLoginWarnings; more > 0 {
 		warnings = append(warnings[:maxLoginWarnings], fmt.Sprintf("and %d more", more))
 	}

@@ -271,7 +271,7 @@ func accessWarnings(current, restored *store.Doc, target *store.Image) ([]string
 	for _, f := range missing {
 		warnings = append(warnings, fmt.Sprintf("tenant/%s: %s: %s", tenant.Slug, f.Path, f.Message))
 	}
-	return warnings, err
+	return append(loginreview.UpgradeWarnings(current, restored), warnings...), err
 }
 
 // secretWarnings describes the valid secrets of a client that the restore drops, or whose expiry it

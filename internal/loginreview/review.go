@@ -2,8 +2,9 @@
 // people in unnoticed: a restriction whose target does not exist, a deny rule that cannot match, and a
 // change that lifts either.
 //
-// Single writes, applies, restores and lint all use it. It does no I/O. Package loginrules enforces the
-// rules.
+// Single writes, applies, undos and restores all call [Compare], so that none of them removes a guard
+// silently; start reading there. Lint uses the checks that need only one state. The package does no I/O.
+// Package loginrules enforces the rules.
 package loginreview
 
 import (
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
@@ -38,7 +40,7 @@ func Who(rules []loginrules.Rule) string {
 // Rules describes alternative rules, such as "groups=sre or (groups=eng and level=senior)".
 func Rules(rules ...loginrules.Rule) string {
 	quote := func(s string) string {
-		if strings.ContainsAny(s, ` ="()`) {
+		if strings.ContainsAny(s, ` ="()`) || visible(s) != s {
 			return strconv.Quote(s)
 		}
 		return s
@@ -101,95 +103,32 @@ func without(rules, others []loginrules.Rule) []loginrules.Rule {
 	})
 }
 
-// IsPattern reports whether a rule has a value that is probably meant as a pattern, such as
-// *@partner.example. Rules compare values literally, so it would match nobody.
-func IsPattern(rule loginrules.Rule) bool {
-	for name, value := range rule {
-		if strings.Contains(value, "*") || (name == "email" && strings.HasPrefix(value, "@")) {
-			return true
-		}
-	}
-	return false
-}
-
-// loginOf returns a tenant's login, or an empty one. t may be nil.
+// loginOf returns a tenant's login, or an empty one.
 func loginOf(t *store.Tenant) *store.Login {
-	if t == nil || t.Login == nil {
+	if t.Login == nil {
 		return new(store.Login)
 	}
 	return t.Login
 }
 
-// Warnings returns the warnings for replacing a document with next. current is nil if there is none.
-//
-// A restore prints no diff, so its warnings also cover each change that gives access back, such as a
-// lifted deny rule or a client that is enabled again.
-func Warnings(current, next *store.Doc, restore bool) ([]string, error) {
-	if tenant, ok := next.Head.(*store.Tenant); ok {
-		return tenantWarnings(tenantIn(current), tenant, restore), nil
+// warnPercent is the share of a tenant's limits from which [NearLimit] reports them.
+const warnPercent = 80
+
+// NearLimit describes the limit that a tenant is about to reach, or returns "". At either limit, the sessions
+// of one person can no longer be revoked.
+func NearLimit(t *store.Tenant) string {
+	switch size, count := tenantSize(t), len(t.SessionRevocations); {
+	case count*100 >= doclimit.SessionRevocations*warnPercent:
+		return fmt.Sprintf("has %d of at most %d session revocations; each is kept for 91 days, or until all sessions are revoked", count, doclimit.SessionRevocations)
+	case size*100 >= store.MaxDocument*warnPercent:
+		return fmt.Sprintf("uses %d of at most %d bytes, which its rules and session revocations share; remove rules or settings to keep room for a lockout", size, store.MaxDocument)
 	}
-	if _, isClient := next.Head.(*store.ClientHead); !isClient || !restore || current == nil {
-		return nil, nil
-	}
-	before, err := store.Stored[store.Client](current)
-	if err != nil || before.Enabled {
-		return nil, err
-	}
-	after, err := store.Stored[store.Client](next)
-	if err != nil || !after.Enabled {
-		return nil, err
-	}
-	return []string{fmt.Sprintf("client/%s/%s: is disabled, and becomes enabled again; to disable it: cpctl client disable %s -t %s",
-		after.Tenant, after.ClientID, store.ShellWord(after.ClientID), store.ShellWord(after.Tenant))}, nil
+	return ""
 }
 
-// UpgradeWarnings returns the warning for a tenant's first restriction or session revocation.
-func UpgradeWarnings(current, next *store.Doc) []string {
-	if t, ok := next.Head.(*store.Tenant); ok && len(loginOf(tenantIn(current)).Requires) == 0 && len(loginOf(t).Requires) > 0 {
-		return []string{"tenant/" + t.Slug + ": cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs"}
-	}
-	return nil
-}
-
-func tenantWarnings(before, after *store.Tenant, restore bool) (warnings []string) {
-	add := func(format string, args ...any) {
-		warnings = append(warnings, "tenant/"+after.Slug+": "+fmt.Sprintf(format, args...))
-	}
-	if restore && before != nil && before.State == store.TenantSuspended && after.State == store.TenantActive {
-		add("is suspended, and becomes active again")
-	}
-	if after.Login == nil {
-		return warnings
-	}
-
-	old, login := loginOf(before), after.Login
-	for _, rule := range without(login.Deny, old.Deny) {
-		if IsPattern(rule) {
-			add("the rule %s of login.deny matches only that exact text, because rules have no wildcards", Rules(rule))
-		}
-	}
-	for _, e := range Effects(old.Restrict, login.Restrict) {
-		if e.After == Everyone {
-			add("%s is no longer restricted, and is open to %s", e.Target, Everyone)
-		} else if restore && e.Widens {
-			add("%s", e)
-		}
-	}
-	if restore && before != nil {
-		for _, rule := range without(old.Deny, login.Deny) {
-			add("the rule %s of login.deny is lifted; to end that access again, add the rule after the restore", Rules(rule))
-		}
-		for _, rule := range without(login.Allow, old.Allow) {
-			add("the rule %s of login.allow lets people log in again", Rules(rule))
-		}
-	}
-	return warnings
-}
-
-// tenantIn returns the tenant in a document, or nil if doc is nil.
-func tenantIn(doc *store.Doc) *store.Tenant {
-	if doc == nil {
-		return nil
-	}
-	return doc.Head.(*store.Tenant)
+// tenantSize returns the size of a tenant's document, without the metadata that changes with every write.
+func tenantSize(t *store.Tenant) int {
+	bare := *t
+	bare.Meta = store.Meta{}
+	return len(store.Encode(&bare))
 }

@@ -2,29 +2,43 @@ package loginreview
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
-	"github.com/cpctl/cpctl/internal/base/kinds"
 	"github.com/cpctl/cpctl/internal/loginrules"
-	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/reader"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// Targets is the set of a tenant's clients, scopes and resources. Its keys have the form of [Name], with
-// resources in normal form.
-type Targets map[string]bool
-
-// NewTargets returns a set with the tenant's own resources.
-func NewTargets(t *store.Tenant) Targets {
-	targets := Targets{}
-	for _, r := range t.Resources {
-		targets.add(store.Restriction{Resource: r.URI})
-	}
-	return targets
+// Targets is the set of a tenant's clients, scopes and resources. Each is represented by a restriction
+// without rules.
+type Targets struct {
+	all       map[string]store.Restriction // by [keyOf]
+	clients   map[string]*store.Client
+	dependsOn map[string][]string // by scope
+	restrict  []store.Restriction
+	resources []reader.Resource
 }
 
-// AddClient adds a client and its audience.
-func (t Targets) AddClient(c *store.Client) {
+// NewTargets returns a set with the tenant's own resources.
+func NewTargets(tenant *store.Tenant) *Targets {
+	t := &Targets{all: map[string]store.Restriction{}, clients: map[string]*store.Client{}, dependsOn: map[string][]string{}, restrict: loginOf(tenant).Restrict}
+	for _, r := range tenant.Resources {
+		t.add(store.Restriction{Resource: r.URI})
+		t.resources = append(t.resources, reader.Resource{URI: r.URI, IntrospectionClient: r.IntrospectionClient})
+	}
+	for _, r := range t.restrict {
+		if strings.Contains(r.Client, "://") && t.Has(r) {
+			t.add(store.Restriction{Client: r.Client})
+		}
+	}
+	return t
+}
+
+// AddClient adds a client and its audience. It also uses the client's grant types.
+func (t *Targets) AddClient(c *store.Client) {
+	t.clients[c.ClientID] = c
 	t.add(store.Restriction{Client: c.ClientID})
 	for _, audience := range c.Audience {
 		t.add(store.Restriction{Resource: audience})
@@ -32,17 +46,37 @@ func (t Targets) AddClient(c *store.Client) {
 }
 
 // AddScope adds a scope.
-func (t Targets) AddScope(name string) { t.add(store.Restriction{Scope: name}) }
+func (t *Targets) AddScope(name string, dependsOn []string) {
+	t.dependsOn[name] = dependsOn
+	t.add(store.Restriction{Scope: name})
+}
 
-func (t Targets) add(r store.Restriction) { t[keyOf(r)] = true }
+// add keeps the lowest of several spellings, so that messages do not depend on the order of the calls.
+func (t *Targets) add(r store.Restriction) {
+	key := keyOf(r)
+	if other, found := t.all[key]; !found || r.Resource < other.Resource {
+		t.all[key] = r
+	}
+}
 
 // Has reports whether the target of a restriction exists. The cluster does not know the clients that have
 // metadata documents, so it accepts any URL as a client, except the URL of a resource, which is a likely mistake.
-func (t Targets) Has(r store.Restriction) bool {
+func (t *Targets) Has(r store.Restriction) bool {
 	if strings.Contains(r.Client, "://") {
-		return !t[keyOf(store.Restriction{Resource: r.Client})]
+		return !t.Has(store.Restriction{Resource: r.Client})
 	}
-	return t[keyOf(r)]
+	_, found := t.all[keyOf(r)]
+	return found
+}
+
+// HasKindOf reports whether the set has any target of the same kind as that of a restriction.
+func (t *Targets) HasKindOf(r store.Restriction) bool {
+	for _, other := range t.all {
+		if (other.Client == "") == (r.Client == "") && (other.Scope == "") == (r.Scope == "") {
+			return true
+		}
+	}
+	return false
 }
 
 func keyOf(r store.Restriction) string {
@@ -50,59 +84,49 @@ func keyOf(r store.Restriction) string {
 	return Name(r)
 }
 
-// MissingTargets returns an error for each restriction that a change adds to a tenant, and whose target
-// does not exist afterward. current is the tenant's document, or nil, and next is its new version. The
-// targets are those in img, once the documents in changed are written.
-func MissingTargets(current *store.Doc, next *store.Tenant, img *store.Image, changed []mutation.StageDoc) (missing []store.Field, err error) {
-	before := loginOf(tenantIn(current))
-	var targets Targets
-	for i, r := range loginOf(next).Restrict {
-		if find(before.Restrict, r) != nil {
-			continue
-		}
-		if targets == nil {
-			if targets, err = targetsAfter(img, next, changed); err != nil {
-				return nil, err
-			}
-		}
-		if targets.Has(r) {
-			continue
-		}
-		message := fmt.Sprintf("the tenant has no %s, so this would restrict nothing; check the spelling, or create it first", Name(r))
-		if r.Resource != "" {
-			message += " (in the tenant's resources or a client's audience)"
-		}
-		missing = append(missing, store.Field{Path: fmt.Sprintf("login.restrict[%d]", i), Message: message})
+// list returns the targets in a fixed order.
+func (t *Targets) list() (targets []store.Restriction) {
+	for _, key := range slices.Sorted(maps.Keys(t.all)) {
+		targets = append(targets, t.all[key])
 	}
-	return missing, nil
+	return targets
 }
 
-func targetsAfter(img *store.Image, next *store.Tenant, changed []mutation.StageDoc) (Targets, error) {
-	prefix := "tenants/" + next.Slug + "/"
-	docs := map[string][]byte{}
-	for doc := range img.Scan(prefix) {
-		docs[doc.Path] = doc.Bytes
+// isRestricted reports whether any restriction limits who may use a target.
+func (t *Targets) isRestricted(target store.Restriction) bool {
+	kind, name := loginrules.Target(reader.Restriction(target))
+	names := []string{name}
+	switch kind {
+	case loginrules.KindScope:
+		names = loginrules.WithDependencies(name, func(scope string) []string { return t.dependsOn[scope] })
+	case loginrules.KindResource:
+		kind, names = loginrules.KindAudience, loginrules.AudienceNames(name, t.resources)
 	}
-	for _, doc := range changed {
-		if strings.HasPrefix(doc.Path, prefix) {
-			docs[doc.Path] = doc.Bytes
-		}
-	}
+	return slices.ContainsFunc(t.restrict, func(r store.Restriction) bool { return loginrules.Applies(reader.Restriction(r), kind, names...) })
+}
 
-	targets := NewTargets(next)
-	for path, b := range docs {
-		switch ref, err := store.ParsePath(path); {
-		case err != nil:
-			return nil, err
-		case b != nil && ref.Kind == kinds.Scope:
-			targets.AddScope(ref.Name)
-		case b != nil && ref.Kind == kinds.Client:
-			client, err := store.Stored[store.Client](&store.Doc{Path: path, Bytes: b})
-			if err != nil {
-				return nil, err
+// OpenNames describes the names of restricted applications that the provider leaves open, because they may
+// be meant for everyone. See [loginrules.AudienceNames] for the names that it covers.
+func (t *Targets) OpenNames() (open []string) {
+	for _, r := range t.restrict {
+		if r.Resource == "" {
+			continue
+		}
+		for _, id := range loginrules.AudienceNames(r.Resource, t.resources) {
+			c := t.clients[id]
+			if c == nil || t.isRestricted(store.Restriction{Client: id}) {
+				continue
 			}
-			targets.AddClient(client)
+			if audience := (store.Restriction{Resource: id}); t.Has(audience) && !t.isRestricted(audience) {
+				open = append(open, fmt.Sprintf("the restriction of %s does not cover the audience %s, because that introspection_client also serves other resources; "+
+					"use the resources' URLs as audiences", Name(r), id))
+			}
+			// Without an audience, a client is already refused if its ID is the restricted one.
+			isRefused := id == r.Resource && len(c.Audience) == 0
+			if loginrules.LogsInPeople(c.GrantTypes) && !isRefused {
+				open = append(open, fmt.Sprintf("the restriction of %s does not cover logins to client %s, which may be the same application; if it is, restrict that client too", Name(r), id))
+			}
 		}
 	}
-	return targets, nil
+	return open
 }

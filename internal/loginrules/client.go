@@ -34,3 +34,8 @@ func SigningAlgorithms(t *reader.Tenant, keys []reader.Key) (algorithms []string
 	}
 	return algorithms
 }
+
+// LogsInPeople reports whether a client with the given grant types can start a person's login.
+func LogsInPeople(grantTypes []string) bool {
+	return slices.Contains(grantTypes, "authorization_code") || slices.Contains(grantTypes, "urn:ietf:params:oauth:grant-type:device_code")
+}

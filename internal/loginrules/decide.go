@@ -36,6 +36,9 @@ type Request struct {
 	// Audience is the audience of the tokens if Named is empty. The user must be allowed at least one
 	// item. If both lists are empty, the audience is the client's ID.
 	Audience []string
+
+	// Resources are the tenant's resources; see [AudienceNames].
+	Resources []reader.Resource
 }
 
 // Kind is what a [Refusal] is about.
@@ -144,14 +147,17 @@ func Target(r reader.Restriction) (Kind, string) {
 	return KindUnsupported, ""
 }
 
-// Applies reports whether a restriction covers the given client, scope or resource.
-func Applies(r reader.Restriction, kind Kind, name string) bool {
+// Applies reports whether a restriction covers a client, scope or resource with one of the given names. For
+// KindAudience, pass the result of [AudienceNames], each of which may be restricted as a client or a resource.
+func Applies(r reader.Restriction, kind Kind, names ...string) bool {
 	restricted, target := Target(r)
-	if restricted != kind {
-		return false
+	if kind == KindAudience && (restricted == KindClient || restricted == KindResource) {
+		kind = restricted
 	}
 	// The ID of a client with a metadata document is a URL, and its server may accept other spellings.
-	return target == name || (kind != KindScope && NormalizeResource(target) == NormalizeResource(name))
+	return restricted == kind && slices.ContainsFunc(names, func(name string) bool {
+		return target == name || (kind != KindScope && sameResource(target, name))
+	})
 }
 
 // decider holds the state of one call to [Decide].
@@ -162,15 +168,16 @@ type decider struct {
 	dependsOn func(string) []string
 }
 
-// check returns nil if the user passes every restriction of a target.
-func (d *decider) check(kind Kind, name string) *Refusal {
+// check returns nil if the user passes every restriction of a target with the given names.
+func (d *decider) check(kind Kind, names ...string) *Refusal {
 	for _, r := range d.login.Restrict {
-		if !Applies(r, kind, name) {
+		if !Applies(r, kind, names...) {
 			continue
 		}
-		rule, err := d.user.findAllowing(r.Allow, fmt.Sprintf("login.restrict for %s %s", kind, name))
+		restricted, target := Target(r)
+		rule, err := d.user.findAllowing(r.Allow, fmt.Sprintf("login.restrict for %s %s", restricted, target))
 		if err != nil {
-			return &Refusal{Kind: kind, Target: name, Reason: err.Error()}
+			return &Refusal{Kind: kind, Target: names[0], Reason: err.Error()}
 		}
 		d.Rules = append(d.Rules, rule)
 	}
@@ -190,14 +197,16 @@ func (d *decider) narrowAudience(request Request) *Refusal {
 
 	d.Audience = nil
 	for _, resource := range audience {
-		switch refusal := d.check(KindResource, resource); {
-		case refusal == nil:
+		refusal := d.check(KindAudience, AudienceNames(resource, request.Resources)...)
+		if refusal == nil {
 			d.Audience = append(d.Audience, resource)
-		case len(request.Named) > 0:
-			return refusal
-		default:
-			d.Dropped = append(d.Dropped, refusal)
+			continue
 		}
+		refusal.Kind = KindResource
+		if len(request.Named) > 0 {
+			return refusal
+		}
+		d.Dropped = append(d.Dropped, refusal)
 	}
 	if len(d.Audience) == 0 {
 		return &Refusal{Kind: KindAudience, Target: audience[0], Reason: "no audience remains: " + d.Dropped[0].Reason}

@@ -99,6 +99,43 @@ func TestDecideAppliesRestrictions(t *testing.T) {
 	}
 }
 
+func TestDecideCoversEachNameOfAnApplication(t *testing.T) {
+	resources := []reader.Resource{
+		{URI: "https://ledger.example/mcp", IntrospectionClient: "ledger"},
+		{URI: "https://a.example", IntrospectionClient: "gateway"},
+		{URI: "https://b.example", IntrospectionClient: "gateway"},
+	}
+	audience := []string{"https://LEDGER.example/mcp/", "ledger", "https://a.example", "https://b.example", "gateway", "kube"}
+	for target, want := range map[string]string{
+		`"resource": "https://ledger.example/mcp"`: "https://LEDGER.example/mcp/ ledger",
+		`"resource": "ledger"`:                     "https://LEDGER.example/mcp/ ledger",
+		`"client": "ledger"`:                       "https://LEDGER.example/mcp/ ledger",
+		`"client": "kube"`:                         "kube",
+		`"client": "gateway"`:                      "https://a.example https://b.example gateway",
+		`"resource": "https://a.example"`:          "https://a.example", // the gateway also serves an open resource
+		`"scope": "kube"`:                          "",
+	} {
+		login := parseLogin(t, `"allow": [{"sub": "u1"}], "restrict": [{`+target+`, "allow": [{"groups": "sre"}]}]`)
+		request := Request{Client: "web", Audience: audience, Resources: resources}
+		var dropped []string
+		for _, refusal := range Decide(login, parseUser(t, `"groups": "sales"`), request).Dropped {
+			dropped = append(dropped, refusal.Target)
+		}
+		if got := strings.Join(dropped, " "); got != want {
+			t.Errorf("%s drops %q, want %q", target, got, want)
+		}
+		if d := Decide(login, parseUser(t, `"groups": "sre"`), request); !slices.Equal(d.Audience, audience) {
+			t.Errorf("%s leaves an allowed user only %q", target, d.Audience)
+		}
+	}
+
+	// A client that introspects for a restricted resource may also be a website for everyone.
+	login := parseLogin(t, `"allow": [{"sub": "u1"}], "restrict": [{"resource": "https://ledger.example/mcp", "allow": []}]`)
+	if d := Decide(login, parseUser(t, `"groups": "sales"`), Request{Client: "ledger", Resources: resources}); d.Refusal != nil {
+		t.Errorf("the login to the introspection client is refused: %v", d.Refusal)
+	}
+}
+
 func TestNormalizeResourceJoinsOnlyTheSpellingsOfOneResource(t *testing.T) {
 	seen := map[string]bool{}
 	for _, spellings := range [][]string{

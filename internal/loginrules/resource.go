@@ -4,7 +4,30 @@ import (
 	"net/url"
 	"path"
 	"strings"
+
+	"github.com/cpctl/cpctl/pkg/reader"
 )
+
+// AudienceNames returns an item of an audience, followed by the other names of the API that accepts it: the
+// introspection client of a resource, or the only resource of an introspection client. A client that
+// introspects for several resources is a name of each, but it is unclear which of them it stands for.
+func AudienceNames(audience string, resources []reader.Resource) []string {
+	names := []string{audience}
+	var served []string
+	for _, r := range resources {
+		if r.IntrospectionClient == audience {
+			served = append(served, r.URI)
+		} else if r.IntrospectionClient != "" && sameResource(r.URI, audience) {
+			names = append(names, r.IntrospectionClient)
+		}
+	}
+	if len(served) == 1 {
+		names = append(names, served[0])
+	}
+	return names
+}
+
+func sameResource(a, b string) bool { return NormalizeResource(a) == NormalizeResource(b) }
 
 // NormalizeResource returns the same text for all spellings of a resource. It ignores what URL libraries
 // and servers commonly change: the case of the scheme and host, a default port, a dot after the host,

@@ -47,6 +47,10 @@ func isCovered(old store.SessionRevocation, list []store.SessionRevocation) bool
 	})
 }
 
+// lockoutReserve is the room in a tenant's document, in bytes, that new revocations leave for deny rules.
+// Unlike the tenant's other fields, revocations cannot be removed to make room.
+const lockoutReserve = 4 << 10
+
 // RevokeSessions adds a revocation to a tenant, in place of those that it covers. It reports whether the
 // list had room, which it always has for a revocation without claims.
 func RevokeSessions(t *store.Tenant, r store.SessionRevocation) (fits bool) {
@@ -58,7 +62,11 @@ func RevokeSessions(t *store.Tenant, r store.SessionRevocation) (fits bool) {
 			kept = append(kept, old)
 		}
 	}
-	return t.SetSessionRevocations(append(kept, r))
+	grows := len(r.Claims) > 0 && len(kept) == len(t.SessionRevocations)
+	if !t.SetSessionRevocations(append(kept, r)) {
+		return false
+	}
+	return !grows || len(store.Encode(t)) <= store.MaxDocument-lockoutReserve
 }
 
 // KeepsSessions reports whether the next version of a tenant still has each unexpired session revocation

@@ -2,8 +2,10 @@ package revocation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -31,6 +33,42 @@ func TestRevokeSessionsOfEveryoneFitsAFullListAndAnEarlierClock(t *testing.T) {
 	}
 	if !KeepsSessions(full, &next, 100) || KeepsSessions(&next, full, 100) {
 		t.Error("the new revocation must replace the old ones, but not the reverse")
+	}
+}
+
+func TestRevokeSessionsLeavesRoomForDenyRules(t *testing.T) {
+	rules := func(count int, padding string) string {
+		var list []string
+		for i := range count {
+			list = append(list, fmt.Sprintf(`{"email": "former.employee%d%s@acme.example"}`, i, padding))
+		}
+		return strings.Join(list, ",")
+	}
+	tenant, err := store.CompleteTenant(nil, []byte(`{"slug": "acme", "login": {"upstream": "corp", "allow": [`+rules(300, strings.Repeat("x", 100))+`]}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	revoke := func(sub string) bool {
+		next := *tenant
+		fits := RevokeSessions(&next, store.SessionRevocation{ID: sub, Claims: map[string]string{"sub": sub}, RevokedAt: 100})
+		if fits {
+			tenant = &next
+		}
+		return fits
+	}
+	count := 0
+	for revoke(fmt.Sprint(count)) {
+		count++
+	}
+	if count == 0 || count >= doclimit.SessionRevocations {
+		t.Fatalf("%d revocations fit, so the size was not the limit", count)
+	}
+
+	if tenant, err = store.CompleteTenant(tenant, []byte(`{"login": {"deny": [`+rules(30, "")+`]}}`)); err != nil {
+		t.Fatalf("no room for deny rules: %v", err)
+	}
+	if !revoke("0") {
+		t.Error("a revocation that replaces another one was refused")
 	}
 }
 

@@ -225,7 +225,7 @@ func (p *Provider) restrict(_ context.Context, session provider.Session, user ma
 	}
 	var readErr error
 	request := loginrules.Request{
-		Client: session.Client.ClientID, Scopes: requested.Scopes, Audience: requested.Audience,
+		Client: session.Client.ClientID, Scopes: requested.Scopes, Audience: requested.Audience, Resources: t.Resources,
 		DependsOn: func(name string) []string {
 			scope, err := p.cache.Scope(t.Slug, name)
 			if err == nil {

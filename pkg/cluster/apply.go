@@ -37,6 +37,10 @@ type ApplyRequest struct {
 	// owner. Versions without undo support reject the request because the owner is missing.
 	Undo uint64 `json:"undo,omitempty"`
 
+	// GuardAccess rejects the change unless it passes [plan.Plan.CheckAccess]. Nodes of earlier versions
+	// reject such a request, instead of ignoring the field.
+	GuardAccess bool `json:"guard_access,omitempty"`
+
 	// OmitUpgradeWarnings is for a caller that knows that no earlier provider reads the published files.
 	OmitUpgradeWarnings bool `json:"omit_upgrade_warnings,omitempty"`
 

@@ -148,6 +148,8 @@ type Answer struct {
 	DryRun       bool            `json:"dry_run,omitempty"`       // validated but not committed
 	Changed      bool            `json:"changed,omitempty"`       // the object was changed or deleted after the original request; set only if Replayed is true
 
+	Warnings []string `json:"warnings,omitempty"` // how the change affects access; Note has them too
+
 	Difference []store.FieldDifference `json:"difference,omitempty"` // set if Request.Differ is true
 
 	EffectiveAt store.Time `json:"effective_at,omitempty"` // key.rotate: when the new key starts signing

@@ -1,54 +1,47 @@
 package plan
 
 import (
-	"github.com/cpctl/cpctl/internal/base/kinds"
+	"slices"
+
 	"github.com/cpctl/cpctl/internal/loginreview"
-	"github.com/cpctl/cpctl/pkg/mutation"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
-// reviewLogins adds the warnings for the logins of the planned tenants, and checks that each new
-// restriction has a target.
+// CheckAccess returns an error if executing the plan in the state img would end a lockout or a restriction,
+// or take a tenant offline. img may be newer than the state that the plan was computed for.
+func (p *Plan) CheckAccess(img *store.Image) error { return loginreview.Guard(p.change(img)) }
+
+func (p *Plan) change(img *store.Image) loginreview.Change {
+	return loginreview.Change{Before: img, Docs: p.Documents(), Manifests: p.manifests}
+}
+
+// reviewAccess adds the warnings about access, and checks that each new restriction has a target.
 //
 // A missing target is only a warning for a restore, an undo and a new tenant. These bring back a state
 // that has existed, in which the target may have been deleted or may be a self-registered client.
-func (p *planner) reviewLogins() error {
-	var docs []mutation.StageDoc
-	for i := range p.plan.Objects {
-		o := &p.plan.Objects[i]
-		w := p.wanted[o.path]
-		if w == nil || o.payload == nil || (w.Kind != kinds.Tenant && w.Archived == nil) {
-			continue
-		}
-		next, err := store.NewDoc(o.path, o.payload)
-		if err != nil {
-			return err
-		}
-		warnings, err := loginreview.Warnings(p.img.Get(o.path), next, w.Archived != nil)
-		if err != nil {
-			return err
-		}
-		p.plan.Warnings = append(p.plan.Warnings, warnings...)
-		p.plan.UpgradeWarnings = append(p.plan.UpgradeWarnings, loginreview.UpgradeWarnings(p.img.Get(o.path), next)...)
-
-		tenant, isTenant := next.Head.(*store.Tenant)
-		if !isTenant || tenant.Login == nil {
-			continue
-		}
-		if docs == nil {
-			docs = p.plan.Documents()
-		}
-		missing, err := loginreview.MissingTargets(p.img.Get(o.path), tenant, p.img, docs)
-		if err != nil {
-			return err
-		}
-		for _, f := range missing {
-			if w.Archived != nil || p.undo || o.Action == Create {
-				p.plan.Warnings = append(p.plan.Warnings, o.Name+": "+f.Path+": "+f.Message)
-			} else {
-				p.addError(w.Ref(), f.Path, "%s", f.Message)
-			}
+func (p *planner) reviewAccess(restore bool) error {
+	if !restore && !p.undo {
+		p.plan.manifests = make(map[string]bool, len(p.wanted))
+		for path := range p.wanted {
+			p.plan.manifests[path] = true
 		}
 	}
-	return nil
+	change := p.plan.change(p.img)
+	change.Restore = restore
+	findings, err := loginreview.Compare(change)
+
+	var warnings []string
+	for _, f := range findings {
+		needsTarget := !restore && !p.undo && p.img.Get(f.Object.Path()) != nil
+		switch {
+		case f.Kind == loginreview.MissingTarget && needsTarget:
+			p.addError(f.Object, f.Path, "%s", f.Message)
+		case f.Kind == loginreview.Upgrade:
+			p.plan.UpgradeWarnings = append(p.plan.UpgradeWarnings, f.String())
+		default:
+			warnings = append(warnings, f.String())
+		}
+	}
+	p.plan.Warnings = slices.Concat(warnings, p.plan.Warnings) // first, because a long list is truncated
+	return err
 }

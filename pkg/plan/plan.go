@@ -150,6 +150,8 @@ type Plan struct {
 
 	// UpgradeWarnings apply only if an earlier version of cpctl-provider reads the published files.
 	UpgradeWarnings []string
+
+	manifests map[string]bool // see [loginreview.Change]
 }
 
 // Named returns the planned objects, excluding system scopes that are created implicitly with a new
@@ -255,7 +257,8 @@ func New(img *store.Image, wanted []Wanted, o Options, source Source) (*Plan, er
 		return nil, err
 	}
 	slices.SortFunc(p.plan.Objects, func(a, b Object) int { return cmp.Compare(a.path, b.path) })
-	if err := p.reviewLogins(); err != nil {
+	restore := len(wanted) > 0 && wanted[0].Archived != nil // either all documents are archived or none are
+	if err := p.reviewAccess(restore); err != nil {
 		return nil, err
 	}
 	return p.plan, p.validationError()

@@ -82,6 +82,9 @@ func TestUnauthorizedStreamIsDeniedWithAReason(t *testing.T) {
 		wire.StreamApply: func(ctx context.Context, c *Client) error {
 			return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true}))
 		},
+		wire.StreamGuardedApply: func(ctx context.Context, c *Client) error {
+			return err2(c.Apply(ctx, manifestsOfSize(mib), cluster.ApplyRequest{DryRun: true, GuardAccess: true}))
+		},
 		wire.StreamDocuments: func(ctx context.Context, c *Client) error { return err2(c.State(ctx, cluster.StateRequest{})) },
 	}
 

@@ -54,8 +54,8 @@ func (c *Client) Apply(ctx context.Context, wanted []plan.Wanted, args cluster.A
 // sendManifests makes one attempt to apply the manifests.
 func (c *Client) sendManifests(ctx context.Context, wanted []plan.Wanted, args cluster.ApplyRequest) (*cluster.Applied, error) {
 	var objects []plan.Object
-	reply, err := c.stream(ctx, wire.StreamRequest{Op: wire.StreamApply, Apply: &args}, func(conn net.Conn) (err error) {
-		sent, err := wire.SendManifests(wire.DeadlineConn{Conn: conn}, wanted)
+	reply, err := c.stream(ctx, wire.ApplyStream(&args), func(conn net.Conn) (err error) {
+		sent, err := wire.SendManifests(wire.DeadlineConn{Conn: conn}, &args, wanted)
 		switch {
 		case err != nil && sent:
 			return errors.Join(wire.ErrBroken, err)

@@ -238,7 +238,7 @@ func documentName(kind, tenant, name string) string {
 // serverMembers lists the fields that are ignored in a patch. They are accepted so that command
 // output, which contains them, can be used as input. The exception is "registered", which is
 // honored when a client is created.
-var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed", "published"}
+var serverMembers = []string{"uid", "create_revision", "revision", "created_at", "updated_at", "updated_by", "applied", "ended_secrets", "registered", "registration_token_hash", "locked_fields", "index", "replayed", "published", "warnings"}
 
 // fixedMember is a field that a patch may omit but not change.
 type fixedMember struct{ name, value string }

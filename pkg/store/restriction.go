@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/base/doclimit"
 	"github.com/cpctl/cpctl/internal/base/jsontree"
 )
 
@@ -27,10 +28,7 @@ type SessionRevocation struct {
 	RevokedAt Time              `json:"revoked_at"`
 }
 
-const (
-	maxRestrictions       = 500
-	maxSessionRevocations = 200
-)
+const maxRestrictions = 500
 
 func checkRestrictions(restrictions []Restriction, errs *fieldErrors) {
 	if len(restrictions) > maxRestrictions {
@@ -83,7 +81,7 @@ func (t *Tenant) SetSessionRevocations(revocations []SessionRevocation) (fits bo
 	if len(revocations) == 0 || (len(revocations) == 1 && len(revocations[0].Claims) == 0) {
 		return true
 	}
-	return len(revocations) <= maxSessionRevocations && canonicalSize(t, &t.Meta, nil) <= MaxDocument-serverReserve
+	return len(revocations) <= doclimit.SessionRevocations && canonicalSize(t, &t.Meta, nil) <= MaxDocument-serverReserve
 }
 
 // guardLogin converts the tenant's login to the form in which it is stored and published.

@@ -189,6 +189,21 @@ func TestApplyRejectsAStaleFingerprint(t *testing.T) {
 	node.want(200, "", "GET", "/v1/tenants/acme", "", "If-Match", etag)
 }
 
+func TestGuardAccessAndWarningsOverHTTP(t *testing.T) {
+	t.Parallel()
+	node := socket(t, live.Found(t, 1).Nodes[0])
+	const tenant = `{"kind":"tenant","slug":"acme","login":{"upstream":"corp","allow":[{"groups":"eng"}],"deny":[]}}`
+	node.want(200, `"created": 1`, "POST", "/v1/apply?guard_access=true", tenant)
+	node.want(200, "may match nobody", "PATCH", "/v1/tenants/acme", `{"login":{"deny":[{"email":"mailto:ana@acme.example"}]}}`)
+
+	node.want(200, `"code": "refused"`, "POST", "/v1/diff?guard_access=true", tenant)
+	node.want(409, "login.deny is lifted", "POST", "/v1/apply?guard_access=true", tenant)
+	node.want(200, "login.deny is lifted", "POST", "/v1/apply", tenant)
+	if note := node.want(200, "loses its login", "PATCH", "/v1/tenants/acme", `{"login":null}`).header.Get("Cpctl-Note"); !strings.Contains(note, "loses its login") {
+		t.Errorf("the note is %q", note)
+	}
+}
+
 func TestRolesAreEnforcedOverTLS(t *testing.T) {
 	t.Parallel()
 	c := live.Found(t, 1)

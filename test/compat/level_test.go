@@ -110,6 +110,31 @@ func TestRestrictionsNeedEveryNodeButNoMirrorUpgraded(t *testing.T) {
 	mirror.Matches(p.Nodes[0], "acme")
 }
 
+// A 0.6.0 node would ignore a new field of the request, so it must not take part in a guarded apply.
+func TestGuardAccessIsNotIgnoredByAnEarlierNode(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	p := foundPair(t, []version{build(t, "2fc8e3a5"), today, today})
+	p.must(0, "tenant", "create", "acme", "--set", `login={"upstream":"corp","allow":[{"groups":"eng"}],"deny":[{"sub":"ana"}]}`)
+	manifest := []byte(`{"kind": "tenant", "slug": "acme", "login": {"upstream": "corp", "allow": [{"groups": "eng"}], "deny": []}}`)
+	for leader := range 2 {
+		p.lead(leader)
+		for i, n := range p.Nodes {
+			want := "older version"
+			if leader != 0 && i != 0 {
+				want = "login.deny is lifted"
+			}
+			r := p.Cpctl(n.Server(), manifest, "apply", "-f", "-", "--guard-access")
+			if r.Exit != 8 || !strings.Contains(r.Stderr, want) {
+				t.Errorf("through node %d to leader %d: exit %d and %q, want 8 and %q", i, leader, r.Exit, r.Stderr, want)
+			}
+		}
+	}
+	if r := p.must(1, "tenant", "get", "acme", "-o", "json"); !strings.Contains(string(r.Stdout), `"ana"`) {
+		t.Errorf("the deny rule is gone: %s", r.Stdout)
+	}
+}
+
 // protect is a request that needs feature level 2.
 var protect = []string{"tenant", "update", "acme", "--set", "protected=true"}
 

@@ -10,6 +10,8 @@ type sessionRevocation struct {
 	Claims struct{ Sub string } // empty for all sessions
 }
 
+type restriction struct{ Client string }
+
 var loginSteps = []step{
 	{"session revoke", weights{logins: 4}, func(w *world) bool {
 		who := pick(w, "ana", "bob", "")
@@ -46,6 +48,27 @@ var loginSteps = []step{
 			w.violate(guardedLogin, "tenant access does not show that %s is restricted: %s", w.client, r)
 		}
 		return true
+	}},
+	{"apply --guard-access", weights{logins: 3, undo: 1}, func(w *world) bool {
+		if !w.needTenant() {
+			return false
+		}
+		// The manifest ends every restriction, which is allowed only if none has a target.
+		hasTarget := func(r restriction) bool {
+			_, exists := w.now.clients[clientRef{w.tenant, r.Client}]
+			return exists
+		}
+		login := w.now.tenants[w.tenant].Login
+		opens := login != nil && slices.ContainsFunc(login.Restrict, hasTarget)
+		manifest := "kind: tenant\nslug: " + w.tenant + "\nlogin: {upstream: corp, allow: [{groups: eng}], restrict: []}\n"
+		r := w.write("apply -f %s --guard-access", w.writeFile("manifest", ".yaml", manifest))
+		if opens && (r.ok() || len(changedPaths(w.before, w.now)) > 0) {
+			w.violate(guardedLogin, "a guarded apply removed a restriction: %s", r)
+		}
+		if !opens && strings.Contains(r.stderr, "no longer restricted, and is open") {
+			w.violate(guardedLogin, "a guarded apply was refused although it opens nothing: %s", r)
+		}
+		return w.applied(r)
 	}},
 }
 

@@ -43,7 +43,7 @@ type tenant struct {
 	} `json:"key_policy"`
 	Login *struct {
 		Upstream string
-		Restrict []any
+		Restrict []restriction
 	}
 	Revocations []sessionRevocation `json:"session_revocations"`
 }

@@ -35,6 +35,12 @@ func (s *State) Apply(_ context.Context, wanted []plan.Wanted, a cluster.ApplyRe
 		return nil, refusal
 	}
 
+	if a.GuardAccess {
+		if err := p.CheckAccess(s.Image); err != nil {
+			return nil, err
+		}
+	}
+
 	applied := cluster.AppliedBy(p)
 	applied.DryRun = true
 	applied.Index = s.Image.Index

@@ -99,6 +99,7 @@ type Deletion struct {
 	Revision      uint64   `json:"revision"`
 	Index         uint64   `json:"index"`
 	Replayed      bool     `json:"replayed"`
+	Warnings      []string `json:"warnings,omitempty"`
 
 	Saved    *mutation.Saved `json:"saved,omitempty"`     // the archive of a deleted tenant
 	NotSaved string          `json:"not_saved,omitempty"` // why no archive was saved
@@ -113,6 +114,7 @@ func DeletionOf(ans *mutation.Answer) Deletion {
 		Revision:      ans.Revision,
 		Index:         ans.Index,
 		Replayed:      ans.Replayed,
+		Warnings:      ans.Warnings,
 		Saved:         ans.Saved,
 		NotSaved:      ans.NotSaved,
 	}
@@ -145,6 +147,9 @@ func AnswerDocument(ans *mutation.Answer) (json.RawMessage, error) {
 	more := []output.Field{{"index", ans.Index}, {"replayed", ans.Replayed}, {"published", ans.Published}}
 	if ans.Secret != "" {
 		more = append(more, output.Field{"client_secret", ans.Secret})
+	}
+	if len(ans.Warnings) > 0 {
+		more = append(more, output.Field{"warnings", ans.Warnings})
 	}
 	if ans.EffectiveAt != 0 {
 		more = append(more, output.Field{"effective_at", ans.EffectiveAt})

@@ -8,4 +8,7 @@ const (
 
 	// RevokedKeys is the maximum number of revoked keys that a keyset lists.
 	RevokedKeys = 32
+
+	// SessionRevocations is the maximum length of a tenant's session_revocations.
+	SessionRevocations = 200
 )

@@ -51,6 +51,8 @@ func NewApply(env *cli.Env) *cobra.Command {
 			"is reset to its default. Fields that no manifest has ever set are left alone.\n\n" +
 			"Objects are deleted only with --prune, after you confirm or pass --yes. If more than\n" +
 			"--max-deletes objects would be deleted, the command exits with 8.\n\n" +
+			"A change that lifts a lockout, such as a deny rule or a disabled client, prints a warning. In a\n" +
+			"pipeline, pass --guard-access, which makes the command exit with 8 instead.\n\n" +
 			"Manifests never contain secrets. Either refer to a client's secret (client_secret: {file: PATH}\n" +
 			"or {env: NAME}), or pass --secrets-out DIR to generate one for each new client that needs it.\n\n" +
 			"If an object is modified between computing the diff and applying it, the command exits with 5\n" +
@@ -137,6 +139,7 @@ func (a *applyFlags) source(cmd *cobra.Command) (*manifests, error) {
 		return nil, err
 	}
 	a.options = p.Options
+	a.guardAccess = a.guardAccess || p.GuardAccess
 	if p.MaxDeletes != nil && !cmd.Flags().Changed("max-deletes") {
 		a.maxDeletes = *p.MaxDeletes
 	}
@@ -162,7 +165,7 @@ func (a *applyFlags) run(ctx context.Context, c cli.Cluster, wanted *manifests, 
 	// A preview is required only if the apply can delete objects or generate secrets, or if it must
 	// match a saved plan.
 	depends := wanted.plan != nil || a.options.Prune || a.options.PruneTenants || a.secretsOut != ""
-	args := cluster.ApplyRequest{RequestID: a.requestID, Options: a.options}
+	args := cluster.ApplyRequest{RequestID: a.requestID, Options: a.options, GuardAccess: a.guardAccess}
 	if depends {
 		args.MaxDeletes = a.maxDeletes
 	} else {

@@ -37,6 +37,9 @@ type planFile struct {
 	MaxDeletes *int   `json:"max_deletes,omitempty"`
 	SecretsOut string `json:"secrets_out,omitempty"`
 
+	// GuardAccess makes the plan apply with --guard-access. Earlier versions reject a plan that has it.
+	GuardAccess bool `json:"guard_access,omitempty"`
+
 	// Pin restricts the plan to the cluster that its values files name, by ID.
 	Pin *manifest.Pin `json:"pin,omitempty"`
 }
@@ -57,6 +60,7 @@ func (f *manifestFlags) savePlan(path string, m *manifests, a *cluster.Applied) 
 		Secrets:       m.secrets,
 		MaxDeletes:    &f.maxDeletes,
 		SecretsOut:    f.secretsOut,
+		GuardAccess:   f.guardAccess,
 	}
 	if len(m.pins) > 0 {
 		p.Pin = &manifest.Pin{Cluster: cmp.Or(m.clusterID, m.pins[0].Cluster), Where: m.pins[0].Where} // an archive has no ID to resolve it to

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +17,6 @@ import (
 	"github.com/cpctl/cpctl/cmd/internal/writing"
 	"github.com/cpctl/cpctl/internal/drift"
 	"github.com/cpctl/cpctl/pkg/cluster"
-	"github.com/cpctl/cpctl/pkg/plan"
 	"github.com/cpctl/cpctl/pkg/store"
 )
 
@@ -123,7 +121,7 @@ func (m *manifestFlags) preview(ctx context.Context, c reading.Source, wanted *m
 
 // compare requests the diff, including the checks that an apply performs.
 func (m *manifestFlags) compare(ctx context.Context, c reading.Source, wanted *manifests) (*cluster.Applied, error) {
-	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.againstArchive, Options: m.options, MaxDeletes: m.maxDeletes, Drift: m.drift}
+	args := cluster.ApplyRequest{DryRun: true, Check: !wanted.againstArchive, Options: m.options, MaxDeletes: m.maxDeletes, GuardAccess: m.guardAccess, Drift: m.drift}
 	if wanted.plan != nil {
 		args.Fingerprint = wanted.plan.Fingerprint
 	}
@@ -181,11 +179,6 @@ func showDifference(e *cli.Env, a *cluster.Applied) error {
 	if e.Flags.Output == cli.FormatMarkdown {
 		_, err := io.WriteString(e.Out, difference.Markdown(a, ""))
 		return err
-	}
-	for _, o := range a.Objects {
-		if on := slices.IndexFunc(o.Fields, func(f plan.Field) bool { return f.Path == "enabled" && string(f.New) == "true" }); on >= 0 && o.Action == plan.Update {
-			e.Note("%s was disabled in the cluster, but its manifest enables it", o.Name)
-		}
 	}
 	if err := difference.Write(e.Wrapped(), e.Painter(), a.Objects); err != nil {
 		return err

@@ -47,11 +47,14 @@ func NewLint(env *cli.Env) *cobra.Command {
 			"  unused-client       a client in the cluster without a reported use for 90 days\n" +
 			"  issuer-collision    two tenants whose issuers are served at the same URLs\n" +
 			"  deny-wildcard       a rule of login.deny that looks like a pattern, and so matches nobody\n" +
+			"  deny-mismatch       a rule of login.deny with pasted text, or a subject of another upstream\n" +
 			"  missing-target      an entry of login.restrict whose client, scope or resource does not exist\n" +
+			"  open-name           a restricted application that stays open under another name\n" +
+			"  tenant-nearly-full  a tenant at 80% of its size or of its session revocations\n" +
 			"  placeholder         a ${NAME} in a manifest that is checked without --values\n" +
 			"  invalid-manifest    a manifest that a new cluster would reject\n\n" +
 			"Manifests describe only part of the state, so the \"no-\" rules (except no-pkce), the \"old-\"\n" +
-			"rules and the \"missing-\" rules apply only to the cluster. To check the secrets, quotas and\n" +
+			"rules and missing-scope apply only to the cluster. To check the secrets, quotas and\n" +
 			"scopes of manifests, use \"cpctl diff\".\n\n" +
 			"Use -t SLUG to check a single tenant. With -f, it sets the tenant of manifests that have none.",
 		Example: "  cpctl lint -t acme\n  cpctl lint -f tenants/ --exit-code",

@@ -23,15 +23,16 @@ import (
 
 // manifestFlags are the flags that diff and apply share.
 type manifestFlags struct {
-	env        *cli.Env
-	files      []string
-	values     []string // paths given by --values
-	options    plan.Options
-	maxDeletes int
-	secretsOut string
-	drift      *drift.Options // nil if a diff should not report drift
-	strict     bool           // drift counts as a difference
-	offline    bool           // no apply will follow, so secrets are not needed
+	env         *cli.Env
+	files       []string
+	values      []string // paths given by --values
+	options     plan.Options
+	maxDeletes  int
+	guardAccess bool
+	secretsOut  string
+	drift       *drift.Options // nil if a diff should not report drift
+	strict      bool           // drift counts as a difference
+	offline     bool           // no apply will follow, so secrets are not needed
 
 	warnings []string // about placeholders; printed by warn
 }
@@ -46,6 +47,7 @@ func newManifestFlags(env *cli.Env, cmd *cobra.Command) *manifestFlags {
 	fs.BoolVar(&m.options.Prune, "prune", false, "delete this owner's clients and scopes that are no longer in the manifests, within the tenants that the manifests mention")
 	fs.BoolVar(&m.options.PruneTenants, "prune-tenants", false, "delete this owner's tenants that are no longer in the manifests, with all their objects")
 	fs.IntVar(&m.maxDeletes, "max-deletes", 10, "fail if more than `N` objects would be deleted, including the contents of deleted tenants")
+	fs.BoolVar(&m.guardAccess, "guard-access", false, "fail if the change would end a lockout or a restriction, rename an upstream, or remove a tenant's issuer or login")
 	return m
 }
 

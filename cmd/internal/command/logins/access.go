@@ -165,7 +165,7 @@ func (t *tenant) closedBecause(r row) string {
 		return ""
 	case !c.Enabled:
 		return "the client is disabled"
-	case !slices.Contains(c.GrantTypes, store.GrantAuthorizationCode) && !slices.Contains(c.GrantTypes, store.GrantDeviceCode):
+	case !loginrules.LogsInPeople(c.GrantTypes):
 		return "the client is a service"
 	case len(c.IdentityProviders) > 0 && !slices.Contains(c.IdentityProviders, t.Login.Upstream):
 		return "the client's identity_providers exclude " + t.Login.Upstream
@@ -191,13 +191,12 @@ func (t *tenant) who(r row) string {
 			}
 		}
 	case r.Kind == loginrules.KindClient && c != nil:
-		audience := c.Audience
-		if len(audience) == 0 {
-			audience = []string{c.ClientID}
-		}
 		isOpen := func(resource string) bool { return t.restrictions(loginrules.KindResource, resource) == nil }
-		if !slices.ContainsFunc(audience, isOpen) {
-			conditions = append(conditions, "only those who may use resource "+strings.Join(audience, " or "))
+		coversID := func(r reader.Restriction) bool { return loginrules.Applies(r, loginrules.KindResource, c.ClientID) }
+		if len(c.Audience) > 0 && !slices.ContainsFunc(c.Audience, isOpen) {
+			conditions = append(conditions, "only those who may use resource "+strings.Join(c.Audience, " or "))
+		} else if len(c.Audience) == 0 && slices.ContainsFunc(t.Login.Restrict, coversID) {
+			conditions = append(conditions, "only those who may use resource "+c.ClientID)
 		}
 	}
 	if len(conditions) == 0 {
@@ -208,8 +207,12 @@ func (t *tenant) who(r row) string {
 
 // restrictions describes each restriction of a target.
 func (t *tenant) restrictions(kind loginrules.Kind, name string) (descriptions []string) {
+	names := []string{name}
+	if kind == loginrules.KindResource {
+		kind, names = loginrules.KindAudience, loginrules.AudienceNames(name, t.Resources)
+	}
 	for _, r := range t.Login.Restrict {
-		if loginrules.Applies(r, kind, name) {
+		if loginrules.Applies(r, kind, names...) {
 			descriptions = append(descriptions, loginreview.Who(r.Allow))
 		}
 	}
@@ -222,7 +225,7 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 	if r.Reason = t.closedBecause(*r); r.Reason != "" {
 		return
 	}
-	request := loginrules.Request{DependsOn: t.dependencies}
+	request := loginrules.Request{DependsOn: t.dependencies, Resources: t.Resources}
 	switch r.Kind {
 	case loginrules.KindClient:
 		request.Client = r.Name

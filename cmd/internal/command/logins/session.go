@@ -71,6 +71,9 @@ your providers first: after a revocation, version 0.5.0 refuses every user of th
 		if err != nil {
 			return err
 		}
+		if err := loginreview.CheckRevocation(slug, claims); err != nil { // an earlier leader would accept them
+			return err
+		}
 
 		ref := store.Ref{Kind: kinds.Tenant, Tenant: slug}
 		what := "all sessions of " + ref.String()

@@ -70,6 +70,7 @@ var (
 		{"take_over", "boolean", "take over objects that belong to another owner"},
 		{"prune", "boolean", "in the manifests' tenants, delete this owner's clients and scopes that are no longer in the manifests"},
 		{"prune_tenants", "boolean", "also delete this owner's tenants that are no longer in the manifests, with all their objects"},
+		{"guard_access", "boolean", "reject the request if it would end a lockout or a restriction, rename an upstream, or remove a tenant's issuer or login"},
 		{"max_deletes", "integer", "reject the request if it would delete more objects than this, including those of deleted tenants (default 10)"},
 	}
 	applyParams = append(slices.Clip(diffParams),
@@ -249,6 +250,7 @@ func send(c Calls, r *request, args cluster.ApplyRequest) (any, error) {
 		Prune:        r.isTrue("prune"),
 		PruneTenants: r.isTrue("prune_tenants"),
 	}
+	args.GuardAccess = r.isTrue("guard_access")
 	args.MaxDeletes = r.number("max_deletes", 10)
 	if err := store.CheckOwner(args.Owner); err != nil {
 		return nil, cli.Usagef("owner: %v", err)

@@ -133,6 +133,7 @@ func addDocument(all object, kind string) error {
 	properties["index"] = object{"type": "integer", "description": "Index of the change in the Raft log."}
 	properties["replayed"] = object{"type": "boolean", "description": "Whether the request was a retry of one that had already completed."}
 	properties["published"] = object{"type": "boolean", "description": "Whether the node's published files show the change."}
+	properties["warnings"] = object{"type": "array", "items": object{"type": "string"}, "description": "How the change affects access."}
 	if kind == kinds.Client {
 		properties["client_secret"] = object{"type": "string", "description": "The secret that the request generated."}
 	}

@@ -22,6 +22,7 @@ type Completion struct {
 	before    []byte     // the document before the change; nil if the command creates it
 	unchanged *store.Doc // the stored document, if it already matches the request
 	note      string     // returned to the caller
+	warnings  []string   // the part of note that is about access
 	secret    string     // the generated secret, returned to the caller
 
 	outcome     mutation.Outcome // overrides the operation's default outcome if not empty
@@ -40,6 +41,7 @@ func (c *Completion) Answer(img *store.Image, index uint64, res applier.Result) 
 		Outcome:  cmp.Or(c.outcome, mutation.OutcomeOf(c.op)),
 		Name:     c.Ref.String(),
 		Note:     c.note,
+		Warnings: c.warnings,
 		Secret:   c.secret,
 		Index:    index,
 		Revision: res.Revision,

@@ -107,7 +107,7 @@ func (r *PendingRequest) Complete(img *store.Image, now store.Time) (*Completion
 		return nil, refusal
 	}
 	if err == nil {
-		err = cmp.Or(c.checkIssuer(img), c.reviewLogin(img))
+		err = cmp.Or(c.checkIssuer(img), c.reviewAccess(img))
 	}
 	if c.lowersMaxAge && need.Level < SettingsLevel && !r.OmitNewDefaults {
 		need.Level, need.Because = SettingsLevel, "lowering jwks_max_age"

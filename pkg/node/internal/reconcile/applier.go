@@ -274,7 +274,7 @@ func (a *Applier) try(ctx context.Context, r *request) (answer *cluster.Applied,
 	switch {
 	case err != nil:
 		return nil, false, err
-	case outcome.Err == errIssuerTaken, outcome.Err == errTenantReplaced:
+	case outcome.Err == errIssuerTaken, outcome.Err == errTenantReplaced, outcome.Err == errAccessChanged:
 		return nil, true, nil
 	case outcome.Err != nil:
 		return nil, false, outcome.Err

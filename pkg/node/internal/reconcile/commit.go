@@ -30,16 +30,15 @@ func (a *Applier) carryOut(ctx context.Context, r *request, p *plan.Plan, img *s
 	for _, d := range docs {
 		size += len(d.Bytes) + len(d.Path)
 	}
-	// Replacing a tenant blocks all other writers, which only the current user of the staging area
-	// may do.
-	if size <= maxInline && len(r.replaced) == 0 && (r.mode.restores() || allValid(docs)) {
+	// Only the current user of the staging area may block other writers.
+	if size <= maxInline && !r.blocksWriters() && (r.mode.restores() || allValid(docs)) {
 		change, err := changeOf(img, docs, "")
 		if err != nil {
 			return none, err
 		}
-		return a.propose(ctx, r, change, docs), nil
+		return a.propose(ctx, r, p, change), nil
 	}
-	return a.carryOutStaged(ctx, r, img, docs)
+	return a.carryOutStaged(ctx, r, p, img)
 }
 
 // allValid reports whether docs pass the applier's validation. The leader tolerates errors that a
@@ -55,8 +54,9 @@ func allValid(docs []mutation.StageDoc) bool {
 }
 
 // carryOutStaged uploads the documents to the stage, without blocking other writes, and commits them.
-func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Image, docs []mutation.StageDoc) (propose.Outcome, error) {
+func (a *Applier) carryOutStaged(ctx context.Context, r *request, p *plan.Plan, img *store.Image) (propose.Outcome, error) {
 	var none propose.Outcome
+	docs := p.Documents()
 	end, err := a.Turn.Take(ctx, staging.Caller{What: Operation, Request: r.RequestID, Actor: r.by.String(), Since: a.Node.Now()}, patience)
 	if err != nil {
 		return none, err
@@ -83,7 +83,7 @@ func (a *Applier) carryOutStaged(ctx context.Context, r *request, img *store.Ima
 	if err != nil {
 		return none, err
 	}
-	outcome := staging.UntilTaken(ctx, func() propose.Outcome { return a.propose(ctx, r, change, docs) })
+	outcome := staging.UntilTaken(ctx, func() propose.Outcome { return a.propose(ctx, r, p, change) })
 	if outcome.Err != nil || outcome.Result.Refusal != nil || outcome.Result.Replayed != nil {
 		stage.Abort()
 	}
@@ -102,9 +102,17 @@ func notApplied(err error) error {
 // errIssuerTaken reports that another tenant got one of a plan's issuers after the plan was checked.
 var errIssuerTaken = propose.NotProposed("another tenant has just taken the issuer")
 
-// propose proposes the change, which writes docs. It waits while a restore commits.
-func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutation, docs []mutation.StageDoc) propose.Outcome {
-	issuers := complete.IssuersOf(docs)
+// errAccessChanged reports that a concurrent write has made a plan fail [plan.Plan.CheckAccess].
+var errAccessChanged = propose.NotProposed("another request has just changed who has access")
+
+// blocksWriters reports whether no other write may be in flight while the request commits. A write that was
+// validated against a replaced tenant must not enter the log afterward. GuardAccess depends on documents
+// that the change does not write, and the applier compares only those that it does.
+func (r *request) blocksWriters() bool { return len(r.replaced) > 0 || r.GuardAccess }
+
+// propose proposes the change, which executes the plan p. It waits while a restore commits.
+func (a *Applier) propose(ctx context.Context, r *request, p *plan.Plan, change mutation.Mutation) propose.Outcome {
+	issuers := complete.IssuersOf(p.Documents())
 	build := func(now store.Time) (*mutation.Command, error) {
 		img := a.Node.Image()
 		if img.Get(applier.TimePath) != r.timeSet {
@@ -116,14 +124,15 @@ func (a *Applier) propose(ctx context.Context, r *request, change mutation.Mutat
 		if r.checkIssuers(img, issuers) != nil {
 			return nil, errIssuerTaken
 		}
+		if r.GuardAccess && p.CheckAccess(img) != nil {
+			return nil, errAccessChanged
+		}
 		command := r.command(img, now)
 		command.Mutations = []mutation.Mutation{change}
 		return command, r.revokedAccess(img, now).Revoke(command)
 	}
 
-	// Block other writers, so that a write that was validated against the old tenant cannot enter
-	// the log after the tenant is replaced.
-	if len(r.replaced) > 0 {
+	if r.blocksWriters() {
 		if err := a.Gate.Close(ctx); err != nil {
 			return propose.Outcome{Err: err}
 		}

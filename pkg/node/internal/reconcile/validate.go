@@ -23,6 +23,11 @@ func (a *Applier) check(img *store.Image, r *request, p *plan.Plan, command *mut
 	if err := r.checkIssuers(img, complete.IssuersOf(p.Documents())); err != nil {
 		return err
 	}
+	if r.GuardAccess {
+		if err := p.CheckAccess(img); err != nil {
+			return err
+		}
+	}
 	if r.mode.checksEverything() {
 		if err := checkDeletes(p.Count(plan.Delete), r.MaxDeletes); err != nil {
 			return err

@@ -103,19 +103,18 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 
 	// 2. List the documents that differ, and the signing keys and secrets that would be lost.
 	var warnings, access []string
+	restored := loginreview.Change{Before: live, Restore: true}
 	for change := range snapshot.Diff(live, d.target) {
 		was := live.Get(change.Path)
 		is := d.target.Get(change.Path)
 		d.result.Changes = append(d.result.Changes, change)
 		d.need.count(was, is)
 
+		doc := mutation.StageDoc{Path: change.Path}
 		if is != nil {
-			found, err := accessWarnings(was, is, d.target)
-			if err != nil {
-				return nil, err
-			}
-			access = append(access, found...)
+			doc.Bytes = is.Bytes
 		}
+		restored.Docs = append(restored.Docs, doc)
 
 		ref, err := store.ParsePath(change.Path)
 		if err != nil || change.Op != '~' {
@@ -134,6 +133,13 @@ func (r *Restorer) compare(live *store.Image, contents *snapshot.Contents, req R
 		if err != nil {
 			return nil, err
 		}
+	}
+	findings, err := loginreview.Compare(restored)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range findings {
+		access = append(access, f.String())
 	}
 	d.result.SetWarnings(append(access, warnings...))
 
@@ -257,21 +263,6 @@ func lostKeys(current, restored *store.Doc) ([]string, error) {
 	}
 
 	return lost, nil
-}
-
-// accessWarnings describes the access that restoring a document gives back, and the restrictions that have
-// no target in the restored state. current may be nil.
-func accessWarnings(current, restored *store.Doc, target *store.Image) ([]string, error) {
-	warnings, err := loginreview.Warnings(current, restored, true)
-	tenant, isTenant := restored.Head.(*store.Tenant)
-	if err != nil || !isTenant {
-		return warnings, err
-	}
-	missing, err := loginreview.MissingTargets(current, tenant, target, nil)
-	for _, f := range missing {
-		warnings = append(warnings, fmt.Sprintf("tenant/%s: %s: %s", tenant.Slug, f.Path, f.Message))
-	}
-	return append(loginreview.UpgradeWarnings(current, restored), warnings...), err
 }
 
 // secretWarnings describes the valid secrets of a client that the restore drops, or whose expiry it

@@ -137,6 +137,7 @@ var Streams = map[string]Stream{
 	wire.StreamRestore:            {mayNow(access.Restore), (*Server).receiveRestore, restoreEvent, clientSends},
 	wire.StreamRestoreWithoutKeys: {mayNow(access.Restore), (*Server).receiveRestoreWithoutKeys, restoreEvent, serverAccepts},
 	wire.StreamApply:              {mayInTenant(access.Read), (*Server).receiveManifests, applyEvent, serverAccepts},
+	wire.StreamGuardedApply:       {mayInTenant(access.Read), (*Server).receiveManifests, applyEvent, serverAccepts},
 	wire.StreamDocuments:          {mayInTenant(access.Read), (*Server).sendDocuments, nil, serverAccepts},
 }
 

@@ -60,8 +60,20 @@ const (
 	StreamRestoreWithoutKeys = "restore-without-keys"
 )
 
-// StreamApply sends manifests to the leader and returns the changed objects, both as JSON Lines.
-const StreamApply = "apply"
+// These streams send manifests to the leader and return the changed objects, both as JSON Lines. An apply
+// with [cluster.ApplyRequest.GuardAccess] has its own name, so that older servers reject it.
+const (
+	StreamApply        = "apply"
+	StreamGuardedApply = "guarded-apply"
+)
+
+// ApplyStream returns the request that starts an apply.
+func ApplyStream(args *cluster.ApplyRequest) StreamRequest {
+	if args.GuardAccess {
+		return StreamRequest{Op: StreamGuardedApply, Apply: args}
+	}
+	return StreamRequest{Op: StreamApply, Apply: args}
+}
 
 // StreamDocuments returns the documents of several tenants at one revision, as JSON Lines.
 const StreamDocuments = "documents"

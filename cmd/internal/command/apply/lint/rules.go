@@ -47,7 +47,10 @@ var warningRules = []rule{
 	{"issuer-collision", collidingIssuers},
 	{"unused-client", unusedClients},
 	{"deny-wildcard", denyWildcards},
+	{"deny-mismatch", denyMismatches},
 	{"missing-target", restrictionsWithoutTarget},
+	{"open-name", openNames},
+	{"tenant-nearly-full", tenantsNearlyFull},
 	{"placeholder", unfilledPlaceholders},
 	{"invalid-manifest", invalidManifests}, // after the rules whose findings it does not repeat
 }
@@ -328,12 +331,25 @@ func denyWildcards(c *check) {
 	}
 }
 
-// restrictionsWithoutTarget finds restrictions whose target has been deleted or renamed. It skips
-// manifests, because other manifests may define the target, and diff reports a new entry.
-func restrictionsWithoutTarget(c *check) {
-	targets := map[string]loginreview.Targets{}
+// denyMismatches finds deny rules with pasted text, or with the subject of another upstream.
+func denyMismatches(c *check) {
 	for _, t := range c.Tenants {
-		if !c.Manifests && t.Login != nil && len(t.Login.Restrict) > 0 {
+		if t.Login == nil {
+			continue
+		}
+		for _, rule := range t.Login.Deny {
+			if reason := loginreview.Mismatch(t.Login, rule); reason != "" && !loginreview.IsPattern(rule) {
+				c.add(tenantRef(t), fmt.Sprintf("Check the rule %s of login.deny, which may match nobody, because %s.", loginreview.Rules(rule), reason))
+			}
+		}
+	}
+}
+
+// restrictedTenants returns the targets of each tenant that has restrictions, by slug.
+func (c *check) restrictedTenants() map[string]*loginreview.Targets {
+	targets := map[string]*loginreview.Targets{}
+	for _, t := range c.Tenants {
+		if t.Login != nil && len(t.Login.Restrict) > 0 {
 			targets[t.Slug] = loginreview.NewTargets(t)
 		}
 	}
@@ -344,18 +360,50 @@ func restrictionsWithoutTarget(c *check) {
 	}
 	for _, scope := range c.Scopes {
 		if set := targets[scope.Tenant]; set != nil {
-			set.AddScope(scope.Name)
+			set.AddScope(scope.Name, scope.DependsOn)
 		}
 	}
+	return targets
+}
 
+// restrictionsWithoutTarget finds restrictions whose target has been deleted or renamed. If manifests have
+// no target of that kind at all, other manifests probably define them.
+func restrictionsWithoutTarget(c *check) {
+	targets, reason := c.restrictedTenants(), "its target does not exist"
+	if c.Manifests {
+		reason = "these manifests do not define its target"
+	}
 	for _, t := range c.Tenants {
-		if targets[t.Slug] == nil {
+		set := targets[t.Slug]
+		if set == nil {
 			continue
 		}
 		for _, r := range t.Login.Restrict {
-			if !targets[t.Slug].Has(r) {
-				c.add(tenantRef(t), fmt.Sprintf("Correct or remove the entry for %s in login.restrict, because its target does not exist.", loginreview.Name(r)))
+			definedElsewhere := c.Manifests && (!set.HasKindOf(r) || isBuiltIn(&store.Scope{Tenant: t.Slug, Name: r.Scope}))
+			if !set.Has(r) && !definedElsewhere {
+				c.add(tenantRef(t), fmt.Sprintf("Correct or remove the entry for %s in login.restrict, because %s.", loginreview.Name(r), reason))
 			}
+		}
+	}
+}
+
+// openNames finds restricted applications that stay open under another name.
+func openNames(c *check) {
+	for slug, set := range c.restrictedTenants() {
+		for _, open := range set.OpenNames() {
+			c.add(store.Ref{Kind: kinds.Tenant, Tenant: slug}, "Check login.restrict: "+open+".")
+		}
+	}
+}
+
+func tenantsNearlyFull(c *check) {
+	for _, t := range c.Tenants {
+		measured := *t
+		if c.Manifests { // their free-form JSON has not been validated, so it may not be encodable
+			measured.Settings, measured.ServerMetadata = nil, nil
+		}
+		if limit := loginreview.NearLimit(&measured); limit != "" {
+			c.add(tenantRef(t), "Make room before an incident, because the tenant "+limit+".")
 		}
 	}
 }

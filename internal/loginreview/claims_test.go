@@ -1,0 +1,64 @@
+package loginreview
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+var pastedAddresses = []string{
+	"Ana Lopez <ana@acme.example>", `"Lopez, Ana" <ana@acme.example>`, "ana@acme.example (Ana)", "ana@acme.example,", "ana@acme.example;",
+	"ana@acme.example.", "mailto:ana@acme.example?subject=Hi", "[ana@acme.example](mailto:ana@acme.example)", "`ana@acme.example`", "'ana@acme.example'",
+	"“ana@acme.example”", "‘ana@acme.example’", "\ufeffana@acme.example", "ana\u200b@acme.example", "ana@acme.example\u00a0",
+}
+
+func TestCheckRevocationShowsTheCorrectedCommand(t *testing.T) {
+	check := func(claims loginrules.Rule, hint string) {
+		t.Helper()
+		refusal, _ := errors.AsType[*store.Error](CheckRevocation("acme", claims))
+		if refusal == nil || refusal.Code != store.CodeInvalid || refusal.Hint != hint {
+			t.Errorf("%q: got %#v, want the hint %q", claims, refusal, hint)
+		}
+	}
+	const command = "cpctl session revoke -t acme --claim email="
+	for _, value := range pastedAddresses {
+		check(loginrules.Rule{"email": value}, command+"ana@acme.example")
+	}
+	check(loginrules.Rule{"Email": "ana@acme.example", "groups": "eng"}, command+"ana@acme.example --claim groups=eng")
+	check(loginrules.Rule{"\ufeffemail": "ana@acme.example"}, command+"ana@acme.example")
+	check(loginrules.Rule{"email": "ana@acme.example,ben@acme.example"}, command+"ana@acme.example\n"+command+"ben@acme.example")
+	check(loginrules.Rule{"email": "Ana Lopez"}, "pass one address, such as email=ana@acme.example, or use the claim sub")
+}
+
+func TestCheckRevocationAcceptsAddressesAndFreeText(t *testing.T) {
+	for _, c := range []struct {
+		name, value string
+		warns       bool
+	}{
+		{"email", "Ana.O'Neil+x@acme.example", false}, {"email", "josé@bücher.example", false}, {"email", "ana_x.example#EXT#@acme.example", false},
+		{"groups", "cn=eng,dc=acme", false}, {"name", "Ana Lopez", false},
+		{"groups", "eng,sre", true}, {"Groups", "eng", true}, {"sub", "ana\u200b", true}, {"upn", "Ana <ana@acme.example>", true},
+	} {
+		claims := loginrules.Rule{c.name: c.value}
+		if err := CheckRevocation("acme", claims); err != nil || (pasteError(claims) != "") != c.warns {
+			t.Errorf("%q: got %v and the warning %q", claims, err, pasteError(claims))
+		}
+	}
+}
+
+// A corrected command is never refused again.
+func FuzzAddressesIn(f *testing.F) {
+	for _, text := range pastedAddresses {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, address := range addressesIn(text) {
+			if again := addressesIn(address); !slices.Equal(again, []string{address}) {
+				t.Errorf("%q has the address %q, which has %q", text, address, again)
+			}
+		}
+	})
+}

@@ -1,0 +1,239 @@
+package loginreview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/internal/loginrules"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// A Change is a set of documents that are written or deleted together.
+type Change struct {
+	Before *store.Image
+	Docs   []mutation.StageDoc // a document without bytes is deleted
+
+	// Restore adds findings for rules that allow more people, because a restore prints no diff.
+	Restore bool
+
+	// Manifests has the paths for which an apply has a manifest. It is nil for other changes.
+	Manifests map[string]bool
+}
+
+// Kind classifies a [Finding]. The most important kind is first.
+type Kind int
+
+const (
+	GuardRemoved  Kind = iota // ends a lockout or a restriction, or takes a tenant offline; see [Guard]
+	MissingTarget             // a new restriction would restrict nothing
+	Upgrade                   // matters only while an earlier provider runs
+	Advice
+)
+
+// A Finding is a consequence of a change that its author may not expect.
+type Finding struct {
+	Kind    Kind
+	Object  store.Ref
+	Path    string // the field, for a MissingTarget
+	Message string
+}
+
+func (f Finding) String() string {
+	if f.Path != "" {
+		return fmt.Sprintf("%s: %s: %s", f.Object, f.Path, f.Message)
+	}
+	return fmt.Sprintf("%s: %s", f.Object, f.Message)
+}
+
+// Compare compares access before and after a change, and returns the findings sorted by kind.
+func Compare(change Change) (findings []Finding, err error) {
+	byTenant := map[string]map[store.Ref][]byte{}
+	for _, doc := range change.Docs {
+		ref, err := store.ParsePath(doc.Path)
+		if err != nil {
+			return nil, err
+		}
+		if byTenant[ref.Tenant] == nil {
+			byTenant[ref.Tenant] = map[store.Ref][]byte{}
+		}
+		byTenant[ref.Tenant][ref] = doc.Bytes
+	}
+
+	for slug, docs := range byTenant {
+		c := comparison{Change: change, tenant: store.Ref{Kind: kinds.Tenant, Tenant: slug}, changed: docs}
+		if err := c.run(); err != nil {
+			return nil, err
+		}
+		findings = append(findings, c.findings...)
+	}
+	slices.SortStableFunc(findings, func(a, b Finding) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), strings.Compare(a.Object.String(), b.Object.String()))
+	})
+	return findings, nil
+}
+
+// maxRefused limits the findings that [Guard] lists.
+const maxRefused = 20
+
+// Guard returns the error of "apply --guard-access" if a change has a finding of the kind [GuardRemoved].
+func Guard(change Change) error {
+	findings, err := Compare(change)
+	var lines []string
+	for _, f := range findings {
+		if f.Kind == GuardRemoved {
+			lines = append(lines, f.String())
+		}
+	}
+	if len(lines) == 0 {
+		return err
+	}
+	if more := len(lines) - maxRefused; more > 0 {
+		lines = append(lines[:maxRefused], fmt.Sprintf("and %d more", more))
+	}
+	return store.Errorf(store.CodeRefused, "the change would widen access or take a tenant offline; nothing was changed").
+		WithHint("%s\nto keep a lockout, a restriction or a field, put it into the manifests in Git\n"+
+			"if the change is intended, make it by hand, or apply it once without --guard-access", strings.Join(lines, "\n"))
+}
+
+// comparison compares one tenant before and after a change.
+type comparison struct {
+	Change
+	tenant        store.Ref
+	changed       map[store.Ref][]byte
+	before, after *store.Tenant // before is empty for a new tenant
+	findings      []Finding
+}
+
+func (c *comparison) add(kind Kind, format string, args ...any) {
+	c.findings = append(c.findings, Finding{Kind: kind, Object: c.tenant, Message: fmt.Sprintf(format, args...)})
+}
+
+// stored returns a document as it is before the change, or nil.
+func (c *comparison) stored(ref store.Ref) []byte {
+	if doc := c.Before.Get(ref.Path()); doc != nil {
+		return doc.Bytes
+	}
+	return nil
+}
+
+func (c *comparison) run() error {
+	c.before = new(store.Tenant)
+	if doc := c.Before.Get(c.tenant.Path()); doc != nil {
+		c.before = doc.Head.(*store.Tenant)
+	}
+	c.after = c.before
+	if b, changed := c.changed[c.tenant]; changed {
+		if b == nil {
+			return nil // a deleted tenant gives access to nobody
+		}
+		doc, err := store.NewDoc(c.tenant.Path(), b)
+		if err != nil {
+			return err
+		}
+		c.after = doc.Head.(*store.Tenant)
+		c.compareTenant()
+		c.compareLogin()
+	}
+	c.compareClients()
+	c.compareRestrictions()
+	return nil
+}
+
+func (c *comparison) compareTenant() {
+	if c.before.State == store.TenantSuspended && c.after.State == store.TenantActive {
+		c.add(GuardRemoved, "is suspended, and becomes active again")
+	}
+	if c.before.Issuer != "" && c.after.Issuer == "" {
+		c.add(GuardRemoved, "loses its issuer %s, so it is no longer served, and its clients get no tokens", c.before.Issuer)
+	}
+	if c.before.Login != nil && c.after.Login == nil {
+		c.add(GuardRemoved, "loses its login with all rules and restrictions, so nobody can log in")
+	}
+
+	for _, r := range c.after.SessionRevocations {
+		isOld := slices.ContainsFunc(c.before.SessionRevocations, func(old store.SessionRevocation) bool { return old.ID == r.ID })
+		if reason := pasteError(r.Claims); reason != "" && !isOld {
+			c.add(Advice, "the revocation of %s may end no session, because %s", Rules(r.Claims), reason)
+		}
+	}
+	if limit := NearLimit(c.after); limit != "" && tenantSize(c.after) > tenantSize(c.before) {
+		c.add(Advice, "%s", limit)
+	}
+}
+
+// subjectPrefix returns the text with which the subjects in a tenant's tokens start.
+func subjectPrefix(login *store.Login) string {
+	return cmp.Or(login.Upstream, login.GuardedUpstream) + "|"
+}
+
+func (c *comparison) compareLogin() {
+	old, login := loginOf(c.before), c.after.Login
+	if login == nil {
+		return
+	}
+	if len(old.Requires) == 0 && len(login.Requires) > 0 {
+		c.add(Upgrade, "cpctl-provider 0.5.0 refuses all of this tenant's people, because it cannot enforce restrictions or session revocations; upgrade any that still runs")
+	}
+	for _, rule := range without(login.Deny, old.Deny) {
+		if IsPattern(rule) {
+			c.add(Advice, "the rule %s of login.deny matches only that exact text, because rules have no wildcards", Rules(rule))
+		} else if reason := Mismatch(login, rule); reason != "" {
+			c.add(Advice, "the rule %s of login.deny may match nobody, because %s", Rules(rule), reason)
+		}
+	}
+
+	if was, is := subjectPrefix(old), subjectPrefix(login); c.before.Login != nil && was != is {
+		c.add(GuardRemoved, "every person's subject changes from %sID to %sID, so applications see new users, and rules and revocations about the old subjects stop matching", was, is)
+	}
+	for _, rule := range old.Deny {
+		if !stillDenies(old, login, rule) {
+			c.add(GuardRemoved, "the rule %s of login.deny is lifted, and no longer keeps anyone out", Rules(rule))
+		}
+	}
+	if isNew := c.before.Slug == ""; isNew || !c.Restore {
+		return
+	}
+	for _, e := range Effects(old.Restrict, login.Restrict) {
+		if e.Widens && e.After != Everyone { // compareRestrictions reports the others
+			c.add(Advice, "%s", e)
+		}
+	}
+	for _, rule := range without(login.Allow, old.Allow) {
+		c.add(Advice, "the rule %s of login.allow lets people log in again", Rules(rule))
+	}
+}
+
+// stillDenies reports whether the login next has a deny rule that matches everyone whom a rule of old matches.
+func stillDenies(old, next *store.Login, rule loginrules.Rule) bool {
+	return slices.ContainsFunc(next.Deny, func(kept loginrules.Rule) bool {
+		for name := range kept {
+			was, is := rule[name], kept[name]
+			switch name {
+			case "sub":
+				was, is = strings.TrimPrefix(was, subjectPrefix(old)), strings.TrimPrefix(is, subjectPrefix(next))
+			case "email":
+				was, is = strings.ToLower(was), strings.ToLower(is)
+			}
+			if was != is {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func (c *comparison) compareClients() {
+	for ref, next := range c.changed {
+		if ref.Kind != kinds.Client {
+			continue
+		}
+		if old := c.stored(ref); old != nil && !field[bool](old, "enabled") && field[bool](next, "enabled") {
+			message := fmt.Sprintf("is disabled, and becomes enabled again; to disable it: cpctl client disable %s -t %s", store.ShellWord(ref.Name), store.ShellWord(ref.Tenant))
+			c.findings = append(c.findings, Finding{Kind: GuardRemoved, Object: ref, Message: message})
+		}
+	}
+}

@@ -1,0 +1,166 @@
+package loginreview
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/cpctl/cpctl/internal/base/kinds"
+	"github.com/cpctl/cpctl/pkg/mutation"
+	"github.com/cpctl/cpctl/pkg/store"
+)
+
+// patches maps names such as "tenant" and "client web" to merge patches. "null" deletes the object.
+type patches map[string]string
+
+// documents applies patches to the objects of the tenant acme.
+func documents(t *testing.T, img *store.Image, all patches) (docs []mutation.StageDoc) {
+	t.Helper()
+	for name, patch := range all {
+		kind, id, _ := strings.Cut(name, " ")
+		path := store.Ref{Kind: kind, Tenant: "acme", Name: id}.Path()
+		var next any
+		var err error
+		switch {
+		case patch == "null":
+			docs = append(docs, mutation.StageDoc{Path: path})
+			continue
+		case kind == kinds.Tenant:
+			next, err = store.CompleteTenant(current[store.Tenant](t, img, path), []byte(patch))
+		case kind == kinds.Client:
+			next, err = store.CompleteClient(current[store.Client](t, img, path), "acme", id, []byte(patch))
+		default:
+			next, err = store.CompleteScope(current[store.Scope](t, img, path), "acme", id, []byte(patch))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		docs = append(docs, mutation.StageDoc{Path: path, Bytes: store.Encode(next)})
+	}
+	return docs
+}
+
+func current[T any](t *testing.T, img *store.Image, path string) *T {
+	if img.Get(path) == nil {
+		return nil
+	}
+	v, err := store.Stored[T](img.Get(path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return v
+}
+
+func stateOf(t *testing.T, all patches) *store.Image {
+	tx := store.NewImage().Begin()
+	for _, d := range documents(t, store.NewImage(), all) {
+		if err := tx.Load(d.Path, d.Bytes); err != nil {
+			t.Fatal(err)
+		}
+	}
+	img, _ := tx.Freeze(1, 1)
+	return img
+}
+
+func TestCompareFindsRemovedGuards(t *testing.T) {
+	const (
+		app      = `{"redirect_uris": ["https://app.example/cb"]}`
+		argo     = `{"redirect_uris": ["https://argo.example/cb"]}`
+		ofArgo   = `{"client": "argo", "allow": []}`
+		ofLedger = `{"resource": "https://ledger.example", "allow": []}`
+		ofOthers = `{"resource": "payroll", "allow": []}, {"scope": "admin", "allow": []}`
+	)
+	restrict := func(entries ...string) string { return `{"login": {"restrict": [` + strings.Join(entries, ",") + `]}}` }
+	img := stateOf(t, patches{
+		"tenant": `{"slug": "acme", "issuer": "https://id.example", "state": "suspended",
+			"resources": [{"uri": "https://ledger.example", "introspection_client": "ledger"}],
+			"login": {"upstream": "corp", "allow": [{"groups": "eng"}], "deny": [{"sub": "corp|ana"}, {"email": "bo@acme.example", "groups": "eng"}],
+				"restrict": [` + ofArgo + "," + ofLedger + "," + ofOthers + `]}}`,
+		"client argo":   argo,
+		"client ledger": `{"grant_types": ["client_credentials"]}`,
+		"client web":    `{"redirect_uris": ["https://web.example/cb"], "audience": ["https://ledger.example", "ledger", "payroll"]}`,
+		"client leaked": `{"redirect_uris": ["https://leaked.example/cb"], "enabled": false}`,
+		"scope admin":   `{}`,
+		"scope root":    `{"depends_on": ["admin"]}`,
+	})
+
+	for _, c := range []struct {
+		name   string
+		change patches
+		want   []string // a part of each finding, in order; those that start with "!" are refused by the guard
+	}{
+		{"an unrelated change", patches{"tenant": `{"display_name": "Acme"}`, "client leaked": `{"client_name": "x"}`, "client new": app}, nil},
+		{"a deleted tenant", patches{"tenant": "null", "client argo": "null"}, nil},
+		{"an enabled client", patches{"client leaked": `{"enabled": true}`}, []string{"!client/acme/leaked: is disabled"}},
+		{"a resumed tenant", patches{"tenant": `{"state": "active"}`}, []string{"!is suspended"}},
+		{"a partial manifest", patches{"tenant": `{"issuer": null, "login": null}`}, []string{"!loses its issuer", "!loses its login"}},
+
+		{"a lifted rule", patches{"tenant": `{"login": {"deny": [{"sub": "corp|ana"}]}}`}, []string{"!bo@acme.example and groups=eng of login.deny is lifted"}},
+		{"a narrower rule", patches{"tenant": `{"login": {"deny": [{"sub": "corp|ana", "a": "b"}, {"groups": "eng"}]}}`}, []string{"!sub=corp|ana of login.deny is lifted"}},
+		{"broader rules", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"email": "Bo@acme.example"}]}}`}, nil},
+		{"a renamed upstream", patches{"tenant": `{"login": {"upstream": "staff"}}`}, []string{"!from corp|ID to staff|ID", "!sub=corp|ana of login.deny is lifted"}},
+		{"a renamed upstream and rule", patches{"tenant": `{"login": {"upstream": "staff", "deny": [{"sub": "staff|ana"}, {"groups": "eng"}]}}`}, []string{"!to staff|ID"}},
+		{"a pasted rule", patches{"tenant": `{"login": {"deny": [{"sub": "ana"}, {"groups": "eng"}, {"email": "Cy <cy@acme.example>"}]}}`}, []string{"may match nobody"}},
+
+		{"a removed restriction", patches{"tenant": restrict(ofLedger, ofOthers)}, []string{"!client argo is no longer restricted"}},
+		{"a respelled restriction", patches{"tenant": restrict(ofArgo, `{"resource": "https://LEDGER.example/", "allow": []}`, ofOthers)}, nil},
+		{"a retired client", patches{"tenant": restrict(ofLedger, ofOthers), "client argo": "null"}, nil},
+		{"a deleted client", patches{"client argo": "null"}, []string{"!client argo loses its target"}},
+		{"a new ID", patches{"client argo": "null", "client argocd": app}, []string{"!client argo does not cover client argocd"}},
+		{"a new ID without --prune", patches{"client argocd": argo}, []string{"!client argo does not cover client argocd"}},
+		{"a new ID without the restriction", patches{"tenant": restrict(ofLedger, ofOthers), "client argo": "null", "client argocd": argo}, []string{"!not cover client argocd"}},
+		{"a new ID with the restriction", patches{"tenant": restrict(`{"client": "argocd", "allow": []}`, ofLedger, ofOthers), "client argo": "null", "client argocd": argo}, nil},
+		{"a new audience", patches{"client web": `{"audience": ["ledger", "salaries"]}`}, []string{"!ledger.example does not cover resource salaries", "!payroll does not cover resource salaries"}},
+		{"a new URL in one of two documents", patches{"tenant": `{"resources": [{"uri": "https://ledger.example/mcp"}]}`},
+			[]string{"!resource ledger is no longer restricted", "!does not cover resource https://ledger.example/mcp"}},
+		{"a dropped dependency", patches{"scope root": `{"depends_on": []}`}, []string{"!scope root is no longer restricted"}},
+		{"a typo", patches{"tenant": restrict(ofArgo, ofLedger, ofOthers, `{"scope": "amdin", "allow": []}`)}, []string{"login.restrict[4]: the tenant has no scope amdin"}},
+
+		{"a second resource of an API", patches{"tenant": `{"resources": [{"uri": "https://ledger.example", "introspection_client": "ledger"}, {"uri": "urn:a:b", "introspection_client": "ledger"}]}`},
+			[]string{"!resource ledger is no longer restricted", "does not cover the audience ledger"}},
+		{"an API that gets a login", patches{"client ledger": `{"grant_types": ["authorization_code"], "response_types": ["code"], "redirect_uris": ["https://l.example/cb"]}`},
+			[]string{"does not cover logins to client ledger"}},
+		{"a client named like an audience", patches{"client payroll": `{"redirect_uris": ["https://p.example/cb"], "audience": ["ledger"]}`}, []string{"does not cover logins to client payroll"}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			change := Change{Before: img, Docs: documents(t, img, c.change), Manifests: map[string]bool{}}
+			findings, err := Compare(change)
+			matches := func(f Finding, want string) bool {
+				text, guarded := strings.CutPrefix(want, "!")
+				return strings.Contains(f.String(), text) && guarded == (f.Kind == GuardRemoved)
+			}
+			if err != nil || !slices.EqualFunc(findings, c.want, matches) {
+				t.Errorf("got %q, %v; want %q", findings, err, c.want)
+			}
+			refused := len(c.want) > 0 && c.want[0][0] == '!'
+			if err := Guard(change); errors.Is(err, store.ErrRefused) != refused {
+				t.Errorf("the guard returns %v", err)
+			}
+		})
+	}
+}
+
+func TestCompareWarnsOfAGrowingTenantNearItsLimits(t *testing.T) {
+	allow := func(count int) string {
+		var rules []string
+		for i := range count {
+			rules = append(rules, fmt.Sprintf(`{"groups": "%0200d"}`, i))
+		}
+		return `{"slug": "acme", "login": {"upstream": "corp", "allow": [` + strings.Join(rules, ",") + `]}}`
+	}
+	for _, c := range []struct{ from, to, findings int }{{1, 200, 0}, {200, 230, 1}, {240, 230, 0}} {
+		img := stateOf(t, patches{"tenant": allow(c.from)})
+		findings, err := Compare(Change{Before: img, Docs: documents(t, img, patches{"tenant": allow(c.to)})})
+		if err != nil || len(findings) != c.findings {
+			t.Errorf("from %d to %d rules: got %q, %v", c.from, c.to, findings, err)
+		}
+	}
+
+	for count, want := range map[int]bool{159: false, 160: true} {
+		if got := NearLimit(&store.Tenant{SessionRevocations: make([]store.SessionRevocation, count)}); (got != "") != want {
+			t.Errorf("%d revocations: got %q", count, got)
+		}
+	}
+}

@@ -1,7 +1,9 @@
 package loginrules
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -38,4 +40,23 @@ func SigningAlgorithms(t *reader.Tenant, keys []reader.Key) (algorithms []string
 // LogsInPeople reports whether a client with the given grant types can start a person's login.
 func LogsInPeople(grantTypes []string) bool {
 	return slices.Contains(grantTypes, "authorization_code") || slices.Contains(grantTypes, "urn:ietf:params:oauth:grant-type:device_code")
+}
+
+// CheckUpstream returns an error if a client does not accept people from an upstream.
+func CheckUpstream(c *reader.Client, upstream string) error {
+	if len(c.IdentityProviders) == 0 || slices.Contains(c.IdentityProviders, upstream) {
+		return nil
+	}
+	return fmt.Errorf("the client's identity_providers do not include %q", upstream)
+}
+
+// TrustsHost reports whether a tenant accepts the metadata documents of a host.
+func TrustsHost(t *reader.Tenant, host string) bool {
+	return slices.Contains(t.ClientMetadataHosts, "*") || slices.Contains(t.ClientMetadataHosts, strings.ToLower(host))
+}
+
+// ImpliesResource reports whether a person's request that names no resource is treated as naming the allowed
+// ones. Some MCP clients name none, so that holds for a self-registered client if there is only one.
+func ImpliesResource(c *reader.Client, allowed []string) bool {
+	return c.Registered && len(c.Audience) == 0 && len(allowed) == 1
 }

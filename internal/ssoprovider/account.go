@@ -168,7 +168,7 @@ func (s *sso) claims(ctx context.Context, session provider.Session) (_ map[strin
 	if u.name != a.Upstream || u.Issuer != a.Issuer {
 		return nil, until, fmt.Errorf("%w: the tenant's upstream has changed", errRefused)
 	}
-	if err := checkClient(session.Client, u.name); err != nil {
+	if err := loginrules.CheckUpstream(session.Client, u.name); err != nil {
 		return nil, until, fmt.Errorf("%w: %w", errRefused, err)
 	}
 

@@ -271,7 +271,7 @@ func (p *Provider) checkClients(t *reader.Tenant, r *report) {
 		if alg := c.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(loginrules.SigningAlgorithms(t, keys), alg) {
 			r.problemf("client %q needs %s for its ID tokens, which the tenant's more_key_algs lacks", id, alg)
 		}
-		if t.Login != nil && checkClient(c, t.Login.Upstream) != nil {
+		if t.Login != nil && loginrules.CheckUpstream(c, t.Login.Upstream) != nil {
 			r.problemf("nobody can log in to client %q, because its identity_providers do not include %q", id, t.Login.Upstream)
 		}
 		for _, field := range loginrules.UnsupportedFields(c) {

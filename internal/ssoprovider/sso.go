@@ -163,14 +163,6 @@ func (s *sso) upstreamOf(t *reader.Tenant) (*upstream, error) {
 	}
 }
 
-// checkClient returns an error if a client's identity_providers exclude an upstream.
-func checkClient(c *reader.Client, upstream string) error {
-	if len(c.IdentityProviders) == 0 || slices.Contains(c.IdentityProviders, upstream) {
-		return nil
-	}
-	return fmt.Errorf("the client's identity_providers do not include %q", upstream)
-}
-
 // authenticate sends the browser to the upstream. It implements [server.Options.Authenticate].
 func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provider.Login) (*server.Session, error) {
 	t := login.Tenant
@@ -178,7 +170,7 @@ func (s *sso) authenticate(w http.ResponseWriter, r *http.Request, login *provid
 	if err != nil {
 		return nil, err
 	}
-	if err := checkClient(login.Client, u.name); err != nil {
+	if err := loginrules.CheckUpstream(login.Client, u.name); err != nil {
 		return nil, &server.Refusal{Message: errNoLoginField.Message, Reason: err.Error()}
 	}
 	if s.identify != nil {

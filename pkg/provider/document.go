@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 	"github.com/cpctl/cpctl/pkg/reader"
 )
@@ -69,7 +70,7 @@ func trustsDocument(t *reader.Tenant, id string) bool {
 	if u.Path == "" || u.Path == "/" || slices.Contains(segments, ".") || slices.Contains(segments, "..") {
 		return false
 	}
-	return slices.Contains(t.ClientMetadataHosts, "*") || slices.Contains(t.ClientMetadataHosts, strings.ToLower(u.Hostname()))
+	return loginrules.TrustsHost(t, u.Hostname())
 }
 
 // parseURI returns an absolute ASCII URI that has no credentials and no fragment, or else nil.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/cpctl/cpctl/internal/loginrules"
 	"github.com/cpctl/cpctl/pkg/provider/internal/oauth"
 )
 
@@ -55,7 +56,7 @@ func (c client) inferResources(requested, allowed []string) []string {
 	if !c.Registered || len(c.Audience) > 0 {
 		return requested
 	}
-	if strings.Join(requested, "") == "" && len(allowed) == 1 {
+	if strings.Join(requested, "") == "" && loginrules.ImpliesResource(c.Client, allowed) {
 		return allowed
 	}
 	inferred := slices.Clone(requested)

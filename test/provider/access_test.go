@@ -294,6 +294,22 @@ func TestRevokedSecretEndsItsTokens(t *testing.T) {
 	}
 }
 
+// The API batch introspects the tokens for the ledger, so a restriction of either name closes both.
+func TestRestrictionCoversAResourceAndItsIntrospectionClient(t *testing.T) {
+	t.Parallel()
+	w := newAccessWorld(t)
+	w.cpctl("client", "update", "app", "-t", "acme", "--add", "audience=wiki")
+	w.cpctl("tenant", "update", "acme", "--set", `resources=[{"uri": "`+ledger+`", "introspection_client": "batch"}]`)
+	u := newUser(t, startReplica(t, w.newMirror()...))
+	token := u.logIn(w.sso, person("ana")).field("access_token")
+	for _, target := range []string{`"resource": "` + ledger + `"`, `"client": "batch"`} {
+		w.restrict()
+		w.wantActive(u, token, true)
+		w.restrict(`{` + target + `, "allow": [{"groups": "sre"}]}`)
+		w.wantActive(u, token, false)
+	}
+}
+
 // The restrictions of each round are added one by one.
 func TestTenantAccessAgreesWithTokensAndRestrictionsOnlyNarrow(t *testing.T) {
 	t.Parallel()

@@ -52,6 +52,10 @@ func TestWritesWarnAboutWhatIsUnusable(t *testing.T) {
 		if works := newUser(t, p).authorize("").status == http.StatusSeeOther; works != (step[1] == "") {
 			t.Errorf("after %s, a login starts: %t", step[0], works)
 		}
+		usable := w.Must(w.Servers(0), "tenant", "access", "acme", "--claim", "groups=eng", "-o", "name").Stdout
+		if strings.Contains(string(usable), "client/app\n") != (step[1] == "") {
+			t.Errorf("after %s, tenant access allows:\n%s", step[0], usable)
+		}
 		if report := runProvider(t, nil, append(flags, "--check")...); (report.status == 0) != (step[1] == "") {
 			t.Errorf("after %s, --check printed:\n%s", step[0], report.text)
 		}

@@ -41,7 +41,7 @@ var loginSteps = []step{
 	}},
 	{"restrict a client", weights{logins: 3}, func(w *world) bool {
 		login := `{"upstream":"corp","allow":[{"groups":"eng"}],"restrict":[{"client":"` + w.client + `","allow":[]}]}`
-		if !w.needClient() || !w.write("tenant update %s --set login=%s", w.tenant, login).ok() {
+		if !w.needClient() || !w.write("tenant update %s --issuer https://%[1]s.example --set login=%s", w.tenant, login).ok() {
 			return false
 		}
 		if r := w.read("tenant access %s --claim groups=eng -o name", w.tenant); !r.ok() || strings.Contains(r.stdout, "client/"+w.client+"\n") {

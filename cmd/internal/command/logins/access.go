@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -45,7 +46,7 @@ email_verified=false.`,
 			return err
 		}
 		return from.Read(func(ctx context.Context, s reading.Source) error {
-			objects, info, err := reading.ReadState(ctx, s, []string{ref.Tenant}, read.ReadOptions, kinds.Tenant, kinds.Client, kinds.Scope)
+			objects, info, err := reading.ReadState(ctx, s, []string{ref.Tenant}, read.ReadOptions, kinds.Tenant, kinds.Client, kinds.Scope, kinds.Keyset)
 			if err != nil {
 				return err
 			}
@@ -90,6 +91,7 @@ type tenant struct {
 	reader.Tenant
 	clients   map[string]*reader.Client
 	dependsOn map[string][]string // by scope
+	keys      []reader.Key
 	rows      []row
 }
 
@@ -107,7 +109,7 @@ type row struct {
 	Audience []string `json:"audience,omitempty"`
 }
 
-// decodeTenant decodes a tenant, its clients and its scopes, and lists the rows of the output.
+// decodeTenant decodes a tenant with its clients, scopes and keys, and lists the rows of the output.
 func decodeTenant(objects []reading.Object) (*tenant, error) {
 	t := &tenant{clients: map[string]*reader.Client{}, dependsOn: map[string][]string{}}
 	names := map[loginrules.Kind][]string{}
@@ -128,6 +130,10 @@ func decodeTenant(objects []reading.Object) (*tenant, error) {
 			err = json.Unmarshal(o.Document, &scope)
 			t.dependsOn[o.Ref.Name] = scope.DependsOn
 			add(loginrules.KindScope, o.Ref.Name)
+		case kinds.Keyset:
+			var keyset struct{ Keys, More []reader.Key }
+			err = json.Unmarshal(o.Document, &keyset)
+			t.keys = append(keyset.Keys, keyset.More...)
 		}
 		if err != nil {
 			return nil, err
@@ -143,6 +149,11 @@ func decodeTenant(objects []reading.Object) (*tenant, error) {
 	}
 	for _, r := range t.Login.Restrict {
 		add(loginrules.Target(r))
+		if u, err := url.Parse(r.Client); err == nil && u.Scheme == "https" && loginrules.TrustsHost(&t.Tenant, u.Hostname()) {
+			t.clients[r.Client] = &reader.Client{ // what a typical metadata document describes
+				ClientID: r.Client, Enabled: true, Registered: true, GrantTypes: []string{store.GrantAuthorizationCode}, Scopes: t.RegistrationScopes,
+			}
+		}
 	}
 	for _, kind := range []loginrules.Kind{loginrules.KindLogin, loginrules.KindClient, loginrules.KindScope, loginrules.KindResource} {
 		slices.Sort(names[kind])
@@ -161,16 +172,41 @@ func (t *tenant) closedBecause(r row) string {
 	switch {
 	case t.State != store.TenantActive:
 		return "the tenant is suspended"
-	case r.Kind != loginrules.KindClient || c == nil:
+	case r.Kind != loginrules.KindClient:
 		return ""
+	case c == nil:
+		return "the client is unknown"
 	case !c.Enabled:
 		return "the client is disabled"
 	case !loginrules.LogsInPeople(c.GrantTypes):
 		return "the client is a service"
-	case len(c.IdentityProviders) > 0 && !slices.Contains(c.IdentityProviders, t.Login.Upstream):
-		return "the client's identity_providers exclude " + t.Login.Upstream
+	case t.Issuer == "":
+		return "the tenant has no issuer"
+	case strings.HasPrefix(c.TokenEndpointAuthMethod, "client_secret_") && len(c.Secrets) == 0:
+		return "the client has no secret"
+	}
+	if fields := loginrules.UnsupportedFields(c); len(fields) > 0 {
+		return "cpctl-provider does not support the client's " + fields[0]
+	}
+	if alg := c.IDTokenSignedResponseAlg; alg != "" && !slices.Contains(loginrules.SigningAlgorithms(&t.Tenant, t.keys), alg) {
+		return "the tenant has no keys for the client's id_token_signed_response_alg"
+	}
+	if err := loginrules.CheckUpstream(c, t.Login.Upstream); err != nil {
+		return err.Error()
 	}
 	return ""
+}
+
+// audience returns the audience of a client's tokens if its request names no resource.
+func (t *tenant) audience(c *reader.Client) []string {
+	var resources []string
+	for _, r := range t.Resources {
+		resources = append(resources, r.URI)
+	}
+	if loginrules.ImpliesResource(c, resources) {
+		return resources
+	}
+	return c.Audience
 }
 
 // who describes the people who may use a target.
@@ -190,12 +226,12 @@ func (t *tenant) who(r row) string {
 				conditions = append(conditions, "only those who may use scope "+needed)
 			}
 		}
-	case r.Kind == loginrules.KindClient && c != nil:
+	case r.Kind == loginrules.KindClient:
 		isOpen := func(resource string) bool { return t.restrictions(loginrules.KindResource, resource) == nil }
 		coversID := func(r reader.Restriction) bool { return loginrules.Applies(r, loginrules.KindResource, c.ClientID) }
-		if len(c.Audience) > 0 && !slices.ContainsFunc(c.Audience, isOpen) {
-			conditions = append(conditions, "only those who may use resource "+strings.Join(c.Audience, " or "))
-		} else if len(c.Audience) == 0 && slices.ContainsFunc(t.Login.Restrict, coversID) {
+		if audience := t.audience(c); len(audience) > 0 && !slices.ContainsFunc(audience, isOpen) {
+			conditions = append(conditions, "only those who may use resource "+strings.Join(audience, " or "))
+		} else if len(audience) == 0 && slices.ContainsFunc(t.Login.Restrict, coversID) {
 			conditions = append(conditions, "only those who may use resource "+c.ClientID)
 		}
 	}
@@ -228,12 +264,8 @@ func (t *tenant) decide(r *row, user loginrules.User) {
 	request := loginrules.Request{DependsOn: t.dependencies, Resources: t.Resources}
 	switch r.Kind {
 	case loginrules.KindClient:
-		request.Client = r.Name
-		if c := t.clients[r.Name]; c != nil {
-			request.Scopes, request.Audience = c.EffectiveScopes(&t.Tenant), c.Audience
-		} else if strings.Contains(r.Name, "://") {
-			request.Scopes = t.RegistrationScopes
-		}
+		c := t.clients[r.Name]
+		request.Client, request.Scopes, request.Audience = r.Name, c.EffectiveScopes(&t.Tenant), t.audience(c)
 	case loginrules.KindScope:
 		request.Scopes = []string{r.Name}
 	case loginrules.KindResource:

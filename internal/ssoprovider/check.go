@@ -189,6 +189,8 @@ func (u *upstream) whyNoRefreshToken(m *metadata) string {
 		return "the upstream's grant_types_supported do not include refresh_token"
 	case u.Issuer == googleIssuer && (u.Parameters["access_type"] != "offline" || !strings.Contains(u.Parameters["prompt"], "consent")):
 		return "Google needs authorization_parameters: {access_type: offline, prompt: consent}"
+	case u.Issuer == googleIssuer && slices.Contains(u.Scopes, offline):
+		return "remove offline_access from scopes, because Google rejects it"
 	case slices.Contains(claims.Texts(m.Scopes), offline) && !slices.Contains(u.Scopes, offline):
 		return "add offline_access to scopes"
 	}

@@ -124,7 +124,12 @@ func (u *upstream) exchange(ctx context.Context, config *oauth2.Config, code, ve
 func requestTokens(ctx context.Context, config *oauth2.Config, secretInForm bool, code, verifier string) (*oauth2.Token, error) {
 	config.Endpoint.AuthStyle = authStyle(secretInForm)
 	tokens, err := config.Exchange(oidc.ClientContext(ctx, upstreamClient), code, oauth2.VerifierOption(verifier))
-	return tokens, withoutBody(err, code, config.ClientSecret)
+	err = withoutBody(err, code, config.ClientSecret)
+	// Gitea uses one error code for a wrong secret and an unknown code, and this description only for the latter.
+	if e, ok := errors.AsType[*tokenError](err); ok && e.code == "unauthorized_client" && e.description == "client is not authorized" {
+		e.code = "invalid_grant"
+	}
+	return tokens, err
 }
 
 func authStyle(secretInForm bool) oauth2.AuthStyle {

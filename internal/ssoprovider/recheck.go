@@ -161,6 +161,7 @@ func (r recheck) runOnce(ctx context.Context) error {
 // run asks the upstream, and saves the result. The caller holds the lock.
 func (r recheck) run(ctx context.Context, a account) error {
 	grant, _ := openGrant(r.aead, r.key, a)
+	used := grant.RefreshToken
 	stop := r.upstream.backoff.watch()
 	fresh, failure := r.ask(ctx, &grant)
 	stop()
@@ -175,10 +176,10 @@ func (r recheck) run(ctx context.Context, a account) error {
 	if fresh.IDToken.Set != nil || fresh.Userinfo.Set != nil {
 		var unconfirmed string
 		user, unconfirmed = grant.Sources.update(fresh, user, r.tenant.Login)
-		if unconfirmed == "" {
-			failure = nil
-		} else {
+		if unconfirmed != "" {
 			failure = fmt.Errorf("a rule names the claim %q, which was not renewed: %w", unconfirmed, failure)
+		} else if !errors.Is(failure, errUserinfoRefused) {
+			failure = nil
 		}
 	}
 	if failure != nil {
@@ -187,7 +188,7 @@ func (r recheck) run(ctx context.Context, a account) error {
 	} else {
 		r.count("ok")
 	}
-	return r.save(ctx, grant, func(a *account) {
+	return r.save(ctx, used, grant, func(a *account) {
 		a.replaceClaims(user)
 		if failure != nil {
 			a.recordFailure()
@@ -209,7 +210,7 @@ func (r recheck) ask(ctx context.Context, grant *upstreamGrant) (sources, error)
 		return sources{}, err
 	}
 	if grant.RefreshToken != previous {
-		if err := r.save(ctx, *grant, func(*account) {}); err != nil {
+		if err := r.save(ctx, previous, *grant, func(*account) {}); err != nil {
 			return sources{}, err
 		}
 	}
@@ -217,13 +218,18 @@ func (r recheck) ask(ctx context.Context, grant *upstreamGrant) (sources, error)
 }
 
 // save stores a grant together with other changes. It outlasts a brief failure of the store, because
-// the upstream may no longer accept the previous refresh token.
-func (r recheck) save(ctx context.Context, grant upstreamGrant, change func(*account)) error {
+// the upstream may no longer accept the token that was used.
+//
+// It changes nothing if another recheck has stored a newer token. That happens if the lock was lost in a
+// failover, or expired while this process was paused.
+func (r recheck) save(ctx context.Context, used string, grant upstreamGrant, change func(*account)) error {
 	sealed := grant.seal(r.aead, r.key)
 	for start := time.Now(); ; time.Sleep(10 * pollInterval) {
 		_, err := r.updateAccount(ctx, r.key, func(a *account) {
-			a.Grant = sealed
-			change(a)
+			if stored, _ := openGrant(r.aead, r.key, *a); stored.RefreshToken == used || stored.RefreshToken == grant.RefreshToken {
+				a.Grant = sealed
+				change(a)
+			}
 		})
 		if err == nil || errors.Is(err, errRefused) || time.Since(start) > saveTime {
 			return err

@@ -48,6 +48,7 @@ func TestCheckExplainsMissingRefreshTokens(t *testing.T) {
 		{&upstream{Scopes: []string{"offline_access"}}, offline, false},
 		{&upstream{Issuer: googleIssuer, Parameters: map[string]string{"access_type": "offline"}}, &metadata{}, true},
 		{&upstream{Issuer: googleIssuer, Parameters: map[string]string{"access_type": "offline", "prompt": "consent"}}, &metadata{}, false},
+		{&upstream{Issuer: googleIssuer, Parameters: map[string]string{"access_type": "offline", "prompt": "consent"}, Scopes: []string{"offline_access"}}, &metadata{}, true},
 	} {
 		if reason := c.u.whyNoRefreshToken(c.m); (reason != "") != c.warns {
 			t.Errorf("case %d: got %q", i, reason)

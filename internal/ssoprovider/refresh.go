@@ -9,6 +9,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"golang.org/x/oauth2"
+
+	"github.com/cpctl/cpctl/pkg/provider/server"
 )
 
 // This file has the requests of a recheck (OpenID Connect Core section 12).
@@ -16,6 +18,11 @@ import (
 // errSessionEnded means that the user must log in at the upstream again. It does not tell whether the
 // user was disabled, or only the refresh token has expired.
 var errSessionEnded = errors.New("the upstream no longer confirms the session")
+
+// errUserinfoRefused fails a recheck even if the ID token is valid. Gitea keeps issuing tokens for a disabled
+// user, and only its userinfo endpoint refuses them. It does not end the session, because a proxy's error
+// page looks the same.
+var errUserinfoRefused = errors.New("the upstream refused its own access token, so the user may be disabled")
 
 // refresh uses the refresh token, and replaces it if the response has another. It repeats the request only
 // if the upstream has rejected the client, because the token may have been spent after any other error.
@@ -60,6 +67,9 @@ func (m *metadata) renewedClaims(ctx context.Context, clientID string, tokens *o
 	}
 	var infoErr error
 	fresh.Userinfo.Set, infoErr = m.userinfoClaims(ctx, tokens)
+	if errors.Is(infoErr, server.ErrMisconfigured) { // not a mere outage
+		infoErr = fmt.Errorf("%w: %w", errUserinfoRefused, infoErr)
+	}
 
 	subject := cmp.Or(previous.IDToken.Text("sub"), previous.Userinfo.Text("sub"))
 	for _, answer := range []exactClaims{fresh.IDToken, fresh.Userinfo} {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,6 +19,9 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/cpctl/cpctl/internal/statedir"
+	"github.com/cpctl/cpctl/test/live"
+	"github.com/cpctl/cpctl/test/support/earlier"
+	"github.com/cpctl/cpctl/test/support/redistest"
 )
 
 var sessionCounts = flag.String("sessions", "10000,100000", "the numbers of sessions in BenchmarkRefresh")
@@ -32,11 +36,7 @@ const (
 // because a public one would skip one of a refresh's two writes during its grace period.
 func BenchmarkRefresh(b *testing.B) {
 	w := newWorld(b, 1)
-	secretFile := filepath.Join(w.Dir, "app.secret")
-	w.cpctl("client", "delete", "app", "-t", "acme", "--yes")
-	w.cpctl("client", "create", "app", "-t", "acme", "--redirect-uri", appCallback, "--scope", "openid", "--scope", "api", "--scope", "offline_access",
-		"--grant-type", "authorization_code", "--grant-type", "refresh_token", "--secret-out", secretFile)
-	secret, mirror := strings.TrimSpace(readFile(b, secretFile)), w.newMirror()
+	secret, mirror := w.makeAppConfidential(), w.newMirror()
 
 	for count := range strings.SplitSeq(*sessionCounts, ",") {
 		b.Run("sessions="+count, func(b *testing.B) {
@@ -84,6 +84,90 @@ func BenchmarkRefresh(b *testing.B) {
 			b.ReportMetric((p.metric(b, "process_cpu_seconds_total")-cpuBefore)*1e6/float64(b.N), "CPU-µs/op")
 			b.ReportMetric(p.metric(b, "process_resident_memory_anon_bytes")/(1<<20), "MiB") // without the mapped file
 			b.ReportMetric(restart.Seconds(), "restart-s")
+		})
+	}
+}
+
+// makeAppConfidential replaces the client app, and returns its secret.
+func (w *world) makeAppConfidential() string {
+	secretFile := filepath.Join(w.Dir, "app.secret")
+	w.cpctl("client", "delete", "app", "-t", "acme", "--yes")
+	w.cpctl("client", "create", "app", "-t", "acme", "--redirect-uri", appCallback, "--scope", "openid", "--scope", "api", "--scope", "offline_access",
+		"--grant-type", "authorization_code", "--grant-type", "refresh_token", "--secret-out", secretFile)
+	return strings.TrimSpace(readFile(w.t, secretFile))
+}
+
+// BenchmarkRecheckNotDue compares the CPU time of a refresh with that in 0.6.0, which had no rechecks. Each
+// session has the SSO's refresh token and has been rechecked once. The providers take turns, so that both
+// see the same load on the machine, and one iteration refreshes all sessions of both.
+func BenchmarkRecheckNotDue(b *testing.B) {
+	released := earlier.Build(b, "2fc8e3a5", "cmd/cpctl-provider")
+	w := newWorld(b, 1)
+	secret, mirror := w.makeAppConfidential(), w.newMirror()
+	login := person("ana", "finance", "sre", "staff", "on-call", "berlin", "platform", "vpn", "wiki-editors", "all-hands")
+	login.idToken["name"], login.idToken["email"], login.idToken["groups"] = "Ana Example", login.userinfo["email"], login.userinfo["groups"]
+
+	for _, store := range []string{"redis", "state-dir"} {
+		b.Run(store, func(b *testing.B) {
+			// prepare returns a provider with sessions, and a function that refreshes them all.
+			prepare := func(program string, rechecks bool) (p *replica, refreshAll func()) {
+				flags := []string{"--state-dir", b.TempDir()}
+				if store == "redis" {
+					flags = w.redisFlags(redistest.Start(b).URL + "?")
+				}
+				start := func(recheck string) {
+					if w.writeUpstreams("tenants: [acme]"); rechecks {
+						w.writeRecheck(recheck)
+					}
+					upstreams := writeFile(b, w.Dir, fmt.Sprint("upstreams-", rechecks), readFile(b, w.upstreams))
+					p = startProgram(b, program, slices.Concat(mirror, flags, []string{"--login-rate", "0", "--upstreams", upstreams})...)
+					p.transport = &http.Transport{MaxIdleConnsPerHost: callers}
+				}
+				asApp := roundTripper(func(r *http.Request) (*http.Response, error) {
+					r.SetBasicAuth("app", secret)
+					return p.RoundTrip(r)
+				})
+				start("1s")
+				var tokens [callers]page
+				for i := range tokens {
+					u := newUser(b, asApp)
+					consent := u.get(w.sso.authenticate(u.authorize("scope=openid+api+offline_access"), login))
+					tokens[i] = u.redeem(u.approve(consent)).want(http.StatusOK)
+				}
+				refreshAll = func() {
+					var running sync.WaitGroup
+					for _, session := range tokens {
+						running.Go(func() {
+							if response := newUser(b, asApp).refresh(session); response.status != http.StatusOK {
+								b.Error(response.text)
+							}
+						})
+					}
+					running.Wait()
+				}
+				time.Sleep(time.Second) // until every session is overdue
+				refreshAll()
+				p.terminate()
+				start("1h")
+				refreshAll()
+				return p, refreshAll
+			}
+			w.sso.refreshes.Store(0)
+			old, refreshOld := prepare(released, false)
+			current, refreshCurrent := prepare(live.Self(), true)
+
+			const cpu = "process_cpu_seconds_total"
+			rechecks, oldBefore, currentBefore := w.sso.refreshes.Load(), old.metric(b, cpu), current.metric(b, cpu)
+			for b.Loop() {
+				refreshOld()
+				refreshCurrent()
+			}
+			if n := w.sso.refreshes.Load(); rechecks < callers || n != rechecks {
+				b.Fatalf("the SSO had %d refreshes before the measurement, and %d during it", rechecks, n-rechecks)
+			}
+			oldCPU, currentCPU := old.metric(b, cpu)-oldBefore, current.metric(b, cpu)-currentBefore
+			b.ReportMetric(currentCPU*1e6/float64(b.N*callers), "CPU-µs/refresh")
+			b.ReportMetric(currentCPU/oldCPU, "ratio")
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/oauth2"
 
@@ -119,13 +120,34 @@ func TestDevSample(t *testing.T) {
 	t.Run("as the SSO of the guide", func(t *testing.T) {
 		w := newWorld(t, 1)
 		writeFile(t, w.Dir, "corp.secret", devSecret)
-		writeFile(t, w.Dir, "upstreams.yaml", "corp: {issuer: '"+acme+"', client_id: web, client_secret: {file: corp.secret}, scopes: [email, profile, groups], tenants: [acme]}")
-		p := startReplica(t, w.newMirror()...)
-		w.cpctl("tenant", "update", "acme", "--issuer", p.url, "--wait")
+		upstreams := providertest.ManualBlocks(t, "guide/2-people-and-mcp.md", "Connect your SSO", "yaml")[0]
+		writeFile(t, w.Dir, "upstreams.yaml", strings.NewReplacer("https://sso.acme.example", acme, "client_id: cpctl", "client_id: web", "recheck: 5m", "recheck: 1s").Replace(upstreams))
+		flags := w.newMirror()
+		p := startReplica(t, flags...)
+		w.cpctl("tenant", "update", "acme", "--issuer", p.url, "--set", "login.max_session=30d", "--wait")
+		if report := runProvider(t, nil, append(flags, "--check")...).want(0); strings.Contains(report.text, "warning") {
+			t.Error(report.text)
+		}
 		u := newDevUser(t, p)
 		choice := u.get(p.url + "/authorize?client_id=app&response_type=code&scope=api&code_challenge_method=S256&code_challenge=" +
 			oauth2.S256ChallengeFromVerifier(u.verifier) + "&redirect_uri=" + appCallback)
-		u.post(choice.want(http.StatusOK, "Choose a test user").address, "user", "ana").want(http.StatusOK, p.url+"/consent", "ana@acme.example")
+		code := u.approve(u.post(choice.want(http.StatusOK, "Choose a test user").address, "user", "ana").want(http.StatusOK, p.url+"/consent", "ana@acme.example"))
+		tokens := u.post(p.url+"/oauth/token", "grant_type", "authorization_code", "client_id", "app", "code", code, "code_verifier", u.verifier).want(http.StatusOK)
+		refreshLater := func() page {
+			time.Sleep(time.Second) // the value of recheck
+			return u.post(p.url+"/oauth/token", "grant_type", "refresh_token", "client_id", "app", "refresh_token", tokens.field("refresh_token"))
+		}
+		tokens = refreshLater().want(http.StatusOK)
+		p.wantOnlySuccessfulRechecks(t)
+
+		export := regexp.MustCompile(`(?m)^  export .*`).FindString(readFile(t, d.logFile))
+		shell := exec.Command("sh", "-ec", export+"\n\"$0\" session revoke -t acme --claim email=ana@acme.example --yes --wait", live.Self())
+		shell.Env = live.Environ(dir)
+		if out, err := shell.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		refreshLater().want(http.StatusBadRequest, "invalid_grant")
+		p.awaitRechecks(t, "ended", 1)
 	})
 
 	must(t, cmd.Process.Signal(syscall.SIGINT))

@@ -23,7 +23,7 @@ import (
 	"golang.org/x/oauth2"
 )
 
-// fakeSSO is an upstream whose responses a test can distort. TestManual uses a real one.
+// fakeSSO is an upstream whose responses a test can distort. TestRealSSOs and TestManual use real ones.
 type fakeSSO struct {
 	*httptest.Server
 	logins sync.Map // by code, which is also the access token
@@ -147,6 +147,9 @@ func newFakeSSO(t testing.TB) *fakeSSO {
 	handle("/me", func(r *http.Request) (int, any) {
 		stored, _ := s.logins.Load(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 		claims := with(map[string]any{"sub": "u1", "email": "anna@acme.test", "email_verified": true, "groups": []string{"eng"}}, stored.(ssoLogin).userinfo)
+		if status, ok := claims["error"].(int); ok {
+			return status, nil
+		}
 		if claims["error"] != nil {
 			return http.StatusInternalServerError, claims
 		}

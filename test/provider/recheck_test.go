@@ -10,9 +10,12 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/oauth2"
 
 	"github.com/cpctl/cpctl/test/live"
 	"github.com/cpctl/cpctl/test/poll"
@@ -151,6 +154,7 @@ func TestRecheckResponses(t *testing.T) {
 		{"an error without a cause", failed, failsWith(http.StatusInternalServerError, "invalid_request")},
 		{"no source answers", failed, func(l *ssoLogin) { l.noIDToken, l.userinfo["error"] = true, "down" }},
 		{"the source of the groups does not answer", failed, func(l *ssoLogin) { l.userinfo["error"] = "down" }},
+		{"userinfo refuses the new token", failed, func(l *ssoLogin) { l.userinfo["error"], l.idToken["groups"] = http.StatusUnauthorized, []string{"eng"} }},
 		{"the keys are unavailable after a rotation", failed, func(l *ssoLogin) { w.sso.keysDown.Store(true); l.userinfo["error"] = "down" }},
 		{"the login's ID token again", failed, func(l *ssoLogin) { l.idToken["iat"], l.idToken["groups"], l.userinfo["error"] = 1000, "eng", "down" }},
 	} {
@@ -333,6 +337,72 @@ func TestRecheckSavesTheTokenAfterTheCallerAndTheProviderHaveLeft(t *testing.T) 
 	w.sso.change(inGroups("sre"))
 	w.after(t, 2*time.Minute, h.user, func(t *testing.T) {
 		payload(t, h.refreshHeld().want(http.StatusOK).field("access_token")).want(http.StatusOK, "sre")
+	})
+}
+
+// dropRecheckLock deletes the only lock in Redis, as its expiry or a failover would.
+func (w recheckWorld) dropRecheckLock(t *testing.T) {
+	t.Helper()
+	client := w.redis.Client(t)
+	locks := client.Keys(t.Context(), "cpctl:recheck:*").Val()
+	if len(locks) != 1 {
+		t.Fatalf("the locks are %q", locks)
+	}
+	if ttl := client.TTL(t.Context(), locks[0]).Val(); ttl <= 0 || ttl > time.Minute {
+		t.Errorf("the lock expires in %s", ttl)
+	}
+	must(t, client.Del(t.Context(), locks[0]).Err())
+}
+
+// slowClaim is a claim that calls a function while the SSO writes its response.
+type slowClaim func()
+
+func (wait slowClaim) MarshalJSON() ([]byte, error) { wait(); return []byte("null"), nil }
+
+// A replica stalls between saving the rotated token and saving the claims.
+func TestRecheckSurvivesAStalledReplica(t *testing.T) {
+	t.Parallel()
+	w := newRecheckWorld(t, "1m")
+	flags := append(w.newMirror(), w.redisFlags(w.redis.URL+"?")...)
+	stall := func(t *testing.T, p *replica) (h *holdings, release func()) {
+		h = &holdings{user: newUser(t, p)}
+		w.after(t, -2*time.Minute, h.user, func(*testing.T) { h.tokens = h.logIn(w.sso, person("ana")) })
+		var stalled atomic.Bool
+		released, cancel := context.WithCancel(t.Context())
+		w.sso.change(func(l *ssoLogin) { l.userinfo["slow"] = slowClaim(func() { stalled.Store(true); <-released.Done() }) })
+		browser := http.Client{Transport: p, Jar: h.Jar, CheckRedirect: h.CheckRedirect}
+		go browser.Get(issuer + "/authorize?client_id=app&response_type=code&scope=api&prompt=none&code_challenge_method=S256&code_challenge=" +
+			oauth2.S256ChallengeFromVerifier(h.verifier))
+		poll.Until(t, live.Patience, "the provider asks for userinfo", stalled.Load)
+		w.sso.change(inGroups("sre"))
+		return h, cancel
+	}
+	wantRenewed := func(t *testing.T, h *holdings, offset time.Duration) {
+		w.after(t, offset, h.user, func(t *testing.T) {
+			payload(t, h.refreshHeld().want(http.StatusOK).field("access_token")).want(http.StatusOK, "sre")
+		})
+	}
+
+	t.Run("and loses its lock", func(t *testing.T) {
+		p := startReplica(t, flags...)
+		h, release := stall(t, p)
+		w.dropRecheckLock(t)
+		wantRenewed(t, h, 2*time.Minute)
+		release()
+		p.terminate() // it finishes the recheck first
+		wantRenewed(t, h, 4*time.Minute)
+	})
+	t.Run("and dies", func(t *testing.T) {
+		p := startReplica(t, flags...)
+		h, _ := stall(t, p)
+		p.Kill()
+		before := w.sso.refreshes.Load()
+		w.after(t, 0, h.user, func(*testing.T) { h.refreshHeld().want(http.StatusOK) })
+		if w.sso.refreshes.Load() != before {
+			t.Error("the SSO had a refresh while the session was locked")
+		}
+		w.dropRecheckLock(t)
+		wantRenewed(t, h, 2*time.Minute)
 	})
 }
 

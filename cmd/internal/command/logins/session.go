@@ -36,7 +36,7 @@ func newRevoke(env *cli.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "revoke", Short: "End the sessions of a person, a group or everyone",
 		Long: `End all existing sessions whose claims match, along with their codes, refresh tokens and opaque
-access tokens. Claims match as in login.deny, and are those that the SSO sent at the login.
+access tokens. Claims match as in login.deny, and are those that the SSO sent at the login or a recheck.
 The person can log in again at once; to prevent that, add a rule to login.deny.
 
 A revocation cannot be reverted, not even by undo or restore. It needs cluster level 6. Upgrade

@@ -16,6 +16,11 @@ import (
 // supports only level 1 would treat a level 2 document as corrupt.
 func LevelOf(doc any) (level uint32, member string) {
 	level, member = newestMember(reflect.ValueOf(doc).Elem(), "")
+	if c, ok := doc.(*Client); ok && slices.ContainsFunc(c.RedirectURIs, isLocalhostSubdomain) {
+		return 7, "redirect_uris"
+	} else if ok && c.TokenEndpointAuthMethod == AuthNone && slices.ContainsFunc(c.PostLogoutRedirectURIs, isLocalhostSubdomain) {
+		return 7, "post_logout_redirect_uris"
+	}
 	if t, ok := doc.(*Tenant); ok && level < 6 && isLocalhostSubdomain(t.Issuer) {
 		return 6, "issuer"
 	}
@@ -113,7 +118,8 @@ func fieldWithLevel3Value(doc any) string {
 		if checkPageURI(doc.BackchannelLogoutURI) != nil {
 			return "backchannel_logout_uri"
 		}
-		if slices.ContainsFunc(doc.PostLogoutRedirectURIs, func(uri string) bool { return CheckRedirectURI("native", uri) != nil }) {
+		needsLevel3 := func(uri string) bool { return CheckRedirectURI("native", uri) != nil || isLocalhostSubdomain(uri) }
+		if slices.ContainsFunc(doc.PostLogoutRedirectURIs, needsLevel3) {
 			return "post_logout_redirect_uris"
 		}
 		if hasLevel3Key(doc.JWKS) {

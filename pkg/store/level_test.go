@@ -377,3 +377,24 @@ func TestLocalhostSubdomainAsIssuerNeedsLevelSix(t *testing.T) {
 		}
 	}
 }
+
+// A confidential client could always log out to any http URL.
+func TestLocalhostSubdomainAsRedirectNeedsLevelSeven(t *testing.T) {
+	const uris = `["http://shop.localhost:3000/cb"]`
+	for patch, want := range map[string]uint32{
+		`{"redirect_uris": ` + uris + `}`: 7,
+		`{"redirect_uris": ["https://shop.localhost/cb"], "post_logout_redirect_uris": ` + uris + `, "token_endpoint_auth_method": "none"}`: 7,
+		`{"redirect_uris": ["https://shop.localhost/cb"], "post_logout_redirect_uris": ` + uris + `}`:                                       3,
+		`{"redirect_uris": ["http://shop.localhost.example/cb"]}`:                                                                           0,
+		`{"redirect_uris": ["http://shop.example/.localhost"]}`:                                                                             0,
+	} {
+		var level uint32
+		c, err := ReadPatch([]byte(patch)).Client(nil, "acme", "shop")
+		if err == nil {
+			level, _ = LevelOf(c)
+		}
+		if level != want {
+			t.Errorf("%s: got level %d and error %v, want level %d", patch, level, err, want)
+		}
+	}
+}

@@ -87,8 +87,8 @@ var (
 func formRedirect() *Form {
 	return &Form{
 		Name:    "redirect_uri",
-		Words:   "an https URL, or http on 127.0.0.1, [::1] or localhost, without a fragment or wildcard",
-		Pattern: `^(https://` + uriHost + uriPath + `|http://` + uriLocal + uriPath + `)` + uriQuery + `$`,
+		Words:   "an https URL, or http on 127.0.0.1, [::1], localhost or *.localhost, without a fragment or wildcard",
+		Pattern: `^(https://` + uriHost + uriPath + `|http://(` + uriLocal + `|[A-Za-z0-9_.-]+\.localhost(:[0-9]+)?)` + uriPath + `)` + uriQuery + `$`,
 		Unlike:  `\*`,
 		Or: &Form{
 			Name:    "app_redirect_uri",

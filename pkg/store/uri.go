@@ -149,6 +149,9 @@ func isLoopback(u *url.URL) bool {
 // isLocalhostSubdomain reports whether s is an http URL on a host such as id.localhost. Browsers resolve
 // these names to a loopback address (RFC 6761 section 6.3), and a container network can use them as aliases.
 func isLocalhostSubdomain(s string) bool {
+	if !strings.Contains(s, ".localhost") { // saves parsing every redirect URI
+		return false
+	}
 	u, err := url.Parse(s)
 	return err == nil && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost")
 }
@@ -203,6 +206,8 @@ func CheckRedirectURI(applicationType, s string) error {
 		return err
 	case strings.Contains(s, "#"): // url.Parse drops an empty fragment
 		return errors.New("must not contain a fragment")
+	case isLocalhostSubdomain(s):
+		return nil
 	case u.Scheme == "http" || u.Scheme == "https":
 		return checkHTTP(u)
 	case applicationType != "native":

@@ -282,6 +282,7 @@ func TestRegistrationEnforcesTenantPolicy(t *testing.T) {
 		"tokens without a user":  {`{"grant_types": ["client_credentials"]}`, "invalid_client_metadata", "requires a registrar token"},
 		"the implicit grant":     {`{"redirect_uris": ["https://a.example/cb"], "grant_types": ["implicit"]}`, "invalid_client_metadata", "grant_types[0]: "},
 		"http":                   {`{"redirect_uris": ["http://sketchy.example.com"]}`, "invalid_redirect_uri", "redirect_uris[0]: must use https"},
+		"a name under localhost": {`{"redirect_uris": ["http://shop.localhost:3000/cb"]}`, "invalid_redirect_uri", "http is allowed only for"},
 		"no address":             {`{}`, "invalid_redirect_uri", "redirect_uris: "},
 		"an address of a server": {`{"redirect_uris": ["https://a.example/cb"], "jwks_uri": "\u0068ttp://127.0.0.1:7780/metrics"}`, "invalid_client_metadata", "jwks_uri: must use https"},
 		"a half":                 {`{"redirect_uris": `, "invalid_client_metadata", "must be a JSON object"},

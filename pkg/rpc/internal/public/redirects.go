@@ -32,6 +32,11 @@ func checkSchemes(c, current *store.Client) error {
 			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri",
 				"the scheme "+scheme+" belongs to an operating system; use a scheme of your application, such as com.example.app")
 		}
+		// Only operators may use these hosts: their port cannot vary, and they raise the cluster's level.
+		isRedirect := slices.Contains(c.RedirectURIs, uri) || c.TokenEndpointAuthMethod == store.AuthNone
+		if u, err := url.Parse(uri); err == nil && isRedirect && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost") {
+			return newRefusal(http.StatusBadRequest, "invalid_redirect_uri", "http is allowed only for 127.0.0.1, [::1] and localhost")
+		}
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (o *Object) finishApplicationType() {
 	for _, uri := range uris {
 		u, err := url.Parse(sample("redirect_uris", uri))
 		switch {
-		case err != nil || u.Scheme == "https":
+		case err != nil || u.Scheme == "https" || (u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost")):
 			continue
 		case u.Scheme != "http":
 			needsNative = true

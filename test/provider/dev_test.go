@@ -3,6 +3,7 @@
 package provider
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -77,6 +78,23 @@ func (u *user) devToken(issuer, client string, pairs ...string) page {
 	return u.post(strings.Replace(issuer, "://", "://"+client+":"+devSecret+"@", 1)+"/oauth/token", pairs...)
 }
 
+// logInAtDev returns the token response of a login that needs no page.
+func (u *user) logInAtDev(issuer, client, query string) page {
+	u.t.Helper()
+	code := u.authorizeAtDev(issuer, client, query).want(http.StatusFound, "code=").parameter("code")
+	return u.devToken(issuer, client, "grant_type", "authorization_code", "code", code, "code_verifier", u.verifier,
+		"redirect_uri", "http://localhost:3000/callback").want(http.StatusOK)
+}
+
+// withHost replaces the Host header of each request, but not its destination.
+type withHost string
+
+func (host withHost) RoundTrip(r *http.Request) (*http.Response, error) {
+	r = r.Clone(r.Context())
+	r.Host = string(host)
+	return http.DefaultTransport.RoundTrip(r)
+}
+
 func TestDevSample(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -117,6 +135,33 @@ func TestDevSample(t *testing.T) {
 		u.get(acme+"/device").want(http.StatusOK, "For testing only")
 		u.get(acme+"/missing").want(http.StatusNotFound, "For testing only")
 	})
+	t.Run("default applications", func(t *testing.T) {
+		u := newDevUser(t, d)
+		token := u.logInAtDev(acme, "web", "scope=openid&login_hint=ana").field("id_token")
+		if header, _ := base64.RawURLEncoding.DecodeString(strings.Split(token, ".")[0]); !strings.Contains(string(header), `"RS256"`) {
+			t.Errorf("the ID token has the header %s", header)
+		}
+		p := u.get(acme + "/end_session?post_logout_redirect_uri=http://localhost:3000&id_token_hint=" + token)
+		if p.address != "http://localhost:3000" {
+			t.Errorf("the logout ends with status %d at %s", p.status, p.address)
+		}
+	})
+	t.Run("host names", func(t *testing.T) {
+		for host, want := range map[string]int{
+			"localhost:49153": 200, "cpctl:8080": 200, "LocalHost": 200, "[::1]:1": 200, "id.localhost:8080": 200, "host.docker.internal:8080": 200,
+			"rebound.example:8080": 404, "localhost.example": 404, "127.0.0.1.example": 404, "example.": 404,
+		} {
+			u := newDevUser(t, withHost(host))
+			u.get(d.url).want(want)
+			u.get(acme + "/keys").want(want)
+			u.get(d.url + "/livez").want(http.StatusOK)
+			if tokens := u.devToken(acme, "batch", "grant_type", "client_credentials").want(want); want == http.StatusOK {
+				payload(t, tokens.field("access_token")).want(http.StatusOK, `"iss":"`+acme+`"`)
+			}
+		}
+		alias := strings.Replace(acme, "127.0.0.1", "localhost", 1)
+		payload(t, newDevUser(t, nil).logInAtDev(alias, "web", "scope=openid&login_hint=ana").field("id_token")).want(http.StatusOK, `"iss":"`+acme+`"`)
+	})
 	t.Run("as the SSO of the guide", func(t *testing.T) {
 		w := newWorld(t, 1)
 		writeFile(t, w.Dir, "corp.secret", devSecret)
@@ -155,6 +200,50 @@ func TestDevSample(t *testing.T) {
 	if left, _ := filepath.Glob(dir + "/*"); len(left) > 0 {
 		t.Errorf("%s is left", left)
 	}
+}
+
+func TestDevSampleAdmitsCustomUsers(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeFile(t, dir, "users.yaml", "- {sub: kim, name: Kim, groups: [ops], cost_center: north, 'odd name': x}")
+	d := startDev(t, devCommand(dir, "--listen", "127.0.0.1:0", "--users", "users.yaml"))
+	tokens := newDevUser(t, d).logInAtDev(d.url+"/acme", "web", "scope=openid+profile&login_hint=kim")
+	payload(t, tokens.field("id_token")).want(http.StatusOK, `"sub":"dev|kim"`, `"name":"Kim"`, `"cost_center":"north"`).lacks("groups").lacks("cpctl_test_user")
+	d.wantLog(t, "warning:", "odd name")
+}
+
+// An import leads to a login without edits, and a tenant that has a login stays as it is.
+func TestDevAdmitsUsersToImportedTenants(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	writeFile(t, dir, "users.yaml", "- {sub: kim, cost_center: north}")
+	writeFile(t, dir, "realm.json", `{"realm": "old", "enabled": true, "clients": [
+		{"clientId": "wildcard", "secret": "a-secret-of-the-first", "redirectUris": ["*"]},
+		{"clientId": "off", "enabled": false, "secret": "a-secret-of-the-second", "redirectUris": ["http://localhost:3000/callback"]},
+		{"clientId": "notified", "secret": "a-secret-of-the-third", "redirectUris": ["http://localhost:3000/callback"],
+			"attributes": {"backchannel.logout.url": "https://app.acme.test/logout"}}]}`)
+	convert := devCommand(dir)
+	convert.Args = []string{"cpctl", "import", "realm.json", "--out", "config"}
+	if out, err := convert.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	writeFile(t, dir, "more.yaml", `
+- {kind: client, tenant: old, client_id: shop, first_party: true, identity_providers: [ldap], token_endpoint_auth_method: none,
+   client_uri: "http://shop.localhost:3000", redirect_uris: ["http://shop.localhost:3000/cb"], post_logout_redirect_uris: ["http://shop.localhost:3000"]}
+- {kind: tenant, slug: strict, login: {upstream: corp, allow: [{groups: eng}]}}
+- {kind: client, tenant: strict, client_id: web, first_party: true, redirect_uris: ["http://localhost:3000/callback"]}`)
+	d := startDev(t, devCommand(dir, "--listen", "127.0.0.1:0", "-f", "config", "-f", "more.yaml", "--users", "users.yaml"))
+
+	u, old := newDevUser(t, d), d.url+"/old"
+	for _, client := range []string{"wildcard", "notified"} {
+		tokens := u.logInAtDev(old, client, "scope=openid+profile&login_hint=kim")
+		payload(t, tokens.field("id_token")).want(http.StatusOK, `"sub":"dev|kim"`, `"cost_center":"north"`)
+		d.wantLog(t, "warning:", "client/old/"+client)
+	}
+	u.get(old+"/authorize?client_id=shop&response_type=code&scope=openid&redirect_uri=http://shop.localhost:3000/cb&code_challenge_method=S256&code_challenge="+
+		oauth2.S256ChallengeFromVerifier(u.verifier)).want(http.StatusFound, "http://shop.localhost:3000/cb?", "code=")
+	u.authorizeAtDev(old, "off", "scope=openid&login_hint=kim").want(http.StatusForbidden)
+	u.authorizeAtDev(d.url+"/strict", "web", "scope=openid&login_hint=kim").want(http.StatusForbidden)
 }
 
 // A harness reads one line of JSON, and may end the command with SIGKILL.

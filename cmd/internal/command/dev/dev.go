@@ -109,7 +109,10 @@ func (o *options) run(ctx context.Context, env *cli.Env, version string) (err er
 		starting, cancel = env.WithTimeout(p.ctx)
 	}
 	defer cancel()
-	if err := p.start(starting, env, manifests.adapt(base), users); err != nil {
+	if manifests = manifests.adapt(base); o.users != "" {
+		manifests.admit(env, users)
+	}
+	if err := p.start(starting, env, manifests, users); err != nil {
 		if errors.Is(starting.Err(), context.DeadlineExceeded) {
 			err = store.Errorf(store.CodeUnavailable, "not ready before --timeout expired")
 		}

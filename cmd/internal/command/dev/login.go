@@ -97,6 +97,7 @@ func (all users) identify(w http.ResponseWriter, r *http.Request, login *provide
 	}
 	if user := maps.Clone(all.find(name)); user != nil {
 		user["auth_time"] = json.Number(fmt.Sprint(time.Now().Unix()))
+		user[testUserClaim] = true
 		return user
 	}
 

@@ -4,6 +4,8 @@ package dev
 
 import (
 	_ "embed"
+	"encoding/json"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -27,6 +29,7 @@ var sample []byte
 type manifests struct {
 	wanted    []plan.Wanted
 	documents map[string]*manifest.Document // for the positions of errors
+	isSample  bool
 }
 
 // readManifests reads the files, or the sample if there are none.
@@ -38,6 +41,7 @@ func readManifests(env *cli.Env, files, values []string) (m manifests, err error
 	if len(values) > 0 {
 		return m, cli.Usagef("--values requires -f")
 	}
+	m.isSample = true
 	docs, err := manifest.Parse("sample", sample)
 	if err == nil {
 		m.wanted, m.documents, err = manifest.WantedOf(docs, env.Tenant)
@@ -52,6 +56,9 @@ func (m manifests) adapt(base string) manifests {
 		w := &m.wanted[i]
 		if w.Kind != kinds.Scope {
 			edit(w, []string{"settings"}) // they can refer to secrets, and the provider ignores them
+		}
+		if w.Kind == kinds.Client {
+			omitLocalLinks(w)
 		}
 		if w.Kind == kinds.Tenant {
 			edit(w, nil, output.TextMember("issuer", base+"/"+w.Tenant))
@@ -75,6 +82,19 @@ func (m manifests) adapt(base string) manifests {
 		}
 	}
 	return m
+}
+
+// omitLocalLinks removes the consent page's links to an application at http://NAME.localhost. A cluster accepts
+// such a host only in redirect URIs, but one placeholder often fills in both.
+func omitLocalLinks(w *plan.Wanted) {
+	var fields map[string]any
+	json.Unmarshal(w.Manifest, &fields) // it has been parsed before
+	for _, name := range []string{"client_uri", "logo_uri", "tos_uri", "policy_uri"} {
+		link, _ := fields[name].(string)
+		if u, err := url.Parse(link); err == nil && u.Scheme == "http" && strings.HasSuffix(u.Hostname(), ".localhost") {
+			edit(w, []string{name})
+		}
+	}
 }
 
 // replaceWorkload makes a workload's client authenticate with a secret, because its platform issues no JWTs

@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -180,7 +181,17 @@ func (p *platform) startMirror(ctx context.Context, client *rpc.Client, address 
 
 // serve starts serving the provider, a home page, and /livez for the image's health check.
 func (p *platform) serve(listener net.Listener, s *summary) {
+	base, _ := url.Parse(s.URL) // openListener has checked it
 	handler := func(w http.ResponseWriter, r *http.Request) {
+		host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
+		if host != base.Hostname() && !isLocalName(host) && r.URL.Path != "/livez" && r.URL.Path != "/readyz" {
+			slog.Warn("refused a request for a host that is not local; to serve it, use --url", "host", fmt.Sprintf("%.255s", host))
+			http.Error(w, "cpctl dev serves only local host names and the host of --url.", http.StatusNotFound)
+			return
+		}
+		r = r.Clone(r.Context())
+		r.Host = base.Host // all issuers have this host, so the path selects the tenant
+
 		switch r.URL.Path {
 		case "/livez":
 			fmt.Fprintln(w, "ok")
@@ -199,6 +210,13 @@ func (p *platform) serve(listener net.Listener, s *summary) {
 	httpServer := &http.Server{Handler: http.HandlerFunc(handler), ReadTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
 	p.closers = append(p.closers, httpServer.Close)
 	go func() { p.fail(httpServer.Serve(listener)) }()
+}
+
+// isLocalName reports whether host is an IP address, or a name that nobody can register in the public DNS. A
+// website can point any other name at this machine (DNS rebinding), and its scripts could then get tokens.
+func isLocalName(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil || !strings.Contains(host, ".") || strings.HasSuffix(host, ".localhost") || strings.HasSuffix(host, ".internal")
 }
 
 // failure returns the reason why a part failed, or else err. Ctrl-C is the normal way to exit, so it is no failure.

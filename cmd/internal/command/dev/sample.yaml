@@ -1,7 +1,6 @@
 kind: tenant
 slug: acme
 display_name: Acme Inc.
-key_policy: {alg: ES256}
 login:
   upstream: dev
   allow: [{groups: eng}, {groups: sales}]
@@ -43,7 +42,10 @@ client_name: Acme Web
 application_type: native # lets the application use any loopback port
 first_party: true
 grant_types: [authorization_code, refresh_token]
-redirect_uris: ["http://127.0.0.1:3000/callback", "http://localhost:3000/callback"]
-post_logout_redirect_uris: ["http://127.0.0.1:3000/", "http://localhost:3000/"]
+redirect_uris:
+  - http://127.0.0.1:3000/callback
+  - http://localhost:3000/callback
+  - http://localhost:8250/oidc/callback # Vault's command line
+post_logout_redirect_uris: ["http://127.0.0.1:3000/", "http://localhost:3000/", "http://127.0.0.1:3000", "http://localhost:3000"]
 scopes: [openid, profile, email, groups, offline_access, "orders:read"]
 audience: ["https://api.acme.example"]

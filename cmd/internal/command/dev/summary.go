@@ -133,7 +133,7 @@ func (s *summary) text(painter output.Painter, columns int) string {
 			users = append(users, describeUser(user))
 		}
 		if !t.Login {
-			users = []string{`none: the tenant has no "login" field, so it serves only machines`}
+			users = []string{`none: the tenant has no "login" field, so it serves only machines; --users adds one if it has applications`}
 		}
 		if t.State != store.TenantActive {
 			addList("state", []string{t.State + ", so it issues no tokens"})
